@@ -15,6 +15,7 @@ use std::{
     },
 };
 
+use arcstr::ArcStr;
 use tokio::sync::{RwLock, mpsc, watch};
 use tracing::warn;
 
@@ -29,8 +30,8 @@ use crate::{
     probe::egress,
     registry::{Registration, Registry, snapshot::Known},
     store::{
-        Key, Store, Tables, Tx, Unwritten, folded,
-        row::{Check, Coordinate, Index, Note, Service, Session, Tombstone},
+        CheckRef, Key, Store, Tables, Tx, Unwritten, folded,
+        row::{Check, Coordinate, Health, Index, Note, Service, Session, Tombstone},
     },
     tasks::Progress,
 };
@@ -86,7 +87,7 @@ pub const SERVICE_MAINTENANCE: &str = "_service_maintenance:";
 /// Manages the daemon's own registrations, in the store and in the registry.
 #[derive(Debug)]
 pub struct Agent {
-    node: Arc<str>,
+    node: ArcStr,
     store: Arc<Store>,
     registry: Arc<Registry>,
     metrics: metrics::Daemon,
@@ -109,7 +110,7 @@ pub struct Agent {
     latest: std::sync::Mutex<()>,
     /// The instances of which something was deregistered, and the index of that, until the registry
     /// has their rows again. What is registered later under the same ids is not the same.
-    dropped: std::sync::Mutex<HashMap<Arc<str>, Index>>,
+    dropped: std::sync::Mutex<HashMap<ArcStr, Index>>,
     /// The configured instances whose rows could not be written.
     owed: std::sync::Mutex<Option<Vec<Registration>>>,
     /// Whether the configured instances have been scheduled since the start.
@@ -122,7 +123,7 @@ impl Agent {
     /// Creates an agent for the node with this name, and the receiver of pushed results for
     /// [`pushed::Engine`].
     pub fn new(
-        node: Arc<str>,
+        node: ArcStr,
         store: Arc<Store>,
         registry: Arc<Registry>,
         (metrics, events): (metrics::Daemon, event::Log),
@@ -194,7 +195,7 @@ impl Agent {
     }
 
     /// The name of the daemon's own node.
-    pub const fn node(&self) -> &Arc<str> {
+    pub const fn node(&self) -> &ArcStr {
         &self.node
     }
 
@@ -204,15 +205,11 @@ impl Agent {
         let maintenance = self.registry.node_maintenance();
         self.store
             .write(|tx| {
-                let id = tx.note(rows::NODE_ID).map(|note| Arc::clone(&note.text));
+                let id = tx.note(rows::NODE_ID).map(|note| note.text.clone());
                 let id = id.unwrap_or_else(|| uuid::Uuid::new_v4().to_string().into());
-                tx.put(Note {
-                    name: rows::NODE_ID.into(),
-                    text: Arc::clone(&id),
-                    ..Note::default()
-                });
+                tx.put(Note { name: rows::NODE_ID.into(), text: id.clone(), ..Note::default() });
                 let of_id = tx.nodes().filter(|node| node.id == id && node.name != self.node);
-                let former: Vec<_> = of_id.map(|node| Arc::clone(&node.name)).collect();
+                let former: Vec<_> = of_id.map(|node| node.name.clone()).collect();
                 tx.put(rows::own_node(&self.node, id, address));
                 for name in &former {
                     self.take_along(tx, name);
@@ -232,39 +229,35 @@ impl Agent {
         Ok(())
     }
 
-    /// A check's row with its observed status and its latest result, which may not have been
-    /// published yet.
-    pub fn freshest(&self, row: &Arc<Check>) -> Arc<Check> {
-        let fresh = || {
-            let check = self.registry.check(&key(row)?)?;
-            let facts = check.slot.read();
-            let status = rows::health(facts.verdict)?;
-            let output = publish::worded(self.said(&check, &facts), &facts, row, None);
-            Some(Arc::new(Check { status, output, ..Check::clone(row) }))
-        };
-        fresh().unwrap_or_else(|| Arc::clone(row))
+    /// The observed status of a check and its latest output, which may not have been published yet;
+    /// `None` if its row tells all there is.
+    pub fn freshest(&self, row: CheckRef<'_>) -> Option<(Health, ArcStr)> {
+        let check = self.registry.check(&key(row)?)?;
+        let facts = check.slot.read();
+        let output = publish::worded(self.said(&check, &facts), &facts, &row.output(), None);
+        Some((rows::health(facts.verdict)?, output))
     }
 
     /// After the daemon has been renamed, moves everything registered under its former name.
-    fn take_along(&self, tx: &mut Tx<'_>, former: &Arc<str>) {
+    fn take_along(&self, tx: &mut Tx<'_>, former: &ArcStr) {
         let services: Vec<_> = tx.each_instance_on(former).cloned().collect();
-        let checks: Vec<_> = tx.each_check_on(former).cloned().collect();
+        let checks: Vec<_> = tx.each_check_on(former).map(CheckRef::unpack).collect();
         let sessions: Vec<_> =
             tx.sessions().filter(|s| s.node.eq_ignore_ascii_case(former)).cloned().collect();
         let coordinates: Vec<_> = tx.coordinates_of(former).cloned().collect();
         let tombstones = tx.tombstones().filter(|gone| gone.service.node == *former);
         let tombstones: Vec<_> = tombstones.cloned().collect();
         for row in services {
-            tx.put(Service::clone(&row).on(&self.node));
+            tx.put(row.on(&self.node));
         }
         for row in checks {
-            tx.put(Check::clone(&row).on(&self.node));
+            tx.put(row.on(&self.node));
         }
         for row in sessions {
-            tx.put(Session { node: Arc::clone(&self.node), ..Session::clone(&row) });
+            tx.put(Session { node: self.node.clone(), ..Session::clone(&row) });
         }
         for row in coordinates {
-            tx.put(Coordinate { node: Arc::clone(&self.node), ..Coordinate::clone(&row) });
+            tx.put(Coordinate { node: self.node.clone(), ..Coordinate::clone(&row) });
         }
         for row in tombstones {
             let Tombstone { service, checks, .. } = Tombstone::clone(&row);
@@ -274,17 +267,17 @@ impl Agent {
         }
         // Names that differ only in case belong to the same node.
         if folded(former) != folded(&self.node) {
-            tx.delete(Key::Node(Arc::clone(former)));
+            tx.delete(Key::Node(former.clone()));
         }
     }
 
     /// Deletes notes about checks that no longer exist.
     fn drop_stray_marks(&self, tx: &mut Tx<'_>) {
         for kind in [rows::MARK, silence::HEARD, said::SAID] {
-            let marks = tx.notes(kind).map(|mark| Arc::clone(&mark.name));
+            let marks = tx.notes(kind).map(|mark| mark.name.clone());
             let stray = marks.filter(|name| {
                 let id = name.strip_prefix(kind).unwrap_or_default();
-                tx.check(&self.node, id).is_none()
+                tx.check_ref(&self.node, id).is_none()
             });
             for name in stray.collect::<Vec<_>>() {
                 tx.delete(Key::Note(name));
@@ -329,20 +322,20 @@ impl Agent {
 }
 
 /// The key of a check in the registry; `None` if it does not run here.
-fn key(check: &Check) -> Option<CheckKey> {
+fn key(check: CheckRef<'_>) -> Option<CheckKey> {
     Some(CheckKey {
-        instance: match &*check.service {
+        instance: match &**check.service() {
             "" => rows::NODE_INSTANCE.parse().ok()?,
-            _ => Arc::clone(&check.service).try_into().ok()?,
+            _ => check.service().clone().try_into().ok()?,
         },
-        check: Arc::clone(&check.run).try_into().ok()?,
+        check: check.run.clone().try_into().ok()?,
     })
 }
 
 /// The state of a check according to the store, if it has any.
-fn known(tables: &Tables, check: &Check) -> Option<Known> {
+fn known(tables: &Tables, check: CheckRef<'_>) -> Option<Known> {
     let verdict = rows::verdict(check);
-    let mark = tables.note(&rows::mark_name(&check.id));
+    let mark = tables.note(&rows::mark_name(&check.id()));
     let streak = mark.and_then(|mark| rows::streak(&mark.text, verdict.unwrap_or_default()));
     if verdict.is_none() && streak.is_none() {
         return None;
@@ -350,8 +343,8 @@ fn known(tables: &Tables, check: &Check) -> Option<Known> {
     // The output of a successful probe is composed for display, and what the target said is not in
     // the row.
     let is_shown = verdict != Some(Verdict::Passing) || rows::is_told(check);
-    let output =
-        Some(rows::without_note(&check.output)).filter(|said| is_shown && !said.is_empty());
+    let output = check.output();
+    let output = Some(rows::without_note(&output)).filter(|said| is_shown && !said.is_empty());
     let output = output.map(Box::from);
     let since = verdict.is_some().then(|| check.since());
     Some(Known {

@@ -9,6 +9,7 @@
 
 use std::{net::IpAddr, num::NonZeroU32, sync::Arc};
 
+use arcstr::ArcStr;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -105,7 +106,7 @@ impl Limits {
 #[derive(Debug, Clone)]
 pub struct View {
     /// The name of this node in the Consul API.
-    pub node_name: Arc<str>,
+    pub node_name: ArcStr,
     /// The address of this node in the Consul API; never an unspecified one such as `0.0.0.0`.
     pub node_address: IpAddr,
     /// Manages what is registered with this daemon.

@@ -56,6 +56,27 @@ impl fmt::Display for Timestamp {
     }
 }
 
+/// A [`Timestamp`] in six bytes, for what is held by the million. Exact for 4,400 years round 1970,
+/// and the nearest such moment otherwise.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct ShortTimestamp(pub [u8; 6]);
+
+impl ShortTimestamp {
+    /// The moment.
+    pub fn get(self) -> Timestamp {
+        let mut bytes = [0; 8];
+        bytes[2..].copy_from_slice(&self.0);
+        Timestamp(i64::from_le_bytes(bytes) >> 16)
+    }
+}
+
+impl From<Timestamp> for ShortTimestamp {
+    fn from(moment: Timestamp) -> Self {
+        let [_, _, bytes @ ..] = moment.0.saturating_mul(1 << 16).to_le_bytes();
+        Self(bytes)
+    }
+}
+
 /// Reads the wall clock.
 pub fn now() -> Timestamp {
     #[cfg(test)]

@@ -2,12 +2,20 @@
 
 mod blocks;
 mod few;
-mod keyed;
+mod interner;
+mod lookup;
 mod pairs;
+mod slab;
+mod sorted;
+mod template;
 
 pub use self::{
     blocks::Blocks,
     few::Few,
-    keyed::{ByKey, Keyed, Keys},
+    interner::{Interner, RecentTexts},
+    lookup::Lookup,
     pairs::Pairs,
+    slab::Slab,
+    sorted::Sorted,
+    template::{Blanks, Template},
 };

@@ -291,7 +291,9 @@ fn open(path: &Path, problems: &mut Vec<Problem>) -> Option<Arc<Source>> {
     }
     match String::from_utf8(bytes) {
         // A byte order mark, which some editors add, is not part of the text.
-        Ok(text) => Some(Source::new(name, text.strip_prefix('\u{feff}').unwrap_or(&text))),
+        Ok(text) => {
+            Some(Source::new(name, text.strip_prefix('\u{feff}').map(String::from).unwrap_or(text)))
+        }
         Err(error) => {
             let valid = error.utf8_error().valid_up_to();
             let text = String::from_utf8_lossy(&error.as_bytes()[..valid]).into_owned();

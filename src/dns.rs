@@ -10,6 +10,7 @@
 
 use std::{collections::BTreeMap, fmt, net::IpAddr, str::FromStr, sync::Arc};
 
+use arcstr::ArcStr;
 use hickory_proto::rr::Name;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, de::Error as _};
@@ -150,7 +151,7 @@ pub enum Health {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Node {
     /// The name.
-    pub name: Arc<str>,
+    pub name: ArcStr,
     /// Its address, if DNS can express it.
     pub address: Option<Host>,
     /// Metadata, shown as TXT records.
@@ -167,7 +168,7 @@ pub struct Instance {
     /// The port.
     pub port: u16,
     /// Tags.
-    pub tags: Arc<[Arc<str>]>,
+    pub tags: Arc<[ArcStr]>,
     /// Its health.
     pub health: Health,
     /// The weight of its SRV record while it is passing.
@@ -184,7 +185,7 @@ pub trait Directory: Send + Sync + 'static {
     /// A node.
     fn node(&self, name: &str) -> Option<Arc<Node>>;
     /// The names of the nodes at an address.
-    fn nodes_at(&self, address: IpAddr) -> Vec<Arc<str>>;
+    fn nodes_at(&self, address: IpAddr) -> Vec<ArcStr>;
     /// The names of services with an instance that has this address of its own, each once.
-    fn services_at(&self, address: IpAddr) -> Vec<Arc<str>>;
+    fn services_at(&self, address: IpAddr) -> Vec<ArcStr>;
 }

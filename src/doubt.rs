@@ -28,6 +28,7 @@ use std::{
     time::Duration,
 };
 
+use arcstr::ArcStr;
 use tokio::time::Instant;
 
 use crate::model::{Outcome, closed_set};
@@ -93,13 +94,13 @@ closed_set! {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Seen {
     /// A description of the target.
-    pub what: Arc<str>,
+    pub what: ArcStr,
     /// The result.
     pub sight: Sight,
     /// The duration of the probe.
     pub took: Duration,
     /// A description of the error, if any.
-    pub detail: Option<Arc<str>>,
+    pub detail: Option<ArcStr>,
 }
 
 /// The daemon's assessment of its own health.

@@ -6,6 +6,7 @@
 
 use std::{collections::HashMap, future::poll_fn, sync::Arc, time::Duration};
 
+use arcstr::ArcStr;
 use futures_util::FutureExt as _;
 use tokio::{
     sync::{mpsc, oneshot},
@@ -44,7 +45,7 @@ pub struct Stopping;
 
 #[derive(Debug)]
 struct Renewal {
-    id: Arc<str>,
+    id: ArcStr,
     answer: oneshot::Sender<Option<Arc<Session>>>,
 }
 
@@ -53,8 +54,8 @@ struct Renewal {
 pub struct Keeper {
     store: Arc<Store>,
     requests: mpsc::Receiver<Renewal>,
-    queue: DelayQueue<Arc<str>>,
-    deadlines: HashMap<Arc<str>, delay_queue::Key>,
+    queue: DelayQueue<ArcStr>,
+    deadlines: HashMap<ArcStr, delay_queue::Key>,
     metrics: metrics::Daemon,
 }
 
@@ -112,7 +113,7 @@ impl Keeper {
                 sleep(RETRY).await;
                 continue;
             };
-            let known = |id: &Arc<str>| sessions.iter().any(|session| session.id == *id);
+            let known = |id: &ArcStr| sessions.iter().any(|session| session.id == *id);
             let gone: Vec<_> = self.deadlines.keys().filter(|id| !known(id)).cloned().collect();
             for id in &gone {
                 self.forget(id);
@@ -151,18 +152,18 @@ impl Keeper {
         if let Some(key) = self.deadlines.get(&session.id) {
             return self.queue.reset(key, 2 * ttl);
         }
-        let key = self.queue.insert(Arc::clone(&session.id), 2 * ttl);
-        self.deadlines.insert(Arc::clone(&session.id), key);
+        let key = self.queue.insert(session.id.clone(), 2 * ttl);
+        self.deadlines.insert(session.id.clone(), key);
     }
 
-    fn forget(&mut self, id: &Arc<str>) {
+    fn forget(&mut self, id: &ArcStr) {
         if let Some(key) = self.deadlines.remove(id) {
             self.queue.remove(&key);
         }
     }
 
     /// Ends a session and all others whose time is up, with a single write.
-    async fn end(&mut self, first: Arc<str>) {
+    async fn end(&mut self, first: ArcStr) {
         let mut ids = vec![first];
         while let Some(Some(due)) = poll_fn(|c| self.queue.poll_expired(c)).now_or_never() {
             ids.push(due.into_inner());
@@ -190,7 +191,7 @@ impl Keeper {
                 let error = &error as &dyn std::error::Error;
                 error!(sessions = ?ids, error, "Cannot end expired sessions");
                 for id in ids {
-                    let key = self.queue.insert(Arc::clone(&id), RETRY);
+                    let key = self.queue.insert(id.clone(), RETRY);
                     self.deadlines.insert(id, key);
                 }
             }

@@ -10,6 +10,8 @@ pub mod hash;
 
 use std::{fmt, net::SocketAddr, str::FromStr, sync::Arc, time::Duration};
 
+use arcstr::ArcStr;
+
 pub use self::certificate::Certificate;
 use crate::clock::Timestamp;
 
@@ -49,7 +51,7 @@ macro_rules! id {
     ($(#[$doc:meta])* $name:ident) => {
         $(#[$doc])*
         #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-        pub struct $name(Arc<str>);
+        pub struct $name(ArcStr);
 
         impl $name {
             /// The id as a string.
@@ -58,14 +60,14 @@ macro_rules! id {
             }
 
             /// The id as a shared string.
-            pub fn shared(&self) -> Arc<str> {
-                Arc::clone(&self.0)
+            pub fn shared(&self) -> ArcStr {
+                self.0.clone()
             }
         }
 
-        impl TryFrom<Arc<str>> for $name {
+        impl TryFrom<ArcStr> for $name {
             type Error = IdError;
-            fn try_from(text: Arc<str>) -> Result<Self, IdError> {
+            fn try_from(text: ArcStr) -> Result<Self, IdError> {
                 vet_id(&text)?;
                 Ok(Self(text))
             }
@@ -231,8 +233,10 @@ closed_set! {
 
 closed_set! {
     /// The status of a check.
+    #[derive(Default)]
     Status {
         /// No verdict yet.
+        #[default]
         Unknown = "unknown",
         /// The instance is healthy.
         Passing = "passing",
@@ -418,7 +422,7 @@ pub enum Cause {
     /// An operator's request.
     Operator {
         /// The reason that the operator gave.
-        reason: Arc<str>,
+        reason: ArcStr,
     },
     /// A change of the registration itself, reported under the check [`Cause::REGISTRATION`]. The
     /// status may stay the same.
@@ -426,14 +430,14 @@ pub enum Cause {
         /// The kind of change.
         what: Registered,
         /// A human-readable description.
-        detail: Arc<str>,
+        detail: ArcStr,
     },
     /// A change of the published status only; `from` and `to` are published statuses.
     Publication {
         /// The kind of change.
         what: Publication,
         /// A human-readable description.
-        detail: Arc<str>,
+        detail: ArcStr,
     },
 }
 

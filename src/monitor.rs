@@ -7,6 +7,7 @@
 
 use std::sync::Arc;
 
+use arcstr::ArcStr;
 use tracing::{debug, info};
 
 use crate::{
@@ -120,7 +121,7 @@ impl Monitor {
         check: &Check,
         machine: &mut Machine,
         maintenance: Maintenance,
-        reason: Arc<str>,
+        reason: ArcStr,
     ) {
         let mut recording = self.registry.recent().begin();
         let change = machine.maintain(maintenance);
@@ -143,7 +144,7 @@ impl Monitor {
     ) {
         self.metrics.transition(change.from, change.to);
         let event = self.events.push(Transition {
-            service: check.instance.service.clone(),
+            service: check.service.clone(),
             key: check.key(),
             from: change.from,
             to: change.to,

@@ -18,7 +18,7 @@
 //! No I/O, no clock, no log: times are passed in as durations since a fixed start. Asking twice
 //! gives the same answer, so after a failed write the caller can simply ask again.
 
-use std::{fmt, sync::Arc, time::Duration};
+use std::{fmt, time::Duration};
 
 use crate::{
     doubt::Confidence,
@@ -32,6 +32,7 @@ pub mod guard;
 #[cfg(test)]
 mod tests;
 
+use arcstr::ArcStr;
 use damping::{Damper, Mark};
 use guard::{Guard, Limit, Release, Ruling};
 
@@ -41,7 +42,7 @@ pub struct Place {
     /// The service; `None` for the node itself, which hosts all instances.
     pub service: Option<ServiceName>,
     /// The zone, if known.
-    pub zone: Option<Arc<str>>,
+    pub zone: Option<ArcStr>,
 }
 
 /// The sizes of the groups that an instance belongs to.

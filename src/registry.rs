@@ -6,20 +6,21 @@
 //! so reading never waits for probing, nor probing for reading.
 
 use std::{
-    borrow::Cow,
     path::Path,
     sync::{Arc, PoisonError, RwLock, RwLockReadGuard},
 };
 
 use crate::{
-    compact::{Keyed, Pairs},
+    compact::Pairs,
     judge::{self, Thresholds, Verdict},
-    metrics::{ClassSlot, Slot},
+    metrics::ClassSlot,
     model::{CheckId, CheckKey, InstanceId, Schedule, ServiceName, Status},
-    probe::{Endpoint, Probe, Target},
+    probe::{Endpoint, Probe},
 };
 
 mod changes;
+mod check;
+mod instances;
 mod merge;
 mod news;
 mod order;
@@ -30,8 +31,11 @@ mod tests;
 mod walk;
 mod words;
 
+use arcstr::ArcStr;
 use changes::Bell;
 pub use changes::Changes;
+pub use check::{Check, Shape};
+use instances::Held;
 use merge::State;
 pub use news::News;
 use order::Outbox;
@@ -50,15 +54,9 @@ pub struct Instance {
     /// Where it listens.
     pub endpoint: Endpoint,
     /// Tags, in the order given.
-    pub tags: Arc<[Arc<str>]>,
+    pub tags: Arc<[ArcStr]>,
     /// Metadata.
     pub meta: Arc<Pairs>,
-}
-
-impl Keyed for Instance {
-    fn key(&self) -> &str {
-        self.id.as_str()
-    }
 }
 
 /// What is probed, how, how often and with which thresholds. Shared by all instances it applies to.
@@ -67,9 +65,9 @@ pub struct Definition {
     /// Unique within the service.
     pub id: CheckId,
     /// A human-readable name.
-    pub name: Option<Arc<str>>,
+    pub name: Option<ArcStr>,
     /// Notes for humans; never changed by results.
-    pub notes: Option<Arc<str>>,
+    pub notes: Option<ArcStr>,
     /// How to probe.
     pub probe: Arc<Probe>,
     /// When to probe.
@@ -109,7 +107,7 @@ pub struct Assigned {
     /// The endpoint to probe, if not the instance's own (a Consul check has its own address).
     pub endpoint: Option<Endpoint>,
     /// The check's id in the Consul API, if it was given one; otherwise it is `instance:check`.
-    pub consul_id: Option<Arc<str>>,
+    pub consul_id: Option<ArcStr>,
 }
 
 /// All checks of one id and protocol within a service. Histograms are kept per class.
@@ -119,77 +117,6 @@ pub struct Class {
     pub labels: Box<str>,
     /// Counts over all checks of the class.
     pub slot: ClassSlot,
-}
-
-/// One check of one instance: its definition, its target and its current state.
-#[derive(Debug)]
-pub struct Check {
-    /// The instance it probes.
-    pub instance: Arc<Instance>,
-    /// What is probed.
-    pub definition: Arc<Definition>,
-    /// The check's id in the Consul API, if it was given one.
-    pub consul_id: Option<Arc<str>>,
-    /// The class it is counted in.
-    pub class: Arc<Class>,
-    /// The probe, prepared for this check's endpoint.
-    pub target: Target,
-    /// The current state and counters.
-    pub slot: Slot,
-}
-
-impl Check {
-    /// The ids of the instance and the check.
-    pub fn key(&self) -> CheckKey {
-        CheckKey { instance: self.instance.id.clone(), check: self.definition.id.clone() }
-    }
-
-    /// Whether the check has this key.
-    pub fn has_key(&self, key: &CheckKey) -> bool {
-        self.definition.id == key.check && self.instance.id == key.instance
-    }
-
-    /// The id shown in the Consul API.
-    pub fn public_id(&self) -> Cow<'_, str> {
-        match &self.consul_id {
-            Some(id) => Cow::Borrowed(id),
-            None => Cow::Owned(self.key().to_string()),
-        }
-    }
-
-    fn same_as(&self, instance: &Instance, assigned: &Assigned) -> bool {
-        *self.instance == *instance
-            && self.definition.is_same_as(&assigned.definition)
-            && self.consul_id == assigned.consul_id
-            && *self.target.endpoint() == *endpoint_of(instance, assigned)
-    }
-
-    /// Whether the results are pushed instead of probed.
-    fn is_pushed(&self) -> bool {
-        self.definition.probe.pushed().is_some()
-    }
-
-    /// Whether this check's results also count for the other, which replaces it. Those that are
-    /// pushed do not depend on a target.
-    fn is_continued_by(&self, other: &Self) -> bool {
-        self.same_target_as(other) || (self.is_pushed() && other.is_pushed())
-    }
-
-    /// Whether both checks probe the same service at the same endpoint, using the same protocol.
-    fn same_target_as(&self, other: &Self) -> bool {
-        self.instance.service == other.instance.service
-            && self.target.endpoint() == other.target.endpoint()
-            && self.target.protocol() == other.target.protocol()
-    }
-
-    /// Whether a result of this check is valid for the other as well: same target, same probe.
-    pub fn asks_the_same_as(&self, other: &Self) -> bool {
-        self.same_target_as(other) && self.definition.probe == other.definition.probe
-    }
-}
-
-fn endpoint_of<'a>(instance: &'a Instance, assigned: &'a Assigned) -> &'a Endpoint {
-    assigned.endpoint.as_ref().unwrap_or(&instance.endpoint)
 }
 
 /// How a new list of instances differs from the previous one.
@@ -224,11 +151,11 @@ pub struct Listed {
     /// Where it was registered.
     pub source: Source,
     /// The instance.
-    pub instance: Arc<Instance>,
+    pub instance: Instance,
     /// Its checks, by id.
     pub checks: Vec<Arc<Check>>,
     /// Why it is in maintenance, by itself or with the whole node, if it is.
-    pub maintenance: Option<Arc<str>>,
+    pub maintenance: Option<ArcStr>,
 }
 
 impl Listed {
@@ -291,8 +218,8 @@ impl Registry {
     /// is registered.
     pub fn take_out(
         &self,
-        node: Option<Arc<str>>,
-        instances: impl IntoIterator<Item = (InstanceId, Arc<str>)>,
+        node: Option<ArcStr>,
+        instances: impl IntoIterator<Item = (InstanceId, ArcStr)>,
     ) {
         let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
         if node.is_some() {
@@ -306,7 +233,10 @@ impl Registry {
     /// Makes these the only instances from the configuration; those registered through the API
     /// remain. Unchanged checks continue undisturbed. A changed check keeps its status, and its
     /// counters too if it still has the same target.
-    pub async fn replace(&self, registrations: Vec<Registration>) -> Difference {
+    pub async fn replace(
+        &self,
+        registrations: impl IntoIterator<Item = Registration>,
+    ) -> Difference {
         let difference = {
             let mut remembered = self.remembered.lock().unwrap_or_else(PoisonError::into_inner);
             let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
@@ -364,7 +294,7 @@ impl Registry {
     pub async fn maintain(
         &self,
         instance: &str,
-        reason: Option<Arc<str>>,
+        reason: Option<ArcStr>,
     ) -> Result<(), UnknownInstance> {
         let unknown = || UnknownInstance(instance.to_owned());
         let id: InstanceId = instance.parse().map_err(|_| unknown())?;
@@ -379,7 +309,7 @@ impl Registry {
     }
 
     /// Puts the whole node into maintenance with a reason, or ends it with `None`.
-    pub async fn maintain_node(&self, reason: Option<Arc<str>>) {
+    pub async fn maintain_node(&self, reason: Option<ArcStr>) {
         {
             let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
             state.maintenance.node.clone_from(&reason);
@@ -401,51 +331,47 @@ impl Registry {
     }
 
     /// Why the whole node is in maintenance, if it is.
-    pub fn node_maintenance(&self) -> Option<Arc<str>> {
+    pub fn node_maintenance(&self) -> Option<ArcStr> {
         self.read().maintenance.node.clone()
     }
 
     /// Why the instance itself is in maintenance, if it is.
-    pub fn maintenance(&self, instance: &InstanceId) -> Option<Arc<str>> {
+    pub fn maintenance(&self, instance: &InstanceId) -> Option<ArcStr> {
         self.read().maintenance.get(instance)
     }
 
     /// All instances, ordered by service name and id.
     pub fn list(&self) -> Vec<Listed> {
         let state = self.read();
-        let all = state.services.values().flatten();
-        all.filter_map(|instance| state.listed(instance.0.id.as_str())).collect()
+        state.instances.after(None).map(|held| state.listed(held)).collect()
     }
 
     /// All checks, ordered by service name, instance and id.
     pub fn checks(&self) -> Vec<Arc<Check>> {
-        let state = self.read();
-        let all = state.services.values().flatten();
-        let held = all.filter_map(|instance| state.instances.get(instance));
-        held.flat_map(|held| &held.checks).cloned().collect()
+        self.read().instances.after(None).flat_map(Held::checks).cloned().collect()
     }
 
     /// The names of all services.
     pub fn services(&self) -> Vec<ServiceName> {
-        self.read().services.keys().cloned().collect()
+        self.read().instances.services().cloned().collect()
     }
 
     /// The instances of a service, ordered by id; empty if there is no such service.
     pub fn service(&self, name: &str) -> Vec<Listed> {
         let Ok(name) = name.parse::<ServiceName>() else { return Vec::new() };
         let state = self.read();
-        let all = state.services.get(&name).into_iter().flatten();
-        all.filter_map(|instance| state.listed(instance.0.id.as_str())).collect()
+        state.instances.of(&name).map(|held| state.listed(held)).collect()
     }
 
     /// The instance with this id.
     pub fn instance(&self, id: &str) -> Option<Listed> {
-        self.read().listed(id)
+        let state = self.read();
+        state.instances.get(id).map(|held| state.listed(held))
     }
 
     /// Whether any instance comes from the configuration.
     pub fn is_configured(&self) -> bool {
-        self.read().instances.values().any(|held| held.source == Source::Config)
+        self.read().instances.values().any(|held| held.source() == Source::Config)
     }
 
     /// Iterates over all checks in slices, ordered by service name, instance and id, so that slow
@@ -457,20 +383,20 @@ impl Registry {
     /// Calls `look` for every check. It must be quick, since nothing can be registered meanwhile.
     pub fn each_check(&self, mut look: impl FnMut(&Check)) {
         let state = self.read();
-        let checks = state.instances.values().flat_map(|held| &held.checks);
+        let checks = state.instances.values().flat_map(Held::checks);
         checks.for_each(|check| look(check));
     }
 
     /// Whether there is an instance with this id.
     pub fn has(&self, id: &InstanceId) -> bool {
-        self.read().instances.contains_key(id.as_str())
+        self.read().instances.get(id.as_str()).is_some()
     }
 
     /// The check with this key.
     pub fn check(&self, key: &CheckKey) -> Option<Arc<Check>> {
         let state = self.read();
-        let checks = &state.instances.get(key.instance.as_str())?.checks;
-        checks.iter().find(|check| check.has_key(key)).cloned()
+        let checks = state.instances.get(key.instance.as_str())?.checks();
+        checks.iter().find(|check| check.definition.id == key.check).cloned()
     }
 
     /// Tells whenever the set of checks or a status has changed.

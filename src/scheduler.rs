@@ -25,11 +25,11 @@ use crate::{
     tasks::{self, Tasks},
 };
 
-mod index;
 mod plan;
 mod pulse;
 mod rhythm;
 mod row;
+mod rows;
 mod shard;
 mod stall;
 #[cfg(test)]

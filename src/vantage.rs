@@ -18,10 +18,11 @@ use std::{
     convert::Infallible,
     io,
     net::Ipv4Addr,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Mutex, PoisonError},
     time::Duration,
 };
 
+use arcstr::ArcStr;
 use futures_util::future::join_all;
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -208,7 +209,7 @@ enum Canary {
         target: Target,
     },
     /// The listener could not be opened, which counts as a failed probe.
-    Shut(Arc<str>),
+    Shut(ArcStr),
 }
 
 impl Canary {
@@ -257,7 +258,7 @@ impl Canary {
                 seen => seen,
             },
             Self::Shut(reason) => {
-                Seen { sight: Sight::Fails, detail: Some(Arc::clone(reason)), ..Seen::default() }
+                Seen { sight: Sight::Fails, detail: Some(reason.clone()), ..Seen::default() }
             }
         }
     }

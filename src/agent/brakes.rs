@@ -28,7 +28,7 @@ use crate::{
     probe::{Protocol, Pushed},
     publish::{Board, Brake, Decision, Evidence, Held, Place, Sight, damping, guard},
     registry,
-    store::{Tables, row::Check},
+    store::{CheckRef, Tables, row::Check},
 };
 
 /// The board that decides what is held back from consumers, with the state it needs.
@@ -132,17 +132,17 @@ impl Brakes {
         let mut state = self.lock();
         let window = state.board.window();
         let now = clock::now();
-        let is_holding = tables.each_check_on(node).any(|row| rows::is_guarded(row));
+        let is_holding = tables.each_check_on(node).any(rows::is_guarded);
         let outs = tables.each_check_on(node).filter_map(|row| {
             let is_late = is_holding || now.since(row.since()) < window;
             // Maintenance is not an observation, and an alias repeats a check that is counted
             // itself.
             let is_seen = !row.run.is_empty() && *row.kind != *type_word(Protocol::Alias);
             let is_out = is_late && is_seen && rows::verdict(row) == Some(Verdict::Critical);
-            let instance = is_out.then(|| tables.instance(node, &row.service)).flatten()?;
-            let service = Some(Arc::clone(&instance.name).try_into().ok()?);
-            let place = Place { service, zone: zone(&instance.meta).map(Arc::clone) };
-            Some((Arc::clone(&instance.id).try_into().ok()?, place))
+            let instance = row.instance.filter(|_| is_out)?;
+            let service = Some(instance.name.clone().try_into().ok()?);
+            let place = Place { service, zone: zone(&instance.meta).cloned() };
+            Some((instance.id.clone().try_into().ok()?, place))
         });
         state.board.recall(self.now(), outs, is_holding);
     }
@@ -195,7 +195,7 @@ impl Brakes {
             key: &check.key(),
             place: &place,
             observed: facts.verdict,
-            published: rows::told(row),
+            published: rows::told(row.status),
             flips: check.slot.take_flips(),
             evidence: evidence(check, facts, self.hears_locally.load(Relaxed)),
             is_out: is_out(tables, row),
@@ -207,7 +207,7 @@ impl Brakes {
         let limit = board.limit(&check.key());
         told.extend(decision.told.iter().map(|(what, detail)| Told {
             transition: Transition {
-                service: check.instance.service.clone(),
+                service: check.service.clone(),
                 key: check.key(),
                 from: status(sight.published),
                 to: status(decision.status),
@@ -243,8 +243,8 @@ impl Agent {
         let check = self.registry.check(of)?;
         let published = {
             let tables = self.store.read();
-            let row = tables.check(&self.node, &check.public_id()).cloned()?;
-            (key(&row).as_ref() == Some(of)).then(|| rows::told(&row))?
+            let row = tables.check_ref(&self.node, &check.public_id())?;
+            (key(row).as_ref() == Some(of)).then(|| rows::told(row.status))?
         };
         let now = self.brakes.now();
         let standing = self.brakes.lock().board.standing(now, of);
@@ -276,8 +276,8 @@ impl Agent {
         }
         let tables = self.store.read();
         crate::judge::worst(listed.checks.iter().map(|check| {
-            let row = tables.check(&self.node, &check.public_id());
-            row.and_then(|row| rows::verdict(row)).map_or(Status::Unknown, status)
+            let row = tables.check_ref(&self.node, &check.public_id());
+            row.and_then(rows::verdict).map_or(Status::Unknown, status)
         }))
     }
 
@@ -317,17 +317,17 @@ impl Agent {
 
 /// The service and zone of a check's instance.
 fn place(check: &registry::Check, row: &Check) -> Place {
-    let instance = &check.instance;
     Place {
-        service: (!row.service.is_empty()).then(|| instance.service.clone()),
-        zone: zone(&instance.meta).map(Arc::clone),
+        service: (!row.service.is_empty()).then(|| check.service.clone()),
+        zone: zone(&check.meta).cloned(),
     }
 }
 
 /// Whether another check of the instance, or of its node, is published as critical.
 fn is_out(tables: &Tables, row: &Check) -> bool {
-    let is_critical =
-        |other: &Arc<Check>| other.id != row.id && rows::told(other) == Verdict::Critical;
+    let is_critical = |other: CheckRef<'_>| {
+        rows::told(other.status) == Verdict::Critical && other.id() != *row.id
+    };
     let is_of_instance = !row.service.is_empty();
     (is_of_instance && tables.instance_checks(&row.node, &row.service).any(is_critical))
         || tables.node_checks(&row.node).any(is_critical)

@@ -1,8 +1,9 @@
 //! Counts the instances, and how many of a service are published as critical. The guard's limits
 //! are shares of these numbers.
 
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{collections::HashMap, time::Duration};
 
+use arcstr::ArcStr;
 use foldhash::fast::RandomState;
 use tokio::time::Instant;
 
@@ -10,10 +11,7 @@ use super::rows;
 use crate::{
     judge::Verdict,
     publish::{Crowd, Place},
-    store::{
-        Tables,
-        row::{Check, Service},
-    },
+    store::{Checked, Tables},
 };
 
 /// The minimum age at which a count is repeated.
@@ -33,7 +31,7 @@ const ZONE: [&str; 2] = ["zone", "availability_zone"];
 #[derive(Debug, Default)]
 pub(super) struct Census {
     all: Option<Counted<All>>,
-    services: HashMap<Arc<str>, Counted<OfService>, RandomState>,
+    services: HashMap<ArcStr, Counted<OfService>, RandomState>,
 }
 
 /// A count, when it was made, and how long it took.
@@ -48,7 +46,7 @@ struct Counted<T> {
 #[derive(Debug, Default)]
 struct All {
     all: usize,
-    zones: HashMap<Arc<str>, usize, RandomState>,
+    zones: HashMap<ArcStr, usize, RandomState>,
 }
 
 /// The number of instances of a service, and how many of them are published as critical.
@@ -106,11 +104,11 @@ impl Census {
 impl All {
     fn count(tables: &Tables, node: &str) -> Self {
         let mut counted = Self::default();
-        for (row, checks) in tables.each_checked_on(node) {
-            if is_watched(checks) {
+        for instance in tables.each_checked_on(node) {
+            if is_watched(instance) {
                 counted.all += 1;
-                if let Some(zone) = zone(&row.meta) {
-                    *counted.zones.entry(Arc::clone(zone)).or_default() += 1;
+                if let Some(zone) = zone(&instance.row.meta) {
+                    *counted.zones.entry(zone.clone()).or_default() += 1;
                 }
             }
         }
@@ -122,26 +120,24 @@ impl OfService {
     fn count(service: &str, tables: &Tables, node: &str) -> Self {
         let mut counted = Self::default();
         // The store looks up names ignoring case, but consumers distinguish them.
-        let here =
-            |row: &&Arc<Service>| row.node.eq_ignore_ascii_case(node) && *row.name == *service;
-        for row in tables.service(service).filter(here) {
-            let checks = || tables.instance_checks(node, &row.id);
-            if is_watched(checks()) {
-                let is_critical = |check: &Arc<Check>| rows::told(check) == Verdict::Critical;
-                counted.all += 1;
-                counted.critical += usize::from(checks().any(is_critical));
-            }
+        let here = |Checked { row, .. }: &&Checked| {
+            row.node.eq_ignore_ascii_case(node) && *row.name == *service
+        };
+        for instance in tables.checked_service(service).filter(here).filter(|one| is_watched(one)) {
+            let mut told = instance.checks().map(|check| rows::told(check.status));
+            counted.all += 1;
+            counted.critical += usize::from(told.any(|told| told == Verdict::Critical));
         }
         counted
     }
 }
 
 /// Whether any of an instance's checks is run here.
-fn is_watched<'a>(checks: impl IntoIterator<Item = &'a Arc<Check>>) -> bool {
-    checks.into_iter().any(|check| !check.run.is_empty())
+fn is_watched(instance: &Checked) -> bool {
+    instance.checks().any(|check| !check.run.is_empty())
 }
 
 /// The zone named in an instance's metadata.
-pub(super) fn zone(meta: &crate::compact::Pairs) -> Option<&Arc<str>> {
+pub(super) fn zone(meta: &crate::compact::Pairs) -> Option<&ArcStr> {
     ZONE.iter().find_map(|key| meta.get(key))
 }

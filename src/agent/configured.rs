@@ -6,9 +6,10 @@
 
 use std::{
     collections::{BTreeSet, HashSet},
-    sync::{Arc, MutexGuard, PoisonError},
+    sync::{MutexGuard, PoisonError},
 };
 
+use arcstr::ArcStr;
 use futures_util::{StreamExt as _, stream::FuturesOrdered};
 use tracing::error;
 
@@ -17,8 +18,8 @@ use crate::{
     probe::Pushed,
     registry::{self, Difference, Registration},
     store::{
-        Key, Tables, Tx, Unwritten,
-        row::{Check, Origin, Service},
+        CheckRef, Key, Tables, Tx, Unwritten,
+        row::{CheckShape, Origin, Service},
     },
 };
 
@@ -102,12 +103,12 @@ impl Agent {
             let mut rows = registrations.iter().flat_map(|registration| {
                 tables.instance_checks(&self.node, registration.instance.id.as_str())
             });
-            !self.registry.is_configured() && !rows.any(|row| is_added(row))
+            !self.registry.is_configured() && !rows.any(|row| is_added(&row))
         };
         if !is_simple {
             return None;
         }
-        Some(self.registry.replace(registrations.to_vec()).await)
+        Some(self.registry.replace(registrations.iter().cloned()).await)
     }
 
     /// Makes the rows of the configured instances match these. Returns the instances that have lost
@@ -115,14 +116,14 @@ impl Agent {
     pub(super) async fn keep(
         &self,
         registrations: &[Registration],
-    ) -> Result<BTreeSet<Arc<str>>, Unwritten> {
+    ) -> Result<BTreeSet<ArcStr>, Unwritten> {
         let mut gone = self.configured();
         let held: &[Registration] = if gone.is_empty() { &[] } else { registrations };
         for Registration { instance, checks } in held {
-            gone.remove(&Key::Service(Arc::clone(&self.node), instance.id.shared()));
+            gone.remove(&Key::Service(self.node.clone(), instance.id.shared()));
             for check in checks {
                 let id = rows::public_id(instance, check);
-                gone.remove(&Key::Check(Arc::clone(&self.node), id));
+                gone.remove(&Key::Check(self.node.clone(), id));
             }
         }
         let gone: Vec<_> = gone.into_iter().collect();
@@ -148,7 +149,7 @@ impl Agent {
     }
 
     /// Writes the rows of some instances in one transaction.
-    async fn keep_some(&self, some: &[Registration]) -> Result<BTreeSet<Arc<str>>, Unwritten> {
+    async fn keep_some(&self, some: &[Registration]) -> Result<BTreeSet<ArcStr>, Unwritten> {
         let written = self.store.write(|tx| {
             let (mut losers, mut conflicts) = (BTreeSet::new(), Vec::new());
             for one in some {
@@ -177,10 +178,10 @@ impl Agent {
 
     /// Deletes a row that is no longer configured. Returns the instance that has lost a check, if a
     /// client has registered that instance since.
-    fn drop_configured(&self, tx: &mut Tx<'_>, key: &Key) -> Option<Arc<str>> {
+    fn drop_configured(&self, tx: &mut Tx<'_>, key: &Key) -> Option<ArcStr> {
         match key {
             Key::Check(_, id) => {
-                let service = Arc::clone(&tx.check(&self.node, id)?.service);
+                let service = tx.check(&self.node, id)?.service.clone();
                 self.drop_check(tx, id);
                 let is_left = tx.instance(&self.node, &service)?.origin == Origin::Agent;
                 return is_left.then_some(service);
@@ -203,29 +204,29 @@ impl Agent {
         &self,
         tx: &mut Tx<'_>,
         Registration { instance, checks }: &Registration,
-        losers: &mut BTreeSet<Arc<str>>,
+        losers: &mut BTreeSet<ArcStr>,
     ) {
         tx.put(rows::service(&self.node, instance));
         let mut taken = HashSet::new();
         for assigned in checks {
             let row = rows::check(&self.node, instance, assigned, tx.now());
-            taken.insert(Arc::clone(&row.run));
-            let held = tx.check(&self.node, &row.id).cloned();
-            let before = held.as_ref().map(|held| Arc::clone(&held.service));
+            taken.insert(row.run.clone());
+            let held = tx.check(&self.node, &row.id);
+            let before = held.as_ref().map(|held| held.service.clone());
             losers.extend(before.filter(|before| *before != row.service));
             if held.is_none()
                 && let Some(Pushed::Ttl(ttl)) = assigned.definition.probe.pushed()
             {
                 self.store_heard(tx, &row.id, ttl);
             }
-            tx.put(rows::going_on(row, held.as_deref()));
+            tx.put(rows::going_on(row, held.as_ref()));
         }
         let added = tx.instance_checks(&self.node, instance.id.as_str());
-        let added: Vec<_> = added.filter(|row| is_added(row)).cloned().collect();
+        let added: Vec<_> = added.filter(|row| is_added(row)).map(CheckRef::unpack).collect();
         for row in added {
             let run = free(&row.run, &taken);
-            taken.insert(Arc::clone(&run));
-            tx.put(Check::clone(&row).run_as(run));
+            taken.insert(run.clone());
+            tx.put(row.run_as(run));
         }
         let maintenance = self.registry.maintenance(&instance.id);
         self.put_maintenance(tx, instance.id.as_str(), maintenance.as_ref());
@@ -256,10 +257,9 @@ impl Agent {
         let tables = self.store.read();
         let services = tables.each_instance_on(&self.node);
         let services = services.filter(|row| row.origin == Origin::Config);
-        let services =
-            services.map(|row| Key::Service(Arc::clone(&self.node), Arc::clone(&row.id)));
+        let services = services.map(|row| Key::Service(self.node.clone(), row.id.clone()));
         let checks = tables.each_check_on(&self.node).filter(|row| row.origin == Origin::Config);
-        let checks = checks.map(|row| Key::Check(Arc::clone(&self.node), Arc::clone(&row.id)));
+        let checks = checks.map(|row| Key::Check(self.node.clone(), row.id().into()));
         services.chain(checks).collect()
     }
 
@@ -272,15 +272,15 @@ impl Agent {
 
     /// Queues a check for publication if its row and its mark do not show its current state.
     pub(super) fn say_if_unsaid(&self, tables: &Tables, check: &registry::Check) {
-        let facts = check.slot.read_numbers();
-        let row = tables.check(&self.node, &check.public_id());
+        let (id, facts) = (check.public_id(), check.slot.read_numbers());
+        let row = tables.check_ref(&self.node, &id);
         let row = row.filter(|row| {
             *row.run == *check.definition.id.as_str()
-                && rows::instance_id(&row.service) == check.instance.id.as_str()
+                && rows::instance_id(row.service()) == check.instance.as_str()
         });
-        let is_published = |row: &Check| {
+        let is_published = |row: CheckRef<'_>| {
             let status = rows::health(facts.verdict);
-            let is_marked = tables.note(&rows::mark_name(&row.id)).is_some();
+            let is_marked = tables.note(&rows::mark_name(&id)).is_some();
             status.is_none_or(|status| row.judged && status == row.status)
                 && is_marked == rows::mark(&facts).is_some()
         };
@@ -291,6 +291,6 @@ impl Agent {
 }
 
 /// Whether somebody else has added this check to a configured instance.
-fn is_added(row: &Check) -> bool {
+fn is_added(row: &CheckShape) -> bool {
     row.origin == Origin::Agent && !row.run.is_empty()
 }

@@ -5,15 +5,17 @@ use std::{
     sync::{Arc, PoisonError},
 };
 
+use arcstr::ArcStr;
+
 use super::{Agent, key, known, maintain::taken_out, refused::Refused, rows};
 use crate::{
     consul::{CheckDefinition, Kind, Naming, Programs},
     model::InstanceId,
     probe::egress::Origin as Wanted,
-    registry::{self, Assigned, Instance, Registration, Source},
+    registry::{self, Assigned, Registration, Source},
     store::{
-        Tables, Tx,
-        row::{Check, Origin, Stamp},
+        CheckRef, Tables, Tx,
+        row::{Origin, Stamp},
     },
 };
 
@@ -41,14 +43,13 @@ impl Agent {
             return;
         }
         let goes_on = |check: &&Arc<registry::Check>| {
-            let row = tables.check(&self.node, &check.public_id());
+            let row = tables.check_ref(&self.node, &check.public_id());
             check.definition.probe.pushed().is_none() || row.is_none_or(|row| !is_new(row.stamp))
         };
         let checks: Vec<_> =
             held.checks.iter().filter(goes_on).map(|check| as_assigned(check)).collect();
         if checks.len() < held.checks.len() {
-            let instance = Instance::clone(&held.instance);
-            self.registry.put(Registration { instance, checks }, held.source);
+            self.registry.put(Registration { instance: held.instance, checks }, held.source);
         }
     }
 
@@ -76,7 +77,7 @@ impl Agent {
             let found = self.registration(&tables, service);
             self.forget_dropped(&tables, service, &id);
             if found.is_some() {
-                let checks = tables.instance_checks(&self.node, service).map(|check| &**check);
+                let checks = tables.instance_checks(&self.node, service);
                 let out: Vec<_> = taken_out(checks).collect();
                 // It may have been put into maintenance while the registry did not have it.
                 if !out.is_empty() && self.registry.instance(id.as_str()).is_none() {
@@ -109,15 +110,11 @@ impl Agent {
     }
 
     /// Lets checks that are new to the registry continue from their state in the store.
-    pub(super) fn remind<'a>(
-        &self,
-        tables: &Tables,
-        rows: impl IntoIterator<Item = &'a Arc<Check>>,
-    ) {
+    pub(super) fn remind<'a>(&self, tables: &Tables, rows: impl IntoIterator<Item = CheckRef<'a>>) {
         let new = rows.into_iter().filter_map(|row| {
             let key = key(row)?;
             let held = self.registry.check(&key);
-            let is_held = held.is_some_and(|held| *held.public_id() == *row.id);
+            let is_held = held.is_some_and(|held| *held.public_id() == *row.id());
             (!is_held).then(|| (key, known(tables, row)))
         });
         self.registry.remember(new.collect::<Vec<_>>());
@@ -169,19 +166,18 @@ pub(super) fn assigned(
 
 /// Restores a registered check from its row. A program that is no longer allowed does not run, and the
 /// check's status becomes stale.
-pub(super) fn again(row: &Check, programs: Programs) -> Option<Assigned> {
+pub(super) fn again(row: CheckRef<'_>, programs: Programs) -> Option<Assigned> {
     let programs = if programs == Programs::Refused { Programs::Stopped } else { programs };
-    let definition: CheckDefinition = serde_json::from_str(&row.definition).ok()?;
-    let naming = Naming { id: row.id.to_string(), name: row.name.to_string() };
+    let definition: CheckDefinition = serde_json::from_str(&row.definition()).ok()?;
+    let naming = Naming { id: row.id().into_owned(), name: row.name.to_string() };
     let mut assigned = assigned(&definition, &naming, programs).ok()?;
-    Arc::get_mut(&mut assigned.definition)?.id = Arc::clone(&row.run).try_into().ok()?;
-    // Share the string with the row.
-    assigned.consul_id = Some(Arc::clone(&row.id));
+    Arc::get_mut(&mut assigned.definition)?.id = row.run.clone().try_into().ok()?;
+    assigned.consul_id = Some(naming.id.into());
     Some(assigned)
 }
 
 /// A check from the configuration, taken from the registry since its row has no definition.
-fn from(held: &registry::Listed, row: &Check) -> Option<Assigned> {
+fn from(held: &registry::Listed, row: CheckRef<'_>) -> Option<Assigned> {
     let check = held.checks.iter().find(|check| check.definition.id.as_str() == &*row.run)?;
     Some(as_assigned(check))
 }
@@ -191,7 +187,7 @@ fn as_assigned(check: &registry::Check) -> Assigned {
     Assigned {
         definition: Arc::clone(&check.definition),
         endpoint: Some(check.target.endpoint().clone()),
-        consul_id: check.consul_id.clone(),
+        consul_id: check.consul_id().map(ArcStr::from),
     }
 }
 
@@ -200,8 +196,8 @@ pub(super) fn run_for<'a>(
     tables: &'a Tables,
     node: &'a str,
     service: &'a str,
-) -> Vec<&'a Arc<Check>> {
-    let is_run = |check: &&Arc<Check>| !check.run.is_empty() && *check.service == *service;
+) -> Vec<CheckRef<'a>> {
+    let is_run = |check: &CheckRef<'_>| !check.run.is_empty() && *check.service() == service;
     if service.is_empty() {
         tables.node_checks(node).filter(is_run).collect()
     } else {

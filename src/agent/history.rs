@@ -126,7 +126,7 @@ impl Agent {
         self.store
             .write(|tx| {
                 let beyond = tx.notes(NAME).filter(|note| *note.name >= *end);
-                let beyond: Vec<_> = beyond.map(|note| Arc::clone(&note.name)).collect();
+                let beyond: Vec<_> = beyond.map(|note| note.name.clone()).collect();
                 for name in beyond {
                     tx.delete(Key::Note(name));
                 }

@@ -3,7 +3,7 @@
 //! As in Consul, maintenance is a critical check of the instance or node, stored beside the checks
 //! that are run. This way it survives a restart. The registry keeps a copy for the observed status.
 
-use std::sync::Arc;
+use arcstr::ArcStr;
 
 use super::{Agent, NODE_MAINTENANCE, SERVICE_MAINTENANCE, refused::Refused, rows};
 use crate::{
@@ -11,7 +11,7 @@ use crate::{
     model::InstanceId,
     registry::UnknownInstance,
     store::{
-        Key, Tables, Tx, Unwritten,
+        CheckRef, Key, Tables, Tx, Unwritten,
         row::{Check, CheckShape, Health, Origin},
     },
 };
@@ -38,7 +38,7 @@ pub enum Unmaintained {
 impl Agent {
     /// Puts an instance into maintenance with a reason, or ends its maintenance with `None`. As in
     /// Consul, the first reason stays until the maintenance ends.
-    pub async fn maintain(&self, id: &str, reason: Option<Arc<str>>) -> Result<(), Unmaintained> {
+    pub async fn maintain(&self, id: &str, reason: Option<ArcStr>) -> Result<(), Unmaintained> {
         let held = self.store.read().instance(&self.node, id).map(|row| row.origin);
         if let Some(origin) = held.filter(|_| self.registry.instance(id).is_none()) {
             self.awake(id, origin).await;
@@ -61,7 +61,7 @@ impl Agent {
 
     /// Puts the whole node into maintenance with a reason, or ends it with `None`. The first reason
     /// stays until then.
-    pub async fn maintain_node(&self, reason: Option<Arc<str>>) -> Result<(), Unwritten> {
+    pub async fn maintain_node(&self, reason: Option<ArcStr>) -> Result<(), Unwritten> {
         let _turn = self.turn.write().await;
         let written = self.store.write(|tx| {
             let reason = self.first_reason(tx, "", reason);
@@ -85,9 +85,9 @@ impl Agent {
     }
 
     /// The reason of maintenance that has begun already, or else this one.
-    fn first_reason(&self, tx: &Tx<'_>, id: &str, reason: Option<Arc<str>>) -> Option<Arc<str>> {
+    fn first_reason(&self, tx: &Tx<'_>, id: &str, reason: Option<ArcStr>) -> Option<ArcStr> {
         let held = tx.check(&self.node, &check_id(id));
-        reason.map(|reason| held.map_or(reason, |held| Arc::clone(&held.notes)))
+        reason.map(|reason| held.map_or(reason, |held| held.notes.clone()))
     }
 
     /// Ends the maintenance that this check stands for.
@@ -111,19 +111,19 @@ impl Agent {
         // The daemon may have had another name, under which its rows still are.
         let id = tables.note(rows::NODE_ID).map(|note| &note.text);
         let names = tables.nodes().filter(|node| Some(&node.id) == id || node.name == self.node);
-        let names: Vec<_> = names.map(|node| Arc::clone(&node.name)).collect();
-        let node = names.iter().find_map(|name| tables.check(name, NODE_MAINTENANCE));
-        let node = node.map(|row| Arc::clone(&row.notes));
-        let checks = names.iter().flat_map(|name| tables.each_check_on(name)).map(|row| &**row);
+        let names: Vec<_> = names.map(|node| node.name.clone()).collect();
+        let node = names.iter().find_map(|name| tables.check_ref(name, NODE_MAINTENANCE));
+        let node = node.map(|row| row.notes.clone());
+        let checks = names.iter().flat_map(|name| tables.each_check_on(name));
         let instances: Vec<_> = taken_out(checks).collect();
         drop(tables);
         self.registry.take_out(node, instances);
     }
 
     /// Writes or deletes the maintenance check of an instance, or of the node if the id is empty.
-    pub(super) fn put_maintenance(&self, tx: &mut Tx<'_>, id: &str, reason: Option<&Arc<str>>) {
+    pub(super) fn put_maintenance(&self, tx: &mut Tx<'_>, id: &str, reason: Option<&ArcStr>) {
         let Some(reason) = reason else {
-            let key = Key::Check(Arc::clone(&self.node), check_id(id).into());
+            let key = Key::Check(self.node.clone(), check_id(id).into());
             tx.delete(key);
             return;
         };
@@ -132,12 +132,12 @@ impl Agent {
         tx.put(Check { since, ..row });
     }
 
-    fn maintenance(&self, id: &str, reason: &Arc<str>, now: Timestamp) -> Check {
+    fn maintenance(&self, id: &str, reason: &ArcStr, now: Timestamp) -> Check {
         let name = if id.is_empty() { "Node Maintenance Mode" } else { "Service Maintenance Mode" };
         let shape = CheckShape {
-            node: Arc::clone(&self.node),
+            node: self.node.clone(),
             name: name.into(),
-            notes: Arc::clone(reason),
+            notes: reason.clone(),
             kind: rows::MAINTENANCE.into(),
             origin: Origin::Agent,
             ..CheckShape::default()
@@ -156,17 +156,19 @@ impl Agent {
 
 /// The instances that these checks put into maintenance, and the reasons.
 pub(super) fn taken_out<'a>(
-    checks: impl IntoIterator<Item = &'a Check>,
-) -> impl Iterator<Item = (InstanceId, Arc<str>)> {
-    checks.into_iter().filter_map(|check| {
-        let id = check.id.strip_prefix(SERVICE_MAINTENANCE)?.parse().ok()?;
-        Some((id, Arc::clone(&check.notes)))
-    })
+    checks: impl IntoIterator<Item = CheckRef<'a>>,
+) -> impl Iterator<Item = (InstanceId, ArcStr)> {
+    checks.into_iter().filter_map(|check| takes_out(&check.id(), &check))
+}
+
+/// The instance that the check with this id puts into maintenance, if any, and the reason.
+pub(super) fn takes_out(id: &str, check: &CheckShape) -> Option<(InstanceId, ArcStr)> {
+    Some((id.strip_prefix(SERVICE_MAINTENANCE)?.parse().ok()?, check.notes.clone()))
 }
 
 /// Whether an instance is in maintenance, by itself or with the whole node.
 pub(super) fn is_out(tables: &Tables, node: &str, instance: &str) -> bool {
-    [instance, ""].iter().any(|out| tables.check(node, &check_id(out)).is_some())
+    [instance, ""].iter().any(|out| tables.check_ref(node, &check_id(out)).is_some())
 }
 
 /// The id of the maintenance check of an instance, or of the node if the id is empty.

@@ -7,17 +7,15 @@
 use std::{
     borrow::Cow,
     collections::{HashMap, HashSet},
-    sync::Arc,
 };
+
+use arcstr::ArcStr;
 
 use super::{ALIVE, key};
 use crate::{
     model::{CheckKey, InstanceId},
     probe::Alias,
-    store::{
-        Tables, folded,
-        row::{Check, Health},
-    },
+    store::{CheckRef, Tables, folded, row::Health},
 };
 
 /// The aliases among the checks that run here.
@@ -27,21 +25,21 @@ pub(super) type Aliases = HashMap<CheckKey, Alias, foldhash::fast::RandomState>;
 pub(super) struct Mirror<'a> {
     pub(super) tables: &'a Tables,
     /// The name of the daemon's own node.
-    pub(super) own: &'a Arc<str>,
+    pub(super) own: &'a ArcStr,
     pub(super) aliases: &'a Aliases,
 }
 
 /// An alias whose target counts, and the place of the one that led to it.
 struct Step<'a> {
     alias: &'a Alias,
-    by: Option<(&'a Check, usize)>,
+    by: Option<(CheckRef<'a>, usize)>,
 }
 
 /// The worst check found so far.
 struct Worst<'a> {
     status: Health,
     /// `None` if the instance that should have checks does not exist.
-    check: Option<&'a Check>,
+    check: Option<CheckRef<'a>>,
     step: usize,
 }
 
@@ -92,7 +90,7 @@ impl<'a> Mirror<'a> {
         &self,
         alias: &'a Alias,
         of_node: bool,
-    ) -> Option<impl Iterator<Item = &'a Check> + use<'a>> {
+    ) -> Option<impl Iterator<Item = CheckRef<'a>> + use<'a>> {
         let node: &'a str = alias.node.as_ref().unwrap_or(self.own);
         let service = alias.service.as_ref().map(InstanceId::as_str);
         if service.is_some_and(|id| self.tables.instance(node, id).is_none()) {
@@ -101,8 +99,8 @@ impl<'a> Mirror<'a> {
         let of_service = service.into_iter().flat_map(|id| self.tables.instance_checks(node, id));
         let is_own = node.eq_ignore_ascii_case(self.own);
         let of_node = of_node.then(|| self.tables.node_checks(node)).into_iter().flatten();
-        let checks = of_node.chain(of_service).map(|check| &**check);
-        Some(checks.filter(move |check| !(is_own && *check.id == *ALIVE)))
+        let checks = of_node.chain(of_service);
+        Some(checks.filter(move |check| !(is_own && *check.id() == *ALIVE)))
     }
 
     /// The node, in lower case, and the instance that an alias follows.
@@ -114,7 +112,7 @@ impl<'a> Mirror<'a> {
         let failing = |name: &str| format!("Aliased check \"{name}\" failing: ");
         let alias = steps[worst.step].alias;
         let mut parts = match (worst.check, &alias.service) {
-            (Some(check), _) => vec![check.output.to_string(), failing(&check.name)],
+            (Some(check), _) => vec![check.output().into_owned(), failing(&check.name)],
             (None, service) => {
                 let id = service.as_ref().map_or("", InstanceId::as_str);
                 let node = alias.node.as_ref().unwrap_or(self.own);

@@ -10,6 +10,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use arcstr::ArcStr;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
@@ -108,15 +109,13 @@ impl Agent {
         keys: Vec<CheckKey>,
         output: Output,
     ) -> Result<(), (Unwritten, Vec<CheckKey>)> {
-        let mut left = keys;
         self.brakes.begin();
-        while !left.is_empty() {
-            let rest = left.split_off(left.len().min(CHUNK));
+        for (done, some) in keys.chunks(CHUNK).enumerate() {
             let (mut told, mut dead) = (Vec::new(), Vec::new());
             let written = self.store.write(|tx| {
                 // Looked up inside the transaction, so that nobody can register another check under
                 // the same key in the meantime.
-                let checks = left.iter().filter_map(|key| self.registry.check(key));
+                let checks = some.iter().filter_map(|key| self.registry.check(key));
                 let mut changed = 0;
                 for check in checks {
                     let Some(status) = self.update(tx, &check, &mut told, output) else {
@@ -139,10 +138,8 @@ impl Agent {
                 }
             }
             if let Err(error) = written {
-                left.extend(rest);
-                return Err((error, left));
+                return Err((error, keys[done * CHUNK..].to_vec()));
             }
-            left = rest;
         }
         Ok(())
     }
@@ -180,10 +177,10 @@ impl Agent {
         when: Output,
     ) -> Option<Health> {
         let (news, facts) = (self.registry.news(), check.slot.read());
-        let held = tx.check(&self.node, &check.public_id()).cloned();
+        let held = tx.check_ref(&self.node, &check.public_id());
         // If the id now belongs to a check of another instance, that check updates the row.
-        let held = held.filter(|held| key(held).as_ref() == Some(&check.key()))?;
-        let name: Arc<str> = rows::mark_name(&held.id).into();
+        let held = held.filter(|held| key(*held).as_ref() == Some(&check.key()))?.unpack();
+        let name: ArcStr = rows::mark_name(&held.id).into();
         let said = self.said(check, &facts);
         match rows::mark(&facts) {
             Some(mark) => drop(tx.put(Note { name, text: mark.into(), ..Note::default() })),
@@ -197,7 +194,7 @@ impl Agent {
         let decision = self.brakes.decide(tx, (check, &facts), &held, told);
         let status = rows::health(decision.status)?;
         let is_said = said.is_some();
-        let mut output = worded(said, &facts, &held, decision.held);
+        let mut output = worded(said, &facts, &held.output, decision.held);
         // A check that has never been judged remains so while its status is held back.
         let judged = held.judged || decision.held.is_none();
         let is_alone = (status, judged) == (held.status, held.judged);
@@ -207,7 +204,7 @@ impl Agent {
             if check.said(&facts).is_none() {
                 said::keep(tx, &held.id, rows::without_note(&output));
             }
-            output = Arc::clone(&held.output);
+            output = held.output.clone();
         } else if is_said {
             said::forget(tx, &held.id);
         }
@@ -218,7 +215,7 @@ impl Agent {
             false => facts.changed.unwrap_or_else(|| tx.now()).millis(),
         };
         let changed = (status != held.status).then_some(status);
-        tx.put(Check { status, judged, since, output, ..Check::clone(&held) });
+        tx.put(Check { status, judged, since, output, ..held });
         changed
     }
 }
@@ -227,10 +224,10 @@ impl Agent {
 pub(super) fn worded(
     said: Option<String>,
     facts: &Facts,
-    held: &Check,
+    published: &str,
     brake: Option<Brake>,
-) -> Arc<str> {
-    let said = said.unwrap_or_else(|| rows::without_note(&held.output).to_owned());
+) -> ArcStr {
+    let said = said.unwrap_or_else(|| rows::without_note(published).to_owned());
     let said = if facts.stale { rows::with_note(&said, facts.last_conclusive) } else { said };
     brake.map_or_else(|| said.as_str().into(), |brake| rows::with_hold(&said, brake).into())
 }

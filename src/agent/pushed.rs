@@ -7,6 +7,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use arcstr::ArcStr;
 use futures_util::{StreamExt as _, future::OptionFuture};
 use tokio::{
     sync::{mpsc, oneshot},
@@ -322,7 +323,7 @@ impl Engine {
         if self.aliases.is_empty() {
             return;
         }
-        let mut nodes: Vec<&Arc<str>> = changed
+        let mut nodes: Vec<&ArcStr> = changed
             .filter_map(|key| match key {
                 Key::Node(node) | Key::Service(node, _) | Key::Check(node, _) => Some(node),
                 Key::Pair(_)

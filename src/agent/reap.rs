@@ -16,13 +16,14 @@
 
 use std::{borrow::Cow, collections::BTreeMap, sync::Arc, time::Duration};
 
+use arcstr::ArcStr;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use super::{
     Agent, key,
-    maintain::{is_out, taken_out},
+    maintain::{is_out, takes_out},
     refused::Refused,
     sidecar,
 };
@@ -31,8 +32,8 @@ use crate::{
     judge::Verdict,
     model::{Registered, Status},
     store::{
-        Key, Tables, Tx, Unwritten, folded,
-        row::{Check, Health, Service, Tombstone},
+        CheckRef, Checked, Key, Tables, Tx, Unwritten, folded,
+        row::{Check, Health, Tombstone},
     },
 };
 
@@ -52,11 +53,11 @@ const WINDOW: Duration = Duration::from_secs(600);
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Round {
     /// Instances to deregister, by id.
-    due: Vec<Arc<str>>,
+    due: Vec<ArcStr>,
     /// The number of instances that are due but held back.
     held: usize,
     /// Deregistered instances that can no longer be restored.
-    forgotten: Vec<Arc<str>>,
+    forgotten: Vec<ArcStr>,
 }
 
 impl Agent {
@@ -88,7 +89,7 @@ impl Agent {
     pub(super) async fn reap_once(&self, started: Timestamp, ages: &Ages) -> Result<(), Unwritten> {
         let round = {
             let tables = self.store.read();
-            let observed = |check: &Check| self.critical_since(check, ages);
+            let observed = |check: CheckRef<'_>| self.critical_since(check, ages);
             plan((&tables, &self.node), started, ages, observed)
         };
         let round = if self.brakes.is_in_doubt() { round.paused() } else { round };
@@ -123,7 +124,7 @@ impl Agent {
 
     /// Since when a check has been observed as critical. `None` if it is not critical, or if its
     /// last result is stale, since it may have recovered.
-    fn critical_since(&self, row: &Check, ages: &Ages) -> Option<Timestamp> {
+    fn critical_since(&self, row: CheckRef<'_>, ages: &Ages) -> Option<Timestamp> {
         let Some(check) = key(row).and_then(|key| self.registry.check(&key)) else {
             return Some(row.since());
         };
@@ -140,19 +141,14 @@ impl Agent {
     }
 
     /// Deregisters an instance and its proxy, if it has still been critical for too long.
-    async fn expire(
-        &self,
-        id: &Arc<str>,
-        started: Timestamp,
-        ages: &Ages,
-    ) -> Result<(), Unwritten> {
+    async fn expire(&self, id: &ArcStr, started: Timestamp, ages: &Ages) -> Result<(), Unwritten> {
         let gone = self
             .store
             .write(|tx| {
                 let Some(service) = tx.instance(&self.node, id).cloned() else { return Ok(None) };
-                let observed = |check: &Check| self.critical_since(check, ages);
-                let is_overdue = |check: &Check| is_overdue(check, started, ages, observed);
-                let is_due = tx.instance_checks(&self.node, id).any(|check| is_overdue(check));
+                let observed = |check: CheckRef<'_>| self.critical_since(check, ages);
+                let is_overdue = |check: CheckRef<'_>| is_overdue(check, started, ages, observed);
+                let is_due = tx.instance_checks(&self.node, id).any(is_overdue);
                 if !is_due || is_out(tx, &self.node, id) || is_mostly_critical(tx, &service.name) {
                     return Ok(None);
                 }
@@ -181,10 +177,10 @@ impl Agent {
 
     /// Deletes an instance and its checks, keeping them in a tombstone.
     pub(super) fn bury(&self, tx: &mut Tx<'_>, id: &str, at: Timestamp) {
-        let Some(service) = tx.instance(&self.node, id).map(|row| Service::clone(row)) else {
+        let Some(service) = tx.instance(&self.node, id).cloned() else {
             return;
         };
-        let checks = tx.instance_checks(&self.node, id).map(|check| Check::clone(check)).collect();
+        let checks = tx.instance_checks(&self.node, id).map(CheckRef::unpack).collect();
         tx.put(Tombstone { service, checks, at: at.millis(), ..Tombstone::default() });
         self.drop_instance(tx, id);
     }
@@ -204,7 +200,8 @@ impl Agent {
                 Ok::<_, Refused>(back)
             })
             .await?;
-        self.registry.take_out(None, taken_out(back.iter().flat_map(|one| &one.checks)));
+        let checks = back.iter().flat_map(|one| &one.checks);
+        self.registry.take_out(None, checks.filter_map(|check| takes_out(&check.id, check)));
         drop(turn);
         for Tombstone { service, .. } in back.iter().map(|one| &**one) {
             self.metrics.registrations.with_label_values(&["restore"]).inc();
@@ -250,14 +247,14 @@ fn plan(
     (tables, node): (&Tables, &str),
     started: Timestamp,
     ages: &Ages,
-    critical_since: impl Fn(&Check) -> Option<Timestamp>,
+    critical_since: impl Fn(CheckRef<'_>) -> Option<Timestamp>,
 ) -> Round {
     let mut round = Round::default();
-    let mut due: BTreeMap<Cow<'_, str>, Vec<(i64, &Arc<str>)>> = BTreeMap::new();
-    for row in tables.each_instance_on(node).filter(|row| row.origin.is_local()) {
-        let checks = tables.instance_checks(node, &row.id);
-        let overdue = checks.filter(|check| is_overdue(check, started, ages, &critical_since));
-        let since = overdue.map(|check| check.since).min();
+    let mut due: BTreeMap<Cow<'_, str>, Vec<(Timestamp, &ArcStr)>> = BTreeMap::new();
+    for instance in tables.each_checked_on(node).filter(|one| one.row.origin.is_local()) {
+        let (row, checks) = (&instance.row, instance.checks());
+        let overdue = checks.filter(|check| is_overdue(*check, started, ages, &critical_since));
+        let since = overdue.map(|check| check.since()).min();
         if let Some(since) = since.filter(|_| !is_out(tables, node, &row.id)) {
             due.entry(folded(&row.name)).or_default().push((since, &row.id));
         }
@@ -271,23 +268,23 @@ fn plan(
         let (gone, missing) = gone(tables, (&name, node), ages);
         instances.sort_unstable();
         instances.truncate(((all + missing) / SHARE).max(1).saturating_sub(gone));
-        round.due.extend(instances.into_iter().map(|(_, id)| Arc::clone(id)));
+        round.due.extend(instances.into_iter().map(|(_, id)| id.clone()));
     }
     let is_old = |at: i64| ages.of(Timestamp::from_millis(at)) >= KEPT;
     round.forgotten = tables
         .tombstones()
         .filter(|tombstone| is_old(tombstone.at))
-        .map(|tombstone| Arc::clone(&tombstone.service.id))
+        .map(|tombstone| tombstone.service.id.clone())
         .collect();
     round
 }
 
 /// Whether more than half of a service's instances are critical, on all nodes together.
 fn is_mostly_critical(tables: &Tables, service: &str) -> bool {
-    let is_critical = |row: &&Arc<Service>| {
-        tables.instance_checks(&row.node, &row.id).any(|check| check.status == Health::Critical)
-    };
-    let (all, critical) = (tables.service(service), tables.service(service).filter(is_critical));
+    let is_critical =
+        |instance: &&Checked| instance.checks().any(|check| check.status == Health::Critical);
+    let (all, critical) =
+        (tables.service(service), tables.checked_service(service).filter(is_critical));
     critical.count() * 2 > all.count()
 }
 
@@ -304,10 +301,10 @@ fn gone(tables: &Tables, (service, node): (&str, &str), ages: &Ages) -> (usize, 
 
 /// Whether a check has been critical for so long that its instance may be deregistered.
 fn is_overdue(
-    check: &Check,
+    check: CheckRef<'_>,
     started: Timestamp,
     ages: &Ages,
-    critical_since: impl Fn(&Check) -> Option<Timestamp>,
+    critical_since: impl Fn(CheckRef<'_>) -> Option<Timestamp>,
 ) -> bool {
     let after = Duration::from_secs(check.deregister_after.into());
     check.status == Health::Critical
@@ -320,7 +317,7 @@ mod tests {
     use super::*;
     use crate::store::{
         Store,
-        row::{CheckShape, Node, Origin, ServiceShape},
+        row::{CheckShape, Node, Origin, Service, ServiceShape},
     };
 
     const HOUR: i64 = 3_600_000;
@@ -332,14 +329,14 @@ mod tests {
         let written = store.write(|tx| {
             tx.put(Node { name: "n".into(), ..Node::default() });
             for n in 0..instances {
-                let id: Arc<str> = format!("web-{n}").into();
+                let id: ArcStr = format!("web-{n}").into();
                 let shape = ServiceShape {
                     node: "n".into(),
                     name: "web".into(),
                     origin: Origin::Agent,
                     ..ServiceShape::default()
                 };
-                tx.put(Service { id: Arc::clone(&id), shape: shape.into(), ..Service::default() });
+                tx.put(Service { id: id.clone(), shape: shape.into(), ..Service::default() });
                 let shape = CheckShape {
                     node: "n".into(),
                     deregister_after: 3600,
@@ -362,7 +359,7 @@ mod tests {
 
     /// Treats the status in the row as the observed one.
     #[expect(clippy::unnecessary_wraps, reason = "of others it may be nothing")]
-    fn seen(check: &Check) -> Option<Timestamp> {
+    fn seen(check: CheckRef<'_>) -> Option<Timestamp> {
         Some(check.since())
     }
 
@@ -432,7 +429,7 @@ mod tests {
     #[tokio::test]
     async fn what_is_observed_to_be_well_does_not_go_and_nobody_while_there_is_doubt() {
         let store = web(10, &[2]).await;
-        let round = |seen: fn(&Check) -> Option<Timestamp>| {
+        let round = |seen: fn(CheckRef<'_>) -> Option<Timestamp>| {
             let long_ago = Timestamp::from_millis(-1000 * HOUR);
             plan((&store.read(), "n"), long_ago, &ages(), seen)
         };
@@ -445,7 +442,7 @@ mod tests {
     async fn the_longest_critical_goes_first_and_our_absence_does_not_count() {
         let store = web(10, &[2, 7, 3]).await;
         let round = |started| plan((&store.read(), "n"), started, &ages(), seen);
-        assert_eq!(round(Timestamp::from_millis(-10 * HOUR)).due, ["web-1".into()]);
+        assert_eq!(round(Timestamp::from_millis(-10 * HOUR)).due, ["web-1"]);
         assert_eq!(round(Timestamp::from_millis(-HOUR / 2)), Round::default());
     }
 

@@ -11,6 +11,8 @@ use std::{
     time::Duration,
 };
 
+use arcstr::ArcStr;
+
 pub use super::refused::Refused;
 use super::{
     Agent,
@@ -57,7 +59,7 @@ struct Put {
     /// Where the previous instance was and where this one is, if they have different owners.
     conflict: Option<[String; 2]>,
     /// The instances that have lost checks to this one.
-    losers: BTreeSet<Arc<str>>,
+    losers: BTreeSet<ArcStr>,
 }
 
 impl Agent {
@@ -79,7 +81,10 @@ impl Agent {
                     .map_err(|error| Refused::Invalid(error.to_string()))?;
                 if let Some(sidecar) = &sidecar {
                     let mut vetted = self.vetted(sidecar, terms)?;
-                    vetted.row.extras.get_or_insert_default().is_sidecar = true;
+                    Arc::make_mut(&mut vetted.row.shape)
+                        .extras
+                        .get_or_insert_default()
+                        .is_sidecar = true;
                     all.push(self.put_instance(tx, vetted, terms)?);
                 }
                 for put in all.iter().filter(|_| terms.replaces_checks) {
@@ -121,7 +126,7 @@ impl Agent {
         let held = tx.instance(&self.node, &row.id).cloned();
         let node = tx.node(&self.node).cloned().unwrap_or_default();
         let is_other = |held: &&Service| !rows::same_owner(&node, held, &row);
-        let before = held.as_deref().filter(is_other).map(|held| rows::place(&node, held));
+        let before = held.as_ref().filter(is_other).map(|held| rows::place(&node, held));
         if let Some(place) = before.clone().filter(|_| terms.respects_owner) {
             self.metrics.registration_conflicts.inc();
             return Err(Refused::Owned { id: row.id.to_string(), place });
@@ -144,7 +149,7 @@ impl Agent {
     }
 
     /// Reports a registration whose rows have been written. Returns the instances to schedule.
-    fn announce(&self, put: Put) -> impl Iterator<Item = Arc<str>> + use<> {
+    fn announce(&self, put: Put) -> impl Iterator<Item = ArcStr> + use<> {
         let Put { row, is_new, conflict, losers, .. } = put;
         tracing::debug!(instance = &*row.id, service = &*row.name, is_new, "Registered");
         if let Some(places) = conflict {
@@ -210,7 +215,7 @@ impl Agent {
 
     /// Deregisters a check. If it stands for maintenance, that ends.
     pub async fn deregister_check(&self, id: &str) -> Result<(), Refused> {
-        let held = self.store.read().check(&self.node, id).cloned();
+        let held = self.store.read().check(&self.node, id);
         if held.is_some_and(|held| held.origin.is_local() && &*held.kind == rows::MAINTENANCE) {
             return self.end_maintenance(id).await;
         }
@@ -219,7 +224,7 @@ impl Agent {
             .write(|tx| {
                 let held = tx.check(&self.node, id).filter(|held| held.origin.is_local());
                 let held = held.ok_or_else(|| Refused::UnknownCheck(id.to_owned()))?;
-                let service = Arc::clone(&held.service);
+                let service = held.service.clone();
                 self.drops(tx, &service);
                 self.drop_check(tx, id);
                 Ok::<_, Refused>(service)
@@ -231,16 +236,18 @@ impl Agent {
 
     /// Records a pushed result. Returns once it is on disk.
     pub async fn hear(&self, id: &str, status: Health, output: &str) -> Result<(), Refused> {
-        let held = self.store.read().check(&self.node, id).cloned();
-        let held = held.filter(|held| held.origin.is_local());
-        let held = held.ok_or_else(|| Refused::UnknownCheck(id.to_owned()))?;
         let untimed = || Refused::NoTtl(id.to_owned());
-        let key = key(&held).ok_or_else(untimed)?;
+        let (key, service, origin, output) = {
+            let tables = self.store.read();
+            let held = tables.check_ref(&self.node, id).filter(|held| held.origin.is_local());
+            let held = held.ok_or_else(|| Refused::UnknownCheck(id.to_owned()))?;
+            let output = bounded(output, rows::max_output(held));
+            (key(held).ok_or_else(untimed)?, held.service().clone(), held.origin, output)
+        };
         if self.registry.check(&key).is_none() {
-            self.awake(&held.service, held.origin).await;
+            self.awake(&service, origin).await;
         }
         let ttl = self.ttl(&key).ok_or_else(untimed)?;
-        let output = bounded(output, rows::max_output(&held));
         // The order to run the check must arrive before its heartbeat.
         self.registry.sent().await;
         let (heard, taken) = Heard::new(key.clone(), status, output);
@@ -249,7 +256,7 @@ impl Agent {
         taken.await.map_err(|_| gone())?;
         let is_told = {
             let tables = self.store.read();
-            tables.check(&self.node, id).is_none_or(|held| held.judged && held.status == status)
+            tables.check_ref(&self.node, id).is_none_or(|held| held.judged && held.status == status)
         };
         if !is_told {
             let told = self.tell(vec![key.clone()]).await;
@@ -265,22 +272,22 @@ impl Agent {
         tx: &mut Tx<'_>,
         given: Given<'_>,
         service: &str,
-        taken: &mut HashSet<Arc<str>>,
-    ) -> Result<Option<Arc<str>>, Refused> {
-        let held = tx.check(&self.node, &given.naming.id).cloned();
+        taken: &mut HashSet<ArcStr>,
+    ) -> Result<Option<ArcStr>, Refused> {
+        let held = tx.check(&self.node, &given.naming.id);
         let assigned = assigned(given.definition, given.naming, self.programs())?;
         vet::destination(&assigned, self.egress.get())?;
-        let run = match held.as_deref().filter(|held| *held.service == *service) {
-            Some(held) if !held.run.is_empty() => Arc::clone(&held.run),
+        let run = match held.as_ref().filter(|held| *held.service == *service) {
+            Some(held) if !held.run.is_empty() => held.run.clone(),
             _ => free(assigned.definition.id.as_str(), taken),
         };
-        taken.insert(Arc::clone(&run));
+        taken.insert(run.clone());
         let row = rows::registered_check(&self.node, (service, run), given, tx.now());
-        tx.put(rows::going_on(row, held.as_deref()));
+        tx.put(rows::going_on(row, held.as_ref()));
         if let Some(Pushed::Ttl(ttl)) = assigned.definition.probe.pushed() {
             self.store_heard(tx, &given.naming.id, ttl);
         }
-        Ok(held.map(|held| Arc::clone(&held.service)).filter(|before| **before != *service))
+        Ok(held.map(|held| held.service.clone()).filter(|before| **before != *service))
     }
 
     /// The time to live of a check; `None` if it has none.
@@ -295,7 +302,7 @@ impl Agent {
     async fn renew(&self, ids: &[String]) {
         let keys: Vec<_> = {
             let tables = self.store.read();
-            ids.iter().filter_map(|id| key(tables.check(&self.node, id)?)).collect()
+            ids.iter().filter_map(|id| key(tables.check_ref(&self.node, id)?)).collect()
         };
         for key in keys {
             if self.ttl(&key).is_some() {
@@ -311,8 +318,8 @@ impl Agent {
     pub(super) fn drop_checks(&self, tx: &mut Tx<'_>, service: &str, kept: &HashSet<&str>) {
         let ids: Vec<_> = tx
             .instance_checks(&self.node, service)
-            .filter(|check| !kept.contains(&*check.id) && !check.run.is_empty())
-            .map(|check| Arc::clone(&check.id))
+            .filter(|check| !kept.contains(&*check.id()) && !check.run.is_empty())
+            .map(|check| check.id().into_owned())
             .collect();
         for id in ids {
             self.drop_check(tx, &id);
@@ -323,27 +330,27 @@ impl Agent {
     pub(super) fn drop_instance(&self, tx: &mut Tx<'_>, id: &str) {
         self.drops(tx, id);
         self.drop_checks(tx, id, &HashSet::new());
-        tx.delete(Key::Service(Arc::clone(&self.node), id.into()));
+        tx.delete(Key::Service(self.node.clone(), id.into()));
     }
 
     pub(super) fn drop_check(&self, tx: &mut Tx<'_>, id: &str) {
         self.forget_silence(tx, id);
         said::forget(tx, id);
         tx.delete(Key::Note(rows::mark_name(id).into()));
-        tx.delete(Key::Check(Arc::clone(&self.node), id.into()));
+        tx.delete(Key::Check(self.node.clone(), id.into()));
     }
 }
 
 /// The scheduler ids of an instance's checks, which they keep when registered again.
-fn runs(tables: &Tables, node: &str, service: &str) -> HashSet<Arc<str>> {
-    run_for(tables, node, service).into_iter().map(|check| Arc::clone(&check.run)).collect()
+fn runs(tables: &Tables, node: &str, service: &str) -> HashSet<ArcStr> {
+    run_for(tables, node, service).into_iter().map(|check| check.run.clone()).collect()
 }
 
 /// An id that is not taken: `base`, with a number appended if necessary.
-pub(super) fn free(base: &str, taken: &HashSet<Arc<str>>) -> Arc<str> {
+pub(super) fn free(base: &str, taken: &HashSet<ArcStr>) -> ArcStr {
     if !taken.contains(base) {
         return base.into();
     }
-    let mut numbered = (2..).map(|n| Arc::<str>::from(consul::numbered(base, n)));
+    let mut numbered = (2..).map(|n| ArcStr::from(consul::numbered(base, n)));
     numbered.find(|name| !taken.contains(name)).unwrap_or_else(|| base.into())
 }

@@ -23,7 +23,7 @@ const SOME: usize = 256;
 const DEPTH: usize = 4;
 
 /// An instance and its row, from which it was derived.
-type Described = (Arc<Service>, Registration);
+type Described = (Service, Registration);
 
 impl Agent {
     /// Schedules everything that was registered through the API before the restart, from its state
@@ -54,7 +54,7 @@ impl Agent {
                 let rest = here.filter(|row| {
                     row.origin == Origin::Agent && self.registry.instance(&row.id).is_none()
                 });
-                (tables.seen(), rest.map(|row| Arc::clone(&row.id)).collect())
+                (tables.seen(), rest.map(|row| row.id.clone()).collect())
             };
             for id in rest.iter().map(|id| &**id).chain([""]) {
                 self.schedule(id).await;
@@ -67,17 +67,20 @@ impl Agent {
 
     /// Sends the registrations of all instances, as described by their rows.
     pub(super) fn describe_all(&self, to: &mpsc::Sender<Vec<Described>>) {
-        let all: Vec<Arc<Service>> = {
+        let all: Vec<_> = {
             let tables = self.store.read();
             let here = tables.each_instance_on(&self.node);
-            here.filter(|row| row.origin == Origin::Agent).cloned().collect()
+            here.filter(|row| row.origin == Origin::Agent).map(|row| row.id.clone()).collect()
         };
         for some in all.chunks(SOME) {
             let described = {
                 let tables = self.store.read();
-                let described = some.iter().filter_map(|row| {
-                    let (registration, _) = self.registration(&tables, &row.id)?;
-                    Some((Arc::clone(row), registration))
+                let described = some.iter().filter_map(|id| {
+                    let row = tables
+                        .instance(&self.node, id)
+                        .filter(|row| row.origin == Origin::Agent)?;
+                    let (registration, _) = self.registration(&tables, id)?;
+                    Some((row.clone(), registration))
                 });
                 described.collect()
             };
@@ -96,7 +99,7 @@ impl Agent {
             let yet = some.into_iter().filter(|(row, _)| self.registry.instance(&row.id).is_none());
             let (still, changed): (Vec<Described>, Vec<Described>) = yet.partition(|(row, _)| {
                 let held = tables.instance(&self.node, &row.id);
-                held.is_some_and(|held| Arc::ptr_eq(held, row))
+                held.is_some_and(|held| held.stamp == row.stamp)
             });
             let ids = still.iter().map(|(row, _)| &row.id);
             self.remind(&tables, ids.flat_map(|id| run_for(&tables, &self.node, id)));

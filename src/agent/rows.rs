@@ -2,6 +2,9 @@
 
 use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 
+use arcstr::ArcStr;
+use ecow::{EcoString, eco_format};
+
 use super::{ALIVE, CONSUL, CONSUL_VERSION, SERVER_PORT, pushed::MAX_OUTPUT};
 use crate::{
     clock::Timestamp,
@@ -11,8 +14,12 @@ use crate::{
     probe::{Endpoint, Host, Protocol},
     publish::Brake,
     registry::{self, Assigned},
-    store::row::{
-        Check, CheckShape, Extras, Health, Map, Node, Origin, Place, Service, ServiceShape, Weights,
+    store::{
+        CheckRef,
+        row::{
+            Check, CheckShape, Extras, Health, Map, Node, Origin, Place, Service, ServiceShape,
+            Weights,
+        },
     },
 };
 
@@ -26,17 +33,16 @@ pub(super) const NODE_INSTANCE: &str = "_node";
 pub(super) const MAINTENANCE: &str = "maintenance";
 
 /// The daemon's own node.
-pub(super) fn own_node(name: &Arc<str>, id: Arc<str>, address: IpAddr) -> Node {
-    let address: Arc<str> = address.to_string().into();
+pub(super) fn own_node(name: &ArcStr, id: ArcStr, address: IpAddr) -> Node {
+    let address: ArcStr = address.to_string().into();
     let (lan, wan) =
         if address.contains(':') { ("lan_ipv6", "wan_ipv6") } else { ("lan_ipv4", "wan_ipv4") };
-    let tagged: Map =
-        ["lan", lan, "wan", wan].map(|kind| (kind.into(), Arc::clone(&address))).into();
+    let tagged: Map = ["lan", lan, "wan", wan].map(|kind| (kind.into(), address.clone())).into();
     let meta: Map = [("consul-network-segment", ""), ("consul-version", CONSUL_VERSION)]
         .map(|(key, value)| (key.into(), value.into()))
         .into();
     Node {
-        name: Arc::clone(name),
+        name: name.clone(),
         id,
         address,
         tagged_addresses: Some(tagged),
@@ -46,18 +52,17 @@ pub(super) fn own_node(name: &Arc<str>, id: Arc<str>, address: IpAddr) -> Node {
 }
 
 /// The service under which Consul registers itself.
-pub(super) fn own_service(node: &Arc<str>) -> Service {
-    let shape =
-        ServiceShape { node: Arc::clone(node), name: CONSUL.into(), ..ServiceShape::default() };
+pub(super) fn own_service(node: &ArcStr) -> Service {
+    let shape = ServiceShape { node: node.clone(), name: CONSUL.into(), ..ServiceShape::default() };
     Service { id: CONSUL.into(), port: SERVER_PORT, shape: shape.into(), ..Service::default() }
 }
 
 /// The check that reports the node as alive.
-pub(super) fn alive(node: &Arc<str>, now: Timestamp) -> Check {
+pub(super) fn alive(node: &ArcStr, now: Timestamp) -> Check {
     let name = "Serf Health Status".into();
     Check {
         id: ALIVE.into(),
-        shape: CheckShape { node: Arc::clone(node), name, ..CheckShape::default() }.into(),
+        shape: CheckShape { node: node.clone(), name, ..CheckShape::default() }.into(),
         status: Health::Passing,
         judged: true,
         since: now.millis(),
@@ -67,9 +72,9 @@ pub(super) fn alive(node: &Arc<str>, now: Timestamp) -> Check {
 }
 
 /// An instance from the configuration.
-pub(super) fn service(node: &Arc<str>, instance: &registry::Instance) -> Service {
+pub(super) fn service(node: &ArcStr, instance: &registry::Instance) -> Service {
     let shape = ServiceShape {
-        node: Arc::clone(node),
+        node: node.clone(),
         name: instance.service.shared(),
         tags: Arc::clone(&instance.tags),
         origin: Origin::Config,
@@ -86,27 +91,27 @@ pub(super) fn service(node: &Arc<str>, instance: &registry::Instance) -> Service
 }
 
 /// The id of a check from the configuration, as shown in the Consul API.
-pub(super) fn public_id(instance: &registry::Instance, assigned: &Assigned) -> Arc<str> {
+pub(super) fn public_id(instance: &registry::Instance, assigned: &Assigned) -> ArcStr {
     match &assigned.consul_id {
-        Some(id) => Arc::clone(id),
+        Some(id) => id.clone(),
         None => format!("{}:{}", instance.id, assigned.definition.id).into(),
     }
 }
 
 /// A check from the configuration, before its first result.
 pub(super) fn check(
-    node: &Arc<str>,
+    node: &ArcStr,
     instance: &registry::Instance,
     assigned: &Assigned,
     now: Timestamp,
 ) -> Check {
     let (definition, service) = (&assigned.definition, instance.service.as_str());
     let is_asked = definition.probe.pushed().is_none();
-    let shown = |time| if is_asked { Time(time).to_string().into() } else { Arc::default() };
+    let shown = |time| if is_asked { Time(time).to_string().into() } else { ArcStr::new() };
     let shape = CheckShape {
-        node: Arc::clone(node),
+        node: node.clone(),
         name: match &definition.name {
-            Some(name) => Arc::clone(name),
+            Some(name) => name.clone(),
             None => format!("Service '{service}' check").into(),
         },
         run: definition.id.shared(),
@@ -122,7 +127,7 @@ pub(super) fn check(
         service: instance.id.shared(),
         status: health(assigned.definition.initial).unwrap_or_default(),
         since: now.millis(),
-        output: if is_asked { NOTHING_YET.into() } else { Arc::default() },
+        output: if is_asked { NOTHING_YET.into() } else { ArcStr::new() },
         shape: shape.into(),
         ..Check::default()
     }
@@ -130,7 +135,7 @@ pub(super) fn check(
 
 /// An instance registered through the API; `None` if it has no name.
 pub(super) fn registered(
-    node: &Arc<str>,
+    node: &ArcStr,
     definition: &ServiceDefinition,
     token: u64,
 ) -> Option<Service> {
@@ -155,10 +160,11 @@ pub(super) fn registered(
         token,
     };
     let shape = ServiceShape {
-        node: Arc::clone(node),
+        node: node.clone(),
         name: definition.name.as_ref()?.shared(),
         tags: definition.tags.iter().map(|tag| tag.as_str().into()).collect(),
         weights: Weights { passing: bounded(weights.passing), warning: bounded(weights.warning) },
+        extras: (extras != Extras::default()).then(|| Box::new(extras)),
         origin: Origin::Agent,
     };
     Some(Service {
@@ -166,7 +172,6 @@ pub(super) fn registered(
         address: definition.address.as_ref().map(host).unwrap_or_default(),
         port: definition.port,
         meta: Arc::new(pairs(&definition.meta)),
-        extras: (extras != Extras::default()).then(|| Box::new(extras)),
         shape: shape.into(),
         ..Service::default()
     })
@@ -188,18 +193,18 @@ pub(super) struct Given<'a> {
 
 /// A check registered through the API, with its initial status.
 pub(super) fn registered_check(
-    node: &Arc<str>,
-    (service, run): (&str, Arc<str>),
+    node: &ArcStr,
+    (service, run): (&str, ArcStr),
     Given { definition, naming, unset }: Given<'_>,
     now: Timestamp,
 ) -> Check {
-    let shown = |time: Option<Time>| -> Arc<str> {
+    let shown = |time: Option<Time>| -> ArcStr {
         let given = time.filter(|time| !time.is_zero());
         given.map_or_else(|| unset.into(), |time| time.to_string().into())
     };
     let deregister_after = definition.deregister_after().map_or(0, |after| after.as_secs());
     let shape = CheckShape {
-        node: Arc::clone(node),
+        node: node.clone(),
         name: naming.name.as_str().into(),
         run,
         notes: definition.notes.as_deref().unwrap_or_default().into(),
@@ -226,12 +231,13 @@ pub(super) fn registered_check(
 }
 
 /// Most bytes of pushed output that are kept for a check.
-pub(super) fn max_output(check: &Check) -> usize {
+pub(super) fn max_output(check: CheckRef<'_>) -> usize {
     // Few checks set it, and heartbeats are frequent, so avoid parsing the definition.
-    if !check.definition.contains("output_max_size") {
+    let definition = check.definition();
+    if !definition.contains("output_max_size") {
         return MAX_OUTPUT;
     }
-    let definition: CheckDefinition = serde_json::from_str(&check.definition).unwrap_or_default();
+    let definition: CheckDefinition = serde_json::from_str(&definition).unwrap_or_default();
     definition.max_output().into()
 }
 
@@ -257,7 +263,7 @@ pub(super) fn place(node: &Node, row: &Service) -> String {
 }
 
 /// The address of an instance: its own, or else that of its node.
-fn address<'a>(row: &'a Service, node: &'a Node) -> &'a Arc<str> {
+fn address<'a>(row: &'a Service, node: &'a Node) -> &'a str {
     if row.address.is_empty() { &node.address } else { &row.address }
 }
 
@@ -269,8 +275,8 @@ pub(super) fn instance_id(service: &str) -> &str {
 /// Converts an instance for the registry; `None` if its id or names are not valid there.
 pub(super) fn instance(row: &Service, node: &Node) -> Option<registry::Instance> {
     Some(registry::Instance {
-        id: Arc::clone(&row.id).try_into().ok()?,
-        service: Arc::clone(&row.name).try_into().ok()?,
+        id: row.id.clone().try_into().ok()?,
+        service: row.name.clone().try_into().ok()?,
         endpoint: Endpoint { host: Host::as_written(address(row, node)), port: row.port },
         tags: Arc::clone(&row.tags),
         meta: Arc::clone(&row.meta),
@@ -288,10 +294,10 @@ pub(super) fn node_instance(node: &Node) -> Option<registry::Instance> {
     })
 }
 
-fn host(host: &Host) -> Arc<str> {
+fn host(host: &Host) -> EcoString {
     match host {
-        Host::Ip(ip) => ip.to_string().into(),
-        Host::Name(name) => Arc::from(&**name),
+        Host::Ip(ip) => eco_format!("{ip}"),
+        Host::Name(name) => name.as_str().into(),
     }
 }
 
@@ -305,7 +311,7 @@ pub(super) fn going_on(row: Check, held: Option<&Check>) -> Check {
             status: if held.status == Health::Other { Health::Critical } else { held.status },
             judged: held.judged,
             since: held.since,
-            output: Arc::clone(&held.output),
+            output: held.output.clone(),
             ..row
         },
         None => row,
@@ -313,18 +319,18 @@ pub(super) fn going_on(row: Check, held: Option<&Check>) -> Check {
 }
 
 /// Whether the results of a check are pushed.
-pub(super) fn is_told(check: &Check) -> bool {
+pub(super) fn is_told(check: CheckRef<'_>) -> bool {
     [Protocol::Ttl, Protocol::Alias].iter().any(|pushed| *check.kind == *pushed.as_str())
 }
 
 /// The published verdict, if the check has been judged.
-pub(super) fn verdict(check: &Check) -> Option<Verdict> {
-    check.judged.then(|| told(check))
+pub(super) fn verdict(check: CheckRef<'_>) -> Option<Verdict> {
+    check.judged.then(|| told(check.status))
 }
 
 /// The published status of a row, whoever wrote it.
-pub(super) fn told(check: &Check) -> Verdict {
-    match check.status {
+pub(super) fn told(status: Health) -> Verdict {
+    match status {
         Health::Passing => Verdict::Passing,
         Health::Warning => Verdict::Warning,
         Health::Critical | Health::Other => Verdict::Critical,
@@ -395,13 +401,13 @@ pub(super) fn with_hold(output: &str, brake: Brake) -> String {
 }
 
 /// Whether the published status differs from the observed one.
-pub(super) fn is_held(check: &Check) -> bool {
-    check.output.contains(HELD)
+pub(super) fn is_held(check: CheckRef<'_>) -> bool {
+    check.output().contains(HELD)
 }
 
 /// Whether the guard holds back a failure of this check.
-pub(super) fn is_guarded(check: &Check) -> bool {
-    told(check) != Verdict::Critical && is_held(check)
+pub(super) fn is_guarded(check: CheckRef<'_>) -> bool {
+    told(check.status) != Verdict::Critical && is_held(check)
 }
 
 /// Whether two outputs have the same notes but differ otherwise.
@@ -447,7 +453,7 @@ mod tests {
         let bare = row(r#"{"tcp":"10.0.0.1:80","interval":"10s"}"#);
         assert_eq!((&bare.status, bare.judged, bare.since), (&Health::Critical, false, 7000));
         let defined = row(r#"{"tcp":"10.0.0.1:80","interval":"10s","status":"passing"}"#);
-        assert_eq!((&defined.status, verdict(&defined)), (&Health::Passing, None));
+        assert_eq!((&defined.status, defined.judged), (&Health::Passing, false));
         assert_eq!((&*defined.interval, &*defined.timeout), ("10s", "10s"));
     }
 

@@ -5,7 +5,9 @@
 //! in a note, which wakes no reader. Should the daemon be killed meanwhile, the next one publishes it.
 //! The same goes for the last output of a probe in favour of a status, if later ones are not.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
+
+use arcstr::ArcStr;
 
 use super::{Agent, rows};
 use crate::{
@@ -19,7 +21,7 @@ use crate::{
 /// The prefix of notes with the output of a heartbeat.
 pub(super) const SAID: &str = "said/";
 
-fn name(check: &str) -> Arc<str> {
+fn name(check: &str) -> ArcStr {
     format!("{SAID}{check}").into()
 }
 
@@ -44,7 +46,7 @@ impl Agent {
         ttl: Duration,
     ) -> Result<(), Unwritten> {
         let written = self.store.write(|tx| {
-            let row = tx.check(&self.node, id).cloned();
+            let row = tx.check(&self.node, id);
             // Read here, since there may have been later heartbeats.
             let said =
                 self.registry.check(key).and_then(|check| self.said(&check, &check.slot.read()));
@@ -67,11 +69,11 @@ impl Agent {
         let said: Vec<_> = tx.notes(SAID).cloned().collect();
         for note in said {
             let id = note.name.strip_prefix(SAID).unwrap_or_default();
-            if let Some(row) = tx.check(&self.node, id).cloned() {
+            if let Some(row) = tx.check(&self.node, id) {
                 let output = rows::with_said(&row.output, &note.text).into();
                 tx.put(Check { output, ..Check::clone(&row) });
             }
-            tx.delete(Key::Note(Arc::clone(&note.name)));
+            tx.delete(Key::Note(note.name.clone()));
         }
     }
 }

@@ -21,7 +21,7 @@ pub(super) fn port(tables: &Tables, node: &str, id: &str) -> u16 {
 /// The id of the proxy that was registered along with an instance, if it is still there.
 pub(super) fn of(tables: &Tables, node: &str, id: &str) -> Option<String> {
     let sidecar = sidecar_id(id);
-    tables.instance(node, &sidecar).is_some_and(|row| is_marked(row)).then_some(sidecar)
+    tables.instance(node, &sidecar).is_some_and(is_marked).then_some(sidecar)
 }
 
 /// The same for an instance that has been deregistered for being critical.

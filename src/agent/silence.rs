@@ -12,6 +12,7 @@ use std::{
     time::Duration,
 };
 
+use arcstr::ArcStr;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
@@ -51,7 +52,7 @@ struct State {
     since: Instant,
     /// How long checks had been silent when the daemon started, by id. Each is removed when its
     /// check runs again.
-    before: HashMap<Arc<str>, Duration>,
+    before: HashMap<ArcStr, Duration>,
 }
 
 impl Default for Silence {
@@ -84,12 +85,12 @@ impl Agent {
     /// Reads how long checks had been silent when the daemon stopped.
     pub(super) fn recall_silence(&self, tx: &Tx<'_>) {
         let uptime = time(tx, UPTIME).unwrap_or_default();
-        let mut before: HashMap<Arc<str>, _> = HashMap::new();
+        let mut before: HashMap<ArcStr, _> = HashMap::new();
         for note in tx.notes(HEARD) {
             let check = note.name.strip_prefix(HEARD).unwrap_or_default();
             before.insert(check.into(), uptime.saturating_sub(parsed(note)));
         }
-        before.retain(|check, _| tx.check(&self.node, check).is_some());
+        before.retain(|check, _| tx.check_ref(&self.node, check).is_some());
         *self.silence.state() = State { uptime, since: Instant::now(), before };
     }
 

@@ -56,11 +56,8 @@ impl Agent {
         let services = tables.each_instance_on(&self.node);
         let services = services.filter(|row| row.origin == Origin::Catalog && *row.id != *CONSUL);
         let checks = tables.each_check_on(&self.node);
-        let checks = checks.filter(|row| row.origin == Origin::Catalog && *row.id != *ALIVE);
-        let services =
-            services.map(|row| Key::Service(Arc::clone(&self.node), Arc::clone(&row.id)));
-        services
-            .chain(checks.map(|row| Key::Check(Arc::clone(&self.node), Arc::clone(&row.id))))
-            .collect()
+        let checks = checks.filter(|row| row.origin == Origin::Catalog && row.id() != ALIVE);
+        let services = services.map(|row| Key::Service(self.node.clone(), row.id.clone()));
+        services.chain(checks.map(|row| Key::Check(self.node.clone(), row.id().into()))).collect()
     }
 }

@@ -190,13 +190,30 @@ impl Rig {
 
     #[track_caller]
     fn row(&self, check: &str) -> Check {
-        Check::clone(self.store.read().check(&self.agent.node, check).unwrap())
+        self.store.read().check(&self.agent.node, check).unwrap()
+    }
+
+    /// The rows of all checks, ordered by id.
+    fn rows(&self) -> Vec<Check> {
+        let mut all: Vec<_> = self.store.read().each_check().map(CheckRef::unpack).collect();
+        all.sort_by_key(|row| row.id.clone());
+        all
+    }
+
+    /// A row as the agent shows it.
+    fn freshest(&self, check: &str) -> Check {
+        let (row, tables) = (self.row(check), self.store.read());
+        let fresh = self.agent.freshest(tables.check_ref(&self.agent.node, check).unwrap());
+        fresh.map_or(row.clone(), |(status, output)| Check { status, output, ..row })
+    }
+
+    fn key(&self, check: &str) -> CheckKey {
+        key(self.store.read().check_ref(&self.agent.node, check).unwrap()).unwrap()
     }
 
     /// The ids of the checks of an instance; of the node if it is empty.
     fn checks(&self, instance: &str) -> Vec<String> {
-        let tables = self.store.read();
-        let of = tables.checks_on(&self.agent.node);
+        let of = self.rows().into_iter().filter(|row| row.node == self.agent.node);
         let of = of.filter(|row| *row.service == *instance && &*row.id != ALIVE);
         of.map(|row| row.id.to_string()).collect()
     }
@@ -240,14 +257,14 @@ impl Rig {
         let tables = self.store.read();
         let mut all = BTreeMap::new();
         let run: Vec<_> =
-            tables.checks_on(&self.agent.node).filter(|row| !row.run.is_empty()).collect();
+            tables.each_check_on(&self.agent.node).filter(|row| !row.run.is_empty()).collect();
         let checks = |of: &str| {
             let mut checks: Vec<_> = run
                 .iter()
-                .filter(|row| *row.service == *of)
+                .filter(|row| row.service() == of)
                 .map(|row| {
-                    let assigned = follow::again(row, self.agent.programs()).unwrap();
-                    format!("{} {} {}", row.run, row.id, described(&assigned.definition))
+                    let assigned = follow::again(*row, self.agent.programs()).unwrap();
+                    format!("{} {} {}", row.run, row.id(), described(&assigned.definition))
                 })
                 .collect();
             checks.sort();

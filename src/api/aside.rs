@@ -11,6 +11,7 @@ use std::{
     time::Duration,
 };
 
+use arcstr::ArcStr;
 use bytes::Bytes;
 use http::StatusCode;
 use tokio::{
@@ -21,7 +22,10 @@ use tokio::{
 };
 
 use super::router::Refusal;
-use crate::store::row::{Check, Coordinate, Node, Pair, Service, Session};
+use crate::store::{
+    PackedCheck,
+    row::{Coordinate, Node, Pair, Service, Session},
+};
 
 /// The size in bytes from which a response is large.
 const LARGE: usize = 256 << 10;
@@ -141,13 +145,13 @@ impl Shown for bool {
     }
 }
 
-impl Shown for str {
+impl Shown for ArcStr {
     fn size(&self) -> usize {
         self.len() + 3
     }
 }
 
-impl<T: Shown + ?Sized> Shown for Arc<T> {
+impl<T: Shown> Shown for Arc<T> {
     fn size(&self) -> usize {
         T::size(self)
     }
@@ -190,9 +194,9 @@ impl Shown for Service {
     }
 }
 
-impl Shown for Check {
+impl Shown for PackedCheck {
     fn size(&self) -> usize {
-        400 + self.output.len() + self.notes.len() + self.definition.len()
+        400 + self.text_size()
     }
 }
 

@@ -281,11 +281,11 @@ impl Out {
         }
         let labels = &mut self.scratch;
         labels.clear();
-        push_label(labels, "target", check.instance.id.as_str());
+        push_label(labels, "target", check.instance.as_str());
         let address = check.target.destination().unwrap_or(check.target.endpoint());
         push_label_of(labels, "address", address);
         for (name, key) in metadata {
-            if let Some(value) = check.instance.meta.get(key.as_str()) {
+            if let Some(value) = check.meta.get(key.as_str()) {
                 let value: String = value.chars().take(MAX_LABEL_VALUE).collect();
                 push_label(labels, name, &value);
             }

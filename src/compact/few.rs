@@ -1,6 +1,10 @@
 //! A list that usually has at most one element.
 
-use std::{mem, ops::Deref, slice};
+use std::{
+    mem,
+    ops::{Deref, DerefMut},
+    slice,
+};
 
 /// A list that usually has at most one element, and then needs no allocation.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -11,7 +15,7 @@ pub enum Few<T> {
     /// One element.
     One(T),
     /// Two or more elements.
-    Many(Box<Vec<T>>),
+    Many(Vec<T>),
 }
 
 impl<T> Deref for Few<T> {
@@ -26,109 +30,65 @@ impl<T> Deref for Few<T> {
     }
 }
 
-impl<T> Few<T> {
-    /// Inserts an element in the order of its key, replacing one with the same key.
-    pub fn put<K: Ord + ?Sized>(&mut self, one: T, key: impl Fn(&T) -> &K) {
-        let place = self.binary_search_by(|held| key(held).cmp(key(&one)));
-        match (place, &mut *self) {
-            (_, Self::None) => *self = Self::One(one),
-            (Ok(place), Self::Many(many)) => many[place] = one,
-            (Err(place), Self::Many(many)) => many.insert(place, one),
-            (Ok(_), Self::One(held)) => *held = one,
-            (Err(place), Self::One(_)) => {
-                let Self::One(held) = mem::take(self) else { return };
-                let mut both = vec![held];
-                both.insert(place, one);
-                *self = Self::Many(Box::new(both));
-            }
-        }
-    }
-
-    /// Keeps only the elements for which `is_kept` returns true.
-    pub fn retain(&mut self, is_kept: impl FnMut(&T) -> bool) {
+impl<T> DerefMut for Few<T> {
+    fn deref_mut(&mut self) -> &mut [T] {
         match self {
-            Self::None => {}
-            Self::One(one) => {
-                let mut is_kept = is_kept;
-                if !is_kept(one) {
-                    *self = Self::None;
-                }
-            }
-            Self::Many(many) => {
-                many.retain(is_kept);
-                if many.len() < 2 {
-                    *self = many.pop().map_or(Self::None, Self::One);
-                }
-            }
+            Self::None => &mut [],
+            Self::One(one) => slice::from_mut(one),
+            Self::Many(many) => many,
         }
     }
 }
 
-impl<T> From<Vec<T>> for Few<T> {
-    fn from(mut all: Vec<T>) -> Self {
-        if all.len() < 2 {
-            return all.pop().map_or(Self::None, Self::One);
-        }
-        all.shrink_to_fit();
-        Self::Many(Box::new(all))
+impl<T> Few<T> {
+    /// Inserts an element at a place, which must not be beyond the end.
+    pub fn insert(&mut self, at: usize, new: T) {
+        *self = match mem::take(self) {
+            Self::None => Self::One(new),
+            Self::One(held) => Self::Many(if at == 0 { vec![new, held] } else { vec![held, new] }),
+            Self::Many(mut many) => {
+                many.insert(at, new);
+                Self::Many(many)
+            }
+        };
     }
-}
 
-impl<'a, T> IntoIterator for &'a Few<T> {
-    type Item = &'a T;
-    type IntoIter = slice::Iter<'a, T>;
-
-    fn into_iter(self) -> Self::IntoIter {
-        self.iter()
+    /// Removes the element at a place, where there must be one.
+    pub fn remove(&mut self, at: usize) {
+        if let Self::Many(mut many) = mem::take(self) {
+            many.remove(at);
+            *self = <[T; 1]>::try_from(many).map_or_else(Self::Many, |[one]| Self::One(one));
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use super::*;
 
-    fn of(texts: &[&str]) -> Few<String> {
+    fn of(inserted: &[(usize, char)]) -> Few<char> {
         let mut few = Few::default();
-        for text in texts {
-            few.put((*text).to_owned(), String::as_str);
+        for (at, new) in inserted {
+            few.insert(*at, *new);
         }
         few
     }
 
     #[test]
     fn it_keeps_its_order_whatever_comes_first() {
-        assert_eq!(*of(&["b", "a", "c", "a"]), ["a", "b", "c"]);
-        assert_eq!(*of(&["a", "b", "b"]), ["a", "b"]);
-        assert_eq!(*of(&["b", "b"]), ["b"]);
-        assert_eq!(*of(&[]), [""; 0]);
+        assert_eq!(*of(&[(0, 'b'), (0, 'a'), (2, 'c')]), ['a', 'b', 'c']);
+        assert_eq!(*of(&[(0, 'a'), (1, 'c'), (1, 'b')]), ['a', 'b', 'c']);
+        assert_eq!(of(&[(0, 'a')]), Few::One('a'));
     }
 
     #[test]
     fn what_goes_leaves_one_or_none_without_an_allocation() {
-        let mut few = of(&["a", "b", "c"]);
-        few.retain(|text| text == "b");
-        assert_eq!(few, Few::One("b".to_owned()));
-        few.retain(|_| true);
-        assert_eq!(few, of(&["b"]));
-        few.retain(|_| false);
-        assert!(matches!(few, Few::None) && few.is_empty());
-        let mut many = of(&["a", "b"]);
-        many.retain(|_| false);
-        assert_eq!(many, Few::None);
-    }
-
-    #[test]
-    fn a_list_becomes_the_same() {
-        for texts in [&[][..], &["a"], &["a", "b"]] {
-            let list: Vec<String> = texts.iter().map(|text| (*text).to_owned()).collect();
-            assert_eq!(Few::from(list), of(texts));
-        }
-    }
-
-    #[test]
-    fn it_takes_two_words() {
-        assert_eq!(size_of::<Few<Arc<u8>>>(), 16);
+        let mut few = of(&[(0, 'a'), (1, 'b'), (2, 'c')]);
+        few.remove(2);
+        assert_eq!(*few, ['a', 'b']);
+        few.remove(0);
+        assert_eq!(few, Few::One('b'));
+        few.remove(0);
+        assert_eq!(few, Few::None);
     }
 }

@@ -1,22 +1,23 @@
 //! A compact map from strings to strings.
 
-use std::{collections::BTreeMap, fmt, ops::Index, slice, sync::Arc};
+use std::{collections::BTreeMap, fmt, ops::Index, slice};
 
+use arcstr::ArcStr;
 use serde::{
     Deserialize, Deserializer, Serialize, Serializer,
     de::{MapAccess, Visitor},
 };
 
-type Pair = (Arc<str>, Arc<str>);
+type Pair = (ArcStr, ArcStr);
 
-/// An immutable map from names to strings, ordered by name. With two entries it takes 64 bytes,
-/// whereas a single leaf of a `BTreeMap` takes 384.
+/// An immutable map from names to strings, ordered by name. With two entries it takes 32 bytes,
+/// whereas a single leaf of a `BTreeMap` takes 192.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Pairs(Box<[Pair]>);
 
 impl Pairs {
     /// The string with this name.
-    pub fn get(&self, name: &str) -> Option<&Arc<str>> {
+    pub fn get(&self, name: &str) -> Option<&ArcStr> {
         let place = self.0.binary_search_by(|(held, _)| (**held).cmp(name)).ok()?;
         Some(&self.0[place].1)
     }
@@ -42,7 +43,7 @@ impl Pairs {
     }
 
     /// All names and strings, to be replaced by equal ones that are shared.
-    pub fn texts_mut(&mut self) -> impl Iterator<Item = &mut Arc<str>> {
+    pub fn texts_mut(&mut self) -> impl Iterator<Item = &mut ArcStr> {
         self.0.iter_mut().flat_map(|(name, text)| [name, text])
     }
 }
@@ -52,7 +53,7 @@ impl Pairs {
 pub struct Iter<'a>(slice::Iter<'a, Pair>);
 
 impl<'a> Iterator for Iter<'a> {
-    type Item = (&'a Arc<str>, &'a Arc<str>);
+    type Item = (&'a ArcStr, &'a ArcStr);
 
     fn next(&mut self) -> Option<Self::Item> {
         self.0.next().map(|(name, text)| (name, text))
@@ -66,7 +67,7 @@ impl<'a> Iterator for Iter<'a> {
 impl ExactSizeIterator for Iter<'_> {}
 
 impl<'a> IntoIterator for &'a Pairs {
-    type Item = (&'a Arc<str>, &'a Arc<str>);
+    type Item = (&'a ArcStr, &'a ArcStr);
     type IntoIter = Iter<'a>;
 
     fn into_iter(self) -> Iter<'a> {
@@ -75,9 +76,9 @@ impl<'a> IntoIterator for &'a Pairs {
 }
 
 impl Index<&str> for Pairs {
-    type Output = Arc<str>;
+    type Output = ArcStr;
 
-    fn index(&self, name: &str) -> &Arc<str> {
+    fn index(&self, name: &str) -> &ArcStr {
         self.get(name).expect("whoever indexes knows that the name is there")
     }
 }
@@ -103,8 +104,8 @@ impl<const N: usize> From<[Pair; N]> for Pairs {
     }
 }
 
-impl From<BTreeMap<Arc<str>, Arc<str>>> for Pairs {
-    fn from(map: BTreeMap<Arc<str>, Arc<str>>) -> Self {
+impl From<BTreeMap<ArcStr, ArcStr>> for Pairs {
+    fn from(map: BTreeMap<ArcStr, ArcStr>) -> Self {
         map.into_iter().collect()
     }
 }
@@ -149,7 +150,7 @@ mod tests {
         #[test]
         fn it_holds_what_a_tree_holds(given in prop::collection::vec(("[a-c]{0,2}", "[xy]?"), 0..8)) {
             let shared = given.iter().map(|(name, text)| (name.as_str().into(), text.as_str().into()));
-            let tree: BTreeMap<Arc<str>, Arc<str>> = shared.clone().collect();
+            let tree: BTreeMap<ArcStr, ArcStr> = shared.clone().collect();
             let pairs: Pairs = shared.collect();
             prop_assert!(pairs.iter().eq(tree.iter()));
             prop_assert_eq!(pairs.len(), tree.len());

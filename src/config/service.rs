@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, iter, num::NonZeroU16, sync::Arc};
 
+use arcstr::ArcStr;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -72,19 +73,19 @@ pub struct Endpointed {
 
 /// Stores repeated strings only once.
 #[derive(Debug, Default)]
-pub(super) struct Interner(HashSet<Arc<str>>);
+pub(super) struct Interner(HashSet<ArcStr>);
 
 impl Interner {
-    pub(super) fn get(&mut self, text: &str) -> Arc<str> {
+    pub(super) fn get(&mut self, text: &str) -> ArcStr {
         if let Some(known) = self.0.get(text) {
-            return Arc::clone(known);
+            return known.clone();
         }
-        let text: Arc<str> = text.into();
-        self.0.insert(Arc::clone(&text));
+        let text: ArcStr = text.into();
+        self.0.insert(text.clone());
         text
     }
 
-    pub(super) fn tags(&mut self, tags: &[String]) -> Vec<Arc<str>> {
+    pub(super) fn tags(&mut self, tags: &[String]) -> Vec<ArcStr> {
         tags.iter().map(|tag| self.get(tag)).collect()
     }
 
@@ -93,7 +94,7 @@ impl Interner {
     }
 }
 
-type Meta = BTreeMap<Arc<str>, Arc<str>>;
+type Meta = BTreeMap<ArcStr, ArcStr>;
 
 /// All registrations so far, across all files.
 #[derive(Debug, Default)]
@@ -234,7 +235,7 @@ fn define(reader: &mut Reader<'_>, known: &Checks, nodes: &[Node], common: Commo
 struct Template<'a> {
     /// `None` if the service is invalid. Its instances are then only read to report their problems.
     name: Option<ServiceName>,
-    tags: Arc<[Arc<str>]>,
+    tags: Arc<[ArcStr]>,
     meta: Arc<Pairs>,
     checks: Checks,
     common: Common<'a>,
@@ -259,7 +260,7 @@ impl Template<'_> {
         }
         let mut meta = Arc::clone(&self.meta);
         if !value.meta.is_empty() {
-            let held = meta.iter().map(|(key, value)| (Arc::clone(key), Arc::clone(value)));
+            let held = meta.iter().map(|(key, value)| (key.clone(), value.clone()));
             meta = Arc::new(held.chain(roll.interner.meta(&value.meta)).collect());
         }
         let endpoint = Endpoint { host: value.address.get().clone(), port: value.port.get() };

@@ -6,6 +6,7 @@
 
 use std::{ops::Range, sync::Arc};
 
+use ecow::EcoString;
 use granit_parser::{Event, Parser, ScalarStyle, Tag};
 
 use super::{
@@ -43,7 +44,7 @@ pub enum Value {
     /// Any other number.
     Float(f64),
     /// Text.
-    String(Box<str>),
+    String(EcoString),
     /// A list.
     Seq(Vec<Node>),
     /// A mapping in file order, with unique keys.
@@ -54,7 +55,7 @@ pub enum Value {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Entry {
     /// The key.
-    pub key: Box<str>,
+    pub key: EcoString,
     /// The position of the key.
     pub key_span: Span,
     /// The value.
@@ -175,7 +176,7 @@ struct Frame {
 enum Open {
     Seq(Vec<Node>),
     /// The entries, the position of each key's first occurrence, and the state of the current key.
-    Map(Vec<Entry>, HashMap<Box<str>, Span>, Key),
+    Map(Vec<Entry>, HashMap<EcoString, Span>, Key),
 }
 
 /// What the next node in a mapping is.
@@ -183,7 +184,7 @@ enum Key {
     /// The next node is a key.
     Wanted,
     /// The next node is the value of this key.
-    Known(Box<str>, Span),
+    Known(EcoString, Span),
     /// The next node is the value of a rejected key.
     Refused,
 }
@@ -277,7 +278,9 @@ impl<'a> Builder<'a> {
                 let last = items.last().map(|item| item.span.end);
                 (Value::Seq(items), last)
             }
-            Open::Map(entries, ..) => {
+            Open::Map(mut entries, ..) => {
+                // Moved, since allocators do not give back what is so little, and there are very many.
+                let entries: Vec<_> = entries.drain(..).collect();
                 let last = entries.last().map(|entry| entry.value.span.end.max(entry.key_span.end));
                 (Value::Map(entries), last)
             }
@@ -344,7 +347,7 @@ impl<'a> Builder<'a> {
             return Ok(());
         };
         let first = known.get(&text).cloned();
-        if text.as_ref() == "<<" {
+        if text == "<<" {
             *waiting = Key::Refused;
             let problem = self
                 .problem(node.span, "merge keys are not supported")
@@ -389,7 +392,7 @@ impl<'a> Builder<'a> {
 }
 
 /// The text of a key as written: `1`, `true` and `null` are strings as keys.
-fn key_text(node: &Node, text: &str) -> Option<Box<str>> {
+fn key_text(node: &Node, text: &str) -> Option<EcoString> {
     match &node.value {
         Value::String(key) => Some(key.clone()),
         Value::Null | Value::Bool(_) | Value::Int(_) | Value::Float(_) => {

@@ -70,7 +70,8 @@ impl Reloader {
                  with `rollcall validate FILE` and start with `--config FILE`"
             );
         } else {
-            let checks = registry.checks().len();
+            let mut checks = 0;
+            registry.each_check(|_| checks += 1);
             info!(services = registry.services().len(), configured, checks, "Started");
         }
         self.current = Some(config);

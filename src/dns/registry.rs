@@ -2,10 +2,12 @@
 
 use std::{collections::BTreeSet, net::IpAddr, sync::Arc};
 
+use arcstr::ArcStr;
+
 use super::{Directory, Health, Instance, Node};
 use crate::{
     probe::Host,
-    store::{Store, Tables, row},
+    store::{Checked, Store, Tables, row},
 };
 
 /// All instances on all nodes in the store, with their published health.
@@ -15,7 +17,7 @@ pub struct Registered(pub Arc<Store>);
 impl Directory for Registered {
     fn service(&self, name: &str) -> Vec<Instance> {
         let tables = self.0.read();
-        let rows = tables.service(name);
+        let rows = tables.checked_service(name);
         rows.filter_map(|row| instance(&tables, row)).collect()
     }
 
@@ -23,22 +25,23 @@ impl Directory for Registered {
         self.0.read().node(name).map(|row| node(row))
     }
 
-    fn nodes_at(&self, address: IpAddr) -> Vec<Arc<str>> {
+    fn nodes_at(&self, address: IpAddr) -> Vec<ArcStr> {
         let tables = self.0.read();
         let here = tables.nodes().filter(|row| row.address.parse() == Ok(address));
-        here.map(|row| Arc::clone(&row.name)).collect()
+        here.map(|row| row.name.clone()).collect()
     }
 
-    fn services_at(&self, address: IpAddr) -> Vec<Arc<str>> {
+    fn services_at(&self, address: IpAddr) -> Vec<ArcStr> {
         let tables = self.0.read();
         let here = tables.services().filter(|row| row.address.parse() == Ok(address));
-        let names: BTreeSet<_> = here.map(|row| Arc::clone(&row.name)).collect();
+        let names: BTreeSet<_> = here.map(|row| row.name.clone()).collect();
         names.into_iter().collect()
     }
 }
 
-fn instance(tables: &Tables, row: &row::Service) -> Option<Instance> {
-    let checks = tables.node_checks(&row.node).chain(tables.instance_checks(&row.node, &row.id));
+fn instance(tables: &Tables, held: &Checked) -> Option<Instance> {
+    let row = &held.row;
+    let checks = tables.node_checks(&row.node).chain(held.checks());
     let health = checks.map(|check| health(check.status)).max_by_key(|health| *health as u8);
     // An instance whose address DNS cannot express is left out; the node's address would be wrong.
     let address = match &*row.address {
@@ -70,11 +73,7 @@ fn weight(weight: u32) -> u16 {
 
 fn node(row: &row::Node) -> Arc<Node> {
     let address: Option<Host> = row.address.parse().ok();
-    Arc::new(Node {
-        name: Arc::clone(&row.name),
-        address,
-        meta: row.meta.clone().unwrap_or_default(),
-    })
+    Arc::new(Node { name: row.name.clone(), address, meta: row.meta.clone().unwrap_or_default() })
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeSet, fmt::Write as _};
 
+use arcstr::ArcStr;
 use expect_test::{Expect, expect};
 use hickory_proto::{
     op::{Edns, Message, MessageType, OpCode, Query, ResponseCode},
@@ -21,7 +22,7 @@ pub(super) struct Fixed {
     services: Vec<(String, Instance)>,
 }
 
-fn text(text: &str) -> Arc<str> {
+fn text(text: &str) -> ArcStr {
     text.into()
 }
 
@@ -62,12 +63,12 @@ impl Directory for Fixed {
         self.nodes.iter().find(|node| node.name.to_lowercase() == name).cloned()
     }
 
-    fn nodes_at(&self, address: IpAddr) -> Vec<Arc<str>> {
+    fn nodes_at(&self, address: IpAddr) -> Vec<ArcStr> {
         let here = self.nodes.iter().filter(|node| node.address == Some(Host::Ip(address)));
-        here.map(|node| Arc::clone(&node.name)).collect()
+        here.map(|node| node.name.clone()).collect()
     }
 
-    fn services_at(&self, address: IpAddr) -> Vec<Arc<str>> {
+    fn services_at(&self, address: IpAddr) -> Vec<ArcStr> {
         let here = |instance: &Instance| instance.address == Some(Host::Ip(address));
         let names = self.services.iter().filter(|(_, instance)| here(instance));
         names.map(|(name, _)| text(name)).collect()

@@ -1,7 +1,6 @@
 //! What all answers share: the domains, our own names, and the settings.
 
-use std::sync::Arc;
-
+use arcstr::ArcStr;
 use hickory_proto::rr::Name;
 
 use super::{Config, Domain};
@@ -14,16 +13,16 @@ const MAX_TTL: u64 = 0x7fff_ffff;
 pub struct Zone {
     config: Config,
     /// Our datacenter, in lower case.
-    pub(super) datacenter: Arc<str>,
+    pub(super) datacenter: ArcStr,
     /// The node that acts as the name server: this one.
-    pub(super) node: Arc<str>,
+    pub(super) node: ArcStr,
     /// TTLs by service name, in lower case and with an optional `*` at the end.
     ttls: Vec<(Box<str>, u32)>,
 }
 
 impl Zone {
     /// Creates the zone for this configuration and datacenter, with this node as its name server.
-    pub fn new(config: Config, datacenter: &str, node: Arc<str>) -> Self {
+    pub fn new(config: Config, datacenter: &str, node: ArcStr) -> Self {
         let ttls = config.service_ttl.iter();
         let ttls = ttls.map(|(name, ttl)| (name.to_lowercase().into(), whole(ttl.get().as_secs())));
         let mut ttls: Vec<_> = ttls.collect();

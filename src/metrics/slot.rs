@@ -1,24 +1,21 @@
 //! The slots that probes write their results into.
 //!
 //! A slot has one writer at a time, the prober thread responsible for its check, and any number of
-//! readers. Every field is a separate atomic, accessed with relaxed ordering: a reader may see the
-//! counters of one probe and the duration of the previous one, which does not matter for metrics,
-//! and a probe costs only a dozen plain stores. The text of the last probe and the last attempts
-//! are behind a lock that is taken once per probe. It is contended only when somebody looks at this
-//! very check.
+//! readers. Each has a lock of its own, which is only held to copy from or into it, and contended
+//! only when somebody looks at this very check. A check that is healthy needs no memory beside it.
 
 use std::{
-    sync::{
-        Mutex, MutexGuard, PoisonError,
-        atomic::{
-            AtomicBool, AtomicI32, AtomicI64, AtomicU8, AtomicU32, AtomicU64, Ordering::Relaxed,
-        },
-    },
+    cell::RefCell,
+    mem,
+    sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
+use arcstr::ArcStr;
+
 use crate::{
-    clock::Timestamp,
+    clock::{ShortTimestamp, Timestamp},
+    compact::RecentTexts,
     judge::{Machine, Streak, Verdict},
     model::{Answer, Observation, Outcome, Reason, Serving, Status, Turn},
 };
@@ -40,56 +37,54 @@ fn nanos(duration: Duration) -> u64 {
 
 /// The current state and counters of one check, without its identity.
 #[derive(Debug, Default)]
-pub struct Slot {
-    /// Conclusive probes. They have their own counter so that the exported value never appears to
-    /// decrease.
-    conclusive: AtomicU32,
-    failures: AtomicU32,
-    inconclusive: AtomicU32,
-    last_started: AtomicI64,
-    last_success: AtomicI64,
-    last_hint: AtomicI64,
-    last_conclusive: AtomicI64,
-    last_nanos: AtomicU64,
-    changed: AtomicI64,
-    certificate_expiry: AtomicI64,
-    chain_expiry: AtomicI64,
-    changes: AtomicU32,
+pub struct Slot(Mutex<State>);
+
+/// [`Facts`], packed. A moment of zero means "never", since no probe can have run at the epoch.
+#[derive(Debug, Clone, Default)]
+struct State {
+    /// Conclusive probes. Counts stop at their maximum, which even a check every 100 ms reaches only
+    /// after 13 years.
+    conclusive: u32,
+    failures: u32,
+    changes: u32,
     /// The current streak: positive for successes, negative for failures.
-    streak: AtomicI32,
-    answer: AtomicU32,
+    streak: i32,
     /// Where the streak has a gap ([`Streak::gap`]).
-    gap: AtomicU8,
+    gap: u8,
     /// How often the check has turned critical or recovered since [`Slot::take_flips`] was last
     /// called, up to 255.
-    flips: AtomicU8,
-    status: AtomicU8,
-    verdict: AtomicU8,
-    outcome: AtomicU8,
-    stale: AtomicBool,
-    next_run: AtomicI64,
-    next_turn: AtomicU8,
-    /// Whether there is a detail. Saves taking the lock to find out.
-    remarked: AtomicBool,
-    told: Mutex<Told>,
-}
-
-/// Everything that does not fit into an atomic.
-#[derive(Debug, Default)]
-struct Told {
-    /// Boxed twice to take up only one word, since few checks have a detail.
-    detail: Option<Box<Box<str>>>,
+    flips: u8,
+    status: Status,
+    verdict: Verdict,
+    changed: ShortTimestamp,
+    stale: bool,
+    last_started: ShortTimestamp,
+    last_nanos: u64,
+    outcome: Option<Outcome>,
+    answer: Answer,
+    detail: Option<ArcStr>,
+    next_run: ShortTimestamp,
+    next_turn: Turn,
+    /// `None` if it is [`State::usual`].
+    rare: Option<Box<Rare>>,
     attempts: Attempts,
 }
 
-impl Told {
-    fn detail(&self) -> Option<&str> {
-        self.detail.as_deref().map(|detail| &**detail)
-    }
+/// What says nothing new about a check without TLS whose last probe succeeded.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+struct Rare {
+    inconclusive: u32,
+    last_success: Timestamp,
+    last_conclusive: Timestamp,
+    /// See [`Slot::last_sign`].
+    last_sign: Timestamp,
+    certificate_expiry: Timestamp,
+    chain_expiry: Timestamp,
+}
 
-    fn tell(&mut self, detail: Option<&str>) {
-        self.detail = detail.map(|detail| Box::new(detail.into()));
-    }
+thread_local! {
+    /// Healthy instances of a service tend to say the same.
+    static DETAILS: RefCell<RecentTexts> = RefCell::default();
 }
 
 /// The contents of a [`Slot`].
@@ -156,216 +151,226 @@ fn is_flip(before: Verdict, after: Verdict) -> bool {
     is_known && (before == Verdict::Critical) != (after == Verdict::Critical)
 }
 
-/// Zero means "never", since no probe can have run at the epoch.
-fn moment(millis: i64) -> Option<Timestamp> {
-    (millis != 0).then(|| Timestamp::from_millis(millis))
+fn moment(at: Timestamp) -> Option<Timestamp> {
+    (at != Timestamp::default()).then_some(at)
 }
 
-fn millis(moment: Option<Timestamp>) -> i64 {
-    moment.map_or(0, Timestamp::millis)
+/// Sets a value. Returns whether it was another before.
+fn differs<T: PartialEq + Copy>(held: &mut T, new: T) -> bool {
+    mem::replace(held, new) != new
 }
 
-/// Adds one. With a single writer, a load and a store are as correct as an atomic addition, and
-/// cheaper. Stops at the maximum, which even a check every 100 ms reaches only after 13 years.
-fn count(counter: &AtomicU32) {
-    counter.store(counter.load(Relaxed).saturating_add(1), Relaxed);
+impl State {
+    fn usual(&self) -> Rare {
+        let at = self.last_started.get();
+        Rare { last_success: at, last_conclusive: at, last_sign: at, ..Rare::default() }
+    }
+
+    fn rare(&self) -> Rare {
+        self.rare.as_deref().copied().unwrap_or_else(|| self.usual())
+    }
+
+    /// Call it whenever `last_started` has changed.
+    fn set_rare(&mut self, rare: Rare) {
+        if rare == self.usual() {
+            self.rare = None;
+        } else {
+            **self.rare.get_or_insert_default() = rare;
+        }
+    }
+
+    /// Returns whether the detail was another before.
+    fn tell(&mut self, detail: Option<&str>) -> bool {
+        let is_other = self.detail.as_deref() != detail;
+        if is_other {
+            self.detail = detail.map(ArcStr::from);
+            if let Some(detail) = &mut self.detail {
+                DETAILS.with_borrow_mut(|recent| recent.share(detail));
+            }
+        }
+        is_other
+    }
+
+    /// Everything except the detail.
+    fn numbers(&self) -> Facts {
+        let rare = self.rare();
+        Facts {
+            probes: u64::from(self.conclusive) + u64::from(rare.inconclusive),
+            failures: self.failures.into(),
+            inconclusive: rare.inconclusive.into(),
+            last_started: moment(self.last_started.get()),
+            last_success: moment(rare.last_success),
+            last_conclusive: moment(rare.last_conclusive),
+            last_duration: Duration::from_nanos(self.last_nanos),
+            last_outcome: self.outcome,
+            answer: self.answer,
+            detail: None,
+            status: self.status,
+            verdict: self.verdict,
+            changed: moment(self.changed.get()),
+            changes: self.changes,
+            streak: Streak::new(self.streak).with_gap(self.gap),
+            certificate_expiry: moment(rare.certificate_expiry),
+            chain_expiry: moment(rare.chain_expiry),
+            stale: self.stale,
+            next_run: moment(self.next_run.get()),
+            next_turn: self.next_turn,
+        }
+    }
 }
 
 impl Slot {
     /// Replaces the contents of the slot, except for the recorded attempts.
     pub fn overwrite(&self, facts: &Facts) {
-        let store = |count: &AtomicU32, value: u64| {
-            count.store(u32::try_from(value).unwrap_or(u32::MAX), Relaxed);
+        let count = |value: u64| u32::try_from(value).unwrap_or(u32::MAX);
+        let state = &mut *self.state();
+        *state = State {
+            conclusive: count(facts.probes.saturating_sub(facts.inconclusive)),
+            failures: count(facts.failures),
+            changes: facts.changes,
+            streak: facts.streak.signed(),
+            gap: facts.streak.gap(),
+            status: facts.status,
+            verdict: facts.verdict,
+            changed: facts.changed.unwrap_or_default().into(),
+            stale: facts.stale,
+            last_started: facts.last_started.unwrap_or_default().into(),
+            last_nanos: nanos(facts.last_duration),
+            outcome: facts.last_outcome,
+            answer: facts.answer,
+            next_run: facts.next_run.unwrap_or_default().into(),
+            next_turn: facts.next_turn,
+            ..mem::take(state)
         };
-        store(&self.conclusive, facts.probes.saturating_sub(facts.inconclusive));
-        store(&self.failures, facts.failures);
-        store(&self.inconclusive, facts.inconclusive);
-        self.last_started.store(millis(facts.last_started), Relaxed);
-        self.last_success.store(millis(facts.last_success), Relaxed);
-        self.last_conclusive.store(millis(facts.last_conclusive), Relaxed);
-        self.last_nanos.store(nanos(facts.last_duration), Relaxed);
-        self.changed.store(millis(facts.changed), Relaxed);
-        self.changes.store(facts.changes, Relaxed);
-        self.certificate_expiry.store(millis(facts.certificate_expiry), Relaxed);
-        self.chain_expiry.store(millis(facts.chain_expiry), Relaxed);
-        self.answer.store(encode_answer(facts.answer), Relaxed);
-        self.outcome.store(encode_outcome(facts.last_outcome), Relaxed);
-        self.remarked.store(facts.detail.is_some(), Relaxed);
-        self.told().tell(facts.detail.as_deref());
-        self.status.store(facts.status as u8, Relaxed);
-        self.verdict.store(facts.verdict as u8, Relaxed);
-        self.stale.store(facts.stale, Relaxed);
-        self.plan(facts.next_run, facts.next_turn);
-        self.set_streak(facts.streak);
+        state.tell(facts.detail.as_deref());
+        state.set_rare(Rare {
+            inconclusive: count(facts.inconclusive),
+            last_success: facts.last_success.unwrap_or_default(),
+            last_conclusive: facts.last_conclusive.unwrap_or_default(),
+            last_sign: facts.last_success.unwrap_or_default(),
+            certificate_expiry: facts.certificate_expiry.unwrap_or_default(),
+            chain_expiry: facts.chain_expiry.unwrap_or_default(),
+        });
     }
 
     /// Copies everything from the slot of the check that this one replaces.
     pub fn inherit(&self, before: &Self) {
-        self.overwrite(&before.read());
-        self.last_hint.store(before.last_hint.load(Relaxed), Relaxed);
-        self.add_flips(before.flips.swap(0, Relaxed));
-        let attempts = before.told().attempts.clone();
-        self.told().attempts = attempts;
+        let copy = {
+            let mut before = before.state();
+            State { flips: mem::take(&mut before.flips), ..before.clone() }
+        };
+        let mut state = self.state();
+        *state = State { flips: state.flips.saturating_add(copy.flips), ..copy };
     }
 
     /// Copies what belongs to the check and not to its target: status, counters and attempts. If it
     /// is critical, it has only been so since `at`.
     pub fn inherit_for_another_target(&self, before: &Self, at: Timestamp) {
         self.inherit(before);
-        if self.read_numbers().verdict == Verdict::Critical {
-            self.changed.store(at.millis(), Relaxed);
-        }
         self.forget_answer();
-        self.certificate_expiry.store(0, Relaxed);
-        self.chain_expiry.store(0, Relaxed);
         self.plan(None, Turn::default());
+        let state = &mut *self.state();
+        if state.verdict == Verdict::Critical {
+            state.changed = at.into();
+        }
+        let never = Timestamp::default();
+        state.set_rare(Rare { certificate_expiry: never, chain_expiry: never, ..state.rare() });
     }
 
     /// Forgets what the last probe found, since the next one asks something else. The status stays.
     pub fn forget_answer(&self) {
-        self.outcome.store(encode_outcome(None), Relaxed);
-        self.answer.store(encode_answer(Answer::None), Relaxed);
+        let mut state = self.state();
+        (state.outcome, state.answer) = (None, Answer::None);
     }
 
     /// Records a finished probe and keeps it among the last `attempts`, which must be the same
     /// number in every call. Returns whether the result differs from the previous one.
     pub fn record(&self, observation: &Observation, attempts: usize) -> bool {
-        let failed = matches!(observation.outcome, Outcome::Failure(_));
-        let mut says_otherwise = false;
-        if matches!(observation.outcome, Outcome::Inconclusive(_)) {
-            count(&self.inconclusive);
-        } else {
-            count(&self.conclusive);
-            self.last_conclusive.store(observation.started.millis(), Relaxed);
-            says_otherwise = self.stale.swap(false, Relaxed);
-        }
-        if failed {
-            count(&self.failures);
-        }
-        if matches!(observation.outcome, Outcome::Success | Outcome::Warning(_)) {
-            self.last_success.store(observation.started.millis(), Relaxed);
-        }
-        self.last_started.store(observation.started.millis(), Relaxed);
-        self.last_nanos.store(nanos(observation.duration), Relaxed);
-        let answer = encode_answer(observation.answer);
-        says_otherwise |= self.answer.swap(answer, Relaxed) != answer;
-        if observation.certificate.is_some() {
-            let expiry = millis(observation.certificate_expiry());
-            let of_chain = millis(observation.chain_expiry());
-            says_otherwise |= self.certificate_expiry.swap(expiry, Relaxed) != expiry;
-            says_otherwise |= self.chain_expiry.swap(of_chain, Relaxed) != of_chain;
-        }
-        let outcome = encode_outcome(Some(observation.outcome));
-        says_otherwise |= self.outcome.swap(outcome, Relaxed) != outcome;
-        let has_text = observation.detail.is_some() || self.remarked.load(Relaxed);
-        // Take the lock only if there is something to write or to clear.
-        if attempts > 0 || has_text {
-            let mut told = self.told();
-            told.attempts.push(observation, attempts);
-            if has_text {
-                self.remarked.store(observation.detail.is_some(), Relaxed);
-                if told.detail() != observation.detail.as_deref() {
-                    told.tell(observation.detail.as_deref());
-                    says_otherwise = true;
-                }
+        let Observation { started, outcome, .. } = *observation;
+        let state = &mut *self.state();
+        let mut rare = state.rare();
+        let mut says_otherwise = differs(&mut state.outcome, Some(outcome))
+            | differs(&mut state.answer, observation.answer)
+            | state.tell(observation.detail.as_deref());
+        match outcome {
+            Outcome::Success | Outcome::Warning(_) => {
+                (rare.last_success, rare.last_sign) = (started, rare.last_sign.max(started));
             }
+            Outcome::Failure(_) => state.failures = state.failures.saturating_add(1),
+            Outcome::Inconclusive(_) => rare.inconclusive = rare.inconclusive.saturating_add(1),
         }
+        if !matches!(outcome, Outcome::Inconclusive(_)) {
+            state.conclusive = state.conclusive.saturating_add(1);
+            rare.last_conclusive = started;
+            says_otherwise |= mem::take(&mut state.stale);
+        }
+        if let Some(certificate) = &observation.certificate {
+            says_otherwise |= differs(&mut rare.certificate_expiry, certificate.expiry);
+            says_otherwise |= differs(&mut rare.chain_expiry, certificate.chain_expiry);
+        }
+        (state.last_started, state.last_nanos) = (started.into(), nanos(observation.duration));
+        state.set_rare(rare);
+        state.attempts.push(observation, attempts);
         says_otherwise
     }
 
     /// The last attempts, oldest first. Times are exact to the microsecond. Output is truncated to
     /// 160 bytes, and that of successes is not kept.
     pub fn attempts(&self) -> Vec<Observation> {
-        self.told().attempts.read()
+        let attempts = self.state().attempts.clone();
+        attempts.read()
     }
 
     /// Records the judge's state after a result.
     pub fn judged(&self, machine: &Machine) {
-        self.status.store(machine.status() as u8, Relaxed);
-        let before = self.verdict.swap(machine.verdict() as u8, Relaxed);
-        let before = Verdict::from_index(usize::from(before)).unwrap_or_default();
-        if is_flip(before, machine.verdict()) {
-            self.add_flips(1);
+        let mut state = self.state();
+        if is_flip(state.verdict, machine.verdict()) {
+            state.flips = state.flips.saturating_add(1);
         }
-        self.set_streak(machine.streak());
-    }
-
-    fn add_flips(&self, more: u8) {
-        let add = |flips: u8| flips.checked_add(more);
-        if self.flips.fetch_update(Relaxed, Relaxed, add).is_err() {
-            self.flips.store(u8::MAX, Relaxed);
-        }
+        (state.status, state.verdict) = (machine.status(), machine.verdict());
+        (state.streak, state.gap) = (machine.streak().signed(), machine.streak().gap());
     }
 
     /// Returns how often the check has turned critical or recovered since the last call.
     pub fn take_flips(&self) -> u32 {
-        self.flips.swap(0, Relaxed).into()
-    }
-
-    fn set_streak(&self, streak: Streak) {
-        self.streak.store(streak.signed(), Relaxed);
-        self.gap.store(streak.gap(), Relaxed);
+        mem::take(&mut self.state().flips).into()
     }
 
     /// Marks the last result as stale. Returns whether it was not already.
     pub fn grow_stale(&self) -> bool {
-        !self.stale.swap(true, Relaxed)
+        differs(&mut self.state().stale, true)
     }
 
     /// Records when the next probe is due, and why.
     pub fn plan(&self, next: Option<Timestamp>, turn: Turn) {
-        self.next_turn.store(turn as u8, Relaxed);
-        self.next_run.store(millis(next), Relaxed);
+        let mut state = self.state();
+        (state.next_run, state.next_turn) = (next.unwrap_or_default().into(), turn);
     }
 
     /// Records a status change.
     pub fn changed(&self, at: Timestamp) {
-        self.changed.store(at.millis(), Relaxed);
-        self.changes.store(self.changes.load(Relaxed).saturating_add(1), Relaxed);
+        let mut state = self.state();
+        (state.changed, state.changes) = (at.into(), state.changes.saturating_add(1));
     }
 
     /// The status, without reading anything else.
     pub fn status(&self) -> Status {
-        Status::from_index(usize::from(self.status.load(Relaxed))).unwrap_or(Status::Unknown)
+        self.state().status
     }
 
     /// Reads everything.
     pub fn read(&self) -> Facts {
-        Facts { detail: self.told().detail().map(Into::into), ..self.read_numbers() }
+        let state = self.state();
+        Facts { detail: state.detail.as_deref().map(Into::into), ..state.numbers() }
     }
 
-    /// Reads everything except the detail, without locking or allocating.
+    /// Reads everything except the detail, without allocating.
     pub fn read_numbers(&self) -> Facts {
-        let inconclusive = self.inconclusive.load(Relaxed).into();
-        let conclusive = u64::from(self.conclusive.load(Relaxed));
-        Facts {
-            probes: conclusive + inconclusive,
-            failures: self.failures.load(Relaxed).into(),
-            inconclusive,
-            last_started: moment(self.last_started.load(Relaxed)),
-            last_success: moment(self.last_success.load(Relaxed)),
-            last_conclusive: moment(self.last_conclusive.load(Relaxed)),
-            last_duration: Duration::from_nanos(self.last_nanos.load(Relaxed)),
-            last_outcome: decode_outcome(self.outcome.load(Relaxed)),
-            answer: decode_answer(self.answer.load(Relaxed)),
-            detail: None,
-            status: self.status(),
-            verdict: Verdict::from_index(usize::from(self.verdict.load(Relaxed)))
-                .unwrap_or_default(),
-            changed: moment(self.changed.load(Relaxed)),
-            changes: self.changes.load(Relaxed),
-            streak: Streak::new(self.streak.load(Relaxed)).with_gap(self.gap.load(Relaxed)),
-            certificate_expiry: moment(self.certificate_expiry.load(Relaxed)),
-            chain_expiry: moment(self.chain_expiry.load(Relaxed)),
-            stale: self.stale.load(Relaxed),
-            next_run: moment(self.next_run.load(Relaxed)),
-            next_turn: Turn::from_index(usize::from(self.next_turn.load(Relaxed)))
-                .unwrap_or_default(),
-        }
+        self.state().numbers()
     }
 
-    fn told(&self) -> MutexGuard<'_, Told> {
-        self.told.lock().unwrap_or_else(PoisonError::into_inner)
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -394,22 +399,21 @@ fn decode_outcome(code: u8) -> Option<Outcome> {
     }
 }
 
-const GRPC_BASE: u32 = 1 << 16;
+/// Above the codes for no answer and those of gRPC.
+const HTTP_BASE: u32 = 8;
 
 fn encode_answer(answer: Answer) -> u32 {
     match answer {
         Answer::None => 0,
-        Answer::Http(code) => u32::from(code),
-        Answer::Grpc(serving) => GRPC_BASE + serving as u32,
+        Answer::Grpc(serving) => 1 + serving as u32,
+        Answer::Http(code) => HTTP_BASE + u32::from(code),
     }
 }
 
 fn decode_answer(code: u32) -> Answer {
-    match u16::try_from(code) {
-        Ok(0) => Answer::None,
-        Ok(code) => Answer::Http(code),
-        Err(_) => {
-            Serving::from_index((code - GRPC_BASE) as usize).map_or(Answer::None, Answer::Grpc)
-        }
+    match code {
+        0 => Answer::None,
+        1..HTTP_BASE => Serving::from_index(code as usize - 1).map_or(Answer::None, Answer::Grpc),
+        HTTP_BASE.. => u16::try_from(code - HTTP_BASE).map_or(Answer::None, Answer::Http),
     }
 }

@@ -5,8 +5,9 @@
 //! name is not looked up again: TLS and HTTP still see the name. Nothing is kept between probes,
 //! because the addresses may change.
 
-use std::{net::IpAddr, sync::Arc};
+use std::net::IpAddr;
 
+use arcstr::ArcStr;
 use futures_util::future::join_all;
 use tokio::time::timeout_at;
 
@@ -28,7 +29,7 @@ struct Answer {
 }
 
 /// The name whose addresses are to be probed, if the check asks for each and the target has a name.
-pub(super) fn name_of(target: &Target) -> Option<&Arc<str>> {
+pub(super) fn name_of(target: &Target) -> Option<&ArcStr> {
     let dial = target.probe.1.dial.as_ref()?;
     match (dial.addresses, &target.destination()?.host) {
         (Addresses::Each, Host::Name(name)) => Some(name),
@@ -39,7 +40,7 @@ pub(super) fn name_of(target: &Target) -> Option<&Arc<str>> {
 /// Probes every address and judges by how many succeed.
 pub(super) async fn ask(
     target: &Target,
-    name: &Arc<str>,
+    name: &ArcStr,
     network: &Network,
     trace: &mut Trace,
 ) -> Result<(), Fault> {
@@ -54,7 +55,7 @@ pub(super) async fn ask(
     }
     trace.enter(Phase::Connect);
     let asked = ips.into_iter().map(|ip| {
-        let mut branch = trace.branch(Arc::clone(name), ip);
+        let mut branch = trace.branch(name.clone(), ip);
         // Boxed: as large as a whole probe.
         Box::pin(async move {
             let deadline = branch.deadline();

@@ -4,8 +4,9 @@ use std::{
     fmt,
     net::{IpAddr, Ipv4Addr, Ipv6Addr},
     str::FromStr,
-    sync::Arc,
 };
+
+use arcstr::ArcStr;
 
 /// Where an instance listens.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -22,7 +23,7 @@ pub enum Host {
     /// An address literal.
     Ip(IpAddr),
     /// A name, resolved for every connection.
-    Name(Arc<str>),
+    Name(ArcStr),
 }
 
 /// A host that cannot be probed.
@@ -112,7 +113,7 @@ impl FromStr for Host {
         }
         match text.parse::<Ipv4Addr>() {
             Ok(ip) => Ok(Self::Ip(ip.into())),
-            Err(_) => vet_name(text).map(|()| Self::Name(Arc::from(text))),
+            Err(_) => vet_name(text).map(|()| Self::Name(text.into())),
         }
     }
 }

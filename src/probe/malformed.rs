@@ -3,7 +3,7 @@
 //!
 //! Consul accepts such definitions and only finds out when it probes them.
 
-use std::sync::Arc;
+use arcstr::ArcStr;
 
 use super::{Protocol, fault::Fault};
 use crate::model::Reason;
@@ -12,8 +12,8 @@ use crate::model::Reason;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Malformed {
     protocol: Protocol,
-    address: Arc<str>,
-    error: Arc<str>,
+    address: ArcStr,
+    error: ArcStr,
 }
 
 impl Malformed {

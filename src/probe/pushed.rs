@@ -1,6 +1,8 @@
 //! Checks that are not probed: whoever runs them pushes the results.
 
-use std::{fmt, sync::Arc, time::Duration};
+use std::{fmt, time::Duration};
+
+use arcstr::ArcStr;
 
 use crate::model::InstanceId;
 
@@ -18,7 +20,7 @@ pub enum Pushed<'a> {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Alias {
     /// The node; `None` is this node.
-    pub node: Option<Arc<str>>,
+    pub node: Option<ArcStr>,
     /// The instance; if `None`, the alias follows the node's own checks.
     pub service: Option<InstanceId>,
 }

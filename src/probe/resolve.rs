@@ -21,10 +21,11 @@ use std::{
     io,
     net::{IpAddr, SocketAddr},
     ops::RangeInclusive,
-    sync::{Arc, OnceLock},
+    sync::OnceLock,
     time::Duration,
 };
 
+use arcstr::ArcStr;
 use rustix::io::Errno;
 use socket2::{Domain, SockRef, Socket, Type};
 use tokio::{
@@ -144,7 +145,7 @@ fn reach(address: SocketAddr, trace: &Trace) -> Result<(), Fault> {
 }
 
 /// The addresses of a name, in the order to try them; only the pinned address, if there is one.
-pub(super) async fn find(name: &Arc<str>, trace: &mut Trace) -> Result<Vec<IpAddr>, Fault> {
+pub(super) async fn find(name: &ArcStr, trace: &mut Trace) -> Result<Vec<IpAddr>, Fault> {
     if let Some((pinned, ip)) = &trace.pinned
         && pinned == name
     {
@@ -165,7 +166,7 @@ fn vet(ip: IpAddr, trace: &Trace) -> Result<(), Fault> {
 }
 
 async fn connect_name(
-    name: &Arc<str>,
+    name: &ArcStr,
     port: u16,
     options: Options,
     trace: &mut Trace,

@@ -10,6 +10,7 @@ use std::{
     time::Duration,
 };
 
+use arcstr::ArcStr;
 use tokio::{
     io::{AsyncRead, AsyncReadExt},
     time::Instant,
@@ -40,7 +41,7 @@ pub(super) struct Trace {
     /// How addresses are found and reached; `None` for the defaults.
     pub(super) dial: Option<Arc<dial::Spec>>,
     /// The only address to use for this name, if a single address is being probed.
-    pub(super) pinned: Option<(Arc<str>, IpAddr)>,
+    pub(super) pinned: Option<(ArcStr, IpAddr)>,
     pub(super) answer: Answer,
     pub(super) peer: Option<SocketAddr>,
     /// The certificate of an earlier connection.
@@ -89,7 +90,7 @@ impl Trace {
     }
 
     /// A trace for probing one of a name's addresses: continues from here, with the same deadline.
-    pub(super) fn branch(&self, name: Arc<str>, ip: IpAddr) -> Self {
+    pub(super) fn branch(&self, name: ArcStr, ip: IpAddr) -> Self {
         Self {
             started: self.started,
             phase: self.phase,

@@ -12,10 +12,10 @@ use std::{
     cell::LazyCell,
     collections::{BTreeMap, HashMap, hash_map::Entry},
     fmt,
-    sync::Arc,
     time::Duration,
 };
 
+use arcstr::ArcStr;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -154,7 +154,7 @@ struct Out {
 struct Tally {
     all: usize,
     services: HashMap<ServiceName, usize>,
-    zones: HashMap<Arc<str>, usize>,
+    zones: HashMap<ArcStr, usize>,
 }
 
 /// Since when the daemon has not doubted itself, and since when its observations are confirmed.
@@ -466,7 +466,7 @@ impl Tally {
             }
         }
         if let Some(zone) = &out.place.zone {
-            let count = self.zones.entry(Arc::clone(zone)).or_default();
+            let count = self.zones.entry(zone.clone()).or_default();
             by(count);
             if *count == 0 {
                 self.zones.remove(zone);

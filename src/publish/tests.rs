@@ -59,7 +59,7 @@ impl Bench {
         let one = One {
             place: Place {
                 service: service.map(|s| s.parse().unwrap()),
-                zone: zone.map(Arc::from),
+                zone: zone.map(Into::into),
             },
             observed: Verdict::Passing,
             published: Verdict::Passing,

@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use arcstr::ArcStr;
 use tokio::{
     sync::mpsc,
     time::{Instant, sleep_until},
@@ -31,7 +32,7 @@ pub enum Order {
         /// Whether it is on or off now.
         maintenance: Maintenance,
         /// The reason the operator gave.
-        reason: Arc<str>,
+        reason: ArcStr,
     },
     /// An operator wants this check probed now.
     Recheck(CheckKey),

@@ -26,7 +26,7 @@ use crate::{
     clock::Timestamp,
     judge::Streak,
     metrics::Facts,
-    model::{CheckKey, Observation, Outcome, hash},
+    model::{CheckKey, Observation, Outcome},
     tasks::Progress,
 };
 
@@ -118,8 +118,7 @@ impl Recording<'_> {
     fn log(&mut self, check: &Check, record: &Record) {
         let streaks = &mut self.waiting.batch.streaks;
         if streaks.len() < MOST_WAITING {
-            let hash = hash::check(check.instance.id.as_str(), check.definition.id.as_str());
-            streaks.extend_from_slice(&record.bytes(hash));
+            streaks.extend_from_slice(&record.bytes(check.stable_hash()));
         }
         self.count();
     }

@@ -15,6 +15,7 @@ use std::{
     time::Duration,
 };
 
+use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -45,13 +46,13 @@ const VERSION: u32 = 2;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Maintained {
     /// Why the whole node is in maintenance, if it is.
-    pub node: Option<Arc<str>>,
-    instances: BTreeMap<InstanceId, Arc<str>>,
+    pub node: Option<ArcStr>,
+    instances: BTreeMap<InstanceId, ArcStr>,
 }
 
 impl Maintained {
     /// Puts an instance into maintenance with a reason, or ends its maintenance with `None`.
-    pub fn set(&mut self, instance: &InstanceId, reason: Option<Arc<str>>) {
+    pub fn set(&mut self, instance: &InstanceId, reason: Option<ArcStr>) {
         match reason {
             Some(reason) => self.instances.insert(instance.clone(), reason),
             None => self.instances.remove(instance),
@@ -59,7 +60,7 @@ impl Maintained {
     }
 
     /// Why the instance itself is in maintenance, if it is.
-    pub fn get(&self, instance: &InstanceId) -> Option<Arc<str>> {
+    pub fn get(&self, instance: &InstanceId) -> Option<ArcStr> {
         self.instances.get(instance).cloned()
     }
 

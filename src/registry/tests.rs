@@ -118,7 +118,7 @@ async fn services_and_instances_are_listed_in_order() {
     let rig = Rig::new(Snapshot::default());
     let up = definition("up", 10);
     let ids = [("web", "web-2"), ("api", "z"), ("web", "web-1")];
-    rig.registry.replace(ids.iter().map(|(s, i)| registration(s, i, &[&up])).collect()).await;
+    rig.registry.replace(ids.iter().map(|(s, i)| registration(s, i, &[&up]))).await;
     let listed: Vec<_> = rig.registry.list().iter().map(|l| l.instance.id.to_string()).collect();
     assert_eq!(listed, ["z", "web-1", "web-2"]);
     assert_eq!(rig.registry.service("web").len(), 2);
@@ -169,7 +169,8 @@ async fn maintenance_of_the_node_and_of_an_instance_are_separate() {
 async fn maintenance_of_what_is_not_listed_any_more_ends() {
     let mut rig = Rig::new(Snapshot::default());
     let up = definition("up", 10);
-    let list = |ids: &[&str]| ids.iter().map(|id| registration("web", id, &[&up])).collect();
+    let list =
+        |ids: &[&str]| ids.iter().map(|id| registration("web", id, &[&up])).collect::<Vec<_>>();
     rig.registry.replace(list(&["a", "b"])).await;
     for id in ["a", "b"] {
         rig.registry.maintain(id, Some("disk".into())).await.unwrap();
@@ -365,9 +366,7 @@ async fn what_stays_is_seen_once_by_who_goes_through_all_in_parts() {
     let id = |n: usize| format!("i{n:04}");
     let rig = Rig::new(Snapshot::default());
     let service = |n: usize| ["api", "web", "zoo"][n % 3];
-    rig.registry
-        .replace((0..3000).map(|n| registration(service(n), &id(n), &[&up])).collect())
-        .await;
+    rig.registry.replace((0..3000).map(|n| registration(service(n), &id(n), &[&up]))).await;
     let everyone: Vec<_> = rig.registry.checks().iter().map(|check| check.key()).collect();
 
     let mut walk = rig.registry.walk();
@@ -457,7 +456,7 @@ async fn checks_that_are_registered_one_by_one_and_ask_the_same_share_one_defini
 
 #[test]
 fn a_check_and_its_instance_stay_small() {
-    assert_eq!((size_of::<Check>(), size_of::<Instance>()), (240, 88));
+    assert_eq!((size_of::<Check>(), size_of::<Option<Held>>()), (208, 16));
 }
 
 #[tokio::test]

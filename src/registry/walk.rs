@@ -5,8 +5,7 @@
 
 use std::sync::Arc;
 
-use super::{Check, Instance, Registry};
-use crate::compact::ByKey;
+use super::{Check, Held, Registry};
 
 /// Instances per slice; looking them up takes a few tenths of a millisecond.
 const PART: usize = 512;
@@ -17,7 +16,7 @@ const PART: usize = 512;
 #[derive(Debug)]
 pub struct Walk<'a> {
     registry: &'a Registry,
-    last: Option<ByKey<Instance>>,
+    last: Option<Held>,
 }
 
 impl<'a> Walk<'a> {
@@ -33,10 +32,9 @@ impl Iterator for Walk<'_> {
         let state = self.registry.read();
         let mut checks = Vec::with_capacity(PART);
         let mut last = None;
-        for instance in state.instances_after(self.last.as_ref()).take(PART) {
-            let held = state.instances.get(instance);
-            checks.extend(held.into_iter().flat_map(|held| &held.checks).cloned());
-            last = Some(instance);
+        for held in state.instances.after(self.last.as_ref()).take(PART) {
+            checks.extend_from_slice(held.checks());
+            last = Some(held);
         }
         self.last = Some(last?.clone());
         Some(checks)

@@ -24,14 +24,19 @@ pub(super) type Micros = i64;
 const ORIGIN: Micros = 1_795_183_200_000_000;
 
 /// What a grid consists of besides the schedule: all that has to be kept for each check.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Phase {
     /// The grid point from which runs are counted.
-    offset: Micros,
+    pub(super) offset: Micros,
     seed: u64,
 }
 
 impl Phase {
+    /// The phase of the check with this hash.
+    pub(super) const fn new(offset: Micros, hash: u64) -> Self {
+        Self { offset, seed: hash }
+    }
+
     /// The grid of a check with this schedule.
     pub(super) fn grid(self, schedule: &Schedule) -> Grid {
         let interval = interval(schedule);

@@ -70,6 +70,17 @@ pub(super) struct Ended<'a> {
 }
 
 impl Rhythm {
+    /// The rhythm of a check whose successes take `usual` microseconds, and that is otherwise as new.
+    pub(super) fn at_rest(usual: u32) -> Self {
+        Self { usual, ..Self::default() }
+    }
+
+    /// What [`Rhythm::at_rest`] needs, if that behaves like this one from `now` on.
+    pub(super) fn calm(&self, now: Micros) -> Option<u32> {
+        let is_calm = self.whole <= now && Self { whole: 0, ..*self } == Self::at_rest(self.usual);
+        is_calm.then_some(self.usual)
+    }
+
     /// Processes a finished probe. Returns when to probe outside the grid, and why, if necessary.
     pub(super) fn after(
         &mut self,

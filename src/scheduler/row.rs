@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// A scheduled check. Unless its row is free, it is in the timing wheel exactly once.
-#[derive(Debug)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Row {
     /// `None` if the check has been stopped. The row becomes free when it fires.
     pub(super) check: Option<Arc<Check>>,
@@ -29,16 +29,7 @@ pub(super) struct Row {
 
 impl Row {
     pub(super) fn new(grid: &Grid, (number, due): (i64, Micros)) -> Self {
-        Self {
-            check: None,
-            machine: Machine::default(),
-            phase: grid.phase(),
-            number,
-            due,
-            rhythm: Rhythm::default(),
-            extra: None,
-            flight: None,
-        }
+        Self { phase: grid.phase(), number, due, ..Self::default() }
     }
 
     /// Moves on to the first run after `now`. Returns how many runs came due.

@@ -23,7 +23,6 @@ use tracing::{debug, error};
 
 use crate::{
     clock::{Anchor, Timestamp},
-    compact::Blocks,
     doubt::Doubt,
     judge::Machine,
     metrics::{Daemon, Skip},
@@ -34,11 +33,11 @@ use crate::{
 };
 
 use super::{
-    index::Index,
     plan::{self, Grid, Micros, micros},
     pulse::{self, Beat},
     rhythm::due_after,
     row::{FlightId, Row},
+    rows::Rows,
     stall::{Departure, Stall},
     tripwire::Wires,
     wheel::Wheel,
@@ -52,6 +51,10 @@ use flights::{Flight, Flights, Landing};
 /// A run that is later than this, or than half its interval, is skipped: see
 /// [`Shard::lateness_bound`].
 const MAX_LATENESS: Micros = 1_000_000;
+
+/// Most runs that start before those in flight get their turn. Thousands at once, after a delay, would
+/// each take a new socket and find no cache warm, and so make the delay longer and longer.
+const IN_A_ROW: usize = 96;
 
 /// The wheel counts ticks in 32 bits. It is rebuilt long before they overflow.
 const REBASE_AT: u32 = 1 << 31;
@@ -88,9 +91,7 @@ pub(super) struct Shard<P> {
     /// The tick at which the wheel started counting.
     base: Micros,
     wheel: Wheel,
-    rows: Blocks<Row>,
-    free: Vec<u32>,
-    index: Index,
+    rows: Rows,
     hosts: HashMap<Host, usize, foldhash::fast::RandomState>,
     flights: Flights,
     last_flight: FlightId,
@@ -112,9 +113,7 @@ impl<P: Prober> Shard<P> {
             tick: micros(settings.tick).max(1),
             base: 0,
             wheel: Wheel::default(),
-            rows: Blocks::default(),
-            free: Vec::new(),
-            index: Index::default(),
+            rows: Rows::default(),
             hosts: HashMap::default(),
             flights: Flights::new(),
             last_flight: FlightId::MIN,
@@ -200,22 +199,23 @@ impl<P: Prober> Shard<P> {
         match order {
             Order::Run(check, start) => self.admit(check, start),
             Order::Stop(key) => {
-                if let Some(row) = self.index.remove(&self.rows, &key) {
+                if let Some(row) = self.rows.find(&key) {
                     self.retire(row);
                 }
             }
             Order::Maintain { key, maintenance, reason } => {
-                let Some(row) = self.index.get(&self.rows, &key) else { return };
-                let row = &mut self.rows[row];
+                let Some(index) = self.rows.find(&key) else { return };
+                let row = self.rows.wake(index);
                 if let Some(check) = &row.check {
                     self.partners.monitor.maintain(check, &mut row.machine, maintenance, reason);
                     row.rhythm.forgive(&row.machine);
                 }
+                self.rows.rest(index, self.now());
             }
             Order::Recheck(key) => {
-                let Some(index) = self.index.get(&self.rows, &key) else { return };
+                let Some(index) = self.rows.find(&key) else { return };
                 let now = self.now();
-                let row = &mut self.rows[index];
+                let row = self.rows.wake(index);
                 let extra = row.rhythm.recheck(now, &row.machine);
                 self.add(index, extra);
             }
@@ -231,10 +231,11 @@ impl<P: Prober> Shard<P> {
         let grid = Grid::new(key.stable_hash(), schedule, &self.anchor);
         let last = check.slot.last_started().filter(|_| schedule.pace.fixed_delay);
         let grid = last.map_or(grid, |last| grid.through(self.planned(last)));
-        let from = self.now() + micros(schedule.initial_delay);
+        let now = self.now();
+        let from = now + micros(schedule.initial_delay);
         let mut row = Row::new(&grid, grid.first_from(from));
-        let held = self.index.remove(&self.rows, &key);
-        let before = held.and_then(|held| self.rows[held].check.as_ref());
+        let held = self.rows.find(&key);
+        let before = held.and_then(|held| self.rows.get(held).check.clone());
         let is_other = before.is_some_and(|before| !before.asks_the_same_as(&check));
         let is_untried = is_other || matches!(start, Start::Afresh(_));
         match (start, held) {
@@ -256,10 +257,10 @@ impl<P: Prober> Shard<P> {
         row.check = Some(check);
         self.partners.metrics.queue_length.inc();
         let extra = row.extra;
-        let index = self.place(row);
-        self.index.insert(&self.rows, index);
+        let index = self.rows.add(row);
         self.extras.extend(extra.map(|(due, _)| Reverse((due, index))));
         self.await_due(index);
+        self.rows.rest(index, now);
     }
 
     /// Continues a check after a restart. If a probe was due between its last and its next one, their
@@ -283,7 +284,7 @@ impl<P: Prober> Shard<P> {
     }
 
     fn hand_over(&self, held: u32, check: &Check, row: &mut Row) {
-        let held = &self.rows[held];
+        let held = self.rows.get(held);
         row.machine = held.machine;
         row.rhythm = held.rhythm;
         row.extra = held.extra;
@@ -298,24 +299,13 @@ impl<P: Prober> Shard<P> {
 
     /// Removes a check from the schedule. Its row becomes free once it has fired.
     fn retire(&mut self, index: u32) {
-        let row = &mut self.rows[index];
-        row.check = None;
-        row.flight = None;
-        row.extra = None;
+        self.rows.vacate(index);
         self.wires.forget(index);
         self.partners.metrics.queue_length.dec();
     }
 
-    fn place(&mut self, row: Row) -> u32 {
-        if let Some(index) = self.free.pop() {
-            self.rows[index] = row;
-            return index;
-        }
-        self.rows.push(row)
-    }
-
     fn await_due(&mut self, index: u32) {
-        let row = &self.rows[index];
+        let row = self.rows.get(index);
         let due = row.due;
         if let Some(check) = &row.check {
             let (next, turn) = row.next(check);
@@ -335,7 +325,11 @@ impl<P: Prober> Shard<P> {
         let tick = u32::try_from(now / self.tick - self.base).unwrap_or(u32::MAX);
         let mut fired = std::mem::take(&mut self.fired);
         self.wheel.advance(tick, &mut fired);
-        for index in fired.drain(..) {
+        for (before, index) in fired.drain(..).enumerate() {
+            if before > 0 && before.is_multiple_of(IN_A_ROW) {
+                self.flights.expect_news();
+                self.land_all();
+            }
             self.fire_row(index, now);
         }
         self.fired = fired;
@@ -345,9 +339,9 @@ impl<P: Prober> Shard<P> {
     }
 
     fn fire_row(&mut self, index: u32, now: Micros) {
-        let row = &mut self.rows[index];
+        let row = self.rows.wake(index);
         let Some(check) = row.check.clone() else {
-            self.free.push(index);
+            self.rows.release(index);
             return;
         };
         // An entry beyond the wheel's horizon fires early and has to be inserted again.
@@ -386,7 +380,7 @@ impl<P: Prober> Shard<P> {
         }
         self.last_flight = self.last_flight.saturating_add(1);
         let id = self.last_flight;
-        let row = &mut self.rows[index];
+        let row = self.rows.wake(index);
         row.flight = Some(id);
         let timeout = row.rhythm.timeout(why, &check.definition.schedule);
         let room = Duration::from_micros((row.due - started).max(0).unsigned_abs());
@@ -405,7 +399,7 @@ impl<P: Prober> Shard<P> {
     /// Why a run cannot start now, if there is a reason.
     fn obstacle(&self, index: u32, check: &Check, lateness: Micros) -> Option<Skip> {
         let to_host = check.target.destination().and_then(|to| self.hosts.get(&to.host));
-        let row = &self.rows[index];
+        let row = self.rows.get(index);
         if row.flight.is_some() {
             Some(Skip::Overrun)
         } else if lateness > self.lateness_bound(&check.definition.schedule) {
@@ -439,13 +433,14 @@ impl<P: Prober> Shard<P> {
         }
         // If the check has been stopped or has a new target, nobody waits for this probe.
         let Some(row) = self.waiting(row, id, &check) else { return };
-        self.rows[row].flight = None;
+        self.rows.wake(row).flight = None;
         if let Some(observation) = observation {
             let partners = (&self.partners.doubt, &self.partners.metrics);
             let observation = self.stall.weigh(departure, observation, partners);
             self.judge(row, started, observation);
         }
         self.wake_extra(row);
+        self.rows.rest(row, started);
     }
 
     /// Converts a time of the plan to wall-clock time.
@@ -460,8 +455,8 @@ impl<P: Prober> Shard<P> {
 
     /// The row that waits for a probe: the one it started from, or the one its check has moved to.
     fn waiting(&self, row: u32, id: FlightId, check: &Check) -> Option<u32> {
-        let waits = |row: &u32| self.rows[*row].flight == Some(id);
-        let moved = || self.index.get(&self.rows, &check.key()).filter(waits);
+        let waits = |row: &u32| self.rows.get(*row).flight == Some(id);
+        let moved = || self.rows.find(&check.key()).filter(waits);
         Some(row).filter(waits).or_else(moved)
     }
 
@@ -476,11 +471,8 @@ impl<P: Prober> Shard<P> {
     fn rebase(&mut self, base: Micros) {
         self.base = base;
         self.wheel = Wheel::default();
-        let free: std::collections::HashSet<u32> = self.free.iter().copied().collect();
-        for index in self.rows.positions() {
-            if !free.contains(&index) {
-                self.await_due(index);
-            }
+        for index in self.rows.release_vacant() {
+            self.await_due(index);
         }
     }
 }

@@ -260,7 +260,7 @@ async fn a_slow_target_does_not_shift_its_schedule() {
 async fn a_mass_registration_makes_no_burst_and_all_run_within_one_interval() {
     let rig = Rig::new(SETTINGS, |_, _| OK);
     let start = Instant::now();
-    rig.registry.replace((1..=5000).map(|port| registration(port, schedule(TEN))).collect()).await;
+    rig.registry.replace((1..=5000).map(|port| registration(port, schedule(TEN)))).await;
     sleep(TEN * 3).await;
     let mut all = Vec::new();
     for port in 1..=5000 {
@@ -352,7 +352,7 @@ async fn a_stopped_check_runs_no_more_and_its_last_probe_is_not_judged() {
 #[tokio::test(start_paused = true)]
 async fn after_a_pause_nothing_is_caught_up_with() {
     let rig = Rig::new(SETTINGS, |_, _| OK);
-    rig.registry.replace((1..=100).map(|port| registration(port, schedule(TEN))).collect()).await;
+    rig.registry.replace((1..=100).map(|port| registration(port, schedule(TEN)))).await;
     sleep(TEN * 2).await;
     let count = |rig: &Rig| (1..=100).map(|port| rig.starts(port).len()).sum::<usize>();
     let before = count(&rig);
@@ -429,7 +429,7 @@ async fn the_wheel_does_not_run_out_of_ticks() {
 async fn a_run_starts_at_the_tick_nearest_to_its_time() {
     let settings = Settings { tick: TEN / 20, ..SETTINGS };
     let rig = Rig::new(settings, |_, _| OK);
-    rig.registry.replace((1..=200).map(|port| registration(port, schedule(TEN))).collect()).await;
+    rig.registry.replace((1..=200).map(|port| registration(port, schedule(TEN)))).await;
     sleep(TEN * 10).await;
     let lag = &rig.metrics.lag;
     assert!(lag.get_sample_count() > 1900);

@@ -255,11 +255,10 @@ fn begin_snapshot(
     };
     let counts = Arc::clone(&store.counts);
     let written = move || {
-        let rows = all.into_rows();
-        let result = write_snapshot(writer, &rows, (index, &marks));
+        let result = write_snapshot(writer, all, (index, &marks));
         counts.snapshot(result.is_ok());
         match &result {
-            Ok(size) => debug!(rows = rows.len(), index, size, "Snapshot written"),
+            Ok(size) => debug!(index, size, "Snapshot written"),
             Err(error) => {
                 error!(
                     error = with_causes(error),
@@ -274,14 +273,13 @@ fn begin_snapshot(
 
 fn write_snapshot(
     mut writer: SnapshotWriter,
-    mut rows: &[Row],
+    mut rows: impl Iterator<Item = Row>,
     (index, marks): (Index, &[Mark]),
 ) -> Result<u64, log::Error> {
     let mut bytes = Vec::new();
     wire::encode_index(index, &mut bytes);
     writer.put(&bytes)?;
-    while !rows.is_empty() {
-        rows = wire::encode_rows(rows, &mut bytes);
+    while wire::encode_rows(&mut rows, &mut bytes) > 0 {
         writer.put(&bytes)?;
     }
     for some in marks.chunks(SNAPSHOT_MARKS) {

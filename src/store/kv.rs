@@ -5,6 +5,8 @@
 
 use std::sync::Arc;
 
+use arcstr::ArcStr;
+
 use super::{
     row::{Index, Key, Pair, Stamp},
     tx::Tx,
@@ -14,7 +16,7 @@ use super::{
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
     /// The key.
-    pub key: Arc<str>,
+    pub key: ArcStr,
     /// The value.
     pub value: Arc<[u8]>,
     /// An arbitrary number that belongs to the client.
@@ -29,7 +31,7 @@ pub enum InvalidSession {
     Missing,
     /// There is no session with this id.
     #[error("invalid session {0:?}")]
-    Unknown(Arc<str>),
+    Unknown(ArcStr),
 }
 
 impl Tx<'_> {
@@ -57,7 +59,7 @@ impl Tx<'_> {
                 unknown => InvalidSession::Unknown(unknown.into()),
             });
         };
-        let session = Arc::clone(&session.id);
+        let session = session.id.clone();
         if self.delayed_until(&entry.key).is_some() {
             return Ok(false);
         }
@@ -92,14 +94,14 @@ impl Tx<'_> {
 
     /// Deletes all keys with this prefix.
     pub fn delete_tree(&mut self, prefix: &str) {
-        let keys: Vec<_> = self.pairs(prefix).map(|pair| Arc::clone(&pair.key)).collect();
+        let keys: Vec<_> = self.pairs(prefix).map(|pair| pair.key.clone()).collect();
         for key in keys {
             self.delete(Key::Pair(key));
         }
     }
 
-    fn pair_or_new(&self, key: &Arc<str>) -> Pair {
-        let new = || Pair { key: Arc::clone(key), stamp: Stamp::default(), ..Pair::default() };
+    fn pair_or_new(&self, key: &ArcStr) -> Pair {
+        let new = || Pair { key: key.clone(), stamp: Stamp::default(), ..Pair::default() };
         self.pair(key).map_or_else(new, |pair| Pair::clone(pair))
     }
 

@@ -5,12 +5,11 @@
 
 use std::{collections::BTreeMap, ops::Deref, sync::Arc};
 
+use arcstr::ArcStr;
+use ecow::EcoString;
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    clock::Timestamp,
-    compact::{Keyed, Pairs},
-};
+use crate::{clock::Timestamp, compact::Pairs};
 
 mod form;
 mod kind;
@@ -59,12 +58,12 @@ impl Origin {
 #[serde(default)]
 pub struct Node {
     /// Unique, ignoring case.
-    pub name: Arc<str>,
+    pub name: ArcStr,
     /// A UUID, or empty.
     #[serde(skip_serializing_if = "str::is_empty")]
-    pub id: Arc<str>,
+    pub id: ArcStr,
     /// A host name or an IP address.
-    pub address: Arc<str>,
+    pub address: ArcStr,
     /// Further addresses by kind, if any were given.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tagged_addresses: Option<Map>,
@@ -91,27 +90,27 @@ impl Default for Weights {
 }
 
 /// An address with a port.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub struct Place {
     /// A name or an IP address.
-    pub address: Arc<str>,
+    pub address: ArcStr,
     /// Zero if unknown.
     pub port: u16,
 }
 
 /// Attributes that few instances have.
-#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Extras {
     /// Further addresses by kind.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub tagged_addresses: BTreeMap<Arc<str>, Place>,
+    pub tagged_addresses: BTreeMap<ArcStr, Place>,
     /// The role in a service mesh; empty for a plain service.
     #[serde(skip_serializing_if = "str::is_empty")]
-    pub kind: Arc<str>,
+    pub kind: ArcStr,
     /// The Unix socket it listens on.
     #[serde(skip_serializing_if = "str::is_empty")]
-    pub socket_path: Arc<str>,
+    pub socket_path: ArcStr,
     /// Service mesh settings, kept as given.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub proxy: Option<serde_json::Value>,
@@ -133,13 +132,15 @@ pub struct Extras {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct ServiceShape {
     /// The node it is on.
-    pub node: Arc<str>,
+    pub node: ArcStr,
     /// The service's name.
-    pub name: Arc<str>,
+    pub name: ArcStr,
     /// Tags, in the order given.
-    pub tags: Arc<[Arc<str>]>,
+    pub tags: Arc<[ArcStr]>,
     /// How much traffic it should get.
     pub weights: Weights,
+    /// Attributes that few instances have.
+    pub extras: Option<Box<Extras>>,
     /// Who is responsible for it.
     pub origin: Origin,
 }
@@ -148,15 +149,13 @@ pub struct ServiceShape {
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Service {
     /// Unique on its node.
-    pub id: Arc<str>,
-    /// The address it listens on; empty if it is the node's.
-    pub address: Arc<str>,
+    pub id: ArcStr,
+    /// The address it listens on; empty if it is the node's. An IPv4 address needs no allocation.
+    pub address: EcoString,
     /// Zero if there is none.
     pub port: u16,
     /// Metadata, shared with the registry.
     pub meta: Arc<Map>,
-    /// Attributes that few instances have.
-    pub extras: Option<Box<Extras>>,
     /// When it was created and last changed.
     pub stamp: Stamp,
     /// What it has in common with other instances, accessible through `Deref`.
@@ -174,8 +173,8 @@ impl Deref for Service {
 impl Service {
     /// The same instance on another node.
     #[must_use]
-    pub fn on(mut self, node: &Arc<str>) -> Self {
-        Arc::make_mut(&mut self.shape).node = Arc::clone(node);
+    pub fn on(mut self, node: &ArcStr) -> Self {
+        Arc::make_mut(&mut self.shape).node = node.clone();
         self
     }
 }
@@ -209,21 +208,21 @@ impl From<&str> for Health {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct CheckShape {
     /// The node it is on.
-    pub node: Arc<str>,
+    pub node: ArcStr,
     /// A human-readable name.
-    pub name: Arc<str>,
+    pub name: ArcStr,
     /// The check's id in the scheduler, unique within its instance; empty if it does not run here.
-    pub run: Arc<str>,
+    pub run: ArcStr,
     /// Notes for humans; never changed by results.
-    pub notes: Arc<str>,
+    pub notes: ArcStr,
     /// The status of a check that is [`Health::Other`]; otherwise empty.
-    pub word: Arc<str>,
+    pub word: ArcStr,
     /// The type of check, as Consul names it.
-    pub kind: Arc<str>,
+    pub kind: ArcStr,
     /// The time between runs in Go's duration format; empty if there is none.
-    pub interval: Arc<str>,
+    pub interval: ArcStr,
     /// The timeout of a run, in the same format.
-    pub timeout: Arc<str>,
+    pub timeout: ArcStr,
     /// Seconds in critical state after which the instance is deregistered; zero for never.
     pub deregister_after: u32,
     /// Who is responsible for it.
@@ -234,9 +233,9 @@ pub struct CheckShape {
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Check {
     /// Unique on its node.
-    pub id: Arc<str>,
+    pub id: ArcStr,
     /// The id of the instance it belongs to; empty if it belongs to the node.
-    pub service: Arc<str>,
+    pub service: ArcStr,
     /// The published status.
     pub status: Health,
     /// Whether the status is based on a result; if not, it is the one given at registration.
@@ -244,11 +243,11 @@ pub struct Check {
     /// When the check got this status, in milliseconds since the Unix epoch.
     pub since: i64,
     /// The output of the last result.
-    pub output: Arc<str>,
+    pub output: ArcStr,
     /// The registration as JSON. For checks of this daemon, it serves to run them again after a
     /// restart; for those in the catalog, only to show it. Empty for checks from the configuration,
     /// which is read again.
-    pub definition: Arc<str>,
+    pub definition: ArcStr,
     /// When it was created and last changed.
     pub stamp: Stamp,
     /// What it has in common with other checks, accessible through `Deref`.
@@ -264,6 +263,16 @@ impl Deref for Check {
 }
 
 impl CheckShape {
+    /// The status of a check with this shape as Consul writes it.
+    pub(super) fn word_for(&self, status: Health) -> &str {
+        match status {
+            Health::Passing => "passing",
+            Health::Warning => "warning",
+            Health::Critical => "critical",
+            Health::Other => &self.word,
+        }
+    }
+
     /// The status that a client wrote, which can be any word.
     #[must_use]
     pub fn with_status(mut self, word: &str) -> (Self, Health) {
@@ -278,26 +287,21 @@ impl CheckShape {
 impl Check {
     /// The same check on another node.
     #[must_use]
-    pub fn on(mut self, node: &Arc<str>) -> Self {
-        Arc::make_mut(&mut self.shape).node = Arc::clone(node);
+    pub fn on(mut self, node: &ArcStr) -> Self {
+        Arc::make_mut(&mut self.shape).node = node.clone();
         self
     }
 
     /// The same check with another id in the scheduler.
     #[must_use]
-    pub fn run_as(mut self, run: Arc<str>) -> Self {
+    pub fn run_as(mut self, run: ArcStr) -> Self {
         Arc::make_mut(&mut self.shape).run = run;
         self
     }
 
     /// The status as Consul writes it.
     pub fn status(&self) -> &str {
-        match self.status {
-            Health::Passing => "passing",
-            Health::Warning => "warning",
-            Health::Critical => "critical",
-            Health::Other => &self.word,
-        }
+        self.word_for(self.status)
     }
 
     /// When the check got its status.
@@ -306,24 +310,12 @@ impl Check {
     }
 }
 
-impl Keyed for Service {
-    fn key(&self) -> &str {
-        &self.id
-    }
-}
-
-impl Keyed for Check {
-    fn key(&self) -> &str {
-        &self.id
-    }
-}
-
 /// A key and its value.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Pair {
     /// The key.
-    pub key: Arc<str>,
+    pub key: ArcStr,
     /// The value.
     #[serde(with = "super::wire::base64_bytes")]
     pub value: Arc<[u8]>,
@@ -331,7 +323,7 @@ pub struct Pair {
     pub flags: u64,
     /// The session that holds the key as a lock; empty if there is none.
     #[serde(skip_serializing_if = "str::is_empty")]
-    pub session: Arc<str>,
+    pub session: ArcStr,
     /// How often the key has been acquired as a lock.
     pub lock_index: u64,
     /// When it was created and last changed.
@@ -364,30 +356,30 @@ impl Behavior {
 #[serde(default)]
 pub struct Session {
     /// A UUID.
-    pub id: Arc<str>,
+    pub id: ArcStr,
     /// A human-readable name.
-    pub name: Arc<str>,
+    pub name: ArcStr,
     /// The node it is bound to: the session ends if the node is deregistered.
-    pub node: Arc<str>,
+    pub node: ArcStr,
     /// Checks of that node. The session ends if one of them turns critical or disappears.
-    pub node_checks: Vec<Arc<str>>,
+    pub node_checks: Vec<ArcStr>,
     /// Checks of instances on that node, with the same effect.
-    pub service_checks: Vec<Arc<str>>,
+    pub service_checks: Vec<ArcStr>,
     /// Checks of either kind, given in a deprecated field, with the same effect.
-    pub checks: Vec<Arc<str>>,
+    pub checks: Vec<ArcStr>,
     /// How long its locks cannot be acquired after it has ended, in nanoseconds.
     pub lock_delay: u64,
     /// What happens to its locks when it ends.
     pub behavior: Behavior,
     /// The time to live, as given; empty if the session lasts until it is destroyed.
-    pub ttl: Arc<str>,
+    pub ttl: ArcStr,
     /// When it was created and last changed.
     pub stamp: Stamp,
 }
 
 impl Session {
     /// The ids of all checks that it is bound to.
-    pub fn all_checks(&self) -> impl Iterator<Item = &Arc<str>> {
+    pub fn all_checks(&self) -> impl Iterator<Item = &ArcStr> {
         self.node_checks.iter().chain(&self.service_checks).chain(&self.checks)
     }
 }
@@ -413,9 +405,9 @@ pub struct Tombstone {
 #[serde(default)]
 pub struct Note {
     /// Words separated by slashes; the first one is the kind of note.
-    pub name: Arc<str>,
+    pub name: ArcStr,
     /// The value.
-    pub text: Arc<str>,
+    pub text: ArcStr,
     /// When it was created and last changed.
     pub stamp: Stamp,
 }
@@ -426,9 +418,9 @@ pub struct Note {
 #[serde(default)]
 pub struct Coordinate {
     /// The node.
-    pub node: Arc<str>,
+    pub node: ArcStr,
     /// The network segment it applies to; usually empty.
-    pub segment: Arc<str>,
+    pub segment: ArcStr,
     /// The Euclidean part, in seconds.
     pub vec: Vec<f64>,
     /// How uncertain the coordinate is; smaller is better.

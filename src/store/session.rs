@@ -2,6 +2,8 @@
 
 use std::{sync::Arc, time::Duration};
 
+use arcstr::ArcStr;
+
 use super::{
     row::{Behavior, Health, Key, Note, Pair, Session},
     tx::Tx,
@@ -25,13 +27,13 @@ pub enum Untenable {
     Node,
     /// One of its checks is not registered.
     #[error("Missing check '{0}' registration")]
-    Check(Arc<str>),
+    Check(ArcStr),
     /// One of its checks is critical.
     #[error("Check '{0}' is in critical state")]
-    Critical(Arc<str>),
+    Critical(ArcStr),
     /// Its time to live cannot be parsed.
     #[error("Session TTL '{0}' invalid: {1}")]
-    Ttl(Arc<str>, crate::duration::ParseError),
+    Ttl(ArcStr, crate::duration::ParseError),
     /// Its time to live, given here in nanoseconds, is too short or too long.
     #[error("Invalid Session TTL '{0}', must be between [10s=24h0m0s]")]
     TtlOutside(u128),
@@ -44,7 +46,7 @@ impl Session {
             return Ok(None);
         }
         let ttl = self.ttl.parse::<Period>();
-        let ttl = ttl.map_err(|error| Untenable::Ttl(Arc::clone(&self.ttl), error))?.get();
+        let ttl = ttl.map_err(|error| Untenable::Ttl(self.ttl.clone(), error))?.get();
         match ttl {
             Duration::ZERO => Ok(None),
             ttl if ttl < TTL.0 || ttl > TTL.1 => Err(Untenable::TtlOutside(ttl.as_nanos())),
@@ -59,12 +61,12 @@ impl Tx<'_> {
     pub fn create_session(&mut self, mut session: Session) -> Result<(), Untenable> {
         session.lifetime()?;
         let node = self.node(&session.node).ok_or(Untenable::Node)?;
-        session.node = Arc::clone(&node.name);
+        session.node = node.name.clone();
         for id in session.all_checks() {
             match self.check(&session.node, id) {
-                None => return Err(Untenable::Check(Arc::clone(id))),
+                None => return Err(Untenable::Check(id.clone())),
                 Some(check) if check.status == Health::Critical => {
-                    return Err(Untenable::Critical(Arc::clone(id)));
+                    return Err(Untenable::Critical(id.clone()));
                 }
                 Some(_) => {}
             }
@@ -96,10 +98,10 @@ impl Tx<'_> {
                     let released = Pair { session: "".into(), ..Pair::clone(&pair) };
                     self.put(released);
                 }
-                Behavior::Delete => drop(self.delete(Key::Pair(Arc::clone(&pair.key)))),
+                Behavior::Delete => drop(self.delete(Key::Pair(pair.key.clone()))),
             }
         }
-        self.delete(Key::Session(Arc::clone(&session.id)));
+        self.delete(Key::Session(session.id.clone()));
     }
 
     /// The time until which a key cannot be acquired, if a lock delay is in effect.
@@ -114,7 +116,7 @@ impl Tx<'_> {
         let now = self.now();
         let latest = latest(now);
         let passed = self.notes(DELAY).filter(|note| until(note) <= now || until(note) > latest);
-        let passed: Vec<_> = passed.map(|note| Arc::clone(&note.name)).collect();
+        let passed: Vec<_> = passed.map(|note| note.name.clone()).collect();
         for name in passed {
             self.delete(Key::Note(name));
         }

@@ -2,27 +2,31 @@
 
 use std::{
     borrow::Cow,
-    cmp::Ordering,
     collections::{BTreeMap, BTreeSet, HashMap},
     ops::Bound,
     sync::Arc,
-    vec,
 };
 
 mod all;
 mod apply;
 mod listed;
 mod mark;
+mod node;
+mod packed;
 mod text;
 
+use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
 use super::{
     row::{Check, Coordinate, Index, Key, Node, Note, Pair, Row, Service, Session, Tombstone},
     topic::Topic,
 };
-use crate::compact::{ByKey, Few, Keys};
+use crate::compact::Sorted;
 pub(super) use mark::{Mark, Trace};
+pub use node::Checked;
+use node::{Instances, NodeEntry};
+pub use packed::{CheckRef, PackedCheck};
 
 /// The change of one row.
 #[derive(Debug, Clone)]
@@ -65,20 +69,21 @@ pub struct Tables {
     pub(super) index: Index,
     /// How often changes have been rolled back.
     pub(super) reverts: u64,
-    nodes: BTreeMap<Arc<str>, NodeEntry>,
-    groups: BTreeMap<Arc<str>, Group>,
-    pairs: BTreeMap<Arc<str>, Arc<Pair>>,
-    sessions: BTreeMap<Arc<str>, Arc<Session>>,
+    nodes: BTreeMap<ArcStr, NodeEntry>,
+    instances: Instances,
+    groups: BTreeMap<ArcStr, Group>,
+    pairs: BTreeMap<ArcStr, Arc<Pair>>,
+    sessions: BTreeMap<ArcStr, Arc<Session>>,
     /// How many sessions are bound to checks of each id.
-    bound: HashMap<Arc<str>, usize, foldhash::fast::RandomState>,
+    bound: HashMap<ArcStr, usize, foldhash::fast::RandomState>,
     /// The keys that each session holds.
-    held: BTreeMap<Arc<str>, BTreeSet<Arc<str>>>,
-    tombstones: BTreeMap<Arc<str>, Arc<Tombstone>>,
-    notes: BTreeMap<Arc<str>, Arc<Note>>,
+    held: BTreeMap<ArcStr, BTreeSet<ArcStr>>,
+    tombstones: BTreeMap<ArcStr, Arc<Tombstone>>,
+    notes: BTreeMap<ArcStr, Arc<Note>>,
     /// By the name of the node in lower case, and the segment.
-    coordinates: BTreeMap<(Arc<str>, Arc<str>), Arc<Coordinate>>,
+    coordinates: BTreeMap<(ArcStr, ArcStr), Arc<Coordinate>>,
     /// The index at which each deleted key was deleted.
-    graves: BTreeMap<Arc<str>, Index>,
+    graves: BTreeMap<ArcStr, Index>,
     indexes: Indexes,
     listed: listed::Listed,
     texts: text::Texts,
@@ -106,73 +111,15 @@ pub(super) struct Indexes {
     emptied: Index,
 }
 
-/// A node and everything registered on it.
-#[derive(Debug, Default)]
-struct NodeEntry {
-    row: Option<Arc<Node>>,
-    /// The instances, each with its checks.
-    services: HashMap<ByKey<Service>, Few<Arc<Check>>, foldhash::fast::RandomState>,
-    checks: Keys<Check>,
-    /// The checks of the node itself, and of instances it does not have. All others are with their
-    /// instance.
-    own: Few<Arc<Check>>,
-    index: Index,
-    checks_index: Index,
-}
-
 /// The instances of a service, and the indexes of its topics.
 #[derive(Debug, Default)]
 struct Group {
     /// The name of the service in lower case.
-    name: Arc<str>,
-    members: BTreeSet<Member>,
+    name: ArcStr,
+    /// The positions of its instances, ordered by node and id.
+    members: Sorted,
     index: Index,
     checks_index: Index,
-}
-
-/// An instance, ordered by node and id.
-#[derive(Debug)]
-struct Member(Arc<Service>);
-
-impl Ord for Member {
-    fn cmp(&self, other: &Self) -> Ordering {
-        let (one, other) = (&self.0, &other.0);
-        // Nearly all rows of a node share its name.
-        if Arc::ptr_eq(&one.node, &other.node) {
-            return one.id.cmp(&other.id);
-        }
-        (&one.node, &one.id).cmp(&(&other.node, &other.id))
-    }
-}
-
-impl PartialOrd for Member {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl PartialEq for Member {
-    fn eq(&self, other: &Self) -> bool {
-        self.cmp(other) == Ordering::Equal
-    }
-}
-
-impl Eq for Member {}
-
-impl NodeEntry {
-    /// The instances, ordered by id.
-    fn instances(&self) -> vec::IntoIter<&Arc<Service>> {
-        let mut all: Vec<_> = self.services.keys().collect();
-        all.sort_unstable();
-        all.into_iter().map(|held| &held.0).collect::<Vec<_>>().into_iter()
-    }
-
-    /// The checks, ordered by id.
-    fn checks(&self) -> vec::IntoIter<&Arc<Check>> {
-        let mut all: Vec<_> = self.checks.iter().collect();
-        all.sort_unstable();
-        all.into_iter().map(|held| &held.0).collect::<Vec<_>>().into_iter()
-    }
 }
 
 /// Converts a name to lower case for lookups, which ignore case.
@@ -213,7 +160,7 @@ impl Tables {
 
     /// A node by its name, ignoring case.
     pub fn node(&self, name: &str) -> Option<&Arc<Node>> {
-        self.nodes.get(&*folded(name))?.row.as_ref()
+        self.entry(name)?.row.as_ref()
     }
 
     /// A node by its id.
@@ -222,80 +169,87 @@ impl Tables {
     }
 
     /// The names of all services, in lower case.
-    pub fn service_names(&self) -> impl Iterator<Item = &Arc<str>> {
+    pub fn service_names(&self) -> impl Iterator<Item = &ArcStr> {
         self.groups.keys()
     }
 
+    /// The instances of a service with their checks, ordered by node and id.
+    pub fn checked_service(&self, name: &str) -> impl Iterator<Item = &Checked> {
+        self.groups.get(&*folded(name)).into_iter().flat_map(|group| self.members(group))
+    }
+
     /// The instances of a service, ordered by node and id.
-    pub fn service(&self, name: &str) -> impl Iterator<Item = &Arc<Service>> {
-        let group = self.groups.get(&*folded(name));
-        group.into_iter().flat_map(|group| &group.members).map(|member| &member.0)
+    pub fn service(&self, name: &str) -> impl Iterator<Item = &Service> {
+        self.checked_service(name).map(|held| &held.row)
     }
 
     /// The instances of all services, ordered by service, node and id.
-    pub fn services(&self) -> impl Iterator<Item = &Arc<Service>> {
-        self.groups.values().flat_map(|group| &group.members).map(|member| &member.0)
+    pub fn services(&self) -> impl Iterator<Item = &Service> {
+        self.groups.values().flat_map(|group| self.members(group)).map(|held| &held.row)
+    }
+
+    fn members<'a>(&'a self, group: &'a Group) -> impl Iterator<Item = &'a Checked> {
+        group.members.positions().map(|at| &self.instances[at])
     }
 
     /// An instance by its node and id.
-    pub fn instance(&self, node: &str, id: &str) -> Option<&Arc<Service>> {
-        Some(&self.held(node, id)?.0.0)
+    pub fn instance(&self, node: &str, id: &str) -> Option<&Service> {
+        Some(&self.checked(node, id)?.row)
     }
 
-    fn held(&self, node: &str, id: &str) -> Option<(&ByKey<Service>, &Few<Arc<Check>>)> {
-        self.nodes.get(&*folded(node))?.services.get_key_value(id)
+    fn checked(&self, node: &str, id: &str) -> Option<&Checked> {
+        Some(&self.instances[self.entry(node)?.position(&self.instances, id)?])
+    }
+
+    fn entry(&self, node: &str) -> Option<&NodeEntry> {
+        self.nodes.get(&*folded(node))
     }
 
     /// The instances on a node, ordered by id.
-    pub fn instances_on(&self, node: &str) -> impl Iterator<Item = &Arc<Service>> {
-        self.nodes.get(&*folded(node)).into_iter().flat_map(NodeEntry::instances)
+    pub fn instances_on(&self, node: &str) -> impl Iterator<Item = &Service> {
+        let mut all: Vec<_> = self.each_instance_on(node).collect();
+        all.sort_by_cached_key(|row| &*row.id);
+        all.into_iter()
     }
 
     /// The instances on a node, in no particular order.
-    pub fn each_instance_on(&self, node: &str) -> impl Iterator<Item = &Arc<Service>> {
-        let entry = self.nodes.get(&*folded(node));
-        entry.into_iter().flat_map(|entry| entry.services.keys().map(|held| &held.0))
+    pub fn each_instance_on(&self, node: &str) -> impl Iterator<Item = &Service> {
+        self.each_checked_on(node).map(|held| &held.row)
     }
 
     /// The instances on a node with their checks, in no particular order.
-    pub fn each_checked_on(
-        &self,
-        node: &str,
-    ) -> impl Iterator<Item = (&Arc<Service>, &[Arc<Check>])> {
-        let entry = self.nodes.get(&*folded(node));
-        let held = entry.into_iter().flat_map(|entry| &entry.services);
-        held.map(|(service, checks)| (&service.0, &**checks))
+    pub fn each_checked_on(&self, node: &str) -> impl Iterator<Item = &Checked> {
+        self.entry(node).into_iter().flat_map(|entry| entry.instances(&self.instances))
     }
 
-    /// A check by its node and id.
-    pub fn check(&self, node: &str, id: &str) -> Option<&Arc<Check>> {
-        Some(&self.nodes.get(&*folded(node))?.checks.get(id)?.0)
+    /// A copy of a check, by its node and id.
+    pub fn check(&self, node: &str, id: &str) -> Option<Check> {
+        self.check_ref(node, id).map(CheckRef::unpack)
     }
 
-    /// All checks, ordered by node and id.
-    pub fn checks(&self) -> impl Iterator<Item = &Arc<Check>> {
-        self.nodes.values().flat_map(NodeEntry::checks)
+    /// A check by its node and id, read in place.
+    pub fn check_ref(&self, node: &str, id: &str) -> Option<CheckRef<'_>> {
+        self.entry(node)?.check(&self.instances, id)
     }
 
-    /// The checks of a node and its instances, ordered by id.
-    pub fn checks_on(&self, node: &str) -> impl Iterator<Item = &Arc<Check>> {
-        self.nodes.get(&*folded(node)).into_iter().flat_map(NodeEntry::checks)
+    /// All checks, in no particular order.
+    pub fn each_check(&self) -> impl Iterator<Item = CheckRef<'_>> {
+        self.nodes.values().flat_map(|entry| entry.checks(&self.instances))
     }
 
     /// The checks of a node and its instances, in no particular order.
-    pub fn each_check_on(&self, node: &str) -> impl Iterator<Item = &Arc<Check>> {
-        let entry = self.nodes.get(&*folded(node));
-        entry.into_iter().flat_map(|entry| entry.checks.iter().map(|held| &held.0))
+    pub fn each_check_on(&self, node: &str) -> impl Iterator<Item = CheckRef<'_>> {
+        self.entry(node).into_iter().flat_map(|entry| entry.checks(&self.instances))
     }
 
     /// The checks of the node itself, ordered by id.
-    pub fn node_checks(&self, node: &str) -> impl Iterator<Item = &Arc<Check>> {
-        self.nodes.get(&*folded(node)).into_iter().flat_map(|entry| &entry.own)
+    pub fn node_checks(&self, node: &str) -> impl Iterator<Item = CheckRef<'_>> {
+        self.entry(node).into_iter().flat_map(NodeEntry::own_checks)
     }
 
     /// The checks of an instance, ordered by id.
-    pub fn instance_checks(&self, node: &str, id: &str) -> impl Iterator<Item = &Arc<Check>> {
-        self.held(node, id).into_iter().flat_map(|(_, checks)| checks)
+    pub fn instance_checks(&self, node: &str, id: &str) -> impl Iterator<Item = CheckRef<'_>> {
+        self.checked(node, id).into_iter().flat_map(Checked::checks)
     }
 
     /// A key-value pair by its key.
@@ -357,8 +311,8 @@ impl Tables {
 
     /// The network coordinates of a node, ordered by segment.
     pub fn coordinates_of(&self, node: &str) -> impl Iterator<Item = &Arc<Coordinate>> {
-        let node: Arc<str> = folded(node).into();
-        let from = (Arc::clone(&node), Arc::default());
+        let node: ArcStr = folded(node).into();
+        let from = (node.clone(), ArcStr::new());
         self.coordinates.range(from..).take_while(move |(key, _)| key.0 == node).map(|held| held.1)
     }
 
@@ -366,14 +320,14 @@ impl Tables {
     pub fn row(&self, key: &Key) -> Option<Row> {
         match key {
             Key::Node(name) => self.node(name).cloned().map(Row::Node),
-            Key::Service(node, id) => self.instance(node, id).cloned().map(Row::Service),
-            Key::Check(node, id) => self.check(node, id).cloned().map(Row::Check),
+            Key::Service(node, id) => self.instance(node, id).cloned().map(Row::from),
+            Key::Check(node, id) => self.check(node, id).map(Row::from),
             Key::Pair(key) => self.pair(key).cloned().map(Row::Pair),
             Key::Session(id) => self.session(id).cloned().map(Row::Session),
             Key::Tombstone(id) => self.tombstone(id).cloned().map(Row::Tombstone),
             Key::Note(name) => self.note(name).cloned().map(Row::Note),
             Key::Coordinate(node, segment) => {
-                let held = self.coordinates.get(&(folded(node).into(), Arc::clone(segment)));
+                let held = self.coordinates.get(&(folded(node).into(), segment.clone()));
                 held.cloned().map(Row::Coordinate)
             }
         }
@@ -385,8 +339,9 @@ impl Tables {
             Rows { pairs: self.pairs.len(), sessions: self.sessions.len(), ..Rows::default() };
         for entry in self.nodes.values() {
             rows.nodes += usize::from(entry.row.is_some());
-            rows.services += entry.services.len();
-            rows.checks += entry.checks.len();
+            let (services, checks) = entry.count();
+            rows.services += services;
+            rows.checks += checks;
         }
         rows
     }
@@ -463,8 +418,8 @@ impl Tables {
 
 /// The entries from this key on.
 fn from<'a, V>(
-    map: &'a BTreeMap<Arc<str>, V>,
+    map: &'a BTreeMap<ArcStr, V>,
     key: &str,
-) -> impl Iterator<Item = (&'a Arc<str>, &'a V)> {
+) -> impl Iterator<Item = (&'a ArcStr, &'a V)> {
     map.range::<str, _>((Bound::Included(key), Bound::Unbounded))
 }

@@ -7,9 +7,10 @@
 use std::{
     collections::{BTreeMap, HashMap},
     ops::Bound::{Included, Unbounded},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Mutex, MutexGuard, PoisonError},
 };
 
+use arcstr::ArcStr;
 use futures_util::future::select_all;
 use tokio::sync::watch;
 
@@ -19,23 +20,23 @@ pub enum Topic {
     /// The records of nodes.
     Nodes,
     /// A node's record and its instances, by its name in lower case.
-    Node(Arc<str>),
+    Node(ArcStr),
     /// The checks of a node and of its instances, by its name in lower case.
-    NodeChecks(Arc<str>),
+    NodeChecks(ArcStr),
     /// The names of all services with their tags.
     Services,
     /// All nodes and instances, without their checks.
     Catalog,
     /// A service's instances and everything that affects their health, by its name in lower case.
-    Service(Arc<str>),
+    Service(ArcStr),
     /// The checks of a service's instances, by its name in lower case.
-    ServiceChecks(Arc<str>),
+    ServiceChecks(ArcStr),
     /// All checks.
     Checks,
     /// A key-value pair, by its key.
-    Pair(Arc<str>),
+    Pair(ArcStr),
     /// All pairs whose keys have this prefix.
-    Prefix(Arc<str>),
+    Prefix(ArcStr),
     /// All sessions.
     Sessions,
     /// The network coordinates of all nodes.
@@ -50,7 +51,7 @@ pub(super) struct Topics(Mutex<Waiting>);
 struct Waiting {
     /// All but prefixes.
     topics: HashMap<Topic, watch::Sender<()>, foldhash::fast::RandomState>,
-    prefixes: BTreeMap<Arc<str>, watch::Sender<()>>,
+    prefixes: BTreeMap<ArcStr, watch::Sender<()>>,
     /// The number of topics at which those without listeners are removed.
     sweep_at: usize,
 }
@@ -95,7 +96,7 @@ impl Waiting {
 
     fn receiver(&mut self, topic: &Topic) -> watch::Receiver<()> {
         let sender = if let Topic::Prefix(prefix) = topic {
-            self.prefixes.entry(Arc::clone(prefix)).or_default()
+            self.prefixes.entry(prefix.clone()).or_default()
         } else {
             self.topics.entry(topic.clone()).or_default()
         };

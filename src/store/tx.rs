@@ -5,7 +5,7 @@ use std::{mem, ops::Deref, sync::Arc};
 use super::{
     Delta,
     row::{Health, Index, Key, Row, Session, Stamp},
-    tables::{Change, Tables, Trace},
+    tables::{Change, CheckRef, Tables, Trace},
     topic::Topic,
 };
 use crate::clock::Timestamp;
@@ -59,21 +59,21 @@ impl<'a> Tx<'a> {
         let index = self.next_index();
         let before = self.tables.row(&key);
         let row = match &before {
-            Some(before) => {
-                let row = row.stamped(before.stamp());
-                if *before == row {
+            Some(held) => {
+                let row = row.stamped(held.stamp());
+                if *held == row {
                     return false;
                 }
-                if before.looks_like(&row) {
-                    self.apply(key, Some(row));
+                if held.looks_like(&row) {
+                    self.apply(key, before, Some(row));
                     return true;
                 }
-                row.stamped(Stamp { create: before.stamp().create, modify: index })
+                row.stamped(Stamp { create: held.stamp().create, modify: index })
             }
             None => row.stamped(Stamp { create: index, modify: index }),
         };
         self.mark_checks(before.as_ref(), &row);
-        self.apply(key, Some(row));
+        self.apply(key, before, Some(row));
         true
     }
 
@@ -85,20 +85,19 @@ impl<'a> Tx<'a> {
             return;
         }
         let modify = self.next_index();
-        let checks: Vec<_> = self.instance_checks(&now.node, &now.id).cloned().collect();
+        let checks: Vec<_> =
+            self.instance_checks(&now.node, &now.id).map(CheckRef::unpack).collect();
         for check in checks {
-            let row = Row::Check(check);
+            let row = Row::from(check);
             let stamp = Stamp { modify, ..row.stamp() };
-            self.apply(row.key(), Some(row.stamped(stamp)));
+            self.apply(row.key(), Some(row.clone()), Some(row.stamped(stamp)));
         }
     }
 
     /// Deletes a single row. Returns whether it existed.
     fn remove(&mut self, key: Key) -> bool {
-        if self.tables.row(&key).is_none() {
-            return false;
-        }
-        self.apply(key, None);
+        let Some(before) = self.tables.row(&key) else { return false };
+        self.apply(key, Some(before), None);
         true
     }
 
@@ -107,26 +106,25 @@ impl<'a> Tx<'a> {
     pub fn delete(&mut self, key: Key) -> bool {
         match &key {
             Key::Node(name) => {
-                let services: Vec<_> =
-                    self.each_instance_on(name).map(|s| Arc::clone(&s.id)).collect();
+                let services: Vec<_> = self.each_instance_on(name).map(|s| s.id.clone()).collect();
                 for id in services {
-                    self.delete(Key::Service(Arc::clone(name), id));
+                    self.delete(Key::Service(name.clone(), id));
                 }
-                let checks: Vec<_> = self.each_check_on(name).map(|c| Arc::clone(&c.id)).collect();
+                let checks: Vec<_> = self.each_check_on(name).map(|c| c.id().into()).collect();
                 for id in checks {
-                    self.remove(Key::Check(Arc::clone(name), id));
+                    self.remove(Key::Check(name.clone(), id));
                 }
                 let segments: Vec<_> =
-                    self.coordinates_of(name).map(|c| Arc::clone(&c.segment)).collect();
+                    self.coordinates_of(name).map(|c| c.segment.clone()).collect();
                 for segment in segments {
-                    self.remove(Key::Coordinate(Arc::clone(name), segment));
+                    self.remove(Key::Coordinate(name.clone(), segment));
                 }
             }
             Key::Service(node, id) => {
                 let checks: Vec<_> =
-                    self.instance_checks(node, id).map(|c| Arc::clone(&c.id)).collect();
+                    self.instance_checks(node, id).map(|c| c.id().into()).collect();
                 for check in checks {
-                    self.remove(Key::Check(Arc::clone(node), check));
+                    self.remove(Key::Check(node.clone(), check));
                 }
             }
             Key::Check(..)
@@ -139,12 +137,9 @@ impl<'a> Tx<'a> {
         self.remove(key)
     }
 
-    fn apply(&mut self, key: Key, after: Option<Row>) {
+    fn apply(&mut self, key: Key, before: Option<Row>, after: Option<Row>) {
         let index = self.next_index();
-        let is_put = after.is_some();
-        let before = self.tables.apply(index, &key, after, &mut self.trace);
-        // The row as stored, which shares what it can with others.
-        let after = if is_put { self.tables.row(&key) } else { None };
+        let after = self.tables.apply(index, &key, after, &mut self.trace);
         self.changes.push(Change { key, before, after });
     }
 
@@ -167,7 +162,7 @@ impl<'a> Tx<'a> {
         let broken = |session: &&Arc<Session>| {
             self.node(&session.node).is_none()
                 || session.all_checks().any(|id| {
-                    self.check(&session.node, id).is_none_or(|c| c.status == Health::Critical)
+                    self.check_ref(&session.node, id).is_none_or(|c| c.status == Health::Critical)
                 })
         };
         self.sessions().filter(broken).cloned().collect()

@@ -49,19 +49,21 @@ pub(super) fn encode(changes: &[Change], bytes: &mut Vec<u8>) {
     );
 }
 
-/// Encodes some of these rows, replacing the contents of the buffer. Returns those that are left.
-pub(super) fn encode_rows<'a>(rows: &'a [Row], bytes: &mut Vec<u8>) -> &'a [Row] {
+/// Encodes some of these rows, replacing the contents of the buffer. Returns how many.
+pub(super) fn encode_rows(rows: &mut impl Iterator<Item = Row>, bytes: &mut Vec<u8>) -> usize {
     /// The size in bytes at which there are enough. Values of pairs are up to half as long.
     const ENOUGH: usize = 1 << 20;
     bytes.clear();
     let mut count = 0;
-    while let Some(row) = rows.get(count).filter(|_| bytes.len() < ENOUGH) {
+    while bytes.len() < ENOUGH
+        && let Some(row) = rows.next()
+    {
         bytes.push(if count == 0 { b'[' } else { b',' });
-        serde_json::to_writer(&mut *bytes, &Lent::Put(Cow::Borrowed(row))).expect(IS_JSON);
+        serde_json::to_writer(&mut *bytes, &Lent::Put(Cow::Owned(row))).expect(IS_JSON);
         count += 1;
     }
     bytes.extend_from_slice(if count == 0 { b"[]" } else { b"]" });
-    &rows[count..]
+    count
 }
 
 /// Encodes indexes of parts of the state, replacing the contents of the buffer.
@@ -124,13 +126,12 @@ mod tests {
     #[test]
     fn large_rows_are_encoded_few_at_a_time() {
         let rows: Vec<Row> = (0..5).map(|n| pair(n, "").into()).collect();
-        let (mut rest, mut bytes, mut sizes) = (&*rows, Vec::new(), Vec::new());
-        while !rest.is_empty() {
-            rest = encode_rows(rest, &mut bytes);
+        let (mut rest, mut bytes, mut sizes) = (rows.into_iter(), Vec::new(), Vec::new());
+        while encode_rows(&mut rest, &mut bytes) > 0 {
             sizes.push(decode(&bytes).unwrap().len());
         }
         assert_eq!(sizes, [2, 2, 1]);
-        assert!(encode_rows(&[], &mut bytes).is_empty() && bytes == b"[]");
+        assert_eq!(bytes, b"[]");
     }
 
     #[test]

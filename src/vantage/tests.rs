@@ -1,5 +1,6 @@
 //! The canary over real sockets; the anchors on paused time with a prober that plays them.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use super::*;

@@ -196,7 +196,7 @@ async fn what_was_out_when_it_was_deregistered_is_out_when_it_is_brought_back() 
     let tombstone = {
         let tables = rig.store.read();
         let service = Service::clone(tables.instance("node-1", "web-1").unwrap());
-        let checks = tables.instance_checks("node-1", "web-1").map(|row| Check::clone(row));
+        let checks = tables.instance_checks("node-1", "web-1").map(CheckRef::unpack);
         let (checks, at) = (checks.collect(), clock::now().millis());
         Tombstone { service, checks, at, ..Default::default() }
     };
@@ -314,8 +314,7 @@ async fn a_result_that_is_too_old_is_marked_until_there_is_a_new_one() {
     rig.publish().await;
     assert_eq!(rig.metrics.checks_stale.get(), 1);
     let marked = rig.said("service:web-1");
-    let row = Arc::new(rig.row("service:web-1"));
-    assert_eq!(rig.agent.freshest(&row).output, row.output);
+    assert_eq!(rig.freshest("service:web-1").output, rig.row("service:web-1").output);
     // With the blank after `Output:`, where the body would be.
     assert!(marked.starts_with(&format!("{said} \n(stale: the last result is from ")), "{marked}");
     rig.observe("web-1", "page", &[Outcome::Success]).await;
@@ -456,7 +455,7 @@ async fn failures_that_suffice_for_a_warning_are_shown_with_it() {
     ] {
         rig.observe("web-1", "page", &[outcome]).await;
         assert_eq!(rig.said("service:web-1"), says);
-        let fresh = rig.agent.freshest(&Arc::new(rig.row("service:web-1")));
+        let fresh = rig.freshest("service:web-1");
         assert_eq!(format!("{} {}", fresh.status(), fresh.output).trim_end(), says);
     }
 }
@@ -475,7 +474,7 @@ async fn a_result_that_does_not_decide_yet_says_nothing_to_consumers() {
     {
         rig.observe("web-1", "page", &[outcome]).await;
         assert_eq!(rig.said("service:web-1"), says);
-        let fresh = rig.agent.freshest(&Arc::new(rig.row("service:web-1")));
+        let fresh = rig.freshest("service:web-1");
         assert_eq!(format!("{} {}", fresh.status(), fresh.output).trim_end(), says);
     }
 }

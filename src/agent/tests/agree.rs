@@ -75,7 +75,7 @@ async fn outputs_are_published_also_while_statuses_change_all_the_time() {
     rig.hear(WEB, "passing", "one").await;
     rig.agent.hear(WEB, Health::Passing, "two").await.unwrap();
     let mut tasks = Tasks::default();
-    let (registry, key) = (Arc::clone(&rig.registry), key(&rig.row(WEB)).unwrap());
+    let (registry, key) = (Arc::clone(&rig.registry), rig.key(WEB));
     let other = CheckKey { check: "other".parse().unwrap(), ..key };
     tasks.spawn("publisher", Arc::clone(&rig.agent).publish(rig.stop.clone()));
     tasks.spawn("changes", async move {
@@ -98,7 +98,7 @@ async fn outputs_alone_wake_nobody_more_than_every_five_seconds() {
         .unwrap();
     let mut tasks = Tasks::default();
     tasks.spawn("publisher", Arc::clone(&rig.agent).publish(rig.stop.clone()));
-    let check = rig.registry.check(&key(&rig.row(WEB)).unwrap()).unwrap();
+    let check = rig.registry.check(&rig.key(WEB)).unwrap();
     let mut machine = Machine::default();
     let (mut changes, mut before) = (0, 0);
     for n in 0..60 {
@@ -124,11 +124,10 @@ async fn an_output_is_published_also_if_the_next_result_points_elsewhere() {
         .unwrap();
     let mut tasks = Tasks::default();
     tasks.spawn("publisher", Arc::clone(&rig.agent).publish(rig.stop.clone()));
-    let key = key(&rig.row(WEB)).unwrap();
+    let key = rig.key(WEB);
     let check = rig.registry.check(&key).unwrap();
     let mut machine = Machine::default();
-    let latest =
-        || rig.agent.freshest(&Arc::new(rig.row(WEB))).output.rsplit(' ').next().map(str::to_owned);
+    let latest = || rig.freshest(WEB).output.rsplit(' ').next().map(str::to_owned);
     wait(0.1).await;
     for (outcome, text, expected) in [
         (Outcome::Success, "one", "one"),
@@ -144,7 +143,7 @@ async fn an_output_is_published_also_if_the_next_result_points_elsewhere() {
         assert_eq!(latest().as_deref(), Some(expected), "after {text}");
     }
     assert!(rig.said(WEB).ends_with("one"), "{}", rig.said(WEB));
-    let note = rig.store.read().notes(said::SAID).next().map(|note| Arc::clone(&note.text));
+    let note = rig.store.read().notes(said::SAID).next().map(|note| note.text.clone());
     assert!(note.unwrap().ends_with("two"), "a kill does not undo it");
     wait(5.0).await;
     assert!(rig.said(WEB).ends_with("two"), "{}", rig.said(WEB));
@@ -161,7 +160,7 @@ async fn the_time_of_a_status_below_maintenance_is_when_it_came() {
     rig.hear(WEB, "passing", "").await;
     rig.registry.maintain("web-1", Some("because".into())).await.unwrap();
     rig.settle().await;
-    let check = rig.registry.check(&key(&rig.row(WEB)).unwrap()).unwrap();
+    let check = rig.registry.check(&rig.key(WEB)).unwrap();
     let long_ago = Timestamp::from_seconds(1);
     check.slot.changed(long_ago);
     rig.hear(WEB, "critical", "").await;
@@ -268,11 +267,11 @@ fn outline(rig: &Rig) -> (Vec<String>, Vec<String>) {
     let tables = rig.store.read();
     let services = tables.instances_on("node-1").filter(|row| row.origin.is_local());
     let services = services.map(|row| format!("{} {}", row.id, row.name));
-    let run: Vec<_> = tables.checks_on("node-1").filter(|row| !row.run.is_empty()).collect();
-    let node = run.iter().any(|row| row.service.is_empty()).then(|| "_node _node".to_owned());
+    let run: Vec<_> = tables.each_check_on("node-1").filter(|row| !row.run.is_empty()).collect();
+    let node = run.iter().any(|row| row.service().is_empty()).then(|| "_node _node".to_owned());
     let checks = run.iter().map(|row| {
         let status = row.judged.then_some(&row.status);
-        format!("{} {} {status:?}", key(row).unwrap(), row.id)
+        format!("{} {} {status:?}", key(*row).unwrap(), row.id())
     });
     let mut rows: Vec<_> = services.chain(node).chain(checks).collect();
     asked.sort();

@@ -1,5 +1,7 @@
 //! Checks that follow others.
 
+use arcstr::ArcStr;
+
 use super::*;
 use crate::store::row::{Check, CheckShape};
 
@@ -159,9 +161,9 @@ async fn an_alias_of_a_node_mirrors_the_checks_of_the_node_alone() {
     // Another node, by the catalog.
     rig.put(json!({"ID": "far", "Name": "far", "Check": {"AliasNode": "node-2"}})).await.unwrap();
     let put = |status: Health| {
-        let (node, store) = (Arc::<str>::from("node-2"), Arc::clone(&rig.store));
+        let (node, store) = (ArcStr::from("node-2"), Arc::clone(&rig.store));
         async move {
-            let row = crate::store::row::Node { name: Arc::clone(&node), ..Default::default() };
+            let row = crate::store::row::Node { name: node.clone(), ..Default::default() };
             let shape = CheckShape { node, name: "c".into(), ..CheckShape::default() };
             let shape = shape.into();
             let check = Check { id: "c".into(), status, shape, ..Check::default() };

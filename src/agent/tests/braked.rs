@@ -37,8 +37,7 @@ impl Rig {
 
     /// The instances that consumers are told are critical.
     fn out(&self) -> String {
-        let tables = self.store.read();
-        let critical = tables.checks_on("node-1").filter(|row| row.status == Health::Critical);
+        let critical = self.rows().into_iter().filter(|row| row.status == Health::Critical);
         critical.map(|row| row.service.to_string()).collect::<Vec<_>>().join(" ")
     }
 
@@ -82,9 +81,9 @@ async fn when_all_die_it_is_observed_at_once_published_by_share_and_released_lat
     let told = ["web-1", "web-2", "web-3"].map(|id| format!("{id} held passing passing"));
     assert_eq!(rig.publications(), told);
     // The agent shows what is observed, gRPC what is published.
-    let row = Arc::new(rig.row("web-1:port"));
-    assert_eq!(rig.agent.freshest(&row).status, Health::Critical);
-    assert_eq!(&*rig.agent.freshest(&row).output, "connection_refused");
+    let row = rig.freshest("web-1:port");
+    assert_eq!(row.status, Health::Critical);
+    assert_eq!(&*row.output, "connection_refused");
     let listed = rig.registry.instance("web-1").unwrap();
     assert_eq!(
         (listed.status(), rig.agent.published(&listed)),

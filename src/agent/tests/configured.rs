@@ -70,7 +70,7 @@ fn in_store(rig: &Rig) -> Vec<String> {
     rows.iter()
         .map(|row| {
             let checks = tables.instance_checks("node-1", &row.id);
-            let mut checks: Vec<_> = checks.map(|check| &*check.run).collect();
+            let mut checks: Vec<_> = checks.map(|check| &*check.packed.run).collect();
             checks.sort_unstable();
             format!("{}: {}", row.id, checks.join(" "))
         })
@@ -208,7 +208,7 @@ async fn the_configuration_takes_an_id_over_and_leaves_nothing_behind() {
     is(&rig, &["web-1: ttl up"]);
     rig.agent.configure(Vec::new()).await;
     is(&rig, &[]);
-    assert_eq!(rig.store.read().checks_on("node-1").count(), 1);
+    assert_eq!(rig.store.read().each_check_on("node-1").count(), 1);
 }
 
 #[tokio::test(start_paused = true)]

@@ -347,7 +347,7 @@ async fn a_hundred_thousand_expire_on_time() {
         check: "up".parse().unwrap(),
     };
     rig.registry.remember((0..CHECKS).map(|n| (key(n), Some(expired()))));
-    rig.registry.replace(registrations.collect()).await;
+    rig.registry.replace(registrations).await;
     // Spread over nine seconds, in another order than they were registered.
     let at = |n: u64| Duration::from_micros(n.wrapping_mul(0x9E37_79B9_7F4A_7C15) % 9_000_000);
     let again = (0..CHECKS).step_by(50).map(|n| (at(n + CHECKS), key(n)));

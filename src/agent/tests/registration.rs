@@ -70,7 +70,7 @@ async fn the_output_stays_until_the_new_url_has_been_probed() {
     put("/old").await;
     rig.observe("web", "http", &[Outcome::Success]).await;
     rig.publish().await;
-    let shown = || rig.agent.freshest(&Arc::new(rig.row("service:web")));
+    let shown = || rig.freshest("service:web");
     assert!(shown().output.contains("/old"), "{}", shown().output);
     put("/new").await;
     rig.publish().await;
@@ -193,7 +193,7 @@ async fn what_is_deregistered_is_gone_with_its_checks_and_begins_anew() {
     }
     assert!(rig.registry.services().is_empty());
     rig.publish().await;
-    assert_eq!(rig.store.read().checks_on("node-1").count(), 1, "serfHealth alone");
+    assert_eq!(rig.store.read().each_check_on("node-1").count(), 1, "serfHealth alone");
     rig.put(web()).await.unwrap();
     assert_eq!(rig.said(WEB), "critical");
     let listed = rig.registry.instance("web-1").unwrap();
@@ -285,7 +285,7 @@ async fn programs_are_run_where_that_is_allowed() {
     rig.put(json!({"Name": "web", "Check": {"ScriptArgs": ["ls"], "Interval": "10s"}}))
         .await
         .unwrap();
-    assert_eq!(rig.row("df").kind.as_ref(), "script");
+    assert_eq!(rig.row("df").kind, "script");
     rig.agrees();
     let docker = json!({"Name": "box", "Args": ["x"], "DockerContainerID": "c", "Interval": "10s"});
     let refused = rig.put_check(docker).await.unwrap_err().to_string();
@@ -441,10 +441,7 @@ async fn maintenance_ends_with_its_check() {
     rig.agent.deregister_check(&id).await.unwrap();
     rig.settle().await;
     assert_eq!(status(), Status::Passing);
-    assert_eq!(
-        rig.registry.check(&key(&rig.row(WEB)).unwrap()).unwrap().slot.status(),
-        Status::Passing
-    );
+    assert_eq!(rig.registry.check(&rig.key(WEB)).unwrap().slot.status(), Status::Passing);
     let again = rig.agent.deregister_check(&id).await;
     assert!(matches!(again, Err(Refused::UnknownCheck(_))), "{again:?}");
 }

@@ -1,5 +1,7 @@
 //! What outlives the process.
 
+use arcstr::ArcStr;
+
 use super::*;
 use crate::store::row::{Node, Session};
 
@@ -18,10 +20,10 @@ const PAGE: &str = "service:web-1:2";
 
 /// All rows without their stamps.
 fn rows(rig: &Rig) -> (Vec<Service>, Vec<Check>) {
+    let checks = rig.rows().into_iter().map(|row| Check { stamp: <_>::default(), ..row });
     let tables = rig.store.read();
     let services =
         tables.services().map(|row| Service { stamp: <_>::default(), ..Service::clone(row) });
-    let checks = tables.checks().map(|row| Check { stamp: <_>::default(), ..Check::clone(row) });
     (services.collect(), checks.collect())
 }
 
@@ -149,7 +151,7 @@ async fn what_is_remembered_from_before_there_were_rows_is_published() {
 
 /// The output as the agent shows it, which is fresher than the row.
 fn shown(rig: &Rig, check: &str) -> String {
-    rig.agent.freshest(&rig.row(check).into()).output.to_string()
+    rig.freshest(check).output.to_string()
 }
 
 #[tokio::test(start_paused = true)]
@@ -222,7 +224,7 @@ async fn a_node_that_is_renamed_takes_its_registrations_along() {
         let store = Arc::clone(&rig.store);
         let renamed = Rig::over(store, name).await;
         let (services, checks) = rows(&renamed);
-        let named = |node: &Arc<str>| assert_eq!(&**node, name);
+        let named = |node: &ArcStr| assert_eq!(&**node, name);
         for row in &services {
             named(&row.node);
         }

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use arcstr::ArcStr;
 use axum::{
     Router,
     extract::{Path, RawQuery, State},
@@ -11,7 +12,6 @@ use http::StatusCode;
 
 use super::{
     Params,
-    choice::with_instance,
     filter::field,
     read::Asked,
     shape::{self, Told},
@@ -74,7 +74,7 @@ async fn settled<T>(app: &App, take: impl Fn(&Tables) -> T) -> T {
 }
 
 /// The instances registered here.
-async fn local_services(app: &App) -> Vec<Arc<Service>> {
+async fn local_services(app: &App) -> Vec<Service> {
     settled(app, |tables| {
         let rows = tables.instances_on(&app.view.node_name);
         rows.filter(|row| row.origin.is_local()).cloned().collect()
@@ -87,7 +87,7 @@ async fn local_services(app: &App) -> Vec<Arc<Service>> {
 async fn local_health(
     app: &App,
     is_wanted: impl Fn(&Service) -> bool,
-) -> Vec<(Arc<Service>, Vec<Told>)> {
+) -> Vec<(Service, Vec<Told>)> {
     let node = &app.view.node_name;
     settled(app, |tables| {
         let rows = tables.instances_on(node);
@@ -95,9 +95,9 @@ async fn local_health(
         let checks = |row: &Service| {
             let own = tables.instance_checks(node, &row.id);
             let all = tables.node_checks(node).chain(own).filter(|check| check.origin.is_local());
-            all.map(|check| with_instance(tables, check)).collect()
+            all.map(Told::from).collect()
         };
-        rows.map(|row| (Arc::clone(row), checks(row))).collect()
+        rows.map(|row| (row.clone(), checks(row))).collect()
     })
     .await
 }
@@ -105,12 +105,14 @@ async fn local_health(
 /// The checks registered here with their latest results, published or not.
 async fn local_checks(app: &App) -> Vec<Told> {
     let mut checks: Vec<_> = settled(app, |tables| {
-        let rows = tables.checks_on(&app.view.node_name).filter(|row| row.origin.is_local());
-        rows.map(|row| with_instance(tables, row)).collect()
+        let rows = tables.each_check_on(&app.view.node_name).filter(|row| row.origin.is_local());
+        rows.map(Told::from).collect()
     })
     .await;
     for told in &mut checks {
-        told.check = app.view.agent.freshest(&told.check);
+        if let Some((status, output)) = app.view.agent.freshest(told.view()) {
+            told.check.set_result(status, &output);
+        }
     }
     app.view.agent.kept().await;
     checks
@@ -122,7 +124,7 @@ async fn checks(State(app): State<Arc<App>>, asked: Asked) -> Result<Response, R
     let answer = || {
         let checks = rows.iter().map(shape::agent_check);
         let checks = checks.filter(|check| filter.matches(check));
-        let checks: BTreeMap<_, _> = checks.map(|check| (check.check_id, check)).collect();
+        let checks: BTreeMap<_, _> = checks.map(|check| (check.check_id.clone(), check)).collect();
         super::json(&asked.params, &checks)
     };
     Ok(app.aside.run(rows.size().saturating_mul(asked.effort()), answer).await)
@@ -132,7 +134,7 @@ async fn services(State(app): State<Arc<App>>, asked: Asked) -> Result<Response,
     let filter = super::filter_of(&asked.params, field::SERVICE)?;
     let rows = local_services(&app).await;
     let answer = || {
-        let services = rows.iter().map(|row| shape::agent_service(row));
+        let services = rows.iter().map(shape::agent_service);
         let services = services.filter(|service| filter.matches(service));
         let services: BTreeMap<_, _> = services.map(|service| (service.id, service)).collect();
         super::json(&asked.params, &services)
@@ -166,7 +168,7 @@ async fn maintain_node(
 }
 
 /// The reason for maintenance; `None` if maintenance is to end.
-fn reason(params: &Params, default: &str) -> Result<Option<Arc<str>>, Refusal> {
+fn reason(params: &Params, default: &str) -> Result<Option<ArcStr>, Refusal> {
     if !params.enable()? {
         return Ok(None);
     }

@@ -124,7 +124,7 @@ pub(super) async fn node(
 ) -> Result<Response, Refusal> {
     let choice = Choice::of(&app, &asked, field::SERVICE)?;
     on_node(&app, &asked, &name, json!(null), |node, services| {
-        let services = services.iter().map(|row| shape::node_service(row));
+        let services = services.iter().map(shape::node_service);
         let services = services.filter(|service| choice.filter.matches(service));
         let services: BTreeMap<_, _> = services.map(|service| (service.id, service)).collect();
         Answer::json(&asked.params, &OnNode { node: shape::node(node), services })
@@ -142,7 +142,7 @@ pub(super) async fn node_services(
     // Clients read a missing node's services without checking whether there is a node.
     let nothing = json!({ "Node": null, "Services": null });
     on_node(&app, &asked, &name, nothing, |node, services| {
-        let services = services.iter().map(|row| shape::node_service(row));
+        let services = services.iter().map(shape::node_service);
         let services: Vec<_> = services.filter(|service| choice.filter.matches(service)).collect();
         Answer::json(&asked.params, &OnNode { node: shape::node(node), services })
     })
@@ -155,7 +155,7 @@ async fn on_node(
     asked: &Asked,
     name: &str,
     missing: serde_json::Value,
-    shape: impl Fn(&Node, &[Arc<Service>]) -> Answer,
+    shape: impl Fn(&Node, &[Service]) -> Answer,
 ) -> Result<Response, Refusal> {
     let find = |tables: &Tables| tables.node(name).or_else(|| tables.node_by_id(name)).cloned();
     let found = find(&app.view.store.read());

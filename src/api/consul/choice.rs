@@ -10,8 +10,8 @@ use super::{
 use crate::{
     api::router::{App, Refusal},
     store::{
-        Tables, Topic, folded,
-        row::{Check, Node, Service},
+        CheckRef, Tables, Topic, folded,
+        row::{Node, Service},
     },
 };
 
@@ -86,11 +86,11 @@ impl Choice {
     pub(super) fn placed<'a>(
         &self,
         tables: &Tables,
-        services: impl Iterator<Item = &'a Arc<Service>>,
+        services: impl Iterator<Item = &'a Service>,
     ) -> Vec<Placed> {
-        let placed = |service: &Arc<Service>| {
+        let placed = |service: &Service| {
             let node = tables.node(&service.node).filter(|node| self.has_node(node))?;
-            Some(Placed { node: Arc::clone(node), service: Arc::clone(service) })
+            Some(Placed { node: Arc::clone(node), service: service.clone() })
         };
         services.filter_map(placed).collect()
     }
@@ -99,14 +99,12 @@ impl Choice {
     pub(super) fn entries<'a>(
         &self,
         tables: &Tables,
-        services: impl Iterator<Item = &'a Arc<Service>>,
+        services: impl Iterator<Item = &'a Service>,
     ) -> Vec<Entry> {
         let entry = |placed: Placed| {
             let (node, service) = (&placed.node.name, &placed.service);
-            let of_node = tables.node_checks(node).map(|check| told(check, None));
-            let own = tables.instance_checks(node, &service.id);
-            let own = own.map(|check| told(check, Some(service)));
-            Entry { checks: of_node.chain(own).collect(), placed }
+            let checks = tables.node_checks(node).chain(tables.instance_checks(node, &service.id));
+            Entry { checks: checks.map(Told::from).collect(), placed }
         };
         self.placed(tables, services).into_iter().map(entry).collect()
     }
@@ -115,7 +113,7 @@ impl Choice {
     pub(super) fn checks<'a>(
         &self,
         tables: &Tables,
-        checks: impl Iterator<Item = &'a Arc<Check>>,
+        checks: impl Iterator<Item = CheckRef<'a>>,
     ) -> Vec<Told> {
         let mut told = Vec::new();
         let mut last: Option<(&str, bool)> = None;
@@ -124,31 +122,18 @@ impl Choice {
                 Some((node, is_asked_for)) if *node == *check.node => is_asked_for,
                 _ => tables.node(&check.node).is_some_and(|node| self.has_node(node)),
             };
-            last = Some((&check.node, is_asked_for));
+            last = Some((&check.packed.node, is_asked_for));
             if is_asked_for {
-                told.push(with_instance(tables, check));
+                told.push(check.into());
             }
         }
         told
     }
 }
 
-/// A check with the instance it belongs to.
-pub(super) fn with_instance(tables: &Tables, check: &Arc<Check>) -> Told {
-    let of = (!check.service.is_empty()).then(|| tables.instance(&check.node, &check.service));
-    told(check, of.flatten())
-}
-
-fn told(check: &Arc<Check>, service: Option<&Arc<Service>>) -> Told {
-    Told { check: Arc::clone(check), service: service.cloned() }
-}
-
 /// The instances through which a service mesh reaches a service: its proxies, and its own instances
 /// if they support the mesh natively.
-pub(super) fn in_mesh<'a>(
-    tables: &'a Tables,
-    name: &'a str,
-) -> impl Iterator<Item = &'a Arc<Service>> {
+pub(super) fn in_mesh<'a>(tables: &'a Tables, name: &'a str) -> impl Iterator<Item = &'a Service> {
     let name = folded(name);
     tables.services().filter(move |service| {
         let Some(extras) = &service.extras else { return false };

@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use arcstr::ArcStr;
 use axum::{
     Router,
     body::Bytes,
@@ -46,9 +47,9 @@ pub(super) fn routes() -> Router<Arc<App>> {
 }
 
 /// The coordinate of a node for which none has been reported.
-fn origin(node: &Arc<str>) -> Arc<Coordinate> {
+fn origin(node: &ArcStr) -> Arc<Coordinate> {
     let (vec, error, height) = (vec![0.0; DIMENSIONS], 1.5, 1e-5);
-    Coordinate { node: Arc::clone(node), vec, error, height, ..Coordinate::default() }.into()
+    Coordinate { node: node.clone(), vec, error, height, ..Coordinate::default() }.into()
 }
 
 /// Our own node's reported coordinate outside all segments.
@@ -57,13 +58,13 @@ fn said<'a>(tables: &'a Tables, own: &str) -> Option<&'a Arc<Coordinate>> {
 }
 
 /// Our own node's default coordinate, unless one has been reported.
-fn unsaid(tables: &Tables, own: &Arc<str>) -> Option<Arc<Coordinate>> {
+fn unsaid(tables: &Tables, own: &ArcStr) -> Option<Arc<Coordinate>> {
     let is_unsaid = tables.node(own).is_some() && said(tables, own).is_none();
     is_unsaid.then(|| origin(own))
 }
 
 /// All coordinates in the order of nodes, including our own node's.
-fn all(tables: &Tables, own: &Arc<str>) -> Vec<Arc<Coordinate>> {
+fn all(tables: &Tables, own: &ArcStr) -> Vec<Arc<Coordinate>> {
     let mut all: Vec<_> = tables.coordinates().cloned().collect();
     if let Some(unsaid) = unsaid(tables, own) {
         let place = all.partition_point(|held| folded(&held.node) < folded(own));
@@ -73,7 +74,7 @@ fn all(tables: &Tables, own: &Arc<str>) -> Vec<Arc<Coordinate>> {
 }
 
 /// All coordinates of one node.
-fn of(tables: &Tables, node: &str, own: &Arc<str>) -> Vec<Arc<Coordinate>> {
+fn of(tables: &Tables, node: &str, own: &ArcStr) -> Vec<Arc<Coordinate>> {
     let unsaid = unsaid(tables, own).filter(|_| folded(node) == folded(own));
     unsaid.into_iter().chain(tables.coordinates_of(node).cloned()).collect()
 }
@@ -199,7 +200,7 @@ async fn update(State(app): State<Arc<App>>, body: Bytes) -> Result<(), Refusal>
             let text = format!("node {node:?} is already in {SEGMENTS} segments, the maximum");
             return Err(Refusal::bad(text));
         }
-        let (node, segment, stamp) = (Arc::clone(&held.name), segment.into(), Stamp::default());
+        let (node, segment, stamp) = (held.name.clone(), segment.into(), Stamp::default());
         tx.put(Coordinate { node, segment, vec, error, adjustment, height, stamp });
         Ok(())
     });

@@ -9,6 +9,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
+use arcstr::ArcStr;
 use axum::{
     extract::{Path, State},
     response::Response,
@@ -142,7 +143,7 @@ impl Filters {
             return false;
         }
         let Some(name) = &self.service else { return true };
-        let tagged = |tags: &[Arc<str>]| {
+        let tagged = |tags: &[ArcStr]| {
             self.tag.as_ref().is_none_or(|tag| tags.iter().any(|given| tag.is_match(given)))
         };
         let tables = view.store.read();

@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     api::router::{App, Refusal},
-    store::{Tables, Topic, folded, row::Health},
+    store::{Checked, Tables, Topic, folded, row::Health},
 };
 
 pub(super) async fn service(
@@ -76,12 +76,11 @@ pub(super) async fn checks(
     let choice = Choice::of(&app, &asked, field::CHECK)?;
     let topics = choice.with_nodes(Topic::ServiceChecks(folded(&name).into()));
     let gather = |tables: &Tables| {
-        let rows = tables.service(&name);
-        let checks = rows.flat_map(|row| tables.instance_checks(&row.node, &row.id));
+        let checks = tables.checked_service(&name).flat_map(Checked::checks);
         Ok((tables.service(&name).next().is_some(), choice.checks(tables, checks)))
     };
     read(&app, &asked, &topics, gather, |(exists, mut rows)| {
-        rows.sort_by(|a, b| a.check.id.cmp(&b.check.id));
+        rows.sort_by_cached_key(id);
         let answer = list(&asked, &choice, rows);
         Ok(if exists { answer } else { answer.absent() })
     })
@@ -96,9 +95,10 @@ pub(super) async fn node(
     let choice = Choice::of(&app, &asked, field::CHECK)?;
     let topics = choice.with_nodes(Topic::NodeChecks(folded(&name).into()));
     let gather = |tables: &Tables| {
-        Ok((tables.node(&name).is_some(), choice.checks(tables, tables.checks_on(&name))))
+        Ok((tables.node(&name).is_some(), choice.checks(tables, tables.each_check_on(&name))))
     };
-    read(&app, &asked, &topics, gather, |(exists, rows)| {
+    read(&app, &asked, &topics, gather, |(exists, mut rows)| {
+        rows.sort_by_cached_key(id);
         let answer = list(&asked, &choice, rows);
         Ok(if exists { answer } else { answer.absent() })
     })
@@ -113,11 +113,19 @@ pub(super) async fn state(
     let choice = Choice::of(&app, &asked, field::CHECK)?;
     let topics = choice.with_nodes(Topic::Checks);
     let gather = |tables: &Tables| {
-        let checks = tables.checks();
+        let checks = tables.each_check();
         let checks = checks.filter(|check| state == "any" || check.status() == state);
         Ok(choice.checks(tables, checks))
     };
-    read(&app, &asked, &topics, gather, |rows| Ok(list(&asked, &choice, rows))).await
+    read(&app, &asked, &topics, gather, |mut rows| {
+        rows.sort_by_cached_key(|row| (folded(&row.check.node).into_owned(), id(row)));
+        Ok(list(&asked, &choice, rows))
+    })
+    .await
+}
+
+fn id(row: &Told) -> String {
+    row.view().id().into_owned()
 }
 
 fn list(asked: &Asked, choice: &Choice, mut rows: Vec<Told>) -> Answer {

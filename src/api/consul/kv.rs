@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use arcstr::ArcStr;
 use axum::{
     extract::{Path, State},
     response::Response,
@@ -28,11 +29,11 @@ use crate::{
 #[serde(rename_all = "PascalCase")]
 pub(super) struct KvPair {
     lock_index: u64,
-    key: Arc<str>,
+    key: ArcStr,
     flags: u64,
     value: Option<String>,
     #[serde(skip_serializing_if = "str::is_empty")]
-    session: Arc<str>,
+    session: ArcStr,
     create_index: u64,
     modify_index: u64,
 }
@@ -41,10 +42,10 @@ impl From<&row::Pair> for KvPair {
     fn from(pair: &row::Pair) -> Self {
         Self {
             lock_index: pair.lock_index,
-            key: Arc::clone(&pair.key),
+            key: pair.key.clone(),
             flags: pair.flags,
             value: (!pair.value.is_empty()).then(|| STANDARD.encode(&pair.value)),
-            session: Arc::clone(&pair.session),
+            session: pair.session.clone(),
             create_index: pair.stamp.create,
             modify_index: pair.stamp.modify,
         }
@@ -61,11 +62,11 @@ impl KvPair {
 /// The key in a request's path: everything after the prefix.
 type Named = Option<Path<String>>;
 
-fn key(named: Named) -> Arc<str> {
+fn key(named: Named) -> ArcStr {
     named.map_or_else(|| "".into(), |Path(key)| key.into())
 }
 
-fn some_key(named: Named) -> Result<Arc<str>, Refusal> {
+fn some_key(named: Named) -> Result<ArcStr, Refusal> {
     Some(key(named)).filter(|key| !key.is_empty()).ok_or_else(|| Refusal::bad("Missing key name"))
 }
 
@@ -84,9 +85,9 @@ pub(super) async fn get(
     }
 }
 
-async fn one(app: &App, asked: &Asked, key: &Arc<str>) -> Result<Response, Refusal> {
+async fn one(app: &App, asked: &Asked, key: &ArcStr) -> Result<Response, Refusal> {
     let raw = asked.params.has("raw");
-    let topics = [Topic::Pair(Arc::clone(key))];
+    let topics = [Topic::Pair(key.clone())];
     let shape = |pair: Option<Arc<row::Pair>>| {
         Ok(match pair {
             None => Answer::nothing(),
@@ -105,8 +106,8 @@ async fn one(app: &App, asked: &Asked, key: &Arc<str>) -> Result<Response, Refus
     Ok(response)
 }
 
-async fn recurse(app: &App, asked: &Asked, prefix: &Arc<str>) -> Result<Response, Refusal> {
-    let topics = [Topic::Prefix(Arc::clone(prefix))];
+async fn recurse(app: &App, asked: &Asked, prefix: &ArcStr) -> Result<Response, Refusal> {
+    let topics = [Topic::Prefix(prefix.clone())];
     let shape = |pairs: Vec<Arc<row::Pair>>| {
         if pairs.is_empty() {
             return Ok(Answer::nothing());
@@ -117,14 +118,14 @@ async fn recurse(app: &App, asked: &Asked, prefix: &Arc<str>) -> Result<Response
     read(app, asked, &topics, |tables| Ok(tables.pairs(prefix).cloned().collect()), shape).await
 }
 
-async fn keys(app: &App, asked: &Asked, prefix: &Arc<str>) -> Result<Response, Refusal> {
+async fn keys(app: &App, asked: &Asked, prefix: &ArcStr) -> Result<Response, Refusal> {
     let params = &asked.params;
     // Consul's first clients misspelt the parameter.
     let separator = params.get("separator").or_else(|| params.get("seperator"));
     let separator = separator.unwrap_or_default();
-    let topics = [Topic::Prefix(Arc::clone(prefix))];
+    let topics = [Topic::Prefix(prefix.clone())];
     let gather = |tables: &crate::store::Tables| {
-        let mut keys: Vec<Arc<str>> = Vec::new();
+        let mut keys: Vec<ArcStr> = Vec::new();
         for pair in tables.pairs(prefix) {
             let cut = up_to(&pair.key, prefix.len(), separator);
             if keys.last().is_none_or(|last| **last != *cut) {
@@ -133,7 +134,7 @@ async fn keys(app: &App, asked: &Asked, prefix: &Arc<str>) -> Result<Response, R
         }
         Ok(keys)
     };
-    let shape = |keys: Vec<Arc<str>>| {
+    let shape = |keys: Vec<ArcStr>| {
         Ok(match (keys.is_empty(), prefix.is_empty()) {
             (true, true) => Answer::json(params, &keys).absent(),
             (true, false) => Answer::nothing(),

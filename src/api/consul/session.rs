@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use arcstr::ArcStr;
 use axum::{
     extract::{Path, State},
     response::Response,
@@ -34,15 +35,15 @@ use crate::{
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 struct Wanted {
-    name: Arc<str>,
-    node: Arc<str>,
+    name: ArcStr,
+    node: ArcStr,
     lock_delay: LockDelay,
-    checks: Option<Vec<Arc<str>>>,
-    node_checks: Option<Vec<Arc<str>>>,
+    checks: Option<Vec<ArcStr>>,
+    node_checks: Option<Vec<ArcStr>>,
     service_checks: Vec<ServiceCheck>,
     behavior: String,
     #[serde(rename = "TTL")]
-    ttl: Arc<str>,
+    ttl: ArcStr,
 }
 
 /// A check of an instance, as referenced by a session.
@@ -50,7 +51,7 @@ struct Wanted {
 #[serde(default, rename_all = "PascalCase")]
 struct ServiceCheck {
     #[serde(rename = "ID")]
-    id: Arc<str>,
+    id: ArcStr,
     namespace: String,
 }
 
@@ -115,17 +116,17 @@ struct Shown<'a> {
     behavior: &'static str,
     #[serde(rename = "TTL")]
     ttl: &'a str,
-    node_checks: &'a [Arc<str>],
+    node_checks: &'a [ArcStr],
     service_checks: Option<Vec<ServiceCheck>>,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
-    checks: &'a [Arc<str>],
+    checks: &'a [ArcStr],
     create_index: u64,
     modify_index: u64,
 }
 
 impl<'a> From<&'a row::Session> for Shown<'a> {
     fn from(session: &'a row::Session) -> Self {
-        let check = |id: &Arc<str>| ServiceCheck { id: Arc::clone(id), ..ServiceCheck::default() };
+        let check = |id: &ArcStr| ServiceCheck { id: id.clone(), ..ServiceCheck::default() };
         let checks: Vec<_> = session.service_checks.iter().map(check).collect();
         Self {
             id: &session.id,
@@ -152,20 +153,20 @@ impl From<Untenable> for Refusal {
 /// The node's checks, and those in the deprecated field `Checks`, which adds to the former. An empty
 /// list in either means none in both, as in Consul.
 fn checks(
-    of_node: Option<Vec<Arc<str>>>,
-    deprecated: Option<Vec<Arc<str>>>,
-) -> (Vec<Arc<str>>, Vec<Arc<str>>) {
+    of_node: Option<Vec<ArcStr>>,
+    deprecated: Option<Vec<ArcStr>>,
+) -> (Vec<ArcStr>, Vec<ArcStr>) {
     const DEFAULT: &str = "serfHealth";
     let of_node = of_node.unwrap_or_else(|| vec![DEFAULT.into()]);
     match deprecated {
         Some(checks) if checks.is_empty() || of_node.is_empty() => (Vec::new(), Vec::new()),
-        Some(checks) if *checks != [DEFAULT.into()] => (of_node, checks),
+        Some(checks) if *checks != [DEFAULT] => (of_node, checks),
         Some(_) | None => (of_node, Vec::new()),
     }
 }
 
 impl Wanted {
-    fn into_row(self, own_node: &Arc<str>) -> Result<row::Session, Refusal> {
+    fn into_row(self, own_node: &ArcStr) -> Result<row::Session, Refusal> {
         let behavior = match &*self.behavior {
             "" | "release" => Behavior::Release,
             "delete" => Behavior::Delete,
@@ -178,7 +179,7 @@ impl Wanted {
         Ok(row::Session {
             id: Uuid::new_v4().to_string().into(),
             name: self.name,
-            node: if self.node.is_empty() { Arc::clone(own_node) } else { self.node },
+            node: if self.node.is_empty() { own_node.clone() } else { self.node },
             node_checks,
             checks,
             service_checks: self.service_checks.into_iter().map(|check| check.id).collect(),
@@ -199,7 +200,7 @@ pub(super) async fn create(
     let is_blank = body.trim_ascii().is_empty();
     let wanted: Option<Wanted> = if is_blank { None } else { decode(&body)? };
     let session = wanted.unwrap_or_default().into_row(&app.view.node_name)?;
-    let id = Arc::clone(&session.id);
+    let id = session.id.clone();
     app.view.store.write(|tx| tx.create_session(session).map_err(Refusal::from)).await?;
     Ok(super::json(&asked.params, &json!({ "ID": id })))
 }

@@ -13,21 +13,36 @@ use super::{
 };
 use crate::{
     api::aside::Shown,
-    store::row::{self, Extras},
+    store::{
+        CheckRef, PackedCheck,
+        row::{self, Extras},
+    },
 };
 
 /// A check with its instance, unless it belongs to a node.
 #[derive(Debug)]
 pub(super) struct Told {
-    pub(super) check: Arc<row::Check>,
-    pub(super) service: Option<Arc<row::Service>>,
+    pub(super) check: PackedCheck,
+    pub(super) service: Option<row::Service>,
+}
+
+impl Told {
+    pub(super) fn view(&self) -> CheckRef<'_> {
+        self.check.of(self.service.as_ref())
+    }
+}
+
+impl From<CheckRef<'_>> for Told {
+    fn from(check: CheckRef<'_>) -> Self {
+        Self { check: check.packed.clone(), service: check.instance.cloned() }
+    }
 }
 
 /// An instance with its node.
 #[derive(Debug)]
 pub(super) struct Placed {
     pub(super) node: Arc<row::Node>,
-    pub(super) service: Arc<row::Service>,
+    pub(super) service: row::Service,
 }
 
 /// An instance with all checks that affect its health.
@@ -154,19 +169,19 @@ pub(super) fn check(row: &Told) -> HealthCheck<'_> {
     let Told { check, service } = row;
     HealthCheck {
         node: &check.node,
-        check_id: &check.id,
+        check_id: row.view().id(),
         name: &check.name,
         status: check.status(),
         notes: &check.notes,
-        output: &check.output,
-        service_id: &check.service,
+        output: row.view().output(),
+        service_id: row.view().service(),
         service_name: service.as_ref().map_or("", |row| &row.name),
         service_tags: service.as_ref().map_or(&[], |row| &row.tags),
         kind: &check.kind,
         interval: &check.interval,
         timeout: &check.timeout,
         exposed_port: 0,
-        definition: definition(check),
+        definition: definition(row.view()),
         create_index: check.stamp.create,
         modify_index: check.stamp.modify,
     }
@@ -178,11 +193,11 @@ pub(super) fn agent_check(row: &Told) -> HealthCheck<'_> {
 }
 
 /// The definition to show; empty for checks registered here.
-fn definition(check: &row::Check) -> Value {
-    if check.origin.is_local() || check.definition.is_empty() {
+fn definition(check: CheckRef<'_>) -> Value {
+    if check.origin.is_local() {
         return json!({});
     }
-    serde_json::from_str(&check.definition).unwrap_or_else(|_| json!({}))
+    serde_json::from_str(&check.definition()).unwrap_or_else(|_| json!({}))
 }
 
 fn weights(row: &row::Service) -> Weights {

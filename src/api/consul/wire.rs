@@ -3,8 +3,9 @@
 //! Clients with strict models expect every field, even empty ones, so a field is only omitted where
 //! Consul omits it.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{borrow::Cow, collections::BTreeMap};
 
+use arcstr::ArcStr;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
@@ -71,7 +72,7 @@ pub(super) struct NodeService<'a> {
     #[serde(rename = "ID")]
     pub(super) id: &'a str,
     pub(super) service: &'a str,
-    pub(super) tags: &'a [Arc<str>],
+    pub(super) tags: &'a [ArcStr],
     pub(super) address: &'a str,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) tagged_addresses: ServiceAddresses<'a>,
@@ -105,7 +106,7 @@ pub(super) struct ServiceNode<'a> {
     #[serde(rename = "ServiceID")]
     pub(super) service_id: &'a str,
     pub(super) service_name: &'a str,
-    pub(super) service_tags: &'a [Arc<str>],
+    pub(super) service_tags: &'a [ArcStr],
     pub(super) service_address: &'a str,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) service_tagged_addresses: ServiceAddresses<'a>,
@@ -130,7 +131,7 @@ pub(super) struct AgentService<'a> {
     #[serde(rename = "ID")]
     pub(super) id: &'a str,
     pub(super) service: &'a str,
-    pub(super) tags: &'a [Arc<str>],
+    pub(super) tags: &'a [ArcStr],
     pub(super) meta: &'a row::Map,
     pub(super) port: u16,
     pub(super) address: &'a str,
@@ -157,15 +158,15 @@ pub(super) struct AgentService<'a> {
 pub(super) struct HealthCheck<'a> {
     pub(super) node: &'a str,
     #[serde(rename = "CheckID")]
-    pub(super) check_id: &'a str,
+    pub(super) check_id: Cow<'a, str>,
     pub(super) name: &'a str,
     pub(super) status: &'a str,
     pub(super) notes: &'a str,
-    pub(super) output: &'a str,
+    pub(super) output: Cow<'a, str>,
     #[serde(rename = "ServiceID")]
     pub(super) service_id: &'a str,
     pub(super) service_name: &'a str,
-    pub(super) service_tags: &'a [Arc<str>],
+    pub(super) service_tags: &'a [ArcStr],
     #[serde(rename = "Type")]
     pub(super) kind: &'a str,
     pub(super) interval: &'a str,

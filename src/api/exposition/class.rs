@@ -57,7 +57,7 @@ impl Row {
     }
 
     fn name(&self) -> (&ServiceName, &CheckId, Protocol) {
-        (&self.example.instance.service, &self.example.definition.id, self.protocol)
+        (&self.example.service, &self.example.definition.id, self.protocol)
     }
 
     fn has_name_of(&self, other: &Self) -> bool {
@@ -102,7 +102,7 @@ fn services(rows: &[Row], order: &[u32]) -> Vec<u32> {
     let mut service = 0;
     for pair in order.windows(2) {
         let (before, row) = (&rows[pair[0] as usize], &rows[pair[1] as usize]);
-        service += u32::from(before.example.instance.service != row.example.instance.service);
+        service += u32::from(before.example.service != row.example.service);
         services[pair[1] as usize] = service;
     }
     services
@@ -192,7 +192,7 @@ pub(super) fn slo(out: &mut Out, row: &Row) {
     if row.is_first {
         let mut labels = String::new();
         push_label(&mut labels, "check", row.example.definition.id.as_str());
-        push_label(&mut labels, "service_name", row.example.instance.service.as_str());
+        push_label(&mut labels, "service_name", row.example.service.as_str());
         out.plain(&labels, Value::Number(row.slo));
     }
 }

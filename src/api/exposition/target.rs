@@ -37,7 +37,7 @@ impl Targets {
             if classes.last().is_none_or(|last| !Arc::ptr_eq(last, &check.class)) {
                 classes.push(Arc::clone(&check.class));
             }
-            names.push_str(check.instance.id.as_str());
+            names.push_str(check.instance.as_str());
             seen.push(Seen {
                 glance: check.slot.glance(),
                 class: offset(classes.len() - 1),

@@ -177,7 +177,7 @@ struct Case<'a> {
     view: &'a View,
     check: &'a registry::Check,
     facts: Facts,
-    row: Option<Arc<row::Check>>,
+    row: Option<row::Check>,
     now: Timestamp,
 }
 
@@ -191,22 +191,22 @@ impl Case<'_> {
 impl Explanation {
     fn of(view: &View, check: &registry::Check, now: Timestamp) -> Self {
         let facts = check.slot.read();
-        let row = view.store.read().check(view.agent.node(), &check.public_id()).cloned();
+        let row = view.store.read().check(view.agent.node(), &check.public_id());
         let case = Case { view, check, facts, row, now };
         let (facts, schedule) = (&case.facts, &check.definition.schedule);
         let next = facts.next_run;
         Self {
             id: check.key().to_string(),
-            consul_id: check.consul_id.as_deref().map(str::to_owned),
-            service: check.instance.service.to_string(),
-            instance: check.instance.id.to_string(),
+            consul_id: check.consul_id().map(String::from),
+            service: check.service.to_string(),
+            instance: check.instance.to_string(),
             check: check.definition.id.to_string(),
             protocol: check.definition.probe.protocol().to_string(),
             target: check.target.url(),
             interval_seconds: schedule.interval.as_secs_f64(),
             timeout_seconds: schedule.timeout.as_secs_f64(),
             observed: Observed::of(facts),
-            published: case.row.as_deref().map(Published::of),
+            published: case.row.as_ref().map(Published::of),
             thresholds: Thresholds::of(&check.definition.thresholds),
             ahead: ahead(&case),
             next_probe: next.map(|at| at.to_string()),

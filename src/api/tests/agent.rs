@@ -166,7 +166,7 @@ async fn maintenance_is_a_row_and_is_restored_from_it() {
     again.maintain("web-1", None).await.unwrap();
     again.maintain_node(None).await.unwrap();
     let tables = rig.view.store.read();
-    assert!(tables.checks().all(|check| &*check.kind != "maintenance"));
+    assert!(tables.each_check().all(|check| &*check.kind != "maintenance"));
     assert_eq!(registry.node_maintenance(), None);
 }
 

@@ -355,7 +355,7 @@ async fn an_instance_may_leave_its_tags_to_the_catalog() {
                 crate::store::row::Service::clone(tx.instance("node-1", "web-1").unwrap());
             let extras =
                 crate::store::row::Extras { enable_tag_override: true, ..Default::default() };
-            row.extras = Some(extras.into());
+            Arc::make_mut(&mut row.shape).extras = Some(extras.into());
             Ok::<_, Unwritten>(tx.put(row))
         })
         .await

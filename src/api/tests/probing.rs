@@ -39,7 +39,7 @@ async fn what_cannot_be_asked_is_told_why() {
     let body = r#"{"ID": "beat", "Name": "beat", "ServiceID": "web-1", "TTL": "10s"}"#;
     assert_eq!(rig.put("/v1/agent/check/register", body).await.status, 200);
     let beat = rig.view.registry.instance("web-1").unwrap().checks;
-    let beat = beat.iter().find(|check| check.consul_id.is_some()).unwrap().key().to_string();
+    let beat = beat.iter().find(|check| check.consul_id().is_some()).unwrap().key().to_string();
     for (id, status, said) in [
         (
             "beat",

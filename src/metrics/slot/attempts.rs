@@ -1,11 +1,11 @@
 //! The last attempts of a check, packed, to explain its status.
 //!
-//! Attempts are stored as bytes, oldest first. One takes about 15 bytes, as most durations fit into
+//! Attempts are stored as bytes, oldest first. One takes about 10 bytes, as most durations fit into
 //! two bytes and most phases do not occur. Rare parts (the certificate, the text of a failure, a
 //! requested delay before the next probe) are stored separately and shared by consecutive attempts
 //! if they are equal.
 
-use std::{borrow::Cow, collections::VecDeque, sync::Arc, time::Duration};
+use std::{borrow::Cow, collections::VecDeque, mem, sync::Arc, time::Duration};
 
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
@@ -14,7 +14,10 @@ use crate::model::{Certificate, Observation, Outcome};
 
 mod bytes;
 
-use bytes::Packed;
+use bytes::Splice;
+
+/// Bytes of attempts that need no allocation: enough for five successes at an IPv4 address.
+const INLINE: usize = 62;
 
 /// Most bytes of a failure's text that are kept per attempt. The slot holds the full text of the
 /// last one.
@@ -64,18 +67,23 @@ impl JsonSchema for Kept {
 }
 
 /// The last attempts; [`Attempts::push`] limits their number.
-#[derive(Debug, Clone, Default)]
-pub(super) struct Attempts {
-    packed: Packed,
-    /// The rare parts, one entry per attempt; `None` if no attempt has any.
-    asides: Option<Box<Asides>>,
+#[derive(Debug, Clone)]
+pub(super) enum Attempts {
+    /// So many of these bytes, and no rare parts.
+    Inline(u8, [u8; INLINE]),
+    /// The bytes, and the rare parts of the newest attempts, from the first that has any.
+    Spilled(Vec<u8>, VecDeque<Option<Arc<Aside>>>),
 }
 
-type Asides = VecDeque<Option<Arc<Aside>>>;
+impl Default for Attempts {
+    fn default() -> Self {
+        Self::Inline(0, [0; INLINE])
+    }
+}
 
 /// The rare parts of an attempt.
 #[derive(Debug, PartialEq, Eq, Default)]
-struct Aside {
+pub(super) struct Aside {
     certificate: Option<Arc<Certificate>>,
     ask_again: Option<Duration>,
     text: Option<Box<str>>,
@@ -89,28 +97,49 @@ impl Attempts {
             return;
         }
         let aside = self.aside(observation);
-        let held = self.packed.push(observation, most);
-        if aside.is_none() && self.asides.is_none() {
-            return;
-        }
-        let asides = self.asides.get_or_insert_default();
-        asides.push_back(aside);
-        while asides.len() > held {
+        let mut asides = match self {
+            Self::Inline(..) => VecDeque::new(),
+            Self::Spilled(_, asides) => mem::take(asides),
+        };
+        while asides.len() >= most || asides.front().is_some_and(Option::is_none) {
             asides.pop_front();
         }
-        while asides.len() < held {
-            asides.push_front(None);
+        if aside.is_some() || !asides.is_empty() {
+            asides.push_back(aside);
         }
-        if asides.iter().all(Option::is_none) {
-            self.asides = None;
+        let splice = Splice::new(self.bytes(), observation, most);
+        let parts = splice.parts();
+        *self = match u8::try_from(parts.iter().map(|part| part.len()).sum::<usize>()) {
+            Ok(len) if usize::from(len) <= INLINE && asides.is_empty() => {
+                let (mut bytes, mut at) = ([0; INLINE], 0);
+                for part in parts {
+                    bytes[at..][..part.len()].copy_from_slice(part);
+                    at += part.len();
+                }
+                Self::Inline(len, bytes)
+            }
+            Ok(_) | Err(_) => Self::Spilled(parts.concat(), asides),
+        };
+    }
+
+    fn bytes(&self) -> &[u8] {
+        match self {
+            Self::Inline(len, bytes) => &bytes[..usize::from(*len)],
+            Self::Spilled(bytes, _) => bytes,
         }
+    }
+
+    /// The rare parts of the attempts, newest first.
+    fn asides(&self) -> impl Iterator<Item = Option<&Arc<Aside>>> {
+        let asides = if let Self::Spilled(_, asides) = self { Some(asides) } else { None };
+        asides.into_iter().flatten().rev().map(Option::as_ref)
     }
 
     /// All attempts, oldest first. Times are exact to the microsecond. Texts are truncated, and
     /// those of successes are not kept.
     pub(super) fn read(&self) -> Vec<Observation> {
-        let mut all = self.packed.read();
-        for (attempt, aside) in all.iter_mut().zip(self.asides.iter().flat_map(|all| &**all)) {
+        let mut all = bytes::read(self.bytes()).unwrap_or_default();
+        for (attempt, aside) in all.iter_mut().rev().zip(self.asides()) {
             if let Some(aside) = aside {
                 attempt.certificate.clone_from(&aside.certificate);
                 attempt.ask_again = aside.ask_again;
@@ -127,7 +156,7 @@ impl Attempts {
         if text.is_none() && certificate.is_none() && ask_again.is_none() {
             return None;
         }
-        let newest = self.asides.as_ref().and_then(|asides| asides.back()?.as_ref());
+        let newest = self.asides().next().flatten();
         let held = newest.filter(|held| {
             held.certificate == *certificate
                 && held.ask_again == *ask_again
@@ -235,7 +264,7 @@ mod tests {
     fn none_are_kept_where_none_are_wanted() {
         let mut attempts = Attempts::default();
         attempts.push(&attempt(1, Outcome::Success), 0);
-        assert_eq!((attempts.read().len(), attempts.packed.capacity()), (0, 0));
+        assert_eq!((attempts.read().len(), attempts.bytes().len()), (0, 0));
     }
 
     #[test]
@@ -245,7 +274,7 @@ mod tests {
             attempts.push(&attempt(second, Outcome::Failure(Reason::Status)), 3);
         }
         attempts.push(&attempt(5, Outcome::Success), 3);
-        let aside = |index: usize| attempts.asides.as_ref().unwrap()[index].as_ref().unwrap();
+        let aside = |index: usize| attempts.asides().nth(2 - index).unwrap().unwrap();
         assert!(Arc::ptr_eq(aside(0), aside(1)));
         assert!(!Arc::ptr_eq(aside(1), aside(2)), "a success has no text");
     }
@@ -260,14 +289,16 @@ mod tests {
         let mut attempts = Attempts::default();
         (1..=20).for_each(|second| attempts.push(&well(second), 5));
         assert_eq!(attempts.read(), (16..=20).map(well).collect::<Vec<_>>());
-        assert!(attempts.asides.is_none());
-        assert!(attempts.packed.capacity() <= 64, "{}", attempts.packed.capacity());
-        assert_eq!(size_of::<Attempts>(), 32);
+        assert!(matches!(attempts, Attempts::Inline(..)));
+        assert_eq!(size_of::<Attempts>(), 64);
         attempts.push(&attempt(21, Outcome::Failure(Reason::Status)), 5);
         assert_eq!(attempts.read()[4], attempt(21, Outcome::Failure(Reason::Status)));
         assert_eq!(attempts.read()[3], well(20));
         (22..=26).for_each(|second| attempts.push(&well(second), 5));
-        assert!(attempts.asides.is_none(), "what went wrong is forgotten with its attempt");
+        assert!(
+            matches!(attempts, Attempts::Inline(..)),
+            "what went wrong is forgotten with its attempt"
+        );
     }
 
     #[test]

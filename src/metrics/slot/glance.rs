@@ -4,9 +4,9 @@
 //! cache misses would be most of the cost of a line. So a scrape reads each slot once and then
 //! works on these copies.
 
-use std::{sync::atomic::Ordering::Relaxed, time::Duration};
+use std::time::Duration;
 
-use super::{Slot, moment};
+use super::{Rare, Slot, moment};
 use crate::{clock::Timestamp, model::Status};
 
 /// The exported values of a target at one moment.
@@ -16,11 +16,11 @@ pub struct Glance {
     pub conclusive: u64,
     /// Probes that failed.
     pub failures: u64,
-    started: i64,
+    started: Timestamp,
     nanos: u64,
-    changed: i64,
-    certificate_expiry: i64,
-    chain_expiry: i64,
+    changed: Timestamp,
+    certificate_expiry: Timestamp,
+    chain_expiry: Timestamp,
     /// How often the status has changed.
     pub changes: u32,
     /// Failures in a row, up to and including the last result.
@@ -33,33 +33,36 @@ impl Slot {
     /// Records that the target gave a sign of life without being probed: it closed an idle
     /// connection or reported its state.
     pub fn hinted(&self, at: Timestamp) {
-        self.last_hint.store(at.millis(), Relaxed);
+        let state = &mut *self.state();
+        state.set_rare(Rare { last_sign: at, ..state.rare() });
     }
 
     /// The last time the target is known to have been up: it passed a probe or gave a sign of life.
     /// Whatever is wrong with it now began no earlier.
     pub fn last_sign(&self) -> Option<Timestamp> {
-        moment(self.last_success.load(Relaxed).max(self.last_hint.load(Relaxed)))
+        moment(self.state().rare().last_sign)
     }
 
     /// When the last probe started.
     pub fn last_started(&self) -> Option<Timestamp> {
-        moment(self.last_started.load(Relaxed))
+        moment(self.state().last_started.get())
     }
 
-    /// Reads the exported values, without locking or allocating.
+    /// Reads the exported values, without allocating.
     pub fn glance(&self) -> Glance {
+        let state = self.state();
+        let Rare { certificate_expiry, chain_expiry, .. } = state.rare();
         Glance {
-            conclusive: self.conclusive.load(Relaxed).into(),
-            failures: self.failures.load(Relaxed).into(),
-            started: self.last_started.load(Relaxed),
-            nanos: self.last_nanos.load(Relaxed),
-            changed: self.changed.load(Relaxed),
-            certificate_expiry: self.certificate_expiry.load(Relaxed),
-            chain_expiry: self.chain_expiry.load(Relaxed),
-            changes: self.changes.load(Relaxed),
-            consecutive_failures: self.streak.load(Relaxed).min(0).unsigned_abs(),
-            status: self.status(),
+            conclusive: state.conclusive.into(),
+            failures: state.failures.into(),
+            started: state.last_started.get(),
+            nanos: state.last_nanos,
+            changed: state.changed.get(),
+            certificate_expiry,
+            chain_expiry,
+            changes: state.changes,
+            consecutive_failures: state.streak.min(0).unsigned_abs(),
+            status: state.status,
         }
     }
 }

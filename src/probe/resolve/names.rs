@@ -19,6 +19,7 @@ use std::{
     time::Duration,
 };
 
+use arcstr::ArcStr;
 use tokio::time::{Instant, timeout_at};
 
 use super::{stub, system::System};
@@ -45,7 +46,7 @@ const SWEEP: Duration = Duration::from_secs(60);
 /// What is looked up: a name, at which resolver, and which of its addresses.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct Question {
-    name: Arc<str>,
+    name: ArcStr,
     resolver: Option<SocketAddr>,
     family: Family,
     extent: Extent,
@@ -70,8 +71,8 @@ pub(super) struct Found {
 
 impl Question {
     /// What to look up for a check.
-    fn of(name: &Arc<str>, dial: &dial::Spec) -> Self {
-        let (name, resolver) = (Arc::clone(name), dial.resolver);
+    fn of(name: &ArcStr, dial: &dial::Spec) -> Self {
+        let (name, resolver) = (name.clone(), dial.resolver);
         let family = if resolver.is_some() { dial.usable() } else { Family::Any };
         let extent = match dial.addresses {
             Addresses::First => Extent::Some,
@@ -115,7 +116,7 @@ impl Names {
     /// last known addresses after half of the time left, so that there is time to use them.
     pub(super) async fn find(
         &self,
-        name: &Arc<str>,
+        name: &ArcStr,
         dial: &dial::Spec,
         deadline: Instant,
     ) -> Result<Vec<IpAddr>, Fault> {

@@ -15,6 +15,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
+use arcstr::ArcStr;
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore, watch},
     task,
@@ -34,7 +35,7 @@ const MUSL_MAX: usize = 48;
 type Found = Result<Vec<IpAddr>, Miss>;
 
 /// Lookups in progress, by name; their results go to everybody who waits.
-type UnderWay = Mutex<HashMap<Arc<str>, watch::Receiver<Option<Found>>>>;
+type UnderWay = Mutex<HashMap<ArcStr, watch::Receiver<Option<Found>>>>;
 
 /// Resolves names with the system's resolver.
 #[derive(Debug)]
@@ -50,7 +51,7 @@ pub(super) struct System {
 /// Held by whoever starts a lookup; the lookup ends when it is dropped.
 struct Leader {
     under_way: Arc<UnderWay>,
-    name: Arc<str>,
+    name: ArcStr,
     told: watch::Sender<Option<Found>>,
 }
 
@@ -83,7 +84,7 @@ impl System {
     }
 
     /// The addresses of a name, according to the system.
-    pub(super) async fn find(&self, name: &Arc<str>) -> Found {
+    pub(super) async fn find(&self, name: &ArcStr) -> Found {
         loop {
             let (leader, mut told) = self.join(name);
             let is_leader = leader.is_some();
@@ -102,19 +103,19 @@ impl System {
 
     /// Joins the lookup of a name. If none is in progress, the caller becomes its leader and must
     /// start it.
-    fn join(&self, name: &Arc<str>) -> (Option<Leader>, watch::Receiver<Option<Found>>) {
+    fn join(&self, name: &ArcStr) -> (Option<Leader>, watch::Receiver<Option<Found>>) {
         let mut under_way = lock(&self.under_way);
         if let Some(told) = under_way.get(name) {
             return (None, told.clone());
         }
         let (told, waits) = watch::channel(None);
-        under_way.insert(Arc::clone(name), waits.clone());
-        let (under_way, name) = (Arc::clone(&self.under_way), Arc::clone(name));
+        under_way.insert(name.clone(), waits.clone());
+        let (under_way, name) = (Arc::clone(&self.under_way), name.clone());
         (Some(Leader { under_way, name, told }), waits)
     }
 
     /// Like [`Self::find`], but fails if addresses may be missing.
-    pub(super) async fn find_all(&self, name: &Arc<str>) -> Found {
+    pub(super) async fn find_all(&self, name: &ArcStr) -> Found {
         let found = self.find(name).await?;
         if cfg!(target_env = "musl") && found.len() >= MUSL_MAX {
             let advice = "the C library returns at most 48 addresses; set `dial.resolver`";
@@ -145,7 +146,7 @@ async fn place(of: &Arc<Semaphore>) -> Result<OwnedSemaphorePermit, tokio::sync:
     Arc::clone(of).acquire_owned().await
 }
 
-fn lock(under_way: &UnderWay) -> MutexGuard<'_, HashMap<Arc<str>, watch::Receiver<Option<Found>>>> {
+fn lock(under_way: &UnderWay) -> MutexGuard<'_, HashMap<ArcStr, watch::Receiver<Option<Found>>>> {
     under_way.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

@@ -1,5 +1,6 @@
 //! Names and addresses to connections.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::json;

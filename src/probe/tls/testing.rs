@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use arcstr::ArcStr;
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, date_time_ymd,
 };
@@ -112,9 +113,9 @@ pub(in crate::probe) fn server_config() -> rustls::ConfigBuilder<ServerConfig, r
 /// A server that gives this answer to every request, over TLS.
 pub(in crate::probe) async fn serve(answer: &str, config: ServerConfig) -> Server {
     let acceptor = TlsAcceptor::from(Arc::new(config));
-    let answer: Arc<str> = answer.into();
+    let answer: ArcStr = answer.into();
     Server::start(move |stream| {
-        let (acceptor, answer) = (acceptor.clone(), Arc::clone(&answer));
+        let (acceptor, answer) = (acceptor.clone(), answer.clone());
         async move {
             match acceptor.accept(stream).into_fallible().await {
                 Ok(mut stream) => {

@@ -32,7 +32,7 @@ const LOTS: Micros = 1 << 16;
 impl<P: Prober> Shard<P> {
     /// Schedules a probe outside the grid, unless an earlier one is already pending.
     pub(super) fn add(&mut self, index: u32, extra: (Micros, Extra)) {
-        let row = &mut self.rows[index];
+        let row = self.rows.wake(index);
         if row.extra.is_some_and(|(due, _)| due <= extra.0) {
             return;
         }
@@ -50,7 +50,7 @@ impl<P: Prober> Shard<P> {
             && due <= now
         {
             self.extras.pop();
-            let row = &mut self.rows[index];
+            let row = self.rows.wake(index);
             let Some((_, why)) = row.extra.filter(|(at, _)| *at == due) else { continue };
             let is_flying = row.flight.is_some();
             if is_flying && is_news(why) {
@@ -76,11 +76,11 @@ impl<P: Prober> Shard<P> {
         now: Micros,
         (why, skip): (Option<Extra>, Skip),
     ) -> bool {
-        let (row, again) = (&self.rows[index], now + RETRY);
+        let (row, again) = (self.rows.get(index), now + RETRY);
         let is_urgent = why.is_some_and(is_urgent) && again < row.due;
         let again = match skip {
             Skip::Saturated | Skip::Destination if is_urgent => Some(again),
-            Skip::Saturated | Skip::Destination | Skip::Late => self.soon(row, again),
+            Skip::Saturated | Skip::Destination | Skip::Late => self.soon(&row, again),
             Skip::Overrun | Skip::Shutdown => None,
         };
         let Some(again) = again else { return false };
@@ -90,12 +90,12 @@ impl<P: Prober> Shard<P> {
 
     /// Starts an extra probe that was waiting for the one that has just finished.
     pub(super) fn wake_extra(&mut self, index: u32) {
-        if self.rows[index].extra.is_none() {
+        if self.rows.wake(index).extra.is_none() {
             return;
         }
         let now = self.now();
         let waits = |(due, why): &&mut (Micros, Extra)| *due <= now && is_news(*why);
-        if let Some((due, _)) = self.rows[index].extra.as_mut().filter(waits) {
+        if let Some((due, _)) = self.rows.wake(index).extra.as_mut().filter(waits) {
             // It only becomes due now, so waiting does not make it late.
             *due = now;
             self.extras.push(Reverse((now, index)));
@@ -105,7 +105,7 @@ impl<P: Prober> Shard<P> {
     /// Passes on an observation to be judged, and schedules an extra probe if necessary.
     pub(super) fn judge(&mut self, index: u32, started: Micros, observation: Observation) {
         let now = self.now();
-        let row = &mut self.rows[index];
+        let row = self.rows.wake(index);
         let Some(check) = row.check.clone() else { return };
         row.delay(now, &check.definition.schedule);
         let (outcome, took) = (observation.outcome, observation.duration);
@@ -123,7 +123,7 @@ impl<P: Prober> Shard<P> {
         if !is_older && self.wires.judged(index, &check, (outcome, status), now) {
             self.wires.arm(index, &check, &self.partners.prober);
         }
-        let row = &self.rows[index];
+        let row = self.rows.get(index);
         if let Some(extra) = extra {
             self.add(index, extra);
         } else {
@@ -145,7 +145,7 @@ impl<P: Prober> Shard<P> {
         let now = self.now();
         match self.wires.ended(end) {
             Some(Then::Ask(index)) => {
-                let row = &mut self.rows[index];
+                let row = self.rows.wake(index);
                 let Some(check) = &row.check else { return };
                 debug!(check = %check.key(), "Target closed an idle connection");
                 check.slot.hinted(clock::now());
@@ -154,7 +154,7 @@ impl<P: Prober> Shard<P> {
                 }
             }
             Some(Then::Renew(index)) => {
-                let row = &self.rows[index];
+                let row = self.rows.get(index);
                 if let Some(check) = row.check.clone()
                     && row.machine.status() == Status::Passing
                     && is_wanted(&check)

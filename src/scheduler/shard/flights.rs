@@ -103,6 +103,11 @@ impl Flights {
         }
     }
 
+    /// Has the next [`Flights::take_landed`] look for progress, although nobody has waited for it.
+    pub(super) const fn expect_news(&mut self) {
+        self.has_news = true;
+    }
+
     /// Takes the probes that have finished.
     pub(super) fn take_landed(&mut self) -> Vec<Landing> {
         while let Some(landed) = self.tasks.try_join_next() {

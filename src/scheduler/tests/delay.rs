@@ -61,7 +61,7 @@ async fn a_run_missed_during_a_stall_is_made_up_for_if_the_next_is_long_in_comin
     let rig = Rig::new(SETTINGS, |_, _| OK);
     let hourly = |n| Schedule { timeout: TEN, ..delayed(TEN * 360 + Duration::from_secs(n)) };
     let all = (1..=100).map(|port| registration(port, hourly(port.into())));
-    rig.registry.replace(all.collect()).await;
+    rig.registry.replace(all).await;
     sleep(TEN / 10).await;
     advance(TEN * 7 / 10).await;
     sleep(TEN * 2).await;
@@ -82,7 +82,7 @@ async fn runs_without_a_place_are_made_up_for_as_places_become_free() {
     let settings = Settings { max_per_host: 4, ..SETTINGS };
     let rig = Rig::new(settings, |_, _| Act::Hangs);
     let hourly = Schedule { timeout: TEN, ..delayed(TEN * 360) };
-    rig.registry.replace((1..=2000).map(|port| registration(port, hourly)).collect()).await;
+    rig.registry.replace((1..=2000).map(|port| registration(port, hourly))).await;
     sleep(TEN * 30).await;
     let probed = (1..=2000).filter(|port| !rig.starts(*port).is_empty()).count();
     assert!((80..=130).contains(&probed), "as many as there are places: {probed}");

@@ -75,7 +75,7 @@ async fn after_a_restart_a_check_with_a_long_interval_is_probed_soon() {
     let rig = Rig::new(SETTINGS, |_, _| FAILS);
     (1..=20).for_each(|port| remember(&rig, port, Verdict::Passing, (0, 1000)));
     let hourly = Schedule { timeout: TEN, ..schedule(TEN * 360) };
-    rig.registry.replace((1..=20).map(|port| registration(port, hourly)).collect()).await;
+    rig.registry.replace((1..=20).map(|port| registration(port, hourly))).await;
     sleep(TEN + SETTINGS.tick).await;
     assert!((1..=20).all(|port| rig.starts(port).len() == 1));
 }
@@ -85,7 +85,7 @@ async fn after_a_long_time_a_critical_target_is_probed_with_the_next_run() {
     let rig = Rig::new(SETTINGS, |_, _| FAILS);
     (1..=20).for_each(|port| remember(&rig, port, Verdict::Critical, (100, 3_600_000)));
     let backs_off = Schedule { pace: Pace::default(), ..schedule(TEN) };
-    rig.registry.replace((1..=20).map(|port| registration(port, backs_off)).collect()).await;
+    rig.registry.replace((1..=20).map(|port| registration(port, backs_off))).await;
     sleep(TEN + SETTINGS.tick).await;
     assert!((1..=20).all(|port| rig.starts(port).len() == 1));
 }

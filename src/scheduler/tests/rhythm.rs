@@ -147,7 +147,7 @@ async fn a_target_dead_for_long_is_asked_less_often_until_it_answers() {
 #[tokio::test(start_paused = true)]
 async fn those_that_are_asked_less_often_stay_spread_out() {
     let rig = Rig::new(SETTINGS, |_, _| FAILS);
-    let many = || (1..=400).map(|port| registration(port, lively(TEN))).collect();
+    let many = || (1..=400).map(|port| registration(port, lively(TEN)));
     rig.registry.replace(many()).await;
     sleep(TEN * 100).await;
     let since = Instant::now();
@@ -390,7 +390,7 @@ async fn a_new_check_is_probed_soon_however_long_its_interval_is() {
     const HOUR: Duration = Duration::from_secs(3600);
     let rig = Rig::new(SETTINGS, |_, _| OK);
     let hourly = Schedule { jitter: 0.0, ..schedule(HOUR) };
-    rig.registry.replace((1..=50).map(|port| registration(port, hourly)).collect()).await;
+    rig.registry.replace((1..=50).map(|port| registration(port, hourly))).await;
     sleep(TEN + SETTINGS.tick).await;
     let first = |port| rig.starts(port).first().map(|start| *start - rig.began);
     assert!((1..=50).all(|port| first(port).is_some()));

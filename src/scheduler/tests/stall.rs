@@ -180,7 +180,7 @@ async fn a_daemon_out_of_descriptors_loses_no_target() {
         2..=20 => emfile(),
         _ => FAILS,
     });
-    rig.registry.replace((1..=20).map(|port| registration(port, roomy())).collect()).await;
+    rig.registry.replace((1..=20).map(|port| registration(port, roomy()))).await;
     let mut worst = 0;
     for _ in 0..220 {
         sleep(SECOND).await;

@@ -144,9 +144,8 @@ async fn nothing_is_held_where_one_failure_decides_or_where_it_is_not_wanted() {
 #[tokio::test(start_paused = true)]
 async fn no_more_are_held_than_allowed_and_what_is_gone_makes_room() {
     let rig = Rig::new(Settings { max_tripwires: 3, ..SETTINGS }, |_, _| OK);
-    let all = |ports: std::ops::RangeInclusive<u16>| {
-        ports.map(|port| registration(port, watched(TEN))).collect()
-    };
+    let all =
+        |ports: std::ops::RangeInclusive<u16>| ports.map(|port| registration(port, watched(TEN)));
     rig.registry.replace(all(1..=9)).await;
     sleep(TEN * 10).await;
     assert_eq!(rig.prober.held.load(Relaxed), 3);

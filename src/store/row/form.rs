@@ -6,6 +6,7 @@
 
 use std::{borrow::Cow, cell::RefCell, fmt, hash::BuildHasher as _, sync::Arc};
 
+use arcstr::ArcStr;
 use serde::{
     Deserialize, Deserializer, Serialize, Serializer,
     de::{MapAccess, Visitor},
@@ -41,7 +42,7 @@ struct ServiceForm<'a> {
 
 impl Serialize for Service {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let ServiceShape { node, name, tags, weights, origin } = &*self.shape;
+        let ServiceShape { node, name, tags, weights, extras, origin } = &*self.shape;
         let form = ServiceForm {
             node: Cow::Borrowed(node),
             id: Cow::Borrowed(&self.id),
@@ -52,7 +53,7 @@ impl Serialize for Service {
             meta: Fields::of(&self.meta),
             weights: *weights,
             origin: *origin,
-            extras: self.extras.as_deref().map(Cow::Borrowed),
+            extras: extras.as_deref().map(Cow::Borrowed),
             stamp: self.stamp,
         };
         form.serialize(serializer)
@@ -62,17 +63,16 @@ impl Serialize for Service {
 impl<'de> Deserialize<'de> for Service {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let form = ServiceForm::deserialize(deserializer)?;
-        let id = shared(&form.id);
+        let id = ArcStr::from(&*form.id);
         let (shape, meta) = LATEST.with_borrow_mut(|latest| {
-            latest.instance = Arc::clone(&id);
+            latest.instance = id.clone();
             latest.service(&form)
         });
         Ok(Self {
             id,
-            address: shared(&form.address),
+            address: (&*form.address).into(),
             port: form.port,
             meta,
-            extras: form.extras.map(|extras| Box::new(extras.into_owned())),
             stamp: form.stamp,
             shape,
         })
@@ -185,17 +185,17 @@ impl<'de> Deserialize<'de> for Check {
         let (shape, service) = LATEST.with_borrow_mut(|latest| {
             let is_of_latest = *latest.instance == *form.service;
             let service =
-                if is_of_latest { Arc::clone(&latest.instance) } else { shared(&form.service) };
+                if is_of_latest { latest.instance.clone() } else { (*form.service).into() };
             (latest.check(&form), service)
         });
         Ok(Self {
-            id: shared(&form.id),
+            id: (*form.id).into(),
             service,
             status: form.status.health(),
             judged: form.judged,
             since: form.since,
-            output: shared(&form.output),
-            definition: shared(&form.definition),
+            output: (*form.output).into(),
+            definition: (*form.definition).into(),
             stamp: form.stamp,
             shape,
         })
@@ -260,7 +260,7 @@ struct Lent<'a>(#[serde(borrow)] Cow<'a, str>);
 #[derive(Debug, Default)]
 struct Latest {
     /// The id of the latest instance. Its checks usually follow it.
-    instance: Arc<str>,
+    instance: ArcStr,
     services: ByName<ServiceShape>,
     meta: Arc<Map>,
     checks: ByName<CheckShape>,
@@ -297,23 +297,26 @@ thread_local! {
 impl Latest {
     fn service(&mut self, form: &ServiceForm<'_>) -> (Arc<ServiceShape>, Arc<Map>) {
         let latest = self.services.place(&form.name);
-        let ServiceShape { node, name, tags, weights, origin } = &**latest;
+        let ServiceShape { node, name, tags, weights, extras, origin } = &**latest;
         let is_same = **node == *form.node
             && **name == *form.name
             && tags.iter().map(|tag| &**tag).eq(form.tags.iter().map(|Lent(tag)| &**tag))
+            && extras.as_deref() == form.extras.as_deref()
             && (*weights, *origin) == (form.weights, form.origin);
         if !is_same {
             *latest = Arc::new(ServiceShape {
-                node: shared(&form.node),
-                name: shared(&form.name),
-                tags: form.tags.iter().map(|Lent(tag)| shared(tag)).collect(),
+                node: (*form.node).into(),
+                name: (*form.name).into(),
+                tags: form.tags.iter().map(|Lent(tag)| (**tag).into()).collect(),
                 weights: form.weights,
+                extras: form.extras.as_deref().cloned().map(Box::new),
                 origin: form.origin,
             });
         }
         if !form.meta.is(&self.meta) {
             let pairs = form.meta.0.iter();
-            self.meta = Arc::new(pairs.map(|(key, value)| (shared(key), shared(value))).collect());
+            self.meta =
+                Arc::new(pairs.map(|(key, value)| ((**key).into(), (**value).into())).collect());
         }
         (Arc::clone(latest), Arc::clone(&self.meta))
     }
@@ -345,22 +348,18 @@ impl Latest {
         ]) && (*deregister_after, *origin) == (form.deregister_after, form.origin);
         if !is_same {
             *latest = Arc::new(CheckShape {
-                node: shared(&form.node),
-                name: shared(&form.name),
-                run: shared(&form.run),
-                notes: shared(&form.notes),
-                word: shared(form.status.word()),
-                kind: shared(&form.kind),
-                interval: shared(&form.interval),
-                timeout: shared(&form.timeout),
+                node: (*form.node).into(),
+                name: (*form.name).into(),
+                run: (*form.run).into(),
+                notes: (*form.notes).into(),
+                word: form.status.word().into(),
+                kind: (*form.kind).into(),
+                interval: (*form.interval).into(),
+                timeout: (*form.timeout).into(),
                 deregister_after: form.deregister_after,
                 origin: form.origin,
             });
         }
         Arc::clone(latest)
     }
-}
-
-fn shared(text: &str) -> Arc<str> {
-    if text.is_empty() { Arc::default() } else { text.into() }
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
 use super::{Check, Coordinate, Node, Note, Pair, Service, Session, Stamp, Tombstone};
@@ -11,21 +12,21 @@ use super::{Check, Coordinate, Node, Note, Pair, Service, Session, Stamp, Tombst
 #[serde(rename_all = "lowercase")]
 pub enum Key {
     /// A node, by its name.
-    Node(Arc<str>),
+    Node(ArcStr),
     /// An instance, by its node and id.
-    Service(Arc<str>, Arc<str>),
+    Service(ArcStr, ArcStr),
     /// A check, by its node and id.
-    Check(Arc<str>, Arc<str>),
+    Check(ArcStr, ArcStr),
     /// A key-value pair, by its key.
-    Pair(Arc<str>),
+    Pair(ArcStr),
     /// A session, by its id.
-    Session(Arc<str>),
+    Session(ArcStr),
     /// A deregistered instance, by its id.
-    Tombstone(Arc<str>),
+    Tombstone(ArcStr),
     /// A note, by its name.
-    Note(Arc<str>),
+    Note(ArcStr),
     /// A network coordinate, by its node and segment.
-    Coordinate(Arc<str>, Arc<str>),
+    Coordinate(ArcStr, ArcStr),
 }
 
 /// A row of any kind, shared.
@@ -69,16 +70,14 @@ impl Row {
     /// The key that identifies the row.
     pub fn key(&self) -> Key {
         match self {
-            Self::Node(row) => Key::Node(Arc::clone(&row.name)),
-            Self::Service(row) => Key::Service(Arc::clone(&row.node), Arc::clone(&row.id)),
-            Self::Check(row) => Key::Check(Arc::clone(&row.node), Arc::clone(&row.id)),
-            Self::Pair(row) => Key::Pair(Arc::clone(&row.key)),
-            Self::Session(row) => Key::Session(Arc::clone(&row.id)),
-            Self::Tombstone(row) => Key::Tombstone(Arc::clone(&row.service.id)),
-            Self::Note(row) => Key::Note(Arc::clone(&row.name)),
-            Self::Coordinate(row) => {
-                Key::Coordinate(Arc::clone(&row.node), Arc::clone(&row.segment))
-            }
+            Self::Node(row) => Key::Node(row.name.clone()),
+            Self::Service(row) => Key::Service(row.node.clone(), row.id.clone()),
+            Self::Check(row) => Key::Check(row.node.clone(), row.id.clone()),
+            Self::Pair(row) => Key::Pair(row.key.clone()),
+            Self::Session(row) => Key::Session(row.id.clone()),
+            Self::Tombstone(row) => Key::Tombstone(row.service.id.clone()),
+            Self::Note(row) => Key::Note(row.name.clone()),
+            Self::Coordinate(row) => Key::Coordinate(row.node.clone(), row.segment.clone()),
         }
     }
 

@@ -1,17 +1,16 @@
 //! Applies changes of rows, keeping the lookup tables and the indexes of all topics up to date.
 
 use std::{
-    collections::{BTreeSet, HashSet},
+    collections::{BTreeMap, BTreeSet, HashSet},
     sync::Arc,
 };
 
-use super::{Group, Member, NodeEntry, Tables, Trace, folded};
-use crate::{
-    compact::ByKey,
-    store::{
-        row::{Check, Index, Key, Row, Service},
-        topic::Topic,
-    },
+use arcstr::ArcStr;
+
+use super::{Group, Instances, NodeEntry, Tables, Trace, folded};
+use crate::store::{
+    row::{Check, Index, Key, Node, Pair, Row, Service, Session},
+    topic::Topic,
 };
 
 /// Most deleted keys that are remembered. Of the forgotten ones only the latest deletion is known.
@@ -20,73 +19,97 @@ const GRAVES: usize = 65_536;
 /// Longer keys are not remembered when they are deleted.
 const LONG: usize = 1024;
 
-fn shared(name: &str) -> Arc<str> {
+fn shared(name: &str) -> ArcStr {
     folded(name).into()
 }
 
+/// Sets or removes the value of a key. Returns the previous one.
+fn set<K: Ord, V>(map: &mut BTreeMap<K, V>, key: K, value: Option<V>) -> Option<V> {
+    match value {
+        Some(value) => map.insert(key, value),
+        None => map.remove(&key),
+    }
+}
+
+/// What the members of a service are ordered by.
+fn places<'a>(all: &'a Instances) -> impl Fn(u32) -> (&'a str, &'a str) {
+    |at| (&all[at].row.node, &all[at].row.id)
+}
+
 impl Tables {
-    /// Sets or removes a row. Returns the previous row, and adds what is affected to `trace`.
+    /// Sets or removes a row, and adds what is affected to `trace`. Returns the row as it is stored.
     pub(in crate::store) fn apply(
         &mut self,
         index: Index,
         key: &Key,
-        after: Option<Row>,
+        mut after: Option<Row>,
         trace: &mut Trace,
     ) -> Option<Row> {
-        let after = after.map(|row| self.texts.share(row));
+        if let Some(row) = &mut after {
+            self.adopt(row);
+        }
+        macro_rules! row {
+            ($kind:ident) => {
+                if let Some(Row::$kind(row)) = &after { Some(Arc::clone(row)) } else { None }
+            };
+        }
         match key {
-            Key::Node(name) => self.apply_node(index, name, after, trace),
-            Key::Service(node, id) => self.apply_service(index, (node, id), after, trace),
-            Key::Check(node, id) => self.apply_check(index, (node, id), after, trace),
-            Key::Pair(key) => self.apply_pair(index, key, after, trace),
-            Key::Session(id) => {
-                self.indexes.sessions = index;
-                trace.topics.push(Topic::Sessions);
-                let after = after
-                    .and_then(|row| if let Row::Session(row) = row { Some(row) } else { None });
-                for check in after.iter().flat_map(|session| session.all_checks()) {
-                    *self.bound.entry(Arc::clone(check)).or_default() += 1;
-                }
-                let before = match after {
-                    Some(session) => self.sessions.insert(Arc::clone(id), session),
-                    None => self.sessions.remove(id),
-                };
-                for check in before.iter().flat_map(|session| session.all_checks()) {
-                    if let Some(count) = self.bound.get_mut(check) {
-                        *count -= 1;
-                        if *count == 0 {
-                            self.bound.remove(check);
-                        }
-                    }
-                }
-                before.map(Row::Session)
+            Key::Node(name) => self.apply_node(index, name, row!(Node), trace),
+            Key::Service(node, id) => {
+                self.apply_service(index, (node, id), row!(Service).as_deref(), trace)
             }
-            Key::Tombstone(id) => {
-                let before = if let Some(Row::Tombstone(tombstone)) = after {
-                    self.tombstones.insert(Arc::clone(id), tombstone)
-                } else {
-                    self.tombstones.remove(id)
-                };
-                before.map(Row::Tombstone)
+            Key::Check(node, id) => {
+                self.apply_check(index, (node, id), row!(Check).as_deref(), trace)
             }
-            Key::Note(name) => {
-                let before = if let Some(Row::Note(note)) = after {
-                    self.notes.insert(Arc::clone(name), note)
-                } else {
-                    self.notes.remove(name)
-                };
-                before.map(Row::Note)
-            }
+            Key::Pair(key) => self.apply_pair(index, key, row!(Pair), trace),
+            Key::Session(id) => self.apply_session(index, id, row!(Session), trace),
+            Key::Tombstone(id) => drop(set(&mut self.tombstones, id.clone(), row!(Tombstone))),
+            Key::Note(name) => drop(set(&mut self.notes, name.clone(), row!(Note))),
             Key::Coordinate(node, segment) => {
                 self.indexes.coordinates = index;
                 trace.topics.push(Topic::Coordinates);
-                let place = (shared(node), Arc::clone(segment));
-                let before = if let Some(Row::Coordinate(coordinate)) = after {
-                    self.coordinates.insert(place, coordinate)
-                } else {
-                    self.coordinates.remove(&place)
-                };
-                before.map(Row::Coordinate)
+                set(&mut self.coordinates, (shared(node), segment.clone()), row!(Coordinate));
+            }
+        }
+        after
+    }
+
+    /// Lets an instance or a check spell its node as the node does, and share what it can with other
+    /// rows. There are few rows of other kinds.
+    fn adopt(&mut self, row: &mut Row) {
+        let respelt = |name: &str| self.node(name).filter(|node| node.name != name);
+        if let Row::Service(row) = row {
+            if let Some(node) = respelt(&row.node) {
+                *row = Arc::new(Service::clone(row).on(&node.name));
+            }
+            self.texts.share_service(Arc::make_mut(row));
+        } else if let Row::Check(row) = row {
+            if let Some(node) = respelt(&row.node) {
+                *row = Arc::new(Check::clone(row).on(&node.name));
+            }
+            self.texts.share_check(Arc::make_mut(row));
+        }
+    }
+
+    fn apply_session(
+        &mut self,
+        index: Index,
+        id: &ArcStr,
+        after: Option<Arc<Session>>,
+        trace: &mut Trace,
+    ) {
+        self.indexes.sessions = index;
+        trace.topics.push(Topic::Sessions);
+        for check in after.iter().flat_map(|session| session.all_checks()) {
+            *self.bound.entry(check.clone()).or_default() += 1;
+        }
+        let before = set(&mut self.sessions, id.clone(), after);
+        for check in before.iter().flat_map(|session| session.all_checks()) {
+            if let Some(count) = self.bound.get_mut(check) {
+                *count -= 1;
+                if *count == 0 {
+                    self.bound.remove(check);
+                }
             }
         }
     }
@@ -94,11 +117,11 @@ impl Tables {
     fn apply_pair(
         &mut self,
         index: Index,
-        key: &Arc<str>,
-        after: Option<Row>,
+        key: &ArcStr,
+        after: Option<Arc<Pair>>,
         trace: &mut Trace,
-    ) -> Option<Row> {
-        trace.topics.push(Topic::Pair(Arc::clone(key)));
+    ) {
+        trace.topics.push(Topic::Pair(key.clone()));
         self.indexes.pairs = index;
         let before = self.pairs.remove(key);
         if let Some(holder) = before.as_ref().map(|pair| &pair.session)
@@ -110,22 +133,21 @@ impl Tables {
             }
         }
         trace.grave(key, self.graves.get(key).copied());
-        if let Some(Row::Pair(pair)) = after {
+        if let Some(pair) = after {
             self.graves.remove(key);
             if !pair.session.is_empty() {
-                let held = self.held.entry(Arc::clone(&pair.session)).or_default();
-                held.insert(Arc::clone(&pair.key));
+                let held = self.held.entry(pair.session.clone()).or_default();
+                held.insert(pair.key.clone());
             }
-            self.pairs.insert(Arc::clone(&pair.key), pair);
+            self.pairs.insert(pair.key.clone(), pair);
         } else {
             self.indexes.deleted = index;
             if key.len() <= LONG {
-                self.graves.insert(Arc::clone(key), index);
+                self.graves.insert(key.clone(), index);
             } else {
                 self.indexes.forgotten = index;
             }
         }
-        before.map(Row::Pair)
     }
 
     /// Forgets half of the deleted keys if there are too many. Call it after each transaction.
@@ -143,27 +165,24 @@ impl Tables {
     fn apply_node(
         &mut self,
         index: Index,
-        name: &Arc<str>,
-        after: Option<Row>,
+        name: &ArcStr,
+        after: Option<Arc<Node>>,
         trace: &mut Trace,
-    ) -> Option<Row> {
+    ) {
         let folded = shared(name);
         self.indexes.nodes = index;
         self.indexes.catalog = index;
-        trace.topics.extend([Topic::Nodes, Topic::Catalog, Topic::Node(Arc::clone(&folded))]);
-        let entry = self.nodes.entry(Arc::clone(&folded)).or_insert_with(|| NodeEntry::new(index));
+        trace.topics.extend([Topic::Nodes, Topic::Catalog, Topic::Node(folded.clone())]);
+        let entry = self.nodes.entry(folded.clone()).or_insert_with(|| NodeEntry::new(index));
         trace.node(&folded, entry);
         entry.index = index;
-        let before = entry.row.take();
-        if let Some(Row::Node(node)) = after {
-            entry.row = Some(node);
-        } else {
+        entry.row = after;
+        if entry.row.is_none() {
             entry.checks_index = index;
-            trace.topics.push(Topic::NodeChecks(Arc::clone(&folded)));
+            trace.topics.push(Topic::NodeChecks(folded.clone()));
         }
         self.touch_groups_on(index, &folded, trace);
         self.drop_empty_node(&folded);
-        before.map(Row::Node)
     }
 
     /// Updates all services on a node after a change that affects all of its instances.
@@ -171,7 +190,7 @@ impl Tables {
         let Some(entry) = self.nodes.get(node) else { return };
         // Instances of a service share its name with other attributes, so few names are compared.
         let mut seen = HashSet::<_, foldhash::fast::RandomState>::default();
-        let shapes = entry.services.keys().map(|held| &held.0.shape);
+        let shapes = entry.instances(&self.instances).map(|held| &held.row.shape);
         let shapes = shapes.filter(|shape| seen.insert(Arc::as_ptr(shape)));
         let names: BTreeSet<_> = shapes.map(|shape| shared(&shape.name)).collect();
         for name in names {
@@ -186,44 +205,37 @@ impl Tables {
     fn apply_service(
         &mut self,
         index: Index,
-        (node, id): (&Arc<str>, &Arc<str>),
-        after: Option<Row>,
+        (node, id): (&str, &str),
+        now: Option<&Service>,
         trace: &mut Trace,
-    ) -> Option<Row> {
+    ) {
         let folded = self.node_name(node);
-        let entry = self.nodes.entry(Arc::clone(&folded)).or_insert_with(|| NodeEntry::new(index));
+        let held = self.nodes.get(&folded).and_then(|entry| entry.position(&self.instances, id));
+        let before = held.map(|at| self.instances[at].row.clone());
+        let name = now.map(|now| shared(&now.name));
+        if let Some(at) = held {
+            self.leave(index, at, name.as_ref(), trace);
+        }
+        let entry = self.nodes.entry(folded.clone()).or_insert_with(|| NodeEntry::new(index));
         trace.node(&folded, entry);
         entry.index = index;
-        self.indexes.catalog = index;
-        trace.topics.extend([Topic::Catalog, Topic::Node(Arc::clone(&folded))]);
-        let held = entry.services.remove_entry(&**id);
-        let (before, checks) = held.map(|(row, checks)| (row.0, checks)).unzip();
-        let mut has_checks = false;
-        let mut now = None;
-        if let Some(Row::Service(mut service)) = after {
-            // Keep the existing string, which others share.
-            if let (Some(before), Some(row)) = (&before, Arc::get_mut(&mut service)) {
-                row.id = Arc::clone(&before.id);
+        (self.indexes.catalog, self.indexes.services) = (index, index);
+        trace.topics.extend([Topic::Catalog, Topic::Node(folded.clone())]);
+        let position = match (held, now.cloned()) {
+            (None, now) => now.map(|now| entry.add_instance(&mut self.instances, now)),
+            (Some(at), Some(now)) => {
+                self.instances[at].replace(now, &mut self.texts);
+                Some(at)
             }
-            if let Some(node) = entry.row.as_ref().filter(|node| node.name != service.node) {
-                service = Arc::new(Service::clone(&service).on(&node.name));
+            (Some(at), None) => {
+                entry.remove_instance(&mut self.instances, at, &mut self.texts);
+                None
             }
-            let checks = checks.unwrap_or_default();
-            has_checks = !checks.is_empty();
-            now = Some(Arc::clone(&service));
-            entry.services.insert(ByKey(service), checks);
-        } else {
-            let checks = checks.iter().flatten().cloned();
-            checks.for_each(|check| entry.own.put(check, |check| &*check.id));
-        }
-        let is_shown_as_before = match (&before, &now) {
-            (Some(before), Some(now)) => before.name == now.name && before.tags == now.tags,
-            (None, None) => true,
-            (Some(_), None) | (None, Some(_)) => false,
         };
-        self.indexes.services = index;
-        if !is_shown_as_before {
-            if self.listed.replace(before.as_deref(), now.as_deref()) {
+        let has_checks = position.is_some_and(|at| self.instances[at].checks().next().is_some());
+        let shown = [before.as_ref(), now].map(|row| row.map(|row| (&row.name, &row.tags)));
+        if shown[0] != shown[1] {
+            if self.listed.replace(before.as_ref(), now) {
                 self.indexes.names = index;
                 trace.topics.push(Topic::Services);
             }
@@ -231,37 +243,26 @@ impl Tables {
                 self.touch_checks(index, &folded, trace);
             }
         }
-        let new = now.as_ref().map(|now| shared(&now.name));
-        if let Some(before) = &before {
-            self.leave(index, Arc::clone(before), new.as_ref(), trace);
-        }
-        if let (Some(name), Some(now)) = (new, now) {
-            let new = || Group { name: Arc::clone(&name), checks_index: index, ..Group::default() };
-            let group = self.groups.entry(Arc::clone(&name)).or_insert_with(new);
+        if let (Some(name), Some(at)) = (name, position) {
+            let new = || Group { name: name.clone(), checks_index: index, ..Group::default() };
+            let group = self.groups.entry(name.clone()).or_insert_with(new);
             trace.service(&name, group);
-            group.members.insert(Member(now));
+            group.members.insert(at, places(&self.instances));
             group.index = index;
-            trace.topics.push(Topic::Service(Arc::clone(&name)));
+            trace.topics.push(Topic::Service(name.clone()));
             if has_checks {
                 group.checks_index = index;
                 trace.topics.push(Topic::ServiceChecks(name));
             }
         }
         self.drop_empty_node(&folded);
-        before.map(Row::Service)
     }
 
     /// Removes an instance from a service, or prepares its replacement if it stays in the same one.
-    fn leave(
-        &mut self,
-        index: Index,
-        before: Arc<Service>,
-        new: Option<&Arc<str>>,
-        trace: &mut Trace,
-    ) {
-        let name = shared(&before.name);
+    fn leave(&mut self, index: Index, at: u32, new: Option<&ArcStr>, trace: &mut Trace) {
+        let name = shared(&self.instances[at].row.name);
         let Some(group) = self.groups.get_mut(&name) else { return };
-        group.members.remove(&Member(before));
+        group.members.remove(at, places(&self.instances));
         if new == Some(&name) {
             return;
         }
@@ -271,114 +272,72 @@ impl Tables {
             self.groups.remove(&name);
             self.indexes.emptied = index;
         }
-        trace.topics.extend([Topic::Service(Arc::clone(&name)), Topic::ServiceChecks(name)]);
+        trace.topics.extend([Topic::Service(name.clone()), Topic::ServiceChecks(name)]);
     }
 
     fn apply_check(
         &mut self,
         index: Index,
-        (node, id): (&Arc<str>, &Arc<str>),
-        after: Option<Row>,
+        (node, id): (&str, &str),
+        after: Option<&Check>,
         trace: &mut Trace,
-    ) -> Option<Row> {
+    ) {
         let folded = self.node_name(node);
-        let entry = self.nodes.entry(Arc::clone(&folded)).or_default();
-        let before = entry.checks.take(&**id).map(|held| held.0);
-        let is_quiet = matches!((&before, &after),
-            (Some(before), Some(Row::Check(check))) if before.stamp == check.stamp);
-        if let Some(before) = &before {
-            entry.detach(before);
-            if !is_quiet {
-                self.touch_check(index, &folded, &before.service, trace);
-            }
+        let entry = self.nodes.entry(folded.clone()).or_default();
+        let before = entry.check(&self.instances, id);
+        let is_quiet = before.zip(after).is_some_and(|(before, after)| before.stamp == after.stamp);
+        let former = before.map(|before| before.service().clone());
+        match after {
+            Some(check) => entry.put_check(&mut self.instances, check, &mut self.texts),
+            None => entry.remove_check(&mut self.instances, id),
         }
-        if let Some(Row::Check(mut check)) = after {
-            if let (Some(before), Some(row)) = (&before, Arc::get_mut(&mut check)) {
-                row.id = Arc::clone(&before.id);
-            }
-            let entry = self.nodes.entry(Arc::clone(&folded)).or_default();
-            let check = entry.attach(check);
-            if before.as_ref().is_none_or(|before| before.service != check.service) {
-                self.touch_check(index, &folded, &check.service, trace);
-            }
+        if let Some(former) = former.as_ref().filter(|_| !is_quiet) {
+            self.touch_check(index, &folded, former, trace);
+        }
+        if let Some(check) = after.filter(|check| former.as_ref() != Some(&check.service)) {
+            self.touch_check(index, &folded, &check.service, trace);
         }
         if !is_quiet {
             self.touch_checks(index, &folded, trace);
         }
         self.drop_empty_node(&folded);
-        before.map(Row::Check)
     }
 
     /// Updates the service of the instance that a check belongs to, or all services on the node if
     /// the check belongs to none.
     fn touch_check(&mut self, index: Index, node: &str, of: &str, trace: &mut Trace) {
-        let held = self.nodes.get(node).and_then(|entry| entry.services.get_key_value(of));
-        let Some((held, _)) = held else {
+        let held = self.nodes.get(node).and_then(|entry| entry.position(&self.instances, of));
+        let Some(at) = held else {
             return self.touch_groups_on(index, node, trace);
         };
-        if let Some(group) = self.groups.get_mut(&*folded(&held.0.name)) {
-            let known = Arc::clone(&group.name);
+        if let Some(group) = self.groups.get_mut(&*folded(&self.instances[at].row.name)) {
+            let known = group.name.clone();
             trace.service(&known, group);
             (group.index, group.checks_index) = (index, index);
-            let name = || Arc::clone(&group.name);
+            let name = || group.name.clone();
             trace.topics.extend([Topic::Service(name()), Topic::ServiceChecks(name())]);
         }
     }
 
     /// The name of a node in lower case, without a copy if there is such a node.
-    fn node_name(&self, node: &str) -> Arc<str> {
+    fn node_name(&self, node: &str) -> ArcStr {
         let name = folded(node);
-        self.nodes
-            .get_key_value(&*name)
-            .map_or_else(|| (&*name).into(), |(held, _)| Arc::clone(held))
+        self.nodes.get_key_value(&*name).map_or_else(|| (&*name).into(), |(held, _)| held.clone())
     }
 
-    fn touch_checks(&mut self, index: Index, node: &Arc<str>, trace: &mut Trace) {
+    fn touch_checks(&mut self, index: Index, node: &ArcStr, trace: &mut Trace) {
         self.indexes.checks = index;
         if let Some(entry) = self.nodes.get_mut(node) {
             trace.node(node, entry);
             entry.checks_index = index;
         }
-        trace.topics.extend([Topic::Checks, Topic::NodeChecks(Arc::clone(node))]);
+        trace.topics.extend([Topic::Checks, Topic::NodeChecks(node.clone())]);
     }
 
     fn drop_empty_node(&mut self, name: &str) {
-        if self.nodes.get(name).is_some_and(|entry| {
-            entry.row.is_none() && entry.services.is_empty() && entry.checks.is_empty()
-        }) {
+        if self.nodes.get(name).is_some_and(|entry| entry.row.is_none() && entry.count() == (0, 0))
+        {
             self.nodes.remove(name);
-        }
-    }
-}
-
-impl NodeEntry {
-    /// A node without a row. Its indexes must not be lower than those reported while it was absent.
-    fn new(index: Index) -> Self {
-        Self { index, checks_index: index, ..Self::default() }
-    }
-
-    /// Adds a check to its instance, or to the node itself. Returns the check as stored, sharing
-    /// the names of its node and instance.
-    fn attach(&mut self, mut check: Arc<Check>) -> Arc<Check> {
-        if let Some(node) = self.row.as_ref().filter(|node| node.name != check.node) {
-            check = Arc::new(Check::clone(&check).on(&node.name));
-        }
-        let held = self.services.get_key_value(&*check.service).map(|(held, _)| &held.0.id);
-        if let Some(service) = held.filter(|id| !Arc::ptr_eq(id, &check.service)) {
-            let service = Arc::clone(service);
-            Arc::make_mut(&mut check).service = service;
-        }
-        let together = self.services.get_mut(&*check.service).unwrap_or(&mut self.own);
-        together.put(Arc::clone(&check), |check| &*check.id);
-        self.checks.insert(ByKey(Arc::clone(&check)));
-        check
-    }
-
-    fn detach(&mut self, check: &Check) {
-        let is_other = |held: &Arc<Check>| held.id != check.id;
-        self.own.retain(is_other);
-        if let Some(checks) = self.services.get_mut(&*check.service) {
-            checks.retain(is_other);
         }
     }
 }

@@ -1,8 +1,7 @@
 //! The indexes of all topics, as a snapshot holds them, and as they were before a transaction. Rows do
 //! not tell them, since deleted ones are missing.
 
-use std::sync::Arc;
-
+use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
 use super::{Group, Indexes, NodeEntry, Tables};
@@ -15,11 +14,11 @@ pub(in crate::store) enum Mark {
     /// The indexes of each kind of change.
     Kinds(Indexes),
     /// The indexes of a node and of its checks, by its name in lower case.
-    Node(Arc<str>, Index, Index),
+    Node(ArcStr, Index, Index),
     /// The indexes of a service and of its checks, by its name in lower case.
-    Service(Arc<str>, Index, Index),
+    Service(ArcStr, Index, Index),
     /// The index at which a key was deleted; zero if that is not known.
-    Grave(Arc<str>, Index),
+    Grave(ArcStr, Index),
 }
 
 /// What a transaction has affected, and the indexes of all that before it.
@@ -42,16 +41,16 @@ impl Trace {
         self.before.clear();
     }
 
-    pub(super) fn node(&mut self, name: &Arc<str>, entry: &NodeEntry) {
-        self.before.push(Mark::Node(Arc::clone(name), entry.index, entry.checks_index));
+    pub(super) fn node(&mut self, name: &ArcStr, entry: &NodeEntry) {
+        self.before.push(Mark::Node(name.clone(), entry.index, entry.checks_index));
     }
 
-    pub(super) fn service(&mut self, name: &Arc<str>, group: &Group) {
-        self.before.push(Mark::Service(Arc::clone(name), group.index, group.checks_index));
+    pub(super) fn service(&mut self, name: &ArcStr, group: &Group) {
+        self.before.push(Mark::Service(name.clone(), group.index, group.checks_index));
     }
 
-    pub(super) fn grave(&mut self, key: &Arc<str>, at: Option<Index>) {
-        self.before.push(Mark::Grave(Arc::clone(key), at.unwrap_or(0)));
+    pub(super) fn grave(&mut self, key: &ArcStr, at: Option<Index>) {
+        self.before.push(Mark::Grave(key.clone(), at.unwrap_or(0)));
     }
 }
 
@@ -59,11 +58,10 @@ impl Tables {
     /// The indexes of everything.
     pub(in crate::store) fn marks(&self) -> Vec<Mark> {
         let nodes = self.nodes.iter();
-        let nodes = nodes.map(|(name, e)| Mark::Node(Arc::clone(name), e.index, e.checks_index));
+        let nodes = nodes.map(|(name, e)| Mark::Node(name.clone(), e.index, e.checks_index));
         let groups = self.groups.iter();
-        let groups =
-            groups.map(|(name, g)| Mark::Service(Arc::clone(name), g.index, g.checks_index));
-        let graves = self.graves.iter().map(|(key, at)| Mark::Grave(Arc::clone(key), *at));
+        let groups = groups.map(|(name, g)| Mark::Service(name.clone(), g.index, g.checks_index));
+        let graves = self.graves.iter().map(|(key, at)| Mark::Grave(key.clone(), *at));
         std::iter::once(Mark::Kinds(self.indexes))
             .chain(nodes)
             .chain(groups)

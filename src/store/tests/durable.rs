@@ -11,6 +11,7 @@ use std::{
     },
 };
 
+use arcstr::ArcStr;
 use futures_util::FutureExt as _;
 use proptest::{collection::vec, prelude::*};
 use tempfile::TempDir;
@@ -80,7 +81,7 @@ pub(super) fn open(directory: &Path, disk: &Shaky, snapshot_after: u64) -> (Arc<
 
 /// All rows by their names: the store has no order for checks.
 fn rows(store: &Store) -> Vec<Row> {
-    let mut rows = store.read().all().into_rows();
+    let mut rows = store.read().all().collect::<Vec<_>>();
     rows.sort_by_key(Row::key);
     rows
 }
@@ -235,9 +236,9 @@ async fn make(store: &Store, step: &Step) {
 
 impl Step {
     fn make(&self, tx: &mut Tx<'_>) {
-        let node: Arc<str> = "n".into();
-        let id = |id: &u8| -> Arc<str> { format!("web-{id}").into() };
-        tx.put(Node { name: Arc::clone(&node), ..Node::default() });
+        let node: ArcStr = "n".into();
+        let id = |id: &u8| -> ArcStr { format!("web-{id}").into() };
+        tx.put(Node { name: node.clone(), ..Node::default() });
         match self {
             Self::Set(key, value) => {
                 tx.put(pair(&key.to_string(), &value.to_string()));
@@ -257,15 +258,15 @@ impl Step {
                 tx.put(Check { id: check, service, status, ..Check::default() }.on(&node));
             }
             Self::Forget(n) => {
-                tx.delete(Key::Service(Arc::clone(&node), id(n)));
+                tx.delete(Key::Service(node.clone(), id(n)));
             }
             Self::Place(segment, place) => {
-                let (node, segment) = (Arc::clone(&node), segment.to_string().into());
+                let (node, segment) = (node.clone(), segment.to_string().into());
                 let vec = vec![*place; 8];
                 tx.put(Coordinate { node, segment, vec, ..Coordinate::default() });
             }
             Self::Leave => {
-                tx.delete(Key::Node(Arc::clone(&node)));
+                tx.delete(Key::Node(node.clone()));
             }
             Self::Judge(..) | Self::Close | Self::Crash | Self::Full => {}
         }
@@ -290,7 +291,7 @@ pub(super) fn leave(from: &Path) -> TempDir {
 /// Everything that can be looked up must be found by every way to it.
 fn check_lookups(store: &Store) {
     let tables = store.read();
-    let rows = tables.all().into_rows();
+    let rows = tables.all().collect::<Vec<_>>();
     assert_eq!(
         rows.iter().filter(|row| matches!(row, Row::Check(_))).count(),
         tables.count().checks
@@ -299,7 +300,7 @@ fn check_lookups(store: &Store) {
         assert_eq!(tables.row(&row.key()), Some(row.clone()));
         if let Row::Check(check) = row {
             let of_instance = tables.instance_checks("n", &check.service);
-            assert!(of_instance.into_iter().any(|found| found.id == check.id), "{check:?}");
+            assert!(of_instance.into_iter().any(|found| found.id() == *check.id), "{check:?}");
         }
     }
     assert_eq!(tables.services().count(), tables.instances_on("n").count());
@@ -307,9 +308,8 @@ fn check_lookups(store: &Store) {
 
 /// What readers of each part are told, and what they are woken for.
 fn indexes(store: &Store) -> Vec<(Topic, [Index; 2])> {
-    let names = (0..3).map(|name| Arc::from(format!("service-{name}")));
-    let services =
-        names.flat_map(|n: Arc<str>| [Topic::Service(Arc::clone(&n)), Topic::ServiceChecks(n)]);
+    let names = (0..3).map(|name| ArcStr::from(format!("service-{name}")));
+    let services = names.flat_map(|n: ArcStr| [Topic::Service(n.clone()), Topic::ServiceChecks(n)]);
     let keys = (0..5).map(|key| Topic::Pair(key.to_string().into()));
     let others = [
         Topic::Nodes,

@@ -6,6 +6,7 @@ use std::{
     sync::Arc,
 };
 
+use arcstr::ArcStr;
 use proptest::{collection::vec, option, prelude::*, sample::select};
 use tokio::runtime::Runtime;
 
@@ -282,11 +283,11 @@ proptest! {
 fn of_a_long_key_only_its_deletion_is_remembered() {
     let mut tables = Tables::default();
     let mut tx = Tx::new(&mut tables, Timestamp::from_seconds(0));
-    let key: Arc<str> = "x".repeat(2000).into();
-    tx.set(Entry { key: Arc::clone(&key), value: Arc::new([1]), flags: 0 });
+    let key: ArcStr = "x".repeat(2000).into();
+    tx.set(Entry { key: key.clone(), value: Arc::new([1]), flags: 0 });
     tx.finish();
     let mut tx = Tx::new(&mut tables, Timestamp::from_seconds(0));
-    tx.delete(Key::Pair(Arc::clone(&key)));
+    tx.delete(Key::Pair(key.clone()));
     tx.finish();
     assert_eq!(tables.index_of(&[Topic::Pair(key)]), 2);
     assert!(!tables.marks().iter().any(|mark| format!("{mark:?}").contains("xxx")));

@@ -2,13 +2,15 @@
 
 use std::sync::Arc;
 
+use arcstr::ArcStr;
+
 use crate::store::{
-    Store, Unwritten,
-    row::{Check, Service, ServiceShape},
+    Checked, Store, Unwritten,
+    row::{Service, ServiceShape},
 };
 
 fn service(id: &str) -> Service {
-    let text = |text: &str| Arc::<str>::from(text);
+    let text = |text: &str| ArcStr::from(text);
     let shape = ServiceShape {
         node: text("n"),
         name: text("web"),
@@ -33,13 +35,13 @@ async fn names_tags_and_metadata_of_many_instances_are_held_once() {
     });
     put.await.unwrap();
     let tables = store.read();
-    let [one, two] = ["1", "2"].map(|id| Arc::clone(tables.instance("n", id).unwrap()));
+    let [one, two] = ["1", "2"].map(|id| tables.instance("n", id).unwrap());
     assert_eq!((&*two.name, &*two.tags[0], &*two.meta["zone"]), ("web", "primary", "a"));
     assert!(Arc::ptr_eq(&one.shape, &two.shape));
-    assert!(Arc::ptr_eq(&one.node, &two.node));
-    assert!(Arc::ptr_eq(&one.name, &two.name));
-    assert!(Arc::ptr_eq(&one.tags[0], &two.tags[0]));
-    assert!(Arc::ptr_eq(&one.meta["zone"], &two.meta["zone"]));
+    assert!(ArcStr::ptr_eq(&one.node, &two.node));
+    assert!(ArcStr::ptr_eq(&one.name, &two.name));
+    assert!(ArcStr::ptr_eq(&one.tags[0], &two.tags[0]));
+    assert!(ArcStr::ptr_eq(&one.meta["zone"], &two.meta["zone"]));
 }
 
 #[tokio::test]
@@ -55,10 +57,12 @@ async fn what_subscribers_are_told_is_what_is_held() {
     let Some(crate::store::Row::Service(told)) = &told[0].changes[0].after else {
         panic!("{told:?}")
     };
-    assert!(Arc::ptr_eq(told, store.read().instance("n", "1").unwrap()), "a second copy is kept");
+    let held = store.read().instance("n", "1").cloned().unwrap();
+    assert_eq!(**told, held);
+    assert!(Arc::ptr_eq(&told.shape, &held.shape), "a second copy is kept");
 }
 
 #[test]
 fn rows_stay_small() {
-    assert_eq!((size_of::<Service>(), size_of::<Check>()), (80, 104));
+    assert_eq!(size_of::<Option<Checked>>(), 104, "an instance with one check");
 }

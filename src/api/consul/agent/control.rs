@@ -57,7 +57,7 @@ async fn join(State(app): State<Arc<App>>, Path(address): Path<String>) -> Resul
 async fn force_leave(State(app): State<Arc<App>>, Path(name): Path<String>) -> Result<(), Refusal> {
     let own = &app.view.node_name;
     let written = app.view.store.write(|tx| {
-        let Some(node) = tx.node(&name).map(|node| Arc::clone(&node.name)) else {
+        let Some(node) = tx.node(&name).map(|node| node.name.clone()) else {
             return Err(failed(format!("agent: No node found with name '{name}'")));
         };
         if folded(&node) != folded(own) {

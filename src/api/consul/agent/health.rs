@@ -67,7 +67,7 @@ pub(super) async fn by_name(
 }
 
 fn health<'a>(service: &'a Service, checks: &'a [Told]) -> ServiceHealth<'a> {
-    let status = |told: &Told| match (&*told.check.id, &told.check.status) {
+    let status = |told: &Told| match (&*told.view().id(), &told.check.status) {
         (id, _) if id == NODE_MAINTENANCE || id.starts_with(SERVICE_MAINTENANCE) => MAINTENANCE,
         (_, Health::Passing) => "passing",
         (_, Health::Warning) => "warning",

@@ -126,9 +126,9 @@ fn stats(app: &App) -> Value {
     let (mut services, mut monitors, mut ttls, mut checks) = (0_usize, 0_usize, 0_usize, 0_usize);
     {
         let tables = app.view.store.read();
-        let local = tables.instances_on(&app.view.node_name);
+        let local = tables.each_instance_on(&app.view.node_name);
         services += local.filter(|row| row.origin.is_local()).count();
-        let local = tables.checks_on(&app.view.node_name).filter(|row| row.origin.is_local());
+        let local = tables.each_check_on(&app.view.node_name).filter(|row| row.origin.is_local());
         for check in local {
             checks += 1;
             ttls += usize::from(*check.kind == *"ttl");
@@ -199,7 +199,7 @@ async fn metrics(State(app): State<Arc<App>>, asked: Asked, headers: HeaderMap) 
     }
     let gauge = |name: &str, value: usize, labels: Value| json!({ "Name": name, "Value": value, "Labels": labels });
     let tables = app.view.store.read();
-    let of_status = |status: &str| tables.checks().filter(|row| row.status() == status).count();
+    let of_status = |status: &str| tables.each_check().filter(|row| row.status() == status).count();
     let mut gauges = vec![
         gauge("consul.state.nodes", tables.nodes().count(), json!({})),
         gauge("consul.state.services", tables.service_names().count(), json!({})),

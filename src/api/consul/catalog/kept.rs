@@ -5,6 +5,8 @@
 
 use std::sync::Arc;
 
+use arcstr::ArcStr;
+
 use crate::{
     agent::{ALIVE, CONSUL},
     store::{
@@ -24,8 +26,8 @@ pub(in crate::api::consul) fn service(
     own: &str,
     node: &str,
     id: &str,
-) -> Option<Arc<Service>> {
-    let is_kept = |row: &&Arc<Service>| row.origin.is_local() || id == CONSUL;
+) -> Option<Service> {
+    let is_kept = |row: &&Service| row.origin.is_local() || id == CONSUL;
     let held = tables.instance(node, id).filter(|_| folded(node) == folded(own));
     held.filter(is_kept).cloned()
 }
@@ -36,14 +38,14 @@ pub(in crate::api::consul) fn check(
     own: &str,
     node: &str,
     id: &str,
-) -> Option<Arc<Check>> {
-    let is_kept = |row: &&Arc<Check>| row.origin.is_local() || id == ALIVE;
+) -> Option<Check> {
+    let is_kept = |row: &Check| row.origin.is_local() || id == ALIVE;
     let held = tables.check(node, id).filter(|_| folded(node) == folded(own));
-    held.filter(is_kept).cloned()
+    held.filter(is_kept)
 }
 
 /// The instance with these tags if it has `EnableTagOverride`, else unchanged.
-pub(in crate::api::consul) fn tagged(held: &Service, tags: Arc<[Arc<str>]>) -> Service {
+pub(in crate::api::consul) fn tagged(held: &Service, tags: Arc<[ArcStr]>) -> Service {
     let mut row = held.clone();
     if held.extras.as_ref().is_some_and(|extras| extras.enable_tag_override) {
         Arc::make_mut(&mut row.shape).tags = tags;

@@ -6,6 +6,7 @@
 
 use std::{net::IpAddr, sync::Arc};
 
+use arcstr::ArcStr;
 use axum::{body::Bytes, extract::State, response::Response};
 use http::StatusCode;
 use serde_json::Value;
@@ -132,13 +133,13 @@ fn put(tx: &mut Tx<'_>, own: &str, registration: &Registration) -> Result<(), Re
 /// Writes a node and returns its name as stored. An existing node is left unchanged if it is ours
 /// or if `SkipNodeUpdate` is set. As in Consul, a missing one is created even then, without an
 /// address.
-fn put_node(tx: &mut Tx<'_>, own: &str, registration: &Registration) -> Result<Arc<str>, Refusal> {
+fn put_node(tx: &mut Tx<'_>, own: &str, registration: &Registration) -> Result<ArcStr, Refusal> {
     let Registration { id, node: name, address, .. } = registration;
     let held = tx.node(name).cloned();
     if let Some(held) = &held
         && (registration.skip_node_update || folded(name) == folded(own))
     {
-        return Ok(Arc::clone(&held.name));
+        return Ok(held.name.clone());
     }
     // The same id under another name: the node has been renamed.
     let namesake = tx.node_by_id(id).filter(|node| folded(&node.name) != folded(name)).cloned();
@@ -147,12 +148,12 @@ fn put_node(tx: &mut Tx<'_>, own: &str, registration: &Registration) -> Result<A
             let text = format!("Node ID {id} for node {name:?} aliases existing node {own:?}");
             return Err(refused(text));
         }
-        tx.delete(Key::Node(Arc::clone(&namesake.name)));
+        tx.delete(Key::Node(namesake.name.clone()));
     }
-    let name = held.map_or_else(|| name.as_str().into(), |held| Arc::clone(&held.name));
+    let name = held.map_or_else(|| name.as_str().into(), |held| held.name.clone());
     let tagged = registration.tagged_addresses.as_ref();
     tx.put(Node {
-        name: Arc::clone(&name),
+        name: name.clone(),
         id: id.to_lowercase().into(),
         address: address.as_str().into(),
         tagged_addresses: tagged.map(|tagged| tagged.iter().map(address_of).collect()),
@@ -163,7 +164,7 @@ fn put_node(tx: &mut Tx<'_>, own: &str, registration: &Registration) -> Result<A
 }
 
 /// A tagged address: either a string or an object that contains one.
-fn address_of((name, address): (&String, &Value)) -> (Arc<str>, Arc<str>) {
+fn address_of((name, address): (&String, &Value)) -> (ArcStr, ArcStr) {
     let held = address.as_object().and_then(|object| {
         object.iter().find(|(key, _)| key.eq_ignore_ascii_case("address")).map(|(_, value)| value)
     });
@@ -180,10 +181,10 @@ fn map(given: &std::collections::BTreeMap<String, String>) -> Map {
 fn put_service(
     tx: &mut Tx<'_>,
     own: &str,
-    node: &Arc<str>,
+    node: &ArcStr,
     given: &body::Service,
 ) -> Result<(), Refusal> {
-    let tags: Arc<[Arc<str>]> = given.tags.iter().map(|tag| tag.as_str().into()).collect();
+    let tags: Arc<[ArcStr]> = given.tags.iter().map(|tag| tag.as_str().into()).collect();
     if let Some(held) = kept::service(tx, own, node, &given.id) {
         tx.put(kept::tagged(&held, tags));
         return Ok(());
@@ -210,7 +211,8 @@ fn put_service(
     // Go's client sends zeros for weights that are not set.
     let weights = given.weights.as_ref().filter(|weights| weights.passing > 0);
     let shape = ServiceShape {
-        node: Arc::clone(node),
+        extras: (extras != Extras::default()).then(|| Box::new(extras)),
+        node: node.clone(),
         name: given.name.as_str().into(),
         tags,
         weights: weights.map_or_else(Weights::default, |weights| Weights {
@@ -225,7 +227,6 @@ fn put_service(
         port: given.port,
         meta: map(&given.meta).into(),
         shape: shape.into(),
-        extras: (extras != Extras::default()).then(|| Box::new(extras)),
         ..Service::default()
     });
     Ok(())
@@ -238,7 +239,7 @@ fn something(given: Option<&Value>) -> Option<Value> {
 fn put_check(
     tx: &mut Tx<'_>,
     own: &str,
-    node: &Arc<str>,
+    node: &ArcStr,
     given: &body::Check,
 ) -> Result<(), Refusal> {
     if kept::check(tx, own, node, &given.id).is_some() {
@@ -250,7 +251,7 @@ fn put_check(
     let definition = given.definition.as_ref();
     let kind = definition.map(body::Definition::kind).filter(|kind| !kind.is_empty());
     let shape = CheckShape {
-        node: Arc::clone(node),
+        node: node.clone(),
         name: given.name.as_str().into(),
         notes: given.notes.as_str().into(),
         kind: kind.unwrap_or(&given.kind).into(),
@@ -280,7 +281,7 @@ fn put_check(
 /// The row to delete; `None` if there is none or the agent would restore it.
 fn removable(tables: &Tables, own: &str, wanted: &Deregistration) -> Option<Key> {
     let Deregistration { node, service_id, check_id, .. } = wanted;
-    let name = Arc::clone(&tables.node(node)?.name);
+    let name = tables.node(node)?.name.clone();
     match (&**service_id, &**check_id) {
         ("", "") => (folded(node) != folded(own)).then_some(Key::Node(name)),
         ("", id) => {

@@ -1,7 +1,8 @@
 //! Operations on nodes, instances and checks within a transaction.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::collections::BTreeMap;
 
+use arcstr::ArcStr;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
@@ -29,9 +30,9 @@ pub(super) struct NodeOp {
 #[serde(default, rename_all = "PascalCase")]
 struct NodeBody {
     #[serde(rename = "ID")]
-    id: Arc<str>,
-    node: Arc<str>,
-    address: Arc<str>,
+    id: ArcStr,
+    node: ArcStr,
+    address: ArcStr,
     tagged_addresses: Option<row::Map>,
     meta: Option<row::Map>,
     modify_index: Index,
@@ -42,7 +43,7 @@ struct NodeBody {
 #[serde(default, rename_all = "PascalCase")]
 pub(super) struct ServiceOp {
     pub(super) verb: String,
-    node: Arc<str>,
+    node: ArcStr,
     service: ServiceBody,
 }
 
@@ -50,17 +51,17 @@ pub(super) struct ServiceOp {
 #[serde(default, rename_all = "PascalCase")]
 struct ServiceBody {
     #[serde(rename = "ID")]
-    id: Arc<str>,
-    service: Arc<str>,
-    tags: Vec<Arc<str>>,
-    address: Arc<str>,
+    id: ArcStr,
+    service: ArcStr,
+    tags: Vec<ArcStr>,
+    address: ArcStr,
     port: u16,
-    tagged_addresses: BTreeMap<Arc<str>, Address>,
+    tagged_addresses: BTreeMap<ArcStr, Address>,
     meta: row::Map,
     weights: Option<Weighed>,
     enable_tag_override: bool,
-    kind: Arc<str>,
-    socket_path: Arc<str>,
+    kind: ArcStr,
+    socket_path: ArcStr,
     #[serde(deserialize_with = "mesh::proxy")]
     proxy: Option<Value>,
     #[serde(deserialize_with = "mesh::connect")]
@@ -73,7 +74,7 @@ struct ServiceBody {
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 struct Address {
-    address: Arc<str>,
+    address: ArcStr,
     port: u16,
 }
 
@@ -95,19 +96,19 @@ pub(super) struct CheckOp {
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 struct CheckBody {
-    node: Arc<str>,
+    node: ArcStr,
     #[serde(rename = "CheckID")]
-    check_id: Arc<str>,
-    name: Arc<str>,
+    check_id: ArcStr,
+    name: ArcStr,
     status: String,
-    notes: Arc<str>,
-    output: Arc<str>,
+    notes: ArcStr,
+    output: ArcStr,
     #[serde(rename = "ServiceID")]
-    service_id: Arc<str>,
+    service_id: ArcStr,
     #[serde(rename = "Type")]
-    kind: Arc<str>,
-    interval: Arc<str>,
-    timeout: Arc<str>,
+    kind: ArcStr,
+    interval: ArcStr,
+    timeout: ArcStr,
     definition: Definition,
     modify_index: Index,
 }
@@ -156,14 +157,14 @@ impl NodeOp {
     /// Applies the operation. Returns the resulting node, or why the operation failed.
     pub(super) fn apply(&self, tx: &mut Tx<'_>, own: &str) -> Result<Option<Value>, String> {
         let body = &self.node;
-        let known = tx.node_by_id(&body.id).map(|node| Arc::clone(&node.name));
-        let given = Some(Arc::clone(&body.node)).filter(|name| !name.is_empty());
+        let known = tx.node_by_id(&body.id).map(|node| node.name.clone());
+        let given = Some(body.node.clone()).filter(|name| !name.is_empty());
         let name = given
             .or_else(|| known.clone())
             .filter(|name| !name.is_empty())
             .ok_or("Must provide node")?;
         let called = format!("node {name:?}");
-        let key = Key::Node(Arc::clone(&name));
+        let key = Key::Node(name.clone());
         let held = kept::node(tx, own, &name);
         let target = Target { called, key, index: body.modify_index, is_kept: held.is_some() };
         let row = act(tx, ("Node", &self.verb), target, |_| {
@@ -185,7 +186,7 @@ impl NodeOp {
             Ok(Row::from(Node {
                 name,
                 id: body.id.to_lowercase().into(),
-                address: Arc::clone(&body.address),
+                address: body.address.clone(),
                 tagged_addresses: body.tagged_addresses.clone(),
                 meta: body.meta.clone(),
                 ..Node::default()
@@ -218,7 +219,7 @@ impl ServiceOp {
             return Err("Must provide node and service ID".to_owned());
         }
         let called = format!("service {id:?} on node {:?}", self.node);
-        let key = Key::Service(Arc::clone(&self.node), Arc::clone(id));
+        let key = Key::Service(self.node.clone(), id.clone());
         let held = kept::service(tx, own, &self.node, id);
         let target = Target { called, key, index: body.modify_index, is_kept: held.is_some() };
         let row = act(tx, ("Service", &self.verb), target, |tx| match held {
@@ -231,7 +232,7 @@ impl ServiceOp {
     }
 
     /// The row to write.
-    fn row(&self, tx: &Tx<'_>, id: &Arc<str>) -> Result<Row, String> {
+    fn row(&self, tx: &Tx<'_>, id: &ArcStr) -> Result<Row, String> {
         let body = &self.service;
         let node = tx.node(&self.node).ok_or("Missing node registration")?;
         if body.service.is_empty() {
@@ -240,12 +241,12 @@ impl ServiceOp {
         consul::vet_meta(&body.meta).map_err(|text| {
             format!("Invalid Service Meta for node {} and serviceID {id}: {text}", node.name)
         })?;
-        let place = |at: &Address| Place { address: Arc::clone(&at.address), port: at.port };
+        let place = |at: &Address| Place { address: at.address.clone(), port: at.port };
         let places = body.tagged_addresses.iter();
         let extras = Extras {
-            tagged_addresses: places.map(|(kind, at)| (Arc::clone(kind), place(at))).collect(),
-            kind: Arc::clone(&body.kind),
-            socket_path: Arc::clone(&body.socket_path),
+            tagged_addresses: places.map(|(kind, at)| (kind.clone(), place(at))).collect(),
+            kind: body.kind.clone(),
+            socket_path: body.socket_path.clone(),
             proxy: body.proxy.clone(),
             connect: body.connect.as_ref().and_then(mesh::shown),
             locality: body.locality.clone(),
@@ -257,19 +258,19 @@ impl ServiceOp {
         let weights = body.weights.filter(|weights| weights.passing > 0);
         let weights = weights.map(|w| Weights { passing: w.passing, warning: w.warning });
         let shape = ServiceShape {
-            node: Arc::clone(&node.name),
-            name: Arc::clone(&body.service),
+            extras: (extras != Extras::default()).then(|| Box::new(extras)),
+            node: node.name.clone(),
+            name: body.service.clone(),
             tags: body.tags.as_slice().into(),
             weights: weights.unwrap_or_default(),
             origin: Origin::Catalog,
         };
         Ok(Row::from(Service {
-            id: Arc::clone(id),
-            address: Arc::clone(&body.address),
+            id: id.clone(),
+            address: body.address.as_str().into(),
             port: body.port,
             meta: body.meta.clone().into(),
             shape: shape.into(),
-            extras: (extras != Extras::default()).then(|| Box::new(extras)),
             ..Service::default()
         }))
     }
@@ -278,14 +279,14 @@ impl ServiceOp {
 fn show_service(service: &Service) -> Value {
     let none = Extras::default();
     let extras = service.extras.as_deref().unwrap_or(&none);
-    let place = |at: &Place| json!({ "Address": at.address, "Port": at.port });
+    let place = |at: &Place| json!({ "Address": at.address.as_str(), "Port": at.port });
     let places: Map<String, Value> =
         extras.tagged_addresses.iter().map(|(kind, at)| (kind.to_string(), place(at))).collect();
     let mut shown = json!({
         "ID": service.id,
         "Service": service.name,
         "Tags": service.tags,
-        "Address": service.address,
+        "Address": service.address.as_str(),
         "Meta": service.meta,
         "Port": service.port,
         "Weights": { "Passing": service.weights.passing, "Warning": service.weights.warning },
@@ -317,34 +318,34 @@ impl CheckOp {
             return Err("Must provide node and check ID".to_owned());
         }
         let called = format!("check {id:?} on node {:?}", body.node);
-        let key = Key::Check(Arc::clone(&body.node), Arc::clone(id));
+        let key = Key::Check(body.node.clone(), id.clone());
         let held = kept::check(tx, own, &body.node, id);
         let target = Target { called, key, index: body.modify_index, is_kept: held.is_some() };
         let row = act(tx, ("Check", &self.verb), target, |tx| match held {
-            Some(held) => Ok(Row::Check(held)),
+            Some(held) => Ok(held.into()),
             None => body.row(tx, id),
         })?;
         let Some(Row::Check(check)) = row else { return Ok(None) };
-        Ok(Some(show_check(&check, tx.instance(&check.node, &check.service).map(|row| &**row))))
+        Ok(Some(show_check(&check, tx.instance(&check.node, &check.service))))
     }
 }
 
 impl CheckBody {
     /// The row to write.
-    fn row(&self, tx: &Tx<'_>, id: &Arc<str>) -> Result<Row, String> {
+    fn row(&self, tx: &Tx<'_>, id: &ArcStr) -> Result<Row, String> {
         let node = tx.node(&self.node).ok_or("Missing node registration")?;
         if !self.service_id.is_empty() && tx.instance(&self.node, &self.service_id).is_none() {
             return Err("Missing service registration".to_owned());
         }
-        let or = |given: &Arc<str>, defined: Time| {
+        let or = |given: &ArcStr, defined: Time| {
             let is_missing = given.is_empty() && !defined.is_zero();
-            if is_missing { defined.to_string().into() } else { Arc::clone(given) }
+            if is_missing { defined.to_string().into() } else { given.clone() }
         };
-        let kind = Some(Arc::clone(&self.kind)).filter(|kind| !kind.is_empty());
+        let kind = Some(self.kind.clone()).filter(|kind| !kind.is_empty());
         let shape = CheckShape {
-            node: Arc::clone(&node.name),
-            name: Arc::clone(&self.name),
-            notes: Arc::clone(&self.notes),
+            node: node.name.clone(),
+            name: self.name.clone(),
+            notes: self.notes.clone(),
             kind: kind.unwrap_or_else(|| self.definition.kind().into()),
             interval: or(&self.interval, self.definition.interval),
             timeout: or(&self.timeout, self.definition.timeout),
@@ -355,11 +356,11 @@ impl CheckBody {
         let before = before.filter(|row| (row.status, &row.word) == (status, &shape.word));
         let since = before.map_or_else(|| tx.now().millis(), |row| row.since);
         Ok(Row::from(row::Check {
-            id: Arc::clone(id),
-            service: Arc::clone(&self.service_id),
+            id: id.clone(),
+            service: self.service_id.clone(),
             status,
             since,
-            output: Arc::clone(&self.output),
+            output: self.output.clone(),
             shape: shape.into(),
             definition: self.definition.text().into(),
             ..row::Check::default()

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use arcstr::ArcStr;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde::{Deserialize, Deserializer, de::Error as _};
 
@@ -46,12 +47,12 @@ impl From<&Found> for KvPair {
 #[serde(default, rename_all = "PascalCase")]
 pub(super) struct Op {
     verb: String,
-    key: Arc<str>,
+    key: ArcStr,
     #[serde(deserialize_with = "base64")]
     value: Arc<[u8]>,
     flags: u64,
     index: u64,
-    session: Arc<str>,
+    session: ArcStr,
 }
 
 /// Decodes base64 as Go does: many encoders break it into lines.
@@ -92,8 +93,7 @@ impl Op {
 
     fn put(&self, tx: &mut Tx<'_>) -> Result<Vec<Found>, String> {
         let Self { key, session, .. } = self;
-        let entry =
-            Entry { key: Arc::clone(key), value: Arc::clone(&self.value), flags: self.flags };
+        let entry = Entry { key: key.clone(), value: Arc::clone(&self.value), flags: self.flags };
         let (done, failed) = match &*self.verb {
             "cas" => (tx.cas(entry, self.index), format!("set key {key:?}, index is stale")),
             "lock" if tx.delayed_until(key).is_some() => {
@@ -126,7 +126,7 @@ impl Op {
                 return Err(format!("failed to delete key {key:?}, index is stale"));
             }
             "delete-cas" => {}
-            _ => drop(tx.delete(row::Key::Pair(Arc::clone(key)))),
+            _ => drop(tx.delete(row::Key::Pair(key.clone()))),
         }
         Ok(())
     }
@@ -150,7 +150,7 @@ impl Op {
         match (&*self.verb, tx.pair(key)) {
             ("get" | "get-or-empty", Some(pair)) => Ok(vec![Found::whole(pair)]),
             ("get-or-empty", None) => {
-                let empty = row::Pair { key: Arc::clone(key), ..row::Pair::default() };
+                let empty = row::Pair { key: key.clone(), ..row::Pair::default() };
                 Ok(vec![Found::whole(&Arc::new(empty))])
             }
             ("check-not-exists", None) => Ok(Vec::new()),

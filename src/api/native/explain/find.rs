@@ -45,7 +45,7 @@ fn by_key(registry: &Registry, id: &str) -> Option<Arc<Check>> {
 fn by_consul_id(registry: &Registry, id: &str) -> Option<Arc<Check>> {
     let mut key = None;
     registry.each_check(|check| {
-        if check.consul_id.as_deref() == Some(id) {
+        if check.consul_id().as_deref() == Some(id) {
             key = Some(check.key());
         }
     });
@@ -96,9 +96,9 @@ fn names(registry: &Registry) -> Vec<String> {
         if names.len() >= MAX_COMPARED {
             return;
         }
-        if last.as_ref() != Some(&check.instance.id) {
-            last = Some(check.instance.id.clone());
-            names.push(check.instance.id.to_string());
+        if last.as_ref() != Some(&check.instance) {
+            last = Some(check.instance.clone());
+            names.push(check.instance.to_string());
         }
         names.push(check.public_id().into_owned());
     });

@@ -56,7 +56,7 @@ impl Holding {
 /// An operator has put the instance or its node into maintenance.
 fn maintenance(case: &Case<'_>) -> Option<Holding> {
     let registry = &case.view.registry;
-    let own = registry.maintenance(&case.check.instance.id);
+    let own = registry.maintenance(&case.check.instance);
     let (what, reason) = match (own, registry.node_maintenance()) {
         (Some(reason), _) => ("the instance", reason),
         (None, Some(reason)) => ("the whole node", reason),
@@ -184,7 +184,7 @@ fn gap(case: &Case<'_>) -> Option<Holding> {
 
 /// There has been no verdict yet.
 fn first_result(case: &Case<'_>) -> Option<Holding> {
-    let row = case.row.as_deref()?;
+    let row = case.row.as_ref()?;
     if row.judged || case.facts.verdict != Verdict::Unknown {
         return None;
     }
@@ -194,7 +194,7 @@ fn first_result(case: &Case<'_>) -> Option<Holding> {
 
 /// The verdict has not been published yet, and no other source says why.
 fn publishing(case: &Case<'_>) -> Option<Holding> {
-    let row = case.row.as_deref()?;
+    let row = case.row.as_ref()?;
     let standing = case.view.agent.standing(&case.check.key());
     let is_held = standing.is_some_and(|standing| standing.held.is_some());
     if is_held || is_told(case.facts.verdict, row) {

@@ -1,14 +1,14 @@
 //! The byte encoding of attempts.
 //!
 //! ```text
-//! length · flags · outcome · duration · phases · start, 6 bytes · answer, 3 bytes · address, 6 or 26
+//! all      their number · origin of the newest · oldest attempt · link · … · newest attempt
+//! origin   start, 6 bytes · answer and kind of address · address, 0, 6 or 26 bytes
+//! attempt  flags · phases · unless the flags tell: outcome, and what the phases leave of the duration
+//! link     the milliseconds until the next attempt plus one, or zero and an origin
 //! ```
 //!
-//! The flags say whether there is an outcome (not for successes), which phases are present, and what
-//! kind of address. An attempt with the same answer and address as the next one leaves them out, and
-//! has the time until the next start instead of its own; that is most of them. Times are encoded as
-//! LEB128: seven bits per byte, lowest first, with the highest bit set if more bytes follow. The data
-//! never leaves the process, so an attempt that cannot be decoded is simply skipped.
+//! Most attempts have the same answer and address as the next one, and so need no origin. Numbers are
+//! encoded as LEB128: seven bits per byte, lowest first, with the highest bit set if more bytes follow.
 
 use std::{
     net::{Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV6},
@@ -16,245 +16,226 @@ use std::{
 };
 
 use crate::{
-    clock::Timestamp,
+    clock::{ShortTimestamp, Timestamp},
     metrics::slot::{decode_answer, decode_outcome, encode_answer, encode_outcome},
-    model::{Observation, Outcome, Phase, Phases},
+    model::{Answer, Observation, Outcome, Phase},
 };
 
-/// The lower bits are flags for the phases. These two say what ends the attempt: its start, answer
-/// and one of these addresses or none, or the time until the next attempt, which has the same answer
-/// and address.
-const IPV4: u8 = 1 << Phase::COUNT;
-const IPV6: u8 = 2 << Phase::COUNT;
-const AS_NEXT: u8 = IPV4 | IPV6;
+/// The lower bits of the flags say which phases are present. The upper ones are the microseconds by
+/// which a success took longer than its phases, which are rounded down, or one of these.
+const LONGER: u8 = 6;
+const NO_SUCCESS: u8 = 7;
 
-/// Whether the attempt has an outcome other than success.
-const OUTCOME: u8 = 1 << 7;
+/// The number of kinds of addresses: none, IPv4 and IPv6.
+const KINDS: u32 = 3;
 
-/// Bytes used for the answer.
-const ANSWER: usize = 3;
+/// When an attempt started, whom it asked and what the answer was.
+#[derive(Debug, Clone, Copy)]
+struct Origin {
+    started: Timestamp,
+    answer: Answer,
+    peer: Option<SocketAddr>,
+}
 
-/// Bytes used for the start time: enough for milliseconds since the epoch until the year 6429.
-const START: usize = 6;
+/// Attempts with one more: what stays of their bytes, and what comes before and after that.
+#[derive(Debug, Default)]
+pub(super) struct Splice<'a> {
+    head: Bytes,
+    kept: &'a [u8],
+    tail: Bytes,
+}
 
-/// Bytes that the time until the next attempt usually takes: up to 35 minutes.
-const USUAL_GAP: usize = 3;
-
-/// Attempts, oldest first.
-#[derive(Debug, Clone, Default)]
-pub(super) struct Packed(Vec<u8>);
-
-impl Packed {
-    /// Appends an attempt and drops the oldest ones beyond `most`. Returns how many are held.
-    pub(super) fn push(&mut self, observation: &Observation, most: usize) -> usize {
-        let mut held = self.lengths().count();
-        while held >= most {
-            let oldest = self.lengths().next().unwrap_or(0);
-            self.0.drain(..oldest);
-            held -= 1;
-        }
-        let mut bytes = Bytes::default();
-        bytes.write(observation);
-        let new = &bytes.all[..usize::from(bytes.len)];
-        self.shorten_last(new);
-        // Room for all at once: the others will usually be as long, but without the end.
-        let others = (most - held - 1) * (new.len() - end(new[1]) + USUAL_GAP);
-        self.0.reserve_exact(new.len() + others);
-        self.0.extend_from_slice(new);
-        held + 1
+impl<'a> Splice<'a> {
+    /// Appends an attempt to `held`, and drops the oldest if there are `most` already.
+    pub(super) fn new(held: &'a [u8], observation: &Observation, most: usize) -> Self {
+        let Observation { started, answer, peer, .. } = *observation;
+        let (mut splice, origin) = (Self::default(), Origin { started, answer, peer });
+        let kept = splice.keep(Reading(held), &origin, most).unwrap_or(0);
+        splice.head.put([kept + 1]);
+        splice.head.origin(&origin);
+        splice.tail.attempt(observation);
+        splice
     }
 
-    /// Replaces the end of the last attempt with the time until the next one, if that has the same
-    /// answer and address.
-    fn shorten_last(&mut self, next: &[u8]) {
-        let Some(length) = self.lengths().last() else { return };
-        let first = self.0.len() - length;
-        if self.0[first + 1] & AS_NEXT != next[1] & AS_NEXT {
-            return;
+    /// Links the attempts that stay to the next one. Returns their number, if there are any.
+    fn keep(&mut self, mut held: Reading<'a>, next: &Origin, most: usize) -> Option<u8> {
+        let ([mut count], last) = (held.take()?, held.origin()?);
+        if usize::from(count) >= most {
+            held.attempt()?;
+            held.link()?;
+            count -= 1;
         }
-        let end = end(next[1]);
-        let (last, next) = (&self.0[self.0.len() - end..], &next[next.len() - end..]);
-        let gap = u32::try_from(millis(next) - millis(last));
-        if let Some(gap) = gap.ok().filter(|_| last[START..] == next[START..]) {
-            self.0.truncate(self.0.len() - end);
-            leb(gap, |byte| self.0.push(byte));
-            self.0[first] = u8::try_from(self.0.len() - first).unwrap_or(0);
-            self.0[first + 1] |= AS_NEXT;
+        self.kept = held.0;
+        let is_alike = (last.answer, last.peer) == (next.answer, next.peer);
+        let link = next.started.millis().saturating_sub(last.started.millis() - 1);
+        let link = u32::try_from(link).ok().filter(|_| is_alike).unwrap_or(0);
+        self.tail.number(link);
+        if link == 0 {
+            self.tail.origin(&last);
         }
+        Some(count)
     }
 
-    /// Decodes all attempts.
-    pub(super) fn read(&self) -> Vec<Observation> {
-        let mut rest = &*self.0;
-        let mut all = Vec::new();
-        for length in self.lengths() {
-            let (one, others) = rest.split_at(length);
-            all.extend(Reading(&one[1..]).attempt());
-            rest = others;
-        }
-        // From the last to the first, since whole rows of attempts may be alike.
-        let mut next = None;
-        for (attempt, gap) in all.iter_mut().rev() {
-            if let (Some(gap), Some((started, answer, peer))) = (*gap, next) {
-                attempt.started = Timestamp::from_millis(started - i64::from(gap));
-                (attempt.answer, attempt.peer) = (answer, peer);
+    /// The bytes, to be concatenated.
+    pub(super) fn parts(&self) -> [&[u8]; 3] {
+        [&self.head.all[..self.head.len], self.kept, &self.tail.all[..self.tail.len]]
+    }
+}
+
+/// Decodes all attempts, oldest first; `None` if there are none.
+pub(super) fn read(bytes: &[u8]) -> Option<Vec<Observation>> {
+    let mut bytes = Reading(bytes);
+    let ([count], mut origin) = (bytes.take()?, bytes.origin()?);
+    let linked = (0..count).map(|_| Some((bytes.attempt()?, bytes.link())));
+    let mut all = Vec::new();
+    for (attempt, link) in linked.collect::<Option<Vec<_>>>()?.into_iter().rev() {
+        match link {
+            Some(Link::Earlier(by)) => {
+                origin.started = Timestamp::from_millis(origin.started.millis() - i64::from(by));
             }
-            next = Some((attempt.started.millis(), attempt.answer, attempt.peer));
+            Some(Link::Own(own)) => origin = own,
+            None => {}
         }
-        all.into_iter().map(|(attempt, _)| attempt).collect()
-    }
-
-    /// The encoded length of each attempt.
-    fn lengths(&self) -> impl Iterator<Item = usize> {
-        let mut rest = &*self.0;
-        std::iter::from_fn(move || {
-            let length = usize::from(*rest.first()?).max(1);
-            rest = rest.get(length..)?;
-            Some(length)
-        })
-    }
-
-    #[cfg(test)]
-    pub(super) fn capacity(&self) -> usize {
-        self.0.capacity()
-    }
-}
-
-/// How many bytes the start, the answer and the address take at the end of a new attempt with these
-/// flags.
-const fn end(flags: u8) -> usize {
-    START
-        + ANSWER
-        + match flags & AS_NEXT {
-            IPV4 => 6,
-            IPV6 => 26,
-            _ => 0,
+        let time = |micros: u32| Duration::from_micros(micros.into());
+        let mut one = Observation::new(origin.started, time(attempt.duration), attempt.outcome);
+        for (phase, spent) in Phase::ALL.iter().zip(attempt.phases) {
+            one.phases.add(*phase, time(spent));
         }
-}
-
-/// The start at the beginning of these bytes, in milliseconds since the epoch.
-fn millis(end: &[u8]) -> i64 {
-    end[..START].iter().rev().fold(0, |millis, byte| millis << 8 | i64::from(*byte))
-}
-
-/// Encodes a number as LEB128.
-fn leb(mut number: u32, mut put: impl FnMut(u8)) {
-    while number >= 0x80 {
-        put(low(number) | 0x80);
-        number >>= 7;
+        all.push(Observation { answer: origin.answer, peer: origin.peer, ..one });
     }
-    put(low(number));
+    all.reverse();
+    Some(all)
 }
 
-/// An attempt being encoded.
+/// An attempt without its origin. Times are in microseconds.
+struct Attempt {
+    outcome: Outcome,
+    duration: u32,
+    phases: [u32; Phase::COUNT],
+}
+
+/// Tells the origin of an attempt.
+enum Link {
+    /// That of the next one, so many milliseconds earlier.
+    Earlier(u32),
+    Own(Origin),
+}
+
+/// Bytes being written, with room for the longest link and attempt.
 #[derive(Debug)]
 struct Bytes {
-    all: [u8; 80],
-    len: u8,
+    all: [u8; 72],
+    len: usize,
 }
 
 impl Default for Bytes {
     fn default() -> Self {
-        Self { all: [0; 80], len: 0 }
+        Self { all: [0; 72], len: 0 }
     }
 }
 
 impl Bytes {
-    fn write(&mut self, observation: &Observation) {
-        let mut flags = 0;
-        self.put(&[0, 0]);
-        if observation.outcome != Outcome::Success {
-            flags |= OUTCOME;
-            self.put(&[encode_outcome(Some(observation.outcome))]);
-        }
-        self.number(micros(observation.duration));
-        for phase in Phase::ALL {
-            let spent = micros(observation.phases.get(*phase));
-            if spent > 0 {
-                flags |= 1 << phase.index();
-                self.number(spent);
-            }
-        }
-        self.put(&observation.started.millis().to_le_bytes()[..START]);
-        self.put(&encode_answer(observation.answer).to_le_bytes()[..ANSWER]);
-        match observation.peer {
+    fn origin(&mut self, Origin { started, answer, peer }: &Origin) {
+        self.put(ShortTimestamp::from(*started).0);
+        let kind = peer.map_or(0, |peer| 1 + u32::from(peer.is_ipv6()));
+        self.number(encode_answer(*answer) * KINDS + kind);
+        match peer {
             Some(SocketAddr::V4(peer)) => {
-                flags |= IPV4;
-                self.put(&peer.ip().octets());
-                self.put(&peer.port().to_le_bytes());
+                self.put(peer.ip().octets());
+                self.put(peer.port().to_le_bytes());
             }
             Some(SocketAddr::V6(peer)) => {
-                flags |= IPV6;
-                self.put(&peer.ip().octets());
-                self.put(&peer.port().to_le_bytes());
-                self.put(&peer.flowinfo().to_le_bytes());
-                self.put(&peer.scope_id().to_le_bytes());
+                self.put(peer.ip().octets());
+                self.put(peer.port().to_le_bytes());
+                self.put(peer.flowinfo().to_le_bytes());
+                self.put(peer.scope_id().to_le_bytes());
             }
             None => {}
         }
-        self.all[0] = self.len;
-        self.all[1] = flags;
     }
 
-    fn put(&mut self, bytes: &[u8]) {
-        let start = usize::from(self.len);
-        self.all[start..start + bytes.len()].copy_from_slice(bytes);
-        self.len += u8::try_from(bytes.len()).unwrap_or(0);
+    fn attempt(&mut self, observation: &Observation) {
+        let (first, mut present, mut left) = (self.len, 0, micros(observation.duration));
+        self.put([0]);
+        for phase in Phase::ALL {
+            let spent = micros(observation.phases.get(*phase));
+            if spent > 0 {
+                present |= 1 << phase.index();
+                left = left.wrapping_sub(spent);
+                self.number(spent);
+            }
+        }
+        let mut upper = u8::try_from(left).map_or(LONGER, |left| left.min(LONGER));
+        if observation.outcome != Outcome::Success {
+            upper = NO_SUCCESS;
+            self.put([encode_outcome(Some(observation.outcome))]);
+        }
+        if upper >= LONGER {
+            self.number(left);
+        }
+        self.all[first] = upper << Phase::COUNT | present;
     }
 
-    fn number(&mut self, number: u32) {
-        leb(number, |byte| self.put(&[byte]));
+    fn put<const N: usize>(&mut self, bytes: [u8; N]) {
+        self.all[self.len..self.len + N].copy_from_slice(&bytes);
+        self.len += N;
+    }
+
+    fn number(&mut self, mut number: u32) {
+        while number >= 0x80 {
+            self.put([number.to_le_bytes()[0] | 0x80]);
+            number >>= 7;
+        }
+        self.put([number.to_le_bytes()[0]]);
     }
 }
 
-/// The lowest seven bits of a number.
-fn low(number: u32) -> u8 {
-    number.to_le_bytes()[0] & 0x7f
-}
-
-/// An attempt being decoded.
+/// Bytes being read. Each step returns `None` at their end.
 struct Reading<'a>(&'a [u8]);
 
 impl Reading<'_> {
-    /// The attempt. If its start, answer and address follow from the next one, also the time between
-    /// them in milliseconds.
-    fn attempt(mut self) -> Option<(Observation, Option<u32>)> {
-        let [flags] = self.take()?;
-        let outcome = match flags & OUTCOME {
-            0 => Outcome::Success,
-            _ => decode_outcome(self.take::<1>()?[0])?,
-        };
-        let duration = self.time()?;
-        let mut phases = Phases::default();
-        for phase in Phase::ALL {
-            if flags & 1 << phase.index() != 0 {
-                phases.add(*phase, self.time()?);
-            }
-        }
-        let attempt = |started| Observation {
-            phases,
-            ..Observation::new(Timestamp::from_millis(started), duration, outcome)
-        };
-        if flags & AS_NEXT == AS_NEXT {
-            return Some((attempt(0), Some(self.number()?)));
-        }
-        let started = millis(&self.take::<START>()?);
-        let [low, middle, high] = self.take::<ANSWER>()?;
-        let answer = decode_answer(u32::from_le_bytes([low, middle, high, 0]));
-        let peer = match flags & AS_NEXT {
-            IPV4 => {
+    fn origin(&mut self) -> Option<Origin> {
+        let (started, code) = (ShortTimestamp(self.take()?).get(), self.number()?);
+        let peer = match code % KINDS {
+            0 => None,
+            1 => {
                 let ip = Ipv4Addr::from(self.take::<4>()?);
                 Some(SocketAddr::from((ip, u16::from_le_bytes(self.take()?))))
             }
-            IPV6 => {
+            _ => {
                 let ip = Ipv6Addr::from(self.take::<16>()?);
                 let port = u16::from_le_bytes(self.take()?);
                 let flow = u32::from_le_bytes(self.take()?);
                 Some(SocketAddrV6::new(ip, port, flow, u32::from_le_bytes(self.take()?)).into())
             }
-            _ => None,
         };
-        Some((Observation { answer, peer, ..attempt(started) }, None))
+        Some(Origin { started, answer: decode_answer(code / KINDS), peer })
+    }
+
+    fn attempt(&mut self) -> Option<Attempt> {
+        let ([flags], mut phases) = (self.take()?, [0; Phase::COUNT]);
+        for (index, spent) in phases.iter_mut().enumerate() {
+            if flags & 1 << index != 0 {
+                *spent = self.number()?;
+            }
+        }
+        let (outcome, left) = match flags >> Phase::COUNT {
+            NO_SUCCESS => (decode_outcome(self.take::<1>()?[0])?, self.number()?),
+            LONGER => (Outcome::Success, self.number()?),
+            left => (Outcome::Success, left.into()),
+        };
+        Some(Attempt {
+            outcome,
+            duration: phases.into_iter().fold(left, u32::wrapping_add),
+            phases,
+        })
+    }
+
+    fn link(&mut self) -> Option<Link> {
+        match self.number()? {
+            0 => self.origin().map(Link::Own),
+            more => Some(Link::Earlier(more - 1)),
+        }
     }
 
     fn take<const N: usize>(&mut self) -> Option<[u8; N]> {
@@ -265,7 +246,7 @@ impl Reading<'_> {
 
     fn number(&mut self) -> Option<u32> {
         let mut number = 0;
-        for shift in (0..32).step_by(7) {
+        for shift in [0, 7, 14, 21, 28] {
             let [byte] = self.take()?;
             number |= u32::from(byte & 0x7f) << shift;
             if byte < 0x80 {
@@ -273,10 +254,6 @@ impl Reading<'_> {
             }
         }
         None
-    }
-
-    fn time(&mut self) -> Option<Duration> {
-        Some(Duration::from_micros(u64::from(self.number()?)))
     }
 }
 
@@ -290,7 +267,10 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::model::{Answer, Reason};
+    use crate::{
+        metrics::slot::Attempts,
+        model::{Phases, Reason},
+    };
 
     fn any_attempt() -> impl Strategy<Value = Observation> {
         let peer = prop_oneof![
@@ -305,8 +285,11 @@ mod tests {
             Just(Outcome::Success),
             (0..Reason::COUNT).prop_map(|at| Outcome::Failure(Reason::ALL[at])),
         ];
-        let times = any::<(u32, [u32; Phase::COUNT])>();
-        let start = 0_i64..1 << 47;
+        let times = prop_oneof![
+            any::<(u32, [u32; Phase::COUNT])>(),
+            (0_u32..16, prop::array::uniform(0_u32..3))
+        ];
+        let start = prop_oneof![0_i64..1 << 47, 0_i64..4];
         let code = prop_oneof![Just(200), any::<u16>()];
         (start, times, outcome, code, peer).prop_map(|(start, times, outcome, code, peer)| {
             let mut phases = Phases::default();
@@ -326,9 +309,10 @@ mod tests {
             all in prop::collection::vec(any_attempt(), 1..12),
             most in 1_usize..8,
         ) {
-            let mut packed = Packed::default();
+            let mut packed = Attempts::default();
             for (index, attempt) in all.iter().enumerate() {
-                prop_assert_eq!(packed.push(attempt, most), most.min(index + 1));
+                packed.push(attempt, most);
+                prop_assert_eq!(packed.read().len(), most.min(index + 1));
             }
             let last = &all[all.len().saturating_sub(most)..];
             prop_assert_eq!(packed.read(), last);
@@ -347,8 +331,10 @@ mod tests {
             peer: Some(SocketAddrV6::new([255; 16].into(), u16::MAX, u32::MAX, u32::MAX).into()),
             ..Observation::new(Timestamp::from_millis(1), Duration::MAX, Outcome::Success)
         };
-        let mut packed = Packed::default();
-        packed.push(&largest, 1);
+        let mut packed = Attempts::default();
+        packed.push(&largest, 2);
+        let failed = Outcome::Failure(Reason::Status);
+        packed.push(&Observation { outcome: failed, answer: Answer::None, ..largest }, 2);
         let longest = Duration::from_micros(u32::MAX.into());
         assert_eq!(packed.read()[0].duration, longest);
         assert_eq!(packed.read()[0].phases.get(Phase::Tls), longest);

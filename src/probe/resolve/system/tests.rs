@@ -67,7 +67,7 @@ async fn all_who_ask_for_a_name_wait_for_one_look_up() {
         Ok(vec![HOME])
     });
     let held = Arc::clone(&system.places).acquire_many_owned(64).await.unwrap();
-    let name = Arc::from("shop.example");
+    let name = ArcStr::from("shop.example");
     let mut all = Box::pin(join_all([system.find(&name), system.find(&name), system.find(&name)]));
     assert!((&mut all).now_or_never().is_none());
     drop(held);
@@ -79,7 +79,7 @@ async fn all_who_ask_for_a_name_wait_for_one_look_up() {
 async fn who_waits_for_a_look_up_that_nobody_begins_begins_it() {
     let system = system(|_| Ok(vec![HOME]));
     let held = Arc::clone(&system.places).acquire_many_owned(64).await.unwrap();
-    let name = Arc::from("shop.example");
+    let name = ArcStr::from("shop.example");
     let (mut first, mut second) = (Box::pin(system.find(&name)), Box::pin(system.find(&name)));
     assert!((&mut first).now_or_never().is_none() && (&mut second).now_or_never().is_none());
     drop((first, held));
@@ -95,7 +95,7 @@ async fn a_slow_look_up_takes_one_place_however_often_its_name_is_asked_for() {
         ASKED.fetch_add(1, Relaxed);
         Ok(vec![HOME])
     });
-    let name = Arc::from("slow.example");
+    let name = ArcStr::from("slow.example");
     let mut last = Box::pin(system.find(&name));
     {
         let _blocked = BLOCKED.lock().unwrap();
@@ -123,13 +123,13 @@ async fn names_of_the_api_leave_half_the_places() {
     {
         let _blocked = BLOCKED.lock().unwrap();
         for n in 0..MAX_RUNNING {
-            let name = Arc::from(format!("slow{n}.example"));
+            let name = ArcStr::from(format!("slow{n}.example"));
             assert!(api.find(&name).now_or_never().is_none());
         }
         assert_eq!(system.places.available_permits(), MAX_RUNNING / 2);
         // Of the same name, too: it is not behind the API's.
-        assert!(system.find(&Arc::from("slow63.example")).now_or_never().is_none());
+        assert!(system.find(&ArcStr::from("slow63.example")).now_or_never().is_none());
         assert_eq!(system.places.available_permits(), MAX_RUNNING / 2 - 1);
     }
-    assert_eq!(system.find(&Arc::from("shop.example")).await, Ok(vec![HOME]));
+    assert_eq!(system.find(&ArcStr::from("shop.example")).await, Ok(vec![HOME]));
 }

@@ -93,7 +93,7 @@ impl Publisher {
             let sight = Sight {
                 key: &key,
                 place: &Place {
-                    service: Some(check.instance.service.clone()),
+                    service: Some(check.service.clone()),
                     zone: Some(format!("z{}", subject.zone).into()),
                 },
                 observed: facts.verdict,

@@ -1,0 +1,164 @@
+//! The rows of a prober thread.
+//!
+//! Nearly all checks are, nearly all the time, just waiting for their next run. Their rows *rest*:
+//! they take 40 bytes, from which the whole [`Row`] is restored when something happens.
+
+use std::{borrow::Cow, mem, ops::Range, sync::Arc};
+
+use super::{
+    plan::{Micros, Phase},
+    rhythm::Rhythm,
+    row::Row,
+};
+use crate::{
+    compact::{Blocks, Lookup},
+    judge::Machine,
+    model::{CheckId, CheckKey, InstanceId},
+    registry::Check,
+};
+
+/// Rows by their number, and by the key of their check.
+#[derive(Debug, Default)]
+pub(super) struct Rows {
+    all: Blocks<Held>,
+    free: Vec<u32>,
+    by_key: Lookup,
+}
+
+#[derive(Debug)]
+enum Held {
+    /// Without a check: it is free, or becomes so when it fires.
+    Vacant,
+    Resting(Resting),
+    Awake(Box<Row>),
+}
+
+/// What does not follow from the check of a row that only waits for its next run.
+#[derive(Debug, Clone)]
+struct Resting {
+    check: Arc<Check>,
+    machine: Machine,
+    offset: Micros,
+    number: i64,
+    usual: u32,
+}
+
+impl Resting {
+    fn of(row: &Row, now: Micros) -> Option<Self> {
+        let is_idle = row.flight.is_none() && row.extra.is_none();
+        let usual = row.rhythm.calm(now).filter(|_| is_idle)?;
+        let check = row.check.as_ref()?;
+        // The first run may have been moved off the grid.
+        (row.phase.grid(&check.definition.schedule).due(row.number) == row.due).then(|| Self {
+            check: Arc::clone(check),
+            machine: row.machine,
+            offset: row.phase.offset,
+            number: row.number,
+            usual,
+        })
+    }
+}
+
+impl Held {
+    fn wake(self) -> Box<Row> {
+        match self {
+            Self::Vacant => Box::default(),
+            Self::Resting(Resting { check, machine, offset, number, usual }) => {
+                let grid = Phase::new(offset, check.stable_hash()).grid(&check.definition.schedule);
+                let row = Row::new(&grid, (number, grid.due(number)));
+                Box::new(Row { check: Some(check), machine, rhythm: Rhythm::at_rest(usual), ..row })
+            }
+            Self::Awake(row) => row,
+        }
+    }
+
+    fn check(&self) -> Option<&Check> {
+        match self {
+            Self::Vacant => None,
+            Self::Resting(resting) => Some(&resting.check),
+            Self::Awake(row) => row.check.as_deref(),
+        }
+    }
+
+    fn key(&self) -> Option<(&InstanceId, &CheckId)> {
+        self.check().map(|check| (&check.instance, &check.definition.id))
+    }
+}
+
+impl Rows {
+    /// The numbers of all rows, including free ones.
+    pub(super) fn positions(&self) -> Range<u32> {
+        self.all.positions()
+    }
+
+    /// The row of the check with this key.
+    pub(super) fn find(&self, key: &CheckKey) -> Option<u32> {
+        self.by_key.get(&Some((&key.instance, &key.check)), |at| self.all[at].key())
+    }
+
+    /// Adds a row with a check whose key no other has, and returns its number.
+    pub(super) fn add(&mut self, row: Row) -> u32 {
+        let index = self.free.pop().unwrap_or_else(|| self.all.push(Held::Vacant));
+        self.all[index] = Held::Awake(Box::new(row));
+        self.by_key.insert(index, |at| self.all[at].key());
+        index
+    }
+
+    /// Takes the check out of a row. Its number stays in use until [`Rows::release`].
+    pub(super) fn vacate(&mut self, index: u32) {
+        self.by_key.remove(&self.all[index].key(), |at| self.all[at].key());
+        self.all[index] = Held::Vacant;
+    }
+
+    /// Lets the number of a row without a check be used again.
+    pub(super) fn release(&mut self, index: u32) {
+        self.all[index] = Held::Vacant;
+        self.free.push(index);
+    }
+
+    /// Releases all rows without a check. Returns the numbers of the others.
+    pub(super) fn release_vacant(&mut self) -> Vec<u32> {
+        let (used, free) = self.positions().partition(|at| self.all[*at].check().is_some());
+        self.free = free;
+        used
+    }
+
+    /// A row, to be looked at.
+    #[inline]
+    pub(super) fn get(&self, index: u32) -> Cow<'_, Box<Row>> {
+        match &self.all[index] {
+            Held::Awake(row) => Cow::Borrowed(row),
+            Held::Resting(resting) => Cow::Owned(Held::Resting(resting.clone()).wake()),
+            Held::Vacant => Cow::Owned(Held::Vacant.wake()),
+        }
+    }
+
+    /// A row, to be changed. It stays awake until [`Rows::rest`].
+    #[inline]
+    pub(super) fn wake(&mut self, index: u32) -> &mut Row {
+        let held = &mut self.all[index];
+        if !matches!(held, Held::Awake(_)) {
+            *held = Held::Awake(mem::replace(held, Held::Vacant).wake());
+        }
+        let Held::Awake(row) = held else { unreachable!("it has just been woken") };
+        row
+    }
+
+    /// Lets a row rest, if nothing that matters from `now` on is lost by that.
+    pub(super) fn rest(&mut self, index: u32, now: Micros) {
+        let held = &mut self.all[index];
+        if let Held::Awake(row) = held
+            && let Some(resting) = Resting::of(row, now)
+        {
+            *held = Held::Resting(resting);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_resting_row_is_small() {
+        assert_eq!(size_of::<super::Held>(), 40);
+    }
+}

@@ -1,0 +1,183 @@
+//! A node with its instances and checks, and how they are found.
+
+use std::{hash::BuildHasher as _, mem, sync::Arc};
+
+use hashbrown::HashTable;
+
+use super::{
+    packed::{CheckRef, PackedCheck, blanks, search},
+    text::Texts,
+};
+use crate::{
+    compact::{Few, Lookup, Slab},
+    store::row::{Check, Index, Node, Service},
+};
+
+/// An instance with its checks.
+#[derive(Debug, Clone)]
+pub struct Checked {
+    /// The instance.
+    pub row: Service,
+    /// Ordered by id.
+    checks: Few<PackedCheck>,
+}
+
+impl Checked {
+    /// Its checks, ordered by id.
+    pub fn checks(&self) -> impl Iterator<Item = CheckRef<'_>> {
+        self.checks.iter().map(|check| check.of(Some(&self.row)))
+    }
+
+    /// Replaces the instance by one with the same id.
+    pub(super) fn replace(&mut self, row: Service, texts: &mut Texts) {
+        // Keep the existing string, which others share.
+        let row = Service { id: self.row.id.clone(), ..row };
+        let before = mem::replace(&mut self.row, row);
+        if blanks(Some(&before)) != blanks(Some(&self.row)) {
+            for check in self.checks.iter_mut() {
+                let whole = check.of(Some(&before)).unpack();
+                *check = PackedCheck::new(&whole, Some(&self.row), texts);
+            }
+        }
+    }
+}
+
+/// The instances of all nodes.
+pub(super) type Instances = Slab<Checked>;
+
+/// A node and everything registered on it.
+#[derive(Debug, Default)]
+pub(super) struct NodeEntry {
+    pub(super) row: Option<Arc<Node>>,
+    /// The positions of its instances, by id.
+    instances: Lookup,
+    /// For each check of an instance, the hash of its id and the position of the instance.
+    owners: HashTable<(u32, u32)>,
+    hasher: foldhash::fast::RandomState,
+    /// The checks of the node itself, and of instances it does not have, ordered by id.
+    own: Vec<PackedCheck>,
+    pub(super) index: Index,
+    pub(super) checks_index: Index,
+}
+
+/// Where a check is: the position of its instance, if any, and its place among the checks there.
+type Place = (Option<u32>, usize);
+
+/// A hash of 32 bits for the table, which looks at both ends of 64.
+fn widened(hash: u32) -> u64 {
+    u64::from(hash) << 32 | u64::from(hash)
+}
+
+impl NodeEntry {
+    /// A node without a row. Its indexes must not be lower than those reported while it was absent.
+    pub(super) fn new(index: Index) -> Self {
+        Self { index, checks_index: index, ..Self::default() }
+    }
+
+    /// The number of instances and of checks.
+    pub(super) fn count(&self) -> (usize, usize) {
+        (self.instances.positions().len(), self.owners.len() + self.own.len())
+    }
+
+    /// The position of the instance with this id.
+    pub(super) fn position(&self, all: &Instances, id: &str) -> Option<u32> {
+        self.instances.get(&id, |at| &*all[at].row.id)
+    }
+
+    /// The instances, in no particular order.
+    pub(super) fn instances<'a>(&'a self, all: &'a Instances) -> impl Iterator<Item = &'a Checked> {
+        self.instances.positions().map(|at| &all[at])
+    }
+
+    /// Adds an instance with a new id, and returns its position.
+    pub(super) fn add_instance(&mut self, all: &mut Instances, row: Service) -> u32 {
+        let position = all.insert(Checked { row, checks: Few::None });
+        self.instances.insert(position, |at| &*all[at].row.id);
+        position
+    }
+
+    /// Removes the instance at a position. Checks that it still has stay with the node.
+    pub(super) fn remove_instance(&mut self, all: &mut Instances, at: u32, texts: &mut Texts) {
+        self.instances.remove(&&*all[at].row.id, |at| &*all[at].row.id);
+        let left: Vec<_> = all[at].checks().map(CheckRef::unpack).collect();
+        for check in &left {
+            self.put_check(all, check, texts);
+        }
+        all.remove(at);
+    }
+
+    /// The checks that belong to no instance, ordered by id.
+    pub(super) fn own_checks(&self) -> impl Iterator<Item = CheckRef<'_>> {
+        self.own.iter().map(|check| check.of(None))
+    }
+
+    /// All checks, in no particular order.
+    pub(super) fn checks<'a>(&'a self, all: &'a Instances) -> impl Iterator<Item = CheckRef<'a>> {
+        self.own_checks().chain(self.instances(all).flat_map(Checked::checks))
+    }
+
+    /// The check with this id.
+    pub(super) fn check<'a>(&'a self, all: &'a Instances, id: &str) -> Option<CheckRef<'a>> {
+        Some(match self.place(all, id)? {
+            (Some(owner), at) => all[owner].checks[at].of(Some(&all[owner].row)),
+            (None, at) => self.own[at].of(None),
+        })
+    }
+
+    /// Adds a check to its instance, or to the node itself, in place of any with its id.
+    pub(super) fn put_check(&mut self, all: &mut Instances, check: &Check, texts: &mut Texts) {
+        let Some(owner) = self.position(all, &check.service) else {
+            let packed = PackedCheck::new(check, None, texts);
+            match search(&self.own, None, &check.id) {
+                Ok(at) => self.own[at] = packed,
+                Err(at) => {
+                    self.remove_check(all, &check.id);
+                    self.own.insert(at, packed);
+                }
+            }
+            return;
+        };
+        let Checked { row, checks } = &mut all[owner];
+        let packed = PackedCheck::new(check, Some(row), texts);
+        match search(checks, Some(row), &check.id) {
+            Ok(at) => checks[at] = packed,
+            Err(at) => {
+                self.remove_check(all, &check.id);
+                all[owner].checks.insert(at, packed);
+                let hash = self.hash(&check.id);
+                self.owners.insert_unique(widened(hash), (hash, owner), |held| widened(held.0));
+            }
+        }
+    }
+
+    /// Removes the check with this id, if there is one.
+    pub(super) fn remove_check(&mut self, all: &mut Instances, id: &str) {
+        match self.place(all, id) {
+            Some((Some(owner), at)) => {
+                all[owner].checks.remove(at);
+                let hash = self.hash(id);
+                let entry = self.owners.find_entry(widened(hash), |held| *held == (hash, owner));
+                if let Ok(entry) = entry {
+                    entry.remove();
+                }
+            }
+            Some((None, at)) => drop(self.own.remove(at)),
+            None => {}
+        }
+    }
+
+    fn place(&self, all: &Instances, id: &str) -> Option<Place> {
+        let hash = self.hash(id);
+        let mut owners = self.owners.iter_hash(widened(hash)).filter(|held| held.0 == hash);
+        let owned = owners.find_map(|&(_, owner)| {
+            let Checked { row, checks } = &all[owner];
+            Some((Some(owner), search(checks, Some(row), id).ok()?))
+        });
+        owned.or_else(|| Some((None, search(&self.own, None, id).ok()?)))
+    }
+
+    #[expect(clippy::cast_possible_truncation, reason = "the lowest bits are wanted")]
+    fn hash(&self, id: &str) -> u32 {
+        self.hasher.hash_one(id) as u32
+    }
+}

@@ -1,0 +1,51 @@
+//! Checks are packed beside their instances, and read back as they were written.
+
+use std::collections::BTreeMap;
+
+use proptest::{collection::vec, prelude::*};
+
+use crate::store::{
+    Key, Row, Tables,
+    row::{Check, Service, ServiceShape},
+    tables::Trace,
+};
+
+const ID: &str = "[abc]";
+const ADDRESS: &str = r"(10\.0\.0\.[12])?";
+const TEXT: &str = r"([abc]|10\.0\.0\.[12]|8[01]|:){0,5}";
+
+fn any_row() -> impl Strategy<Value = Row> {
+    let instance = (ID, "[xy]", ADDRESS, 80_u16..82).prop_map(|(id, name, address, port)| {
+        let shape = ServiceShape { name: name.into(), ..ServiceShape::default() }.into();
+        Service { id: id.into(), address: address.into(), port, shape, ..Service::default() }.into()
+    });
+    let check = ("[abc](:8[01])?", "[abc]?", TEXT, TEXT, -9_i64..1 << 46);
+    let check = check.prop_map(|(id, service, output, definition, since)| {
+        let [id, service, output, definition] = [id, service, output, definition].map(Into::into);
+        Check { id, service, output, definition, since, ..Check::default() }.into()
+    });
+    prop_oneof![instance, check]
+}
+
+proptest! {
+    #[test]
+    fn the_tables_hold_what_a_map_holds(steps in vec((any_row(), prop::bool::weighted(0.8)), 0..40)) {
+        let (mut tables, mut map) = (Tables::default(), BTreeMap::<Key, Option<Row>>::new());
+        for (row, is_put) in steps {
+            let (key, row) = (row.key(), is_put.then_some(row));
+            tables.apply(1, &key, row.clone(), &mut Trace::default());
+            map.insert(key, row);
+            for (key, row) in &map {
+                prop_assert_eq!(&tables.row(key), row);
+            }
+        }
+        let mut all: Vec<_> = tables.all().collect();
+        all.sort_by_key(Row::key);
+        prop_assert_eq!(all.len(), tables.count().checks + tables.services().count());
+        prop_assert_eq!(all, map.into_values().flatten().collect::<Vec<_>>());
+        prop_assert!(tables.services().is_sorted_by_key(|row| (&row.name, &row.id)));
+        for instance in tables.each_checked_on("") {
+            prop_assert!(instance.checks().is_sorted_by_key(crate::store::CheckRef::id));
+        }
+    }
+}
