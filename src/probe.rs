@@ -60,7 +60,7 @@ pub use self::{
     malformed::Malformed,
     network::Network,
     pattern::{Pattern, PatternError},
-    plain::{Plain, ReuseSockets, Ticket},
+    plain::{Detour, Plain, ReuseSockets, Ticket},
     prepare::PrepareError,
     protocol::Protocol,
     pushed::{Alias, Pushed},

@@ -27,7 +27,7 @@ use crate::{
 const CHUNK: usize = 500;
 
 /// How many of these transactions may wait for the disk at once. They share a sync.
-const AT_ONCE: usize = 16;
+const AT_ONCE: usize = 4;
 
 impl Agent {
     /// Makes these the only instances from the configuration; those registered through the API

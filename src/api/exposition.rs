@@ -121,9 +121,9 @@ struct Opened {
 impl Scrape {
     /// Starts a scrape of the current targets.
     pub fn new(registry: &Registry, store: Arc<Store>, daemon: Daemon, config: &Config) -> Self {
-        let (rows, checks) = class::arrange(registry.checks());
+        let checks = registry.checks();
         Self {
-            rows,
+            rows: class::rows(&checks),
             targets: Targets::new(checks, config.per_target),
             info_labels: info_labels(&config.metadata_labels),
             per_target: config.per_target,

@@ -8,9 +8,6 @@ use std::ops::{Index, IndexMut, Range};
 #[derive(Debug, Clone)]
 pub struct Blocks<T>(Vec<Vec<T>>);
 
-/// Elements per block; a power of two.
-const BLOCK: u32 = 512;
-
 impl<T> Default for Blocks<T> {
     fn default() -> Self {
         Self(Vec::new())
@@ -18,23 +15,29 @@ impl<T> Default for Blocks<T> {
 }
 
 impl<T> Blocks<T> {
+    /// Elements per block. They fill 20 KiB, a size that allocators do not round up.
+    #[expect(clippy::cast_possible_truncation, reason = "at most 20,480")]
+    const BLOCK: u32 = ((20 << 10) / size_of::<T>()) as u32;
+
     /// The positions of all elements.
     ///
     /// # Panics
     ///
     /// If there are more than 4 billion.
     pub fn positions(&self) -> Range<u32> {
-        let count =
-            self.0.split_last().map_or(0, |(last, full)| full.len() * BLOCK as usize + last.len());
+        let count = self
+            .0
+            .split_last()
+            .map_or(0, |(last, full)| full.len() * Self::BLOCK as usize + last.len());
         0..u32::try_from(count).expect("positions have 32 bits")
     }
 
     /// Appends an element and returns its position.
     pub fn push(&mut self, element: T) -> u32 {
         let position = self.positions().end;
-        if position.is_multiple_of(BLOCK) {
+        if position.is_multiple_of(Self::BLOCK) {
             // The first block grows as needed, since most lists are short.
-            let room = if position == 0 { 0 } else { BLOCK as usize };
+            let room = if position == 0 { 0 } else { Self::BLOCK as usize };
             self.0.push(Vec::with_capacity(room));
         }
         if let Some(last) = self.0.last_mut() {
@@ -48,19 +51,21 @@ impl<T> Index<u32> for Blocks<T> {
     type Output = T;
 
     fn index(&self, position: u32) -> &T {
-        &self.0[(position / BLOCK) as usize][(position % BLOCK) as usize]
+        &self.0[(position / Self::BLOCK) as usize][(position % Self::BLOCK) as usize]
     }
 }
 
 impl<T> IndexMut<u32> for Blocks<T> {
     fn index_mut(&mut self, position: u32) -> &mut T {
-        &mut self.0[(position / BLOCK) as usize][(position % BLOCK) as usize]
+        &mut self.0[(position / Self::BLOCK) as usize][(position % Self::BLOCK) as usize]
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const BLOCK: u32 = Blocks::<u32>::BLOCK;
 
     #[test]
     fn elements_stay_where_they_are() {

@@ -1,42 +1,29 @@
 //! Values that are known by a position of four bytes, and have no allocation of their own.
 
-use std::{
-    ops::{Index, IndexMut},
-    sync::Arc,
-};
+use std::ops::{Index, IndexMut};
 
-/// Values per block; a power of two.
-const BLOCK: u32 = 512;
+use super::Blocks;
 
 const VACANT: &str = "a position is not used after its value was removed";
 
 /// Values at positions that do not change. Indexing panics if there is no value at a position.
 #[derive(Debug)]
 pub struct Slab<T> {
-    /// Shared with snapshots, and copied when written to meanwhile.
-    blocks: Vec<Arc<Vec<Option<T>>>>,
-    /// How many positions have ever been used.
-    used: u32,
+    places: Blocks<Option<T>>,
     free: Vec<u32>,
 }
 
 impl<T> Default for Slab<T> {
     fn default() -> Self {
-        Self { blocks: Vec::new(), used: 0, free: Vec::new() }
+        Self { places: Blocks::default(), free: Vec::new() }
     }
 }
 
-impl<T: Clone> Slab<T> {
+impl<T> Slab<T> {
     /// Adds a value and returns its position, which may be that of a removed one.
     pub fn insert(&mut self, value: T) -> u32 {
-        let position = self.free.pop().unwrap_or_else(|| {
-            if self.used.is_multiple_of(BLOCK) {
-                self.blocks.push(Arc::new(vec![None; BLOCK as usize]));
-            }
-            self.used += 1;
-            self.used - 1
-        });
-        *self.place(position) = Some(value);
+        let position = self.free.pop().unwrap_or_else(|| self.places.push(None));
+        self.places[position] = Some(value);
         position
     }
 
@@ -46,25 +33,14 @@ impl<T: Clone> Slab<T> {
     ///
     /// If there is none.
     pub fn remove(&mut self, position: u32) -> T {
-        let value = self.place(position).take().expect(VACANT);
+        let value = self.places[position].take().expect(VACANT);
         self.free.push(position);
         value
     }
 
     /// All values, ordered by position.
     pub fn values(&self) -> impl Iterator<Item = &T> {
-        self.blocks.iter().flat_map(|block| block.iter().flatten())
-    }
-
-    /// The values of this moment, whatever happens to them later. They are only copied as they are
-    /// read or changed.
-    pub fn snapshot(&self) -> impl Iterator<Item = T> + use<T> {
-        self.blocks.clone().into_iter().flat_map(Arc::unwrap_or_clone).flatten()
-    }
-
-    fn place(&mut self, position: u32) -> &mut Option<T> {
-        let block = Arc::make_mut(&mut self.blocks[(position / BLOCK) as usize]);
-        &mut block[(position % BLOCK) as usize]
+        self.places.positions().filter_map(|at| self.places[at].as_ref())
     }
 }
 
@@ -72,14 +48,13 @@ impl<T> Index<u32> for Slab<T> {
     type Output = T;
 
     fn index(&self, position: u32) -> &T {
-        let block = &self.blocks[(position / BLOCK) as usize];
-        block[(position % BLOCK) as usize].as_ref().expect(VACANT)
+        self.places[position].as_ref().expect(VACANT)
     }
 }
 
-impl<T: Clone> IndexMut<u32> for Slab<T> {
+impl<T> IndexMut<u32> for Slab<T> {
     fn index_mut(&mut self, position: u32) -> &mut T {
-        self.place(position).as_mut().expect(VACANT)
+        self.places[position].as_mut().expect(VACANT)
     }
 }
 
@@ -88,15 +63,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_snapshot_does_not_see_what_happens_later() {
+    fn values_keep_their_positions_and_free_ones_are_used_again() {
         let mut slab = Slab::default();
-        assert!((0..3 * BLOCK).all(|n| slab.insert(n) == n));
-        let before = slab.snapshot();
-        slab[1] = 77;
-        assert_eq!((slab.remove(0), slab.remove(BLOCK)), (0, BLOCK));
-        assert_eq!(slab.insert(88), BLOCK, "a free position is used again");
-        assert!(before.eq(0..3 * BLOCK));
-        assert_eq!((slab.values().next(), slab[BLOCK]), (Some(&77), 88));
-        assert!(slab.snapshot().eq(slab.values().copied()));
+        assert_eq!(['a', 'b', 'c', 'd'].map(|value| slab.insert(value)), [0, 1, 2, 3]);
+        slab[1] = 'B';
+        assert_eq!((slab.remove(0), slab.remove(2)), ('a', 'c'));
+        assert_eq!((slab.insert('e'), slab[2]), (2, 'e'));
+        assert_eq!(slab.values().collect::<String>(), "Bed");
     }
 }

@@ -26,9 +26,8 @@ impl Sorted {
         };
         held.insert(at, position);
         if held.len() == RUN {
-            let upper = held.split_off(RUN / 2);
-            held.shrink_to_fit();
-            self.runs.insert(run + 1, upper);
+            let halves = [&held[..RUN / 2], &held[RUN / 2..]].map(Vec::from);
+            self.runs.splice(run..=run, halves);
         }
     }
 
@@ -93,7 +92,9 @@ mod tests {
                 let later = tree.iter().filter(|(key, _)| **key > from).map(|(_, at)| *at);
                 prop_assert!(sorted.after(&from, key_at).eq(later));
             }
-            tree.into_values().for_each(|at| sorted.remove(at, key_at));
+            for at in tree.into_values() {
+                sorted.remove(at, key_at);
+            }
             prop_assert!(sorted.is_empty());
         }
     }

@@ -278,9 +278,10 @@ impl<'a> Builder<'a> {
                 let last = items.last().map(|item| item.span.end);
                 (Value::Seq(items), last)
             }
-            Open::Map(mut entries, ..) => {
-                // Moved, since allocators do not give back what is so little, and there are very many.
-                let entries: Vec<_> = entries.drain(..).collect();
+            Open::Map(mut grown, ..) => {
+                // There are very many, and allocators do not give back the little that one has to spare.
+                let mut entries = Vec::with_capacity(grown.len());
+                entries.append(&mut grown);
                 let last = entries.last().map(|entry| entry.value.span.end.max(entry.key_span.end));
                 (Value::Map(entries), last)
             }

@@ -94,10 +94,10 @@ impl Writer {
     }
 
     /// Writes a sample whose series is already rendered except for the value of its last label:
-    /// `opened` ends with that label's opening quote.
+    /// `opened` ends with that label's opening quote, and `last` is [escaped](push_escaped).
     pub fn close(&mut self, opened: &str, last: &str, value: Value) {
         self.out.push_str(opened);
-        push_escaped(&mut self.out, last);
+        self.out.push_str(last);
         self.out.push_str("\"} ");
         self.end(value);
     }
@@ -238,7 +238,8 @@ fn has_special(value: &str) -> bool {
     value.bytes().fold(0, |any, b| any | is(b, b'\\') | is(b, b'"') | is(b, b'\n')) != 0
 }
 
-fn push_escaped(out: &mut String, value: &str) {
+/// Appends the value of a label, with escaping.
+pub fn push_escaped(out: &mut String, value: &str) {
     if !has_special(value) {
         return out.push_str(value);
     }
@@ -253,7 +254,11 @@ fn push_escaped(out: &mut String, value: &str) {
 }
 
 fn push_whole(out: &mut String, number: u64) {
-    out.push_str(itoa::Buffer::new().format(number));
+    match u8::try_from(number) {
+        // Most values have one digit.
+        Ok(digit @ 0..10) => out.push((b'0' + digit).into()),
+        Ok(_) | Err(_) => out.push_str(itoa::Buffer::new().format(number)),
+    }
 }
 
 /// Writes a fraction with this many digits, without trailing zeros.
@@ -261,17 +266,10 @@ fn push_fraction<const DIGITS: usize>(out: &mut String, fraction: u32) {
     if fraction == 0 {
         return;
     }
-    let mut digits = [b'0'; DIGITS];
-    let (mut rest, mut end) = (fraction, 0);
-    for (index, digit) in digits.iter_mut().enumerate().rev() {
-        *digit += u8::try_from(rest % 10).unwrap_or(0);
-        rest /= 10;
-        if end == 0 && *digit != b'0' {
-            end = index + 1;
-        }
-    }
-    out.push('.');
-    out.push_str(std::str::from_utf8(&digits[..end]).unwrap_or_default());
+    let mut digits = itoa::Buffer::new();
+    let digits = digits.format(fraction);
+    out.push_str(&".00000000"[..=DIGITS - digits.len()]);
+    out.push_str(digits.trim_end_matches('0'));
 }
 
 fn push_number(out: &mut String, number: f64) {
@@ -325,7 +323,9 @@ mod tests {
     #[test]
     fn the_last_label_is_escaped_too() {
         let mut writer = Writer::default();
-        writer.close("x{a=\"", "b\"c\\d\ne", Value::Count(1));
+        let mut last = String::new();
+        push_escaped(&mut last, "b\"c\\d\ne");
+        writer.close("x{a=\"", &last, Value::Count(1));
         assert_eq!(writer.take(), "x{a=\"b\\\"c\\\\d\\ne\"} 1\n");
         let mut labels = String::from("x=\"y\"");
         push_label_of(&mut labels, "a", &"b\"c");

@@ -2,6 +2,7 @@
 
 use std::{
     fmt,
+    hash::{Hash, Hasher},
     net::{IpAddr, Ipv4Addr, Ipv6Addr},
     str::FromStr,
 };
@@ -18,12 +19,24 @@ pub struct Endpoint {
 }
 
 /// A host as it was registered.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Host {
     /// An address literal.
     Ip(IpAddr),
     /// A name, resolved for every connection.
     Name(ArcStr),
+}
+
+/// Hashes an address as one number, since each probe looks its host up several times.
+impl Hash for Host {
+    #[inline]
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        match self {
+            Self::Ip(IpAddr::V4(ip)) => state.write_u32(ip.to_bits()),
+            Self::Ip(IpAddr::V6(ip)) => state.write_u128(ip.to_bits()),
+            Self::Name(name) => name.hash(state),
+        }
+    }
 }
 
 /// A host that cannot be probed.

@@ -319,11 +319,16 @@ impl Probe {
         self.spec.version == Version::Http1 && !self.spec.keep_alive
     }
 
-    /// Whether the probe is one unencrypted request.
+    /// Whether the probe begins with one HTTP/1.1 request. On a connection that is kept, that has to be
+    /// unencrypted, and the only one.
     pub(super) fn is_lone(&self) -> bool {
-        self.spec.version == Version::Http1
-            && self.scheme == Scheme::Http
-            && self.spec.follow_redirects == 0
+        let is_simple = self.scheme == Scheme::Http && self.spec.follow_redirects == 0;
+        self.spec.version == Version::Http1 && (is_simple || !self.spec.keep_alive)
+    }
+
+    /// Whether a response is a redirect that is to be followed.
+    pub(super) fn follows(&self, answer: &Received) -> bool {
+        self.spec.follow_redirects > 0 && answer.head.location.is_some()
     }
 
     /// Processes what has arrived of the response to a plain request; returns the response once it
@@ -417,6 +422,16 @@ pub(super) fn conclude(
     probe.redacted(result)
 }
 
+/// The result of a plain probe that was redirected.
+pub(super) async fn follow(
+    probe: &Probe,
+    instance: &Endpoint,
+    redirect: Received,
+    trace: &mut Trace,
+) -> Result<(), Fault> {
+    probe.redacted(redirect::follow(probe, instance, redirect, trace).await)
+}
+
 /// Checks whether the request is allowed, and generates trace IDs if the check sends any.
 fn announce(spec: &Spec, instance: &Endpoint, trace: &mut Trace) -> Result<(), Fault> {
     let is_proper = spec.is_proper(&trace.gate.egress);
@@ -449,7 +464,7 @@ async fn ask(
     let spec = &probe.spec;
     announce(spec, instance, trace)?;
     let answer = request(probe, spec.endpoint(instance), kept, trace).await?;
-    if spec.follow_redirects > 0 && answer.head.location.is_some() {
+    if probe.follows(&answer) {
         return Box::pin(redirect::follow(probe, instance, answer, trace)).await;
     }
     verdict::judge(spec, &answer, trace)

@@ -96,6 +96,8 @@ impl Network {
         let Probe(_, manner) = &*target.probe;
         let mut trace = Trace::new(timeout, self.gate(manner.origin));
         trace.dial.clone_from(&manner.dial);
+        let session = target.memory.as_ref().and_then(|memory| memory.session());
+        trace.session = session.filter(|session| session.has_place(&self.sessions)).cloned();
         trace
     }
 
@@ -123,10 +125,11 @@ pub(super) fn observe(
     started: Timestamp,
     mut result: Result<(), Fault>,
 ) -> Observation {
-    if result.is_err()
-        && let Some(probe) = target.over_http()
-    {
-        result = result.or_else(|fault| probe.despite_body(fault, trace));
+    if result.is_err() {
+        trace.distrust();
+        if let Some(probe) = target.over_http() {
+            result = result.or_else(|fault| probe.despite_body(fault, trace));
+        }
     }
     let (phases, duration) = trace.finish();
     let (outcome, detail) = match result {
@@ -148,15 +151,11 @@ impl Prober for Network {
     async fn probe(&self, target: &Target, timeout: Duration) -> Observation {
         let started = clock::now();
         let mut trace = self.trace(target, timeout);
-        let session = target.memory.as_ref().and_then(|memory| memory.session());
-        trace.session = session.filter(|session| session.has_place(&self.sessions)).cloned();
         let result = match timeout_at(trace.deadline(), target.ask(self, &mut trace)).await {
             Ok(result) => result,
             Err(_elapsed) => Err(target.expired(&trace)),
         };
-        if result.is_err() {
-            trace.distrust();
-        }
+
         observe(target, &mut trace, started, result)
     }
 

@@ -1,4 +1,4 @@
-//! Plain probes, all those of a thread in one place: an unencrypted HTTP/1.1 request, an
+//! Plain probes, all those of a thread in one place: an HTTP/1.1 request with or without TLS, an
 //! unencrypted gRPC call on a fresh connection, or a TCP connect alone, to an IP address.
 //!
 //! Nearly all checks are of this kind, so their cost is the cost of a fleet. A task, a timer and a
@@ -12,14 +12,15 @@
 //! The poller is itself a descriptor that the runtime waits for ([`Plain::ready`]), so nothing here
 //! blocks, and a thread without plain probes pays nothing.
 
+mod detour;
 mod flight;
 pub(super) mod renumber;
 mod spare;
+mod way;
 
 use std::{
     fmt,
     io::{self, ErrorKind},
-    net::{IpAddr, SocketAddr},
     panic::{AssertUnwindSafe, catch_unwind},
     time::Duration,
 };
@@ -27,13 +28,14 @@ use std::{
 use mio::{Events, Poll, Token, net::TcpStream};
 use tokio::{io::unix::AsyncFd, time::Instant};
 
-pub use self::spare::ReuseSockets;
+pub use self::{detour::Detour, spare::ReuseSockets};
 use self::{
     flight::{Flight, News, Progress, Stage, Wire},
     spare::{Own, Reuse, Spares},
+    way::Way,
 };
 use super::{
-    Close, Host, Kind, Network, Target,
+    Kind, Network, Target,
     fault::Fault,
     grpc, http,
     line::{Line, Lines},
@@ -88,50 +90,7 @@ pub struct Plain<T> {
     earliest: Option<Instant>,
     pool: Vec<Vec<u8>>,
     landed: Vec<(T, Option<Observation>)>,
-}
-
-/// Where and how a probe connects.
-#[derive(Debug, Clone, Copy)]
-struct Way {
-    address: SocketAddr,
-    close: Close,
-    is_kept: bool,
-}
-
-impl Target {
-    /// How to connect, if probes of this target are plain.
-    fn plain_way(&self) -> Option<Way> {
-        let (close, is_kept) = if let Kind::Http(probe) = &self.probe.0 {
-            let http::Spec { close, keep_alive, .. } = *probe.spec();
-            // A reset of a kept connection would show up as an error in the target's log.
-            let close = if keep_alive { Close::Fin } else { close };
-            probe.is_lone().then_some((close, keep_alive))
-        } else if let Kind::Tcp(probe) = &self.probe.0 {
-            probe.is_lone().then_some((probe.spec().close, false))
-        } else if let Kind::Grpc(probe) = &self.probe.0 {
-            probe.is_lone().then_some((Close::Reset, false))
-        } else {
-            None
-        }?;
-        let endpoint = self.destination()?;
-        match endpoint.host {
-            Host::Ip(ip) => {
-                let address = SocketAddr::new(ip, endpoint.port);
-                Some(Way { address, close, is_kept })
-            }
-            Host::Name(_) => None,
-        }
-    }
-}
-
-impl Way {
-    /// Whether its socket can be used again. The kernel does not forget that an IPv6 socket was
-    /// connected to an IPv4 address.
-    fn is_usual(&self, trace: &Trace) -> bool {
-        let is_mapped =
-            matches!(self.address.ip(), IpAddr::V6(ip) if ip.to_ipv4_mapped().is_some());
-        self.close == Close::Reset && !self.is_kept && !is_mapped && trace.dial.is_none()
-    }
+    detours: Vec<Detour<T>>,
 }
 
 impl<T: Ticket> Plain<T> {
@@ -155,12 +114,13 @@ impl<T: Ticket> Plain<T> {
             earliest: None,
             pool: Vec::new(),
             landed: Vec::new(),
+            detours: Vec::new(),
         })
     }
 
     /// The number of probes in flight, including those that have ended but were not collected yet.
     pub fn len(&self) -> usize {
-        self.under_way() + self.landed.len()
+        self.under_way() + self.landed.len() + self.detours.len()
     }
 
     fn under_way(&self) -> usize {
@@ -233,7 +193,7 @@ impl<T: Ticket> Plain<T> {
             && self.lines.lend(&line, index)
         {
             trace.peer = Some(line.peer);
-            trace.enter(Phase::Exchange);
+            trace.enter_directly(Phase::Exchange);
             return Ok((Wire::Kept(line, Some(place)), None));
         }
         Ok((self.dial((index, own), way, trace)?, None))
@@ -246,7 +206,7 @@ impl<T: Ticket> Plain<T> {
         way: Way,
         trace: &mut Trace,
     ) -> Result<Wire, Fault> {
-        trace.enter(Phase::Connect);
+        trace.enter_directly(Phase::Connect);
         let options = Options { close: way.close, acknowledge: Acknowledge::Late };
         if let Some(own) = own {
             resolve::send_over(&own.socket, way.address, options, trace)?;
@@ -340,6 +300,11 @@ impl<T: Ticket> Plain<T> {
         self.landed.drain(..)
     }
 
+    /// Takes the probes that [`Plain::turn`] has found to be redirected. The caller has to finish them.
+    pub fn detours(&mut self) -> std::vec::Drain<'_, Detour<T>> {
+        self.detours.drain(..)
+    }
+
     /// Handles an event of a socket, if a probe still uses it.
     fn hear(&mut self, token: Token, news: News) {
         let row = token.0 & ROW;
@@ -414,7 +379,9 @@ impl<T: Ticket> Plain<T> {
         let Some(flight) = self.flights[index].take() else { return };
         let Flight { ticket, started, mut trace, wire, is_reusable, is_known, .. } = flight;
         let was_connected = !matches!(flight.stage, Stage::Connecting);
-        let found = observed(&ticket, &mut trace, started, result);
+        let redirect =
+            if let Stage::Redirected(redirect) = flight.stage { Some(redirect) } else { None };
+        let found = observed(&ticket, &mut trace, started, result.filter(|_| redirect.is_none()));
         let is_taken = match wire {
             Wire::Kept(line, place) => {
                 contained(|| self.put_away(ticket.target(), (line, place), is_reusable));
@@ -427,6 +394,9 @@ impl<T: Ticket> Plain<T> {
         };
         if !is_taken {
             self.free.push(index);
+        }
+        if let Some(redirect) = redirect {
+            return self.detours.push(Detour { ticket, started, trace, redirect });
         }
         let mut buffer = std::mem::take(&mut trace.buffer);
         if self.pool.len() < MAX_POOL && buffer.capacity() <= MAX_KEPT_BUFFER {

@@ -204,7 +204,10 @@ async fn probe(target: &Target, timeout: Duration) -> Observation {
 /// Waits until some of the plain probes have ended.
 pub(super) async fn landed<T: Ticket>(plain: &mut Plain<T>) -> Vec<(T, Option<Observation>)> {
     loop {
-        let landed: Vec<_> = plain.turn().collect();
+        let mut landed: Vec<_> = plain.turn().collect();
+        for detour in plain.detours() {
+            landed.push(Box::pin(detour.follow()).await);
+        }
         if !landed.is_empty() {
             return landed;
         }

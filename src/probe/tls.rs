@@ -8,11 +8,15 @@
 //! known even if the certificates are rejected, or if the handshake fails or times out after that:
 //! each handshake has a verifier (`verify`) that records them.
 
+mod defaults;
 mod facts;
 mod identity;
+mod lone;
 mod session;
 mod starttls;
 mod verify;
+#[cfg(target_arch = "x86_64")]
+mod x25519;
 
 #[cfg(test)]
 pub(super) mod testing;
@@ -20,14 +24,15 @@ pub(super) mod testing;
 mod tests;
 
 use std::{
-    fmt, io,
+    fmt,
+    io::{self, Write as _},
     path::{Path, PathBuf},
     str::FromStr,
-    sync::{Arc, OnceLock},
+    sync::Arc,
 };
 
 use rustls::{
-    CertificateError, CipherSuite, ClientConfig, RootCertStore,
+    CertificateError, ClientConfig, ClientConnection, RootCertStore,
     client::{Resumption, WebPkiServerVerifier},
     crypto::CryptoProvider,
     pki_types::ServerName,
@@ -35,11 +40,15 @@ use rustls::{
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsConnector, client::TlsStream};
 
-pub(super) use self::session::{FULL_EVERY, Session};
 pub use self::starttls::Starttls;
 use self::{
+    defaults::{default_provider, default_roots},
     identity::Identity,
-    verify::{Verifier, is_ca_as_leaf},
+    verify::{Presented, Verifier, is_ca_as_leaf},
+};
+pub(super) use self::{
+    lone::Lone,
+    session::{FULL_EVERY, Session},
 };
 use super::{endpoint::Host, fault::Fault, trace::Trace};
 use crate::model::{Phase, Reason};
@@ -179,6 +188,21 @@ pub enum PrepareError {
     Setup(#[source] rustls::Error),
 }
 
+/// A connection that is about to have its handshake.
+#[derive(Debug)]
+pub(super) struct Opening {
+    pub(super) stream: TcpStream,
+    /// What to send as soon as the handshake has succeeded. It shares a packet with the last message
+    /// of that; as one of its own, it would also have to wait until that is acknowledged (RFC 896).
+    pub(super) request: Vec<u8>,
+}
+
+impl From<TcpStream> for Opening {
+    fn from(stream: TcpStream) -> Self {
+        Self { stream, request: Vec::new() }
+    }
+}
+
 /// A prepared TLS client.
 pub(super) struct Client {
     config: Arc<ClientConfig>,
@@ -264,29 +288,13 @@ impl Client {
     pub(super) async fn connect(
         &self,
         host: &Host,
-        stream: TcpStream,
+        stream: impl Into<Opening>,
         trace: &mut Trace,
     ) -> Result<TlsStream<TcpStream>, Fault> {
-        let name = match &self.server_name {
-            Some(name) => name.clone(),
-            None => server_name(host)?,
-        };
-        let session = trace.session.clone().filter(|_| self.resumes);
-        let Some(session) = session else {
-            return self.handshake(&self.config, name, stream, trace).await;
-        };
-        trace.enter(Phase::Tls);
-        let presented = trace.expect_certificate();
-        let mut config = (*self.config).clone();
-        let verifier = session.begin(&self.verifier, trace.peer, Arc::clone(&presented));
-        config.dangerous().set_certificate_verifier(verifier);
-        config.resumption = Resumption::store(Arc::<Session>::clone(&session));
-        let stream = shake_hands(config, name, stream).await?;
-        let kind = stream.get_ref().1.handshake_kind();
-        let known = session.succeeded(kind, trace.peer, presented.get().cloned());
-        if let Some(certificate) = known {
-            presented.get_or_init(|| certificate);
-        }
+        let name = self.name(host)?;
+        let (config, pending) = self.begin(trace);
+        let stream = shake_hands(config, name, stream.into()).await?;
+        pending.succeeded(stream.get_ref().1, trace);
         Ok(stream)
     }
 
@@ -295,36 +303,72 @@ impl Client {
     pub(super) async fn connect_as(
         &self,
         host: &Host,
-        stream: TcpStream,
+        stream: impl Into<Opening>,
         trace: &mut Trace,
     ) -> Result<TlsStream<TcpStream>, Fault> {
-        self.handshake(&self.anonymous, server_name(host)?, stream, trace).await
+        let name = server_name(host)?;
+        shake_hands(self.begin_full(&self.anonymous, trace), name, stream.into()).await
     }
 
-    /// Performs a full handshake.
-    async fn handshake(
-        &self,
-        config: &ClientConfig,
-        name: ServerName<'static>,
-        stream: TcpStream,
-        trace: &mut Trace,
-    ) -> Result<TlsStream<TcpStream>, Fault> {
+    /// The configured server name, or else `host`.
+    fn name(&self, host: &Host) -> Result<ServerName<'static>, Fault> {
+        self.server_name.clone().map_or_else(|| server_name(host), Ok)
+    }
+
+    /// The configuration for a handshake that begins now, and resumes the target's session if it may.
+    fn begin(&self, trace: &mut Trace) -> (ClientConfig, Pending) {
+        let Some(session) = trace.session.clone().filter(|_| self.resumes) else {
+            return (self.begin_full(&self.config, trace), Pending(None));
+        };
+        trace.enter(Phase::Tls);
+        let presented = trace.expect_certificate();
+        let mut config = (*self.config).clone();
+        let verifier = session.begin(&self.verifier, trace.peer, Arc::clone(&presented));
+        config.dangerous().set_certificate_verifier(verifier);
+        config.resumption = Resumption::store(Arc::<Session>::clone(&session));
+        (config, Pending(Some((session, presented))))
+    }
+
+    /// The configuration for a full handshake that begins now.
+    fn begin_full(&self, config: &ClientConfig, trace: &mut Trace) -> ClientConfig {
         trace.enter(Phase::Tls);
         // Cloning costs less than a thousandth of the handshake.
         let mut config = config.clone();
         let verifier = self.verifier.recording(trace.expect_certificate());
         config.dangerous().set_certificate_verifier(Arc::new(verifier));
-        shake_hands(config, name, stream).await
+        config
+    }
+}
+
+/// The session that waits for the outcome of a handshake, if there is one.
+#[derive(Debug)]
+struct Pending(Option<(Arc<Session>, Presented)>);
+
+impl Pending {
+    fn succeeded(self, connection: &ClientConnection, trace: &Trace) {
+        let Some((session, presented)) = self.0 else { return };
+        let kind = connection.handshake_kind();
+        if let Some(known) = session.succeeded(kind, trace.peer, presented.get().cloned()) {
+            presented.get_or_init(|| known);
+        }
     }
 }
 
 async fn shake_hands(
     config: ClientConfig,
     name: ServerName<'static>,
-    stream: TcpStream,
+    Opening { stream, request }: Opening,
 ) -> Result<TlsStream<TcpStream>, Fault> {
     let connector = TlsConnector::from(Arc::new(config));
-    connector.connect(name, stream).await.map_err(|error| refused(&error))
+    let connecting = connector.connect_with(name, stream, |connection| queue(connection, &request));
+    connecting.await.map_err(|error| refused(&error))
+}
+
+/// Gives a new connection a request, which it keeps back until the target is verified.
+fn queue(connection: &mut ClientConnection, request: &[u8]) {
+    connection.set_buffer_limit(None);
+    // Without a limit, this cannot fail.
+    drop(connection.writer().write_all(request));
 }
 
 /// The fault for a TLS error inside an I/O error, if there is one. In TLS 1.3 a server may reject
@@ -444,40 +488,4 @@ fn read_roots(path: &Path, pem: &[u8]) -> Result<RootCertStore, PrepareError> {
             .map_err(|source| PrepareError::Authority { path: path.to_owned(), source })?;
     }
     Ok(roots)
-}
-
-/// The cryptography provider shared by all clients.
-fn default_provider() -> Arc<CryptoProvider> {
-    static PROVIDER: OnceLock<Arc<CryptoProvider>> = OnceLock::new();
-    Arc::clone(PROVIDER.get_or_init(|| {
-        let mut provider = rustls::crypto::ring::default_provider();
-        provider.cipher_suites.sort_by_key(|suite| !is_quick(suite.suite()));
-        Arc::new(provider)
-    }))
-}
-
-/// Whether session keys are derived with SHA-256, which processors accelerate, rather than SHA-384:
-/// a probe spends more time deriving keys than on anything else. Such suites are preferred if the
-/// target leaves the choice to us.
-const fn is_quick(suite: CipherSuite) -> bool {
-    matches!(
-        suite,
-        CipherSuite::TLS13_AES_128_GCM_SHA256
-            | CipherSuite::TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256
-            | CipherSuite::TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256
-    )
-}
-
-/// The system's authorities, or Mozilla's if the system has none; loaded once.
-fn default_roots() -> Arc<RootCertStore> {
-    static ROOTS: OnceLock<Arc<RootCertStore>> = OnceLock::new();
-    let roots = ROOTS.get_or_init(|| {
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        if roots.is_empty() {
-            roots.extend(webpki_roots::TLS_SERVER_ROOTS.iter().cloned());
-        }
-        Arc::new(roots)
-    });
-    Arc::clone(roots)
 }

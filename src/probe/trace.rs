@@ -143,6 +143,11 @@ impl Trace {
         self.phase_started = now;
     }
 
+    /// Like [`Trace::enter`], for a probe that has no name to resolve, and spends no time on that.
+    pub(super) fn enter_directly(&mut self, phase: Phase) {
+        if self.phase == Phase::Resolve { self.phase = phase } else { self.enter(phase) }
+    }
+
     /// A separate trace for a part of the probe. It may go where the whole probe may, and has the
     /// same pinned address.
     pub(super) fn apart(&self, timeout: Duration) -> Self {

@@ -48,6 +48,9 @@ const RECORD: usize = 32;
 /// start of very many checks, can exceed this.
 const MOST_WAITING: usize = 4 << 20;
 
+/// Lines that are written at once. After a start, every check has one.
+const LINES: usize = 256;
+
 /// The results that have not been written yet.
 #[derive(Debug)]
 pub struct Recent {
@@ -234,8 +237,11 @@ impl Log {
 
     /// Appends results, with the current state of the checks in this registry.
     pub fn append(&mut self, batch: &Batch, registry: &Registry) -> Result<(), Error> {
-        let checks = batch.news.iter().filter_map(|key| registry.check(key));
-        let results = self.results.append(&snapshot::lines(checks));
+        let mut checks = batch.news.iter().filter_map(|key| registry.check(key)).peekable();
+        let mut results = Ok(());
+        while results.is_ok() && checks.peek().is_some() {
+            results = self.results.append(&snapshot::lines(checks.by_ref().take(LINES)));
+        }
         self.streaks.append(&batch.streaks).and(results)
     }
 

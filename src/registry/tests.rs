@@ -474,3 +474,19 @@ async fn a_check_of_another_id_under_the_same_name_takes_the_place_of_the_one_be
     // It may be asked by another engine: the one before must be stopped wherever it is.
     assert_eq!(rig.ordered(), ["run web-1:up unknown", "stop web-1:up"]);
 }
+
+#[tokio::test]
+async fn checks_share_their_shape_and_still_know_their_instances() {
+    let (rig, up) = (Rig::new(Snapshot::default()), definition("up", 10));
+    let given = ["web-1", "web-2"].map(|id| {
+        let mut registration = registration("web", id, &[&up]);
+        registration.checks[0].consul_id = Some(format!("service:{id}").into());
+        registration.checks[0].endpoint = Some(Endpoint::new(id.parse().unwrap(), 9999));
+        registration
+    });
+    rig.registry.replace(given.clone()).await;
+    let checks = rig.registry.checks();
+    assert!(std::ptr::eq::<Shape>(&raw const **checks[0], &raw const **checks[1]));
+    assert_eq!(checks[1].public_id(), "service:web-2");
+    assert_eq!(checks[1].to_instance(), given[1].instance);
+}

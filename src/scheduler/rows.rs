@@ -3,7 +3,7 @@
 //! Nearly all checks are, nearly all the time, just waiting for their next run. Their rows *rest*:
 //! they take 40 bytes, from which the whole [`Row`] is restored when something happens.
 
-use std::{borrow::Cow, mem, ops::Range, sync::Arc};
+use std::{borrow::Cow, hint::black_box, mem, ops::Range, sync::Arc};
 
 use super::{
     plan::{Micros, Phase},
@@ -60,16 +60,22 @@ impl Resting {
 }
 
 impl Held {
-    fn wake(self) -> Box<Row> {
+    fn wake(self) -> Row {
         match self {
-            Self::Vacant => Box::default(),
+            Self::Vacant => Row::default(),
             Self::Resting(Resting { check, machine, offset, number, usual }) => {
                 let grid = Phase::new(offset, check.stable_hash()).grid(&check.definition.schedule);
                 let row = Row::new(&grid, (number, grid.due(number)));
-                Box::new(Row { check: Some(check), machine, rhythm: Rhythm::at_rest(usual), ..row })
+                Row { check: Some(check), machine, rhythm: Rhythm::at_rest(usual), ..row }
             }
-            Self::Awake(row) => row,
+            Self::Awake(row) => *row,
         }
+    }
+
+    /// Out of line, since most calls of [`Rows::wake`] find the row awake.
+    #[inline(never)]
+    fn wake_in_place(&mut self) {
+        *self = Self::Awake(Box::new(mem::replace(self, Self::Vacant).wake()));
     }
 
     fn check(&self) -> Option<&Check> {
@@ -125,11 +131,11 @@ impl Rows {
 
     /// A row, to be looked at.
     #[inline]
-    pub(super) fn get(&self, index: u32) -> Cow<'_, Box<Row>> {
+    pub(super) fn get(&self, index: u32) -> Cow<'_, Row> {
         match &self.all[index] {
             Held::Awake(row) => Cow::Borrowed(row),
             Held::Resting(resting) => Cow::Owned(Held::Resting(resting.clone()).wake()),
-            Held::Vacant => Cow::Owned(Held::Vacant.wake()),
+            Held::Vacant => Cow::Owned(Row::default()),
         }
     }
 
@@ -138,10 +144,19 @@ impl Rows {
     pub(super) fn wake(&mut self, index: u32) -> &mut Row {
         let held = &mut self.all[index];
         if !matches!(held, Held::Awake(_)) {
-            *held = Held::Awake(mem::replace(held, Held::Vacant).wake());
+            held.wake_in_place();
         }
         let Held::Awake(row) = held else { unreachable!("it has just been woken") };
         row
+    }
+
+    /// Brings rows and their checks into the cache.
+    pub(super) fn prefetch(&self, rows: &[u32]) {
+        // Of very many checks none is in a cache. In a loop this short, the processor fetches many of
+        // them at the same time, and not one after the other between system calls.
+        for check in rows.iter().filter_map(|index| self.all[*index].check()) {
+            black_box((check.instance.as_str().len(), check.target.endpoint().port));
+        }
     }
 
     /// Lets a row rest, if nothing that matters from `now` on is lost by that.

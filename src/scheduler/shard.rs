@@ -171,7 +171,11 @@ impl<P: Prober> Shard<P> {
     }
 
     fn land_all(&mut self) {
-        for landing in self.flights.take_landed() {
+        let landed = self.flights.take_landed();
+        if !landed.is_empty() {
+            self.stall.wake(&self.partners.doubt);
+        }
+        for landing in landed {
             self.land(landing);
         }
     }
@@ -325,13 +329,17 @@ impl<P: Prober> Shard<P> {
         let tick = u32::try_from(now / self.tick - self.base).unwrap_or(u32::MAX);
         let mut fired = std::mem::take(&mut self.fired);
         self.wheel.advance(tick, &mut fired);
-        for (before, index) in fired.drain(..).enumerate() {
-            if before > 0 && before.is_multiple_of(IN_A_ROW) {
+        for (before, some) in fired.chunks(IN_A_ROW).enumerate() {
+            if before > 0 {
                 self.flights.expect_news();
                 self.land_all();
             }
-            self.fire_row(index, now);
+            self.rows.prefetch(some);
+            for index in some {
+                self.fire_row(*index, now);
+            }
         }
+        fired.clear();
         self.fired = fired;
         if tick >= REBASE_AT {
             self.rebase(now / self.tick);
@@ -415,7 +423,6 @@ impl<P: Prober> Shard<P> {
     }
 
     fn land(&mut self, (flight, observation): Landing) {
-        self.stall.wake(&self.partners.doubt);
         let Flight { row, id, check, started, departure } = flight;
         self.partners.metrics.in_flight(check.target.protocol()).dec();
         if let Some(Endpoint { host, .. }) = check.target.destination()

@@ -33,6 +33,7 @@ use crate::{
     },
 };
 
+mod rows;
 mod stall;
 mod world;
 

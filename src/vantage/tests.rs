@@ -1,7 +1,9 @@
 //! The canary over real sockets; the anchors on paused time with a prober that plays them.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering::Relaxed},
+};
 
 use super::*;
 use crate::{

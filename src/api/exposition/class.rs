@@ -70,57 +70,22 @@ impl Row {
     }
 }
 
-/// Returns the classes of these checks, sorted by service, check and protocol, and the checks,
-/// sorted by service. The checks arrive sorted by instance and keep that order within a service, so
-/// only the classes, which are few, have to be sorted before the checks are grouped.
-pub(super) fn arrange(checks: Vec<Arc<Check>>) -> (Vec<Row>, Vec<Arc<Check>>) {
+/// The classes of these checks, sorted by service, check and protocol.
+pub(super) fn rows(checks: &[Arc<Check>]) -> Vec<Row> {
     let mut known = HashMap::with_hasher(foldhash::fast::RandomState::default());
     let mut rows: Vec<Row> = Vec::new();
-    let mut row_of: Vec<u32> = Vec::with_capacity(checks.len());
-    for check in &checks {
+    for check in checks {
         let row = *known.entry(Arc::as_ptr(&check.class)).or_insert_with(|| {
             rows.push(Row::new(check));
             rows.len() - 1
         });
         rows[row].take_in(check);
-        row_of.push(index(row));
     }
-    let mut order: Vec<u32> = (0..index(rows.len())).collect();
-    order.sort_by(|a, b| rows[*a as usize].name().cmp(&rows[*b as usize].name()));
-    let checks = deal(checks, &row_of, &services(&rows, &order));
-    let mut rows: Vec<_> = rows.into_iter().map(Some).collect();
-    let mut rows: Vec<Row> = order.iter().filter_map(|row| rows[*row as usize].take()).collect();
+    rows.sort_by(|one, other| one.name().cmp(&other.name()));
     for index in 1..rows.len() {
         rows[index].is_first = !rows[index].has_name_of(&rows[index - 1]);
     }
-    (rows, checks)
-}
-
-/// The rank of each row's service among all services.
-fn services(rows: &[Row], order: &[u32]) -> Vec<u32> {
-    let mut services = vec![0; rows.len()];
-    let mut service = 0;
-    for pair in order.windows(2) {
-        let (before, row) = (&rows[pair[0] as usize], &rows[pair[1] as usize]);
-        service += u32::from(before.example.service != row.example.service);
-        services[pair[1] as usize] = service;
-    }
-    services
-}
-
-/// Sorts checks by service, keeping their order within a service.
-fn deal(checks: Vec<Arc<Check>>, row_of: &[u32], services: &[u32]) -> Vec<Arc<Check>> {
-    let is_ordered = row_of.is_sorted_by_key(|row| services[*row as usize]);
-    if is_ordered {
-        return checks;
-    }
-    let mut keyed: Vec<_> = row_of.iter().map(|row| services[*row as usize]).zip(checks).collect();
-    keyed.sort_by_key(|(service, _)| *service);
-    keyed.into_iter().map(|(_, check)| check).collect()
-}
-
-fn index(n: usize) -> u32 {
-    u32::try_from(n).expect("4 billion checks do not fit in memory")
+    rows
 }
 
 pub(super) fn by_reason(out: &mut Out, row: &Row) {

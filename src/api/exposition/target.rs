@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::{
-    metrics::{Glance, PerTarget},
+    metrics::{Glance, PerTarget, text::push_escaped},
     registry::{Check, Class},
 };
 
@@ -14,7 +14,7 @@ pub(super) struct Targets {
     seen: Vec<Seen>,
     /// The classes of the targets, one entry per run of targets with the same class.
     classes: Vec<Arc<Class>>,
-    /// The ids of the instances, concatenated.
+    /// The ids of the instances, escaped and concatenated.
     names: String,
 }
 
@@ -37,7 +37,7 @@ impl Targets {
             if classes.last().is_none_or(|last| !Arc::ptr_eq(last, &check.class)) {
                 classes.push(Arc::clone(&check.class));
             }
-            names.push_str(check.instance.as_str());
+            push_escaped(&mut names, check.instance.as_str());
             seen.push(Seen {
                 glance: check.slot.glance(),
                 class: offset(classes.len() - 1),

@@ -422,3 +422,11 @@ async fn targets_of_many_classes_stand_in_order_with_labels_of_their_own() {
         .collect();
     assert_eq!(seen, ["a five http", "a four tcp", "a two http", "b one http", "b three http"]);
 }
+
+#[tokio::test]
+async fn the_id_of_a_target_is_escaped() {
+    let rig = Rig::new(&[r#"web a"b\c tcp tcp://10.0.0.2:6379"#]).await;
+    let text = rig.get("/metrics").await.body;
+    let probes = lines(&text, catalogue::PROBES.name);
+    assert!(probes[0].ends_with(r#",target="a\"b\\c"} 0"#), "{probes:?}");
+}

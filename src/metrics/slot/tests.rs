@@ -47,6 +47,12 @@ fn a_slot_overwritten_with_a_reading_reads_the_same() {
 #[test]
 fn a_check_costs_little_with_its_attempts() {
     assert_eq!(size_of::<Slot>(), 144);
+    let slot = Slot::default();
+    slot.record(&observation(Outcome::Failure(Reason::Status), 1), 5);
+    slot.hinted(Timestamp::from_seconds(99));
+    assert!(slot.state().rare.is_some());
+    slot.record(&observation(Outcome::Success, 1), 5);
+    assert_eq!(slot.state().rare, None, "a healthy check has nothing beside its slot");
 }
 
 #[test]

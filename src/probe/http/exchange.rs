@@ -13,6 +13,7 @@ use crate::{
         endpoint::Endpoint,
         fault::Fault,
         resolve::{self, Acknowledge},
+        tls::Opening,
         trace::Trace,
         url::Scheme,
     },
@@ -67,6 +68,10 @@ impl Received {
     }
 }
 
+/// The longest request that is sent with the end of a TLS handshake, in bytes. A longer one may have to
+/// wait for the target, which must not count as time of the handshake.
+const WITH_HANDSHAKE: usize = 4096;
+
 /// Sends the request in the trace's buffer, and leaves the response's body there.
 pub(super) async fn ask(
     probe: &Probe,
@@ -83,6 +88,9 @@ pub(super) async fn ask(
         (Scheme::Https, Some(tls)) => {
             Box::pin(async move {
                 let host = &route.endpoint.host;
+                let is_short = trace.buffer.len() <= WITH_HANDSHAKE;
+                let request = if is_short { trace.buffer.split_off(0) } else { Vec::new() };
+                let stream = Opening { stream, request };
                 let mut stream = match route.origin {
                     Origin::Own => tls.connect(host, stream, trace).await?,
                     Origin::Foreign => tls.connect_as(host, stream, trace).await?,

@@ -4,9 +4,9 @@
 //! lengths, a length together with chunks, folded lines, bare line feeds. Checks in Consul's form
 //! accept all but the first, as Consul does: small scripts and old devices respond like that.
 
-use std::mem::MaybeUninit;
+use std::{mem::MaybeUninit, sync::LazyLock};
 
-use memchr::memchr;
+use memchr::{memchr, memmem::Finder};
 
 use super::{
     body::After,
@@ -78,13 +78,19 @@ pub(super) struct Scan {
 }
 
 impl Scan {
-    /// The length of the head at the start of `buffer`, if it is complete. Looks at each byte only
-    /// once, however slowly they arrive.
+    /// The length of the head at the start of `buffer`, if it is complete. Takes linear time,
+    /// however slowly the bytes arrive.
     pub(super) fn find_end(&mut self, buffer: &[u8], form: Form) -> Result<Option<usize>, Fault> {
         const START: &[u8] = b"HTTP/1.";
         let known = buffer.len().min(START.len());
         if buffer[..known] != START[..known] {
             return Err(not_http(buffer));
+        }
+        if self.seen == 0
+            && let Some(end) = usual_end(buffer)
+        {
+            self.seen = end;
+            return Ok(Some(end));
         }
         while let Some(offset) = memchr(b'\n', &buffer[self.seen..]) {
             let at = self.seen + offset;
@@ -101,6 +107,17 @@ impl Scan {
         self.seen = buffer.len();
         if buffer.len() > MAX_HEAD { Err(too_large()) } else { Ok(None) }
     }
+}
+
+/// The length of a head that has arrived whole, is not too long, and ends all its lines properly.
+fn usual_end(buffer: &[u8]) -> Option<usize> {
+    static END: LazyLock<Finder<'static>> = LazyLock::new(|| Finder::new(b"\r\n\r\n"));
+    let head = &buffer[..END.find(buffer)? + 4];
+    // Without an early exit the compiler can vectorise this loop.
+    let bare = head.iter().zip(&head[1..]).fold(0, |bare, (before, byte)| {
+        bare | u8::from(*byte == b'\n') & u8::from(*before != b'\r')
+    });
+    (bare == 0 && head.len() <= MAX_HEAD).then_some(head.len())
 }
 
 /// Parses a complete head.
@@ -157,14 +174,13 @@ fn interpret(
     let mut length = None;
     let mut chunked = false;
     for header in headers {
-        let is = |name: &str| header.name.eq_ignore_ascii_case(name);
-        if is("content-length") {
+        if is(header.name.as_bytes(), b"Content-Length") {
             let value = parse_length(header.value)?;
             if length.is_some_and(|other| other != value) {
                 return Err(malformed("two Content-Length headers disagree"));
             }
             length = Some(value);
-        } else if is("transfer-encoding") {
+        } else if is(header.name.as_bytes(), b"Transfer-Encoding") {
             if chunked || !header.value.eq_ignore_ascii_case(b"chunked") {
                 let value = printable(header.value, 32);
                 return Err(malformed(format!("unknown Transfer-Encoding \"{value}\"")));
@@ -203,19 +219,28 @@ fn facts(status: u16, headers: &[httparse::Header<'_>], terms: Terms<'_>) -> Hea
         closes: false,
     };
     for header in headers {
-        let is = |name: &str| header.name.eq_ignore_ascii_case(name);
-        if is("location") {
+        if is(header.name.as_bytes(), b"Location") {
             head.location = is_redirect(status).then(|| text(header.value)).flatten();
-        } else if is("content-encoding") && !header.value.eq_ignore_ascii_case(b"identity") {
+        } else if is(header.name.as_bytes(), b"Content-Encoding")
+            && !header.value.eq_ignore_ascii_case(b"identity")
+        {
             head.encoding = Some(printable(header.value, 32).into());
-        } else if is("retry-after") {
+        } else if is(header.name.as_bytes(), b"Retry-After") {
             head.retry_after = is_busy(status).then(|| text(header.value)).flatten();
-        } else if is("connection") {
+        } else if is(header.name.as_bytes(), b"Connection") {
             let mut options = header.value.split(|byte| *byte == b',').map(<[u8]>::trim_ascii);
-            head.closes |= options.any(|option| option.eq_ignore_ascii_case(b"close"));
+            head.closes |= header.value == b"close"
+                || options.any(|option| option.eq_ignore_ascii_case(b"close"));
         }
     }
     head
+}
+
+/// Whether a header has this name, in any case. The usual spelling is compared at once, and not letter
+/// by letter.
+#[inline]
+fn is<const N: usize>(name: &[u8], usual: &[u8; N]) -> bool {
+    name.len() == N && (name == usual || name.eq_ignore_ascii_case(usual))
 }
 
 fn text(value: &[u8]) -> Option<Box<str>> {

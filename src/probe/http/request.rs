@@ -144,17 +144,16 @@ fn write_authority(place: Place<'_>, out: &mut Vec<u8>) {
     }
 }
 
+#[inline]
 fn write_number(number: u16, out: &mut Vec<u8>) {
-    // As many as the largest has.
-    let mut digits = [0; 5];
-    let (mut start, mut rest) = (digits.len(), number);
-    loop {
-        start -= 1;
-        digits[start] = b'0' + u8::try_from(rest % 10).unwrap_or_default();
-        rest /= 10;
-        if rest == 0 {
-            return out.extend_from_slice(&digits[start..]);
+    let digit = |number: u16| b'0' + u8::try_from(number % 10).unwrap_or_default();
+    match number {
+        0..10 => out.push(digit(number)),
+        10..100 => out.extend_from_slice(&[digit(number / 10), digit(number)]),
+        100..1000 => {
+            out.extend_from_slice(&[digit(number / 100), digit(number / 10), digit(number)])
         }
+        1000.. => out.extend_from_slice(itoa::Buffer::new().format(number).as_bytes()),
     }
 }
 

@@ -14,7 +14,7 @@ use super::{Ticket, spare::Own};
 use crate::{
     clock::Timestamp,
     model::Phase,
-    probe::{Kind, Target, fault::Fault, grpc, http, line::Line, resolve, trace::Trace},
+    probe::{Host, Kind, Target, fault::Fault, grpc, http, line::Line, resolve, tls, trace::Trace},
 };
 
 /// One probe in flight.
@@ -50,12 +50,15 @@ pub(super) enum Stage {
     Asking(usize),
     /// Reading the response into the trace's buffer.
     Listening(Ear),
+    /// The response is a redirect, which a task has to follow.
+    Redirected(Box<http::Received>),
 }
 
 /// Parses a response.
 #[derive(Debug)]
 pub(super) enum Ear {
-    Http(http::Reader),
+    /// With TLS, if any, which also finishes the handshake and sends the request.
+    Http(http::Reader, Option<Box<tls::Lone>>),
     Grpc(Box<grpc::Lone>),
 }
 
@@ -75,7 +78,7 @@ pub(super) struct News {
 pub(super) enum Progress {
     /// It is waiting for events.
     Waits,
-    /// It has succeeded.
+    /// It has succeeded, or was redirected.
     Done,
     /// The target closed the connection for reasons of its own, without looking at the request.
     Dismissed,
@@ -160,9 +163,13 @@ impl<T: Ticket> Flight<T> {
             if !is_made.map_err(|error| Fault::connect(&error))? {
                 return Ok(Progress::Waits);
             }
-            self.stage = Stage::Asking(0);
+            self.stage = self.first_stage()?;
             if let Wire::Kept(line, _) = &self.wire {
                 resolve::give_up_after(self.trace.timeout() / 2, &line.socket);
+            }
+            if matches!(self.stage, Stage::Listening(_)) && !news.is_some_and(|news| news.has_input)
+            {
+                return Ok(Progress::Waits);
             }
         }
         if self.asks_nothing() {
@@ -178,20 +185,26 @@ impl<T: Ticket> Flight<T> {
                 return Ok(Progress::Waits);
             }
             trace.buffer.clear();
-            let http = || Ear::Http(http::Reader::default());
+            let http = || Ear::Http(http::Reader::default(), None);
             *stage = Stage::Listening(call.take().map_or_else(http, Ear::Grpc));
             // If the response is not there yet, an event will report it.
             if !news.is_some_and(|news| news.has_input) {
                 return Ok(Progress::Waits);
             }
         }
-        let (reader, probe) = match (stage, ticket.target().over_http()) {
-            (Stage::Listening(Ear::Http(reader)), Some(probe)) => (reader, probe),
+        let (ear, probe) = match (&mut *stage, ticket.target().over_http()) {
+            (Stage::Listening(Ear::Http(reader, tls)), Some(probe)) => {
+                ((reader, tls.as_deref_mut()), probe)
+            }
             (Stage::Listening(Ear::Grpc(call)), _) => return converse(socket, call, trace),
             _ => return Ok(Progress::Waits),
         };
-        let received = match hear(socket, reader, probe, trace) {
+        let received = match hear(socket, ear, probe, trace) {
             Ok(None) => return Ok(Progress::Waits),
+            Ok(Some(received)) if probe.follows(&received) => {
+                *stage = Stage::Redirected(Box::new(received));
+                return Ok(Progress::Done);
+            }
             Ok(Some(received)) => Ok(received),
             Err(fault) => Err(fault),
         };
@@ -203,6 +216,17 @@ impl<T: Ticket> Flight<T> {
             *is_reusable = answer.is_reusable() && !has_failed;
         }
         http::conclude(probe, received, trace).map(|()| Progress::Done)
+    }
+
+    /// What follows once the connection is established: the request, or a handshake before it.
+    fn first_stage(&mut self) -> Result<Stage, Fault> {
+        let target = self.ticket.target();
+        let Some(client) = target.over_http().and_then(http::Probe::tls) else {
+            return Ok(Stage::Asking(0));
+        };
+        let host = Host::Ip(self.address.ip());
+        let tls = tls::Lone::begin(client, &host, self.wire.socket(), &mut self.trace)?;
+        Ok(Stage::Listening(Ear::Http(http::Reader::default(), Some(Box::new(tls)))))
     }
 
     /// Whether the probe only establishes a connection.
@@ -252,12 +276,16 @@ fn tell(socket: &TcpStream, request: &[u8], sent: &mut usize) -> io::Result<bool
 /// will not be reported again.
 fn hear(
     socket: &TcpStream,
-    reader: &mut http::Reader,
+    (reader, mut tls): (&mut http::Reader, Option<&mut tls::Lone>),
     probe: &http::Probe,
     trace: &mut Trace,
 ) -> Result<Option<http::Received>, Fault> {
     loop {
-        let (read, room) = match receive(socket, trace)? {
+        let read = match &mut tls {
+            Some(tls) => tls.receive(socket, trace)?.map(|read| (read, usize::MAX)),
+            None => receive(socket, trace)?,
+        };
+        let (read, room) = match read {
             None => return Ok(None),
             Some((0, _)) => return reader.end(trace).map(Some),
             Some(read) => read,

@@ -270,10 +270,10 @@ async fn what_is_not_plain_is_given_back() {
     for target in [
         http(json!({}), named()),
         tcp(named()),
-        http(json!({ "https": true }), numbered()),
+        http(json!({ "https": true, "keep_alive": true }), numbered()),
         http(json!({ "keep_alive": true, "version": "auto" }), numbered()),
         http(json!({ "version": "2" }), numbered()),
-        http(json!({ "follow_redirects": 1 }), numbered()),
+        http(json!({ "follow_redirects": 1, "keep_alive": true }), numbered()),
         target(&Spec::Tcp(spec(json!({ "tls": {} }))), numbered()),
         target(&Spec::Tcp(spec(json!({ "send": "PING" }))), numbered()),
         target(&Spec::Tcp(spec(json!({ "expect": "220" }))), numbered()),

@@ -1,7 +1,6 @@
 //! Names and addresses to connections.
 
-use std::sync::Arc;
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use serde_json::json;
 use tokio::net::TcpListener;

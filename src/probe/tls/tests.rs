@@ -2,6 +2,7 @@
 
 mod facts;
 mod hostile;
+mod request;
 
 use std::time::Duration;
 

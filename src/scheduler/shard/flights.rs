@@ -118,6 +118,9 @@ impl Flights {
             && (has_news || plain.wants_a_turn())
         {
             self.landed.extend(plain.turn());
+            for detour in plain.detours() {
+                self.tasks.spawn(detour.follow());
+            }
         }
         std::mem::take(&mut self.landed)
     }

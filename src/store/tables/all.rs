@@ -7,10 +7,12 @@ use crate::store::row::Row;
 
 impl Tables {
     /// All rows, in an order in which they can be inserted again. Nothing can be written during the
-    /// call, so instances and their checks, of which there are many, are only copied as they are read.
+    /// call, so checks, of which there are many, are only unpacked as they are read.
     pub(in crate::store) fn all(&self) -> impl Iterator<Item = Row> + use<> {
         let nodes: Vec<_> = self.nodes().cloned().map(Row::Node).collect();
-        let instances = self.instances.snapshot().flat_map(|instance| {
+        let mut instances = Vec::with_capacity(self.count().services);
+        instances.extend(self.instances.values().cloned());
+        let instances = instances.into_iter().flat_map(|instance| {
             let checks: Vec<Row> = instance.checks().map(|check| check.unpack().into()).collect();
             iter::once(instance.row.into()).chain(checks)
         });

@@ -56,10 +56,10 @@ impl Tables {
         match key {
             Key::Node(name) => self.apply_node(index, name, row!(Node), trace),
             Key::Service(node, id) => {
-                self.apply_service(index, (node, id), row!(Service).as_deref(), trace)
+                self.apply_service(index, (node, id), row!(Service).as_deref(), trace);
             }
             Key::Check(node, id) => {
-                self.apply_check(index, (node, id), row!(Check).as_deref(), trace)
+                self.apply_check(index, (node, id), row!(Check).as_deref(), trace);
             }
             Key::Pair(key) => self.apply_pair(index, key, row!(Pair), trace),
             Key::Session(id) => self.apply_session(index, id, row!(Session), trace),

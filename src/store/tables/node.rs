@@ -51,7 +51,10 @@ pub(super) struct NodeEntry {
     pub(super) row: Option<Arc<Node>>,
     /// The positions of its instances, by id.
     instances: Lookup,
-    /// For each check of an instance, the hash of its id and the position of the instance.
+    /// The number of checks that its instances have.
+    owned: usize,
+    /// For those of them whose id does not [name](named) their instance, the hash of the id and the
+    /// position of the instance.
     owners: HashTable<(u32, u32)>,
     hasher: foldhash::fast::RandomState,
     /// The checks of the node itself, and of instances it does not have, ordered by id.
@@ -62,6 +65,11 @@ pub(super) struct NodeEntry {
 
 /// Where a check is: the position of its instance, if any, and its place among the checks there.
 type Place = (Option<u32>, usize);
+
+/// The instance that a check with a default id belongs to: `service:INSTANCE` or `INSTANCE:CHECK`.
+fn named(check: &str) -> Option<&str> {
+    check.strip_prefix("service:").or_else(|| Some(check.rsplit_once(':')?.0))
+}
 
 /// A hash of 32 bits for the table, which looks at both ends of 64.
 fn widened(hash: u32) -> u64 {
@@ -76,7 +84,7 @@ impl NodeEntry {
 
     /// The number of instances and of checks.
     pub(super) fn count(&self) -> (usize, usize) {
-        (self.instances.positions().len(), self.owners.len() + self.own.len())
+        (self.instances.positions().len(), self.owned + self.own.len())
     }
 
     /// The position of the instance with this id.
@@ -98,12 +106,15 @@ impl NodeEntry {
 
     /// Removes the instance at a position. Checks that it still has stay with the node.
     pub(super) fn remove_instance(&mut self, all: &mut Instances, at: u32, texts: &mut Texts) {
-        self.instances.remove(&&*all[at].row.id, |at| &*all[at].row.id);
         let left: Vec<_> = all[at].checks().map(CheckRef::unpack).collect();
+        for check in &left {
+            self.remove_check(all, &check.id);
+        }
+        self.instances.remove(&&*all[at].row.id, |at| &*all[at].row.id);
+        all.remove(at);
         for check in &left {
             self.put_check(all, check, texts);
         }
-        all.remove(at);
     }
 
     /// The checks that belong to no instance, ordered by id.
@@ -144,8 +155,11 @@ impl NodeEntry {
             Err(at) => {
                 self.remove_check(all, &check.id);
                 all[owner].checks.insert(at, packed);
-                let hash = self.hash(&check.id);
-                self.owners.insert_unique(widened(hash), (hash, owner), |held| widened(held.0));
+                self.owned += 1;
+                if named(&check.id) != Some(&check.service) {
+                    let hash = self.hash(&check.id);
+                    self.owners.insert_unique(widened(hash), (hash, owner), |held| widened(held.0));
+                }
             }
         }
     }
@@ -155,9 +169,12 @@ impl NodeEntry {
         match self.place(all, id) {
             Some((Some(owner), at)) => {
                 all[owner].checks.remove(at);
+                self.owned -= 1;
                 let hash = self.hash(id);
                 let entry = self.owners.find_entry(widened(hash), |held| *held == (hash, owner));
-                if let Ok(entry) = entry {
+                if let Ok(entry) = entry
+                    && named(id) != Some(&all[owner].row.id)
+                {
                     entry.remove();
                 }
             }
@@ -168,8 +185,9 @@ impl NodeEntry {
 
     fn place(&self, all: &Instances, id: &str) -> Option<Place> {
         let hash = self.hash(id);
-        let mut owners = self.owners.iter_hash(widened(hash)).filter(|held| held.0 == hash);
-        let owned = owners.find_map(|&(_, owner)| {
+        let listed = self.owners.iter_hash(widened(hash)).filter(|held| held.0 == hash);
+        let named = named(id).and_then(|instance| self.position(all, instance));
+        let owned = named.into_iter().chain(listed.map(|held| held.1)).find_map(|owner| {
             let Checked { row, checks } = &all[owner];
             Some((Some(owner), search(checks, Some(row), id).ok()?))
         });

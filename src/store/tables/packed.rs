@@ -174,3 +174,27 @@ impl Deref for CheckRef<'_> {
         self.packed
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn checks_that_only_differ_in_their_instances_share_their_texts() {
+        let (mut texts, like) = (Texts::default(), Check::default());
+        let [one, two] = [1, 2].map(|port| {
+            let (id, address) = (format!("web-{port}").into(), format!("10.0.0.{port}").into());
+            let instance = Service { id, address, port, ..Service::default() };
+            let check = Check {
+                id: format!("service:web-{port}").into(),
+                service: instance.id.clone(),
+                output: format!("TCP connect 10.0.0.{port}:{port}: Success").into(),
+                definition: format!(r#"{{"tcp":"10.0.0.{port}:{port}"}}"#).into(),
+                ..like.clone()
+            };
+            PackedCheck::new(&check, Some(&instance), &mut texts)
+        });
+        assert!(Arc::ptr_eq(&one.fixed, &two.fixed));
+        assert_eq!(one.output, two.output);
+    }
+}

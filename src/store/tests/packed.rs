@@ -19,10 +19,10 @@ fn any_row() -> impl Strategy<Value = Row> {
         let shape = ServiceShape { name: name.into(), ..ServiceShape::default() }.into();
         Service { id: id.into(), address: address.into(), port, shape, ..Service::default() }.into()
     });
-    let check = ("[abc](:8[01])?", "[abc]?", TEXT, TEXT, -9_i64..1 << 46);
+    let check = ("(service:)?[abc](:8[01])?", "[abc]?", TEXT, TEXT, -9_i64..1 << 46);
     let check = check.prop_map(|(id, service, output, definition, since)| {
         let [id, service, output, definition] = [id, service, output, definition].map(Into::into);
-        Check { id, service, output, definition, since, ..Check::default() }.into()
+        Check { id, service, since, output, definition, ..Check::default() }.into()
     });
     prop_oneof![instance, check]
 }

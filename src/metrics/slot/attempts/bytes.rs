@@ -244,6 +244,7 @@ impl Reading<'_> {
         Some(*taken)
     }
 
+    #[inline]
     fn number(&mut self) -> Option<u32> {
         let mut number = 0;
         for shift in [0, 7, 14, 21, 28] {

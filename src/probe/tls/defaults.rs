@@ -1,0 +1,43 @@
+//! What all clients share: the cryptography, and the authorities that are trusted by default.
+
+use std::sync::{Arc, OnceLock};
+
+use rustls::{CipherSuite, RootCertStore, crypto::CryptoProvider};
+
+/// The cryptography provider shared by all clients.
+pub(super) fn default_provider() -> Arc<CryptoProvider> {
+    static PROVIDER: OnceLock<Arc<CryptoProvider>> = OnceLock::new();
+    Arc::clone(PROVIDER.get_or_init(|| {
+        let mut provider = rustls::crypto::ring::default_provider();
+        provider.cipher_suites.sort_by_key(|suite| !is_quick(suite.suite()));
+        #[cfg(target_arch = "x86_64")]
+        super::x25519::speed_up(&mut provider);
+        Arc::new(provider)
+    }))
+}
+
+/// Whether session keys are derived with SHA-256, which processors accelerate, rather than SHA-384:
+/// a probe spends more time deriving keys than on anything else. Such suites are preferred if the
+/// target leaves the choice to us.
+const fn is_quick(suite: CipherSuite) -> bool {
+    matches!(
+        suite,
+        CipherSuite::TLS13_AES_128_GCM_SHA256
+            | CipherSuite::TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256
+            | CipherSuite::TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256
+    )
+}
+
+/// The system's authorities, or Mozilla's if the system has none; loaded once.
+pub(super) fn default_roots() -> Arc<RootCertStore> {
+    static ROOTS: OnceLock<Arc<RootCertStore>> = OnceLock::new();
+    let roots = ROOTS.get_or_init(|| {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        if roots.is_empty() {
+            roots.extend(webpki_roots::TLS_SERVER_ROOTS.iter().cloned());
+        }
+        Arc::new(roots)
+    });
+    Arc::clone(roots)
+}
