@@ -31,13 +31,9 @@ deny:
 
 # The benchmarks; see docs/performance.md.
 bench:
-    cargo bench --profile fast --bench compare
-    cargo bench --profile fast --bench protocols
+    benches/run.sh
     cargo bench --profile fast --bench registry
     cargo bench --profile fast --bench detection
-    cargo bench --profile fast --bench exposition
-    cargo bench --profile fast --bench load
-    cargo bench --profile fast --bench wheel
 
 # A thousand kills and a hundred power cuts; see docs/performance.md.
 crash:

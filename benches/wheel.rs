@@ -5,22 +5,27 @@
 //! cargo bench --profile fast --bench wheel [-- --quick]
 //! ```
 //!
-//! It prints a table, and the same figures as JSON on one line. An operation is one check that
-//! fires and is reinserted an interval later, shifted by a jitter of 5 %, as the scheduler does.
-//! The time covers the whole run, including ticks at which nothing fires. Memory is the growth of
-//! the process.
+//! An operation is one check that fires and is reinserted an interval later, shifted by a jitter of
+//! 5 %, as the scheduler does. The time covers the whole run, including ticks at which nothing fires.
+//! Memory is the growth of the process in the first round, before there is any to use again.
 
+#[path = "common/lib.rs"]
+mod common;
 #[expect(unused_imports, reason = "its own tests, which are not run here, need them")]
 #[path = "../src/scheduler/wheel.rs"]
 mod wheel;
 
-use std::{cmp::Reverse, collections::BinaryHeap, fs, io::Write as _};
+use std::{cmp::Reverse, collections::BinaryHeap};
 
 use tokio::time::Instant;
 
-use self::wheel::Wheel;
-
-type Failure = Box<dyn std::error::Error>;
+use self::{
+    common::{
+        Failure, figure, gauge,
+        report::{Goal, Report},
+    },
+    wheel::Wheel,
+};
 
 const ENTRIES: u32 = 1_000_000;
 
@@ -57,33 +62,23 @@ impl Dice {
 }
 
 fn main() -> Result<(), Failure> {
-    let rounds = if std::env::args().any(|argument| argument == "--quick") { 1 } else { 5 };
-    let mut wheels = Vec::new();
-    let mut heaps = Vec::new();
-    for _ in 0..rounds {
-        wheels.push(run_wheel()?);
-        heaps.push(run_heap()?);
-    }
-    let mut out = std::io::stdout().lock();
-    let mut json = serde_json::Map::new();
-    writeln!(out, "{ENTRIES} entries, {rounds} rounds: median (min to max)")?;
-    for (name, rounds) in [("wheel", &wheels), ("heap", &heaps)] {
-        let of = |figure: fn(&Figures) -> f64| rounds.iter().map(figure).collect::<Vec<_>>();
-        let figures = [
-            ("bytes", "B an entry", of(|f| f.bytes)),
-            ("insert", "ns to insert", of(|f| f.insert)),
-            ("fire", "ns to fire and insert again", of(|f| f.fire)),
-        ];
-        for (figure, unit, mut values) in figures {
-            values.sort_by(f64::total_cmp);
-            let (least, median, most) =
-                (values[0], values[values.len() / 2], values[values.len() - 1]);
-            writeln!(out, "{name:<6} {median:8.1} ({least:.1} to {most:.1}) {unit}")?;
-            json.insert(format!("{name}_{figure}"), serde_json::json!([least, median, most]));
+    let mut report = Report::default();
+    for round in 0..common::rounds() {
+        for (name, figures) in [("wheel", run_wheel()?), ("binary heap", run_heap()?)] {
+            let goal = |must, stretch| (name == "wheel").then_some(Goal::AtMost(must, stretch));
+            if round == 0 {
+                report.put(&format!("{name}: per entry"), "B", goal(16.0, 8.0), figures.bytes);
+            }
+            report.add(&format!("{name}: insert"), "ns", figures.insert);
+            report.put(
+                &format!("{name}: fire and reinsert"),
+                "ns",
+                goal(150.0, 80.0),
+                figures.fire,
+            );
         }
     }
-    writeln!(out, "{}", serde_json::Value::Object(json))?;
-    Ok(())
+    report.finish("due-queue")
 }
 
 fn run_wheel() -> Result<Figures, Failure> {
@@ -134,12 +129,11 @@ fn per_entry(start: Instant, count: u32) -> f64 {
     start.elapsed().as_secs_f64() * 1e9 / f64::from(count)
 }
 
-fn grown(before: u32) -> Result<f64, Failure> {
-    Ok(f64::from(resident()?.saturating_sub(before)) * 4096.0 / f64::from(ENTRIES))
+fn grown(before: u64) -> Result<f64, Failure> {
+    Ok(figure(resident()?.saturating_sub(before)) / f64::from(ENTRIES))
 }
 
-/// Resident memory of the process, in pages.
-fn resident() -> Result<u32, Failure> {
-    let text = fs::read_to_string("/proc/self/statm")?;
-    Ok(text.split(' ').nth(1).ok_or("no statm")?.parse()?)
+/// Resident memory of the process, in bytes.
+fn resident() -> Result<u64, Failure> {
+    Ok(gauge::memory(std::process::id())?.0)
 }

@@ -1,4 +1,4 @@
-//! The programs under comparison, each pinned to the CPU that the responder does not use.
+//! The programs under comparison.
 
 use std::{
     fmt::Write as _,
@@ -43,9 +43,22 @@ impl Drop for Arm {
     }
 }
 
-fn pinned(program: impl AsRef<std::ffi::OsStr>) -> Command {
+/// Where a program runs.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Cpus {
+    /// On the CPU that the responder does not use.
+    Own,
+    /// On that of the responder too.
+    Both,
+}
+
+fn on(cpus: Cpus, program: impl AsRef<std::ffi::OsStr>) -> Command {
+    let cpus = match cpus {
+        Cpus::Own => "0",
+        Cpus::Both => "0,1",
+    };
     let mut command = Command::new("taskset");
-    command.args(["-c", "0"]).arg(program).stdin(Stdio::null()).stdout(Stdio::null());
+    command.args(["-c", cpus]).arg(program).stdin(Stdio::null()).stdout(Stdio::null());
     command
 }
 
@@ -59,7 +72,7 @@ fn found(program: &str) -> Option<PathBuf> {
 
 /// Starts this program again, as the floor.
 pub(super) fn floor(floor: Floor) -> Result<Arm, Failure> {
-    let mut command = pinned(std::env::current_exe()?);
+    let mut command = on(Cpus::Own, std::env::current_exe()?);
     command.args(["--floor", floor.kind.as_str(), "--port", &floor.port.to_string()]);
     command.args(["--targets", &floor.targets.to_string()]);
     match floor.pace {
@@ -82,16 +95,16 @@ pub(super) struct Fleet {
 }
 
 /// The real rollcall binary, with one instance per check.
-pub(super) fn rollcall(fleet: Fleet, folder: &Path) -> Result<Arm, Failure> {
+pub(super) fn rollcall(fleet: Fleet, cpus: Cpus, folder: &Path) -> Result<Arm, Failure> {
     let config = folder.join("rollcall.yml");
     write_fleet(fleet, &config)?;
     let data = folder.join("data");
     if data.exists() {
         fs::remove_dir_all(&data)?;
     }
-    let mut command = pinned(env!("CARGO_BIN_EXE_rollcall"));
+    let mut command = on(cpus, env!("CARGO_BIN_EXE_rollcall"));
     command.arg("run").arg("--config").arg(&config).arg("--data-dir").arg(&data);
-    command.args(["--log-filter", "warn"]).stderr(Stdio::inherit());
+    command.args(["--log-filter", "error"]).stderr(Stdio::inherit());
     Ok(Arm { name: "rollcall", child: command.spawn()? })
 }
 
@@ -105,7 +118,7 @@ fn write_fleet(fleet: Fleet, path: &Path) -> Result<(), Failure> {
     let interval = interval.as_millis();
     let timeout = (interval * 4 / 5).min(2000);
     let fast = if interval < 1000 { ", allow_fast_interval: true" } else { "" };
-    let is_not_reusing = std::env::args().any(|argument| argument == "--new-sockets");
+    let is_not_reusing = super::has_flag("--new-sockets");
     let reuse = if is_not_reusing { "never" } else { "auto" };
     let mut file = std::io::BufWriter::new(fs::File::create(path)?);
     write!(
@@ -155,7 +168,7 @@ pub(super) fn haproxy(
     }
     let config = folder.join("haproxy.cfg");
     fs::write(&config, text)?;
-    let mut command = pinned(program);
+    let mut command = on(Cpus::Own, program);
     command.arg("-db").arg("-f").arg(&config).stderr(Stdio::null());
     Ok(Some(Arm { name: "HAProxy", child: command.spawn()? }))
 }
@@ -171,7 +184,7 @@ pub(super) fn blackbox(port: u16, folder: &Path) -> Result<Option<Arm>, Failure>
          \x20 http_2xx: { prober: http, timeout: 2s, http: { preferred_ip_protocol: ip4 } }\n\
          \x20 tcp_connect: { prober: tcp, timeout: 2s, tcp: { preferred_ip_protocol: ip4 } }\n",
     )?;
-    let mut command = pinned(program);
+    let mut command = on(Cpus::Own, program);
     command.arg(format!("--config.file={}", config.display()));
     command.arg(format!("--web.listen-address=127.0.0.1:{port}"));
     command.env("GOMAXPROCS", "1").stderr(Stdio::null());

@@ -18,6 +18,9 @@ use super::{Failure, Kind, Pace, target};
 /// The timer's epoll token; all others are probes.
 const TIMER: u64 = u64::MAX;
 
+/// Most probes in flight at a fixed rate, so that a floor that is behind does not run out of sockets.
+const MOST: usize = 256;
+
 const EXPECTED: &[u8] = b"HTTP/1.1 200 ";
 
 /// What the floor probes, and how often.
@@ -80,7 +83,7 @@ impl Engine {
             if self.wait()? {
                 rustix::io::read(&timer, &mut [0; 8])?;
                 let due = start.elapsed().as_micros() * u128::from(rate) / 1_000_000;
-                while u128::from(made) < due {
+                while u128::from(made) < due && self.under_way < MOST {
                     made += 1;
                     self.start()?;
                 }

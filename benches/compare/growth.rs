@@ -10,8 +10,7 @@ use std::{fs, path::Path, thread::sleep, time::Duration};
 use super::{
     Failure, Kind,
     arms::{self, Arm, Fleet},
-    figure,
-    gauge::{self, Cpu},
+    figure, gauge,
     report::{Goal, Report},
     responder::Responder,
 };
@@ -24,12 +23,8 @@ const FEW: u32 = 1000;
 const WINDOWS: usize = 5;
 const WINDOW: Duration = Duration::from_secs(10);
 
-pub(super) fn run(
-    many: u32,
-    responder: &Responder,
-    folder: &Path,
-    report: &mut Report,
-) -> Result<(), Failure> {
+pub(super) fn run(many: u32, responder: &Responder, folder: &Path) -> Result<Report, Failure> {
+    let mut report = Report::default();
     if many < 100 * FEW {
         return Err(format!("at least {} checks are needed", 100 * FEW).into());
     }
@@ -38,7 +33,7 @@ pub(super) fn run(
         let folder = folder.join(name);
         fs::create_dir_all(&folder)?;
         let fleet = Fleet { kind: Kind::Http, port: responder.port, checks, interval, api: 0 };
-        arms::rollcall(fleet, &folder)
+        arms::rollcall(fleet, arms::Cpus::Own, &folder)
     };
     let idle = start("idle", 1, Duration::from_secs(3600))?;
     let mut both = [start("few", FEW, interval(FEW))?, start("many", many, interval(many))?];
@@ -49,12 +44,12 @@ pub(super) fn run(
         sleep(WINDOW);
         let (now, counts) = (used(&both)?, asked(responder));
         let cost = |which: usize| {
-            let cpu = now[which].since(before.0[which]).process;
+            let cpu = now[which].saturating_sub(before.0[which]);
             cpu.as_secs_f64() * 1e6 / figure(counts[which] - before.1[which])
         };
-        report.add(&format!("growth: CPU a probe, {FEW} checks"), "us", cost(0));
-        report.add(&format!("growth: CPU a probe, {many} checks"), "us", cost(1));
-        report.aim("growth: CPU a probe, many / few", Goal::AtMost(1.2, 1.1), cost(1) / cost(0));
+        report.add(&format!("CPU per probe, {FEW} checks"), "µs", cost(0));
+        report.add(&format!("CPU per probe, {many} checks"), "µs", cost(1));
+        report.aim("CPU per probe, many / few", Goal::AtMost(1.2, 1.1), cost(1) / cost(0));
     }
     let empty = gauge::memory(idle.pid())?.0;
     let mut each = [0.0; 2];
@@ -62,14 +57,14 @@ pub(super) fn run(
         both[which].lives()?;
         let resident = gauge::memory(both[which].pid())?.0.saturating_sub(empty);
         each[which] = figure(resident) / f64::from(checks);
-        report.add(&format!("growth: resident a check, {checks} checks"), "B", each[which]);
+        report.add(&format!("resident per check, {checks} checks"), "B", each[which]);
     }
-    report.aim("growth: resident a check, many / few", Goal::AtMost(1.2, 1.1), each[1] / each[0]);
-    Ok(())
+    report.aim("resident per check, many / few", Goal::AtMost(1.2, 1.1), each[1] / each[0]);
+    Ok(report)
 }
 
-fn used(both: &[Arm; 2]) -> Result<[Cpu; 2], Failure> {
-    Ok([Cpu::read(both[0].pid())?, Cpu::read(both[1].pid())?])
+fn used(both: &[Arm; 2]) -> Result<[Duration; 2], Failure> {
+    Ok([gauge::cpu(both[0].pid())?, gauge::cpu(both[1].pid())?])
 }
 
 /// The probes of both daemons so far.

@@ -23,19 +23,19 @@
 //!   itself.
 //! - `million`: 1,000,000 checks a minute, for ten minutes ([`million`]).
 //! - `growth`: the cost of a check among a thousand and among a million, for five minutes
-//!   ([`growth`]). It has to be asked for.
+//!   ([`growth`]).
 //!
 //! With `--new-sockets`, rollcall opens a socket for each probe, as it does without `CAP_NET_ADMIN`.
 
 #![expect(clippy::print_stderr, reason = "a program for people")]
 
 mod arms;
+#[path = "../common/lib.rs"]
+mod common;
 mod driver;
 mod floor;
-mod gauge;
 mod growth;
 mod million;
-mod report;
 mod responder;
 mod target;
 
@@ -45,14 +45,15 @@ use tokio::time::Instant;
 
 use self::{
     arms::{Arm, Fleet, SERVERS},
+    common::{
+        Failure, figure, gauge, has_flag, option,
+        report::{self, Goal, Report},
+        wants,
+    },
     driver::Driver,
     floor::Floor,
-    gauge::Cpu,
-    report::{Goal, Report},
     responder::Responder,
 };
-
-type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 /// rollcall's tick, which the floor uses too.
 const TICK: Duration = Duration::from_millis(5);
@@ -98,17 +99,9 @@ enum Pace {
 /// What to measure.
 #[derive(Debug)]
 struct Plan {
-    only: Option<String>,
-    rounds: usize,
     warm_up: Duration,
     window: Duration,
     million: million::Size,
-}
-
-impl Plan {
-    fn wants(&self, part: &str) -> bool {
-        self.only.as_ref().is_none_or(|only| only.split(',').any(|name| name == part))
-    }
 }
 
 /// The cost of one run of an arm.
@@ -116,20 +109,14 @@ impl Plan {
 struct Cost {
     /// CPU time of the whole process, in microseconds per probe.
     process: f64,
-    /// CPU time of the probing threads, in microseconds per probe.
-    probing: f64,
     /// Probes a second.
     rate: f64,
 }
 
 fn main() -> Result<(), Failure> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let text = |name: &str| {
-        let at = arguments.iter().position(|argument| argument == name)?;
-        arguments.get(at + 1).cloned()
-    };
-    let number = |name: &str| text(name).and_then(|value| value.parse::<u32>().ok());
-    if let Some(kind) = text("--floor") {
+    let number = |name: &str| option(name).and_then(|value| value.parse::<u32>().ok());
+    if let Some(kind) = option("--floor") {
         let kind = Kind::ALL.into_iter().find(|known| known.as_str() == kind);
         let pace = match (number("--rate"), number("--tick"), number("--flights")) {
             (_, _, Some(flights)) => Pace::Saturated { flights: flights as usize },
@@ -148,10 +135,8 @@ fn main() -> Result<(), Failure> {
     if std::env::var_os(INSIDE).is_none() && inside(&arguments)? {
         return Ok(());
     }
-    let is_quick = arguments.iter().any(|argument| argument == "--quick");
+    let is_quick = has_flag("--quick");
     compare(&Plan {
-        only: text("--only"),
-        rounds: number("--rounds").map_or(if is_quick { 1 } else { 5 }, |n| n as usize),
         warm_up: Duration::from_secs(2),
         window: Duration::from_secs(if is_quick { 3 } else { 5 }),
         million: million::Size::new(number("--checks"), number("--seconds"), is_quick),
@@ -180,32 +165,33 @@ fn compare(plan: &Plan) -> Result<(), Failure> {
     let responder = Responder::start(1, plan.million.checks as usize)?;
     let mut report = Report::default();
     let bench = Bench { plan, responder: &responder, folder: folder.path() };
-    for round in 0..plan.rounds {
-        eprintln!("round {} of {}", round + 1, plan.rounds);
-        if plan.wants("paced") {
+    for round in 0..common::rounds() {
+        if wants("paced") {
             bench.paced(Kind::Http, round, &mut report)?;
             bench.paced(Kind::Tcp, round, &mut report)?;
         }
-        if plan.wants("saturated") {
+        if wants("saturated") {
             bench.saturated(round, &mut report)?;
         }
-        if plan.wants("kept") {
+        if wants("kept") {
             bench.paced(Kind::Kept, round, &mut report)?;
         }
-        if plan.wants("blackbox") {
+        if wants("blackbox") {
             bench.blackbox(round, &mut report)?;
         }
     }
-    if plan.wants("million") {
-        million::run(&plan.million, &responder, folder.path(), &mut report)?;
-    }
-    if plan.only.is_some() && plan.wants("growth") {
-        growth::run(plan.million.checks, &responder, folder.path(), &mut report)?;
-    }
-    match responder.malformed() {
-        0 => report.print(),
+    let finish = |report: Report, title| match responder.malformed() {
+        0 => report.finish(title),
         malformed => Err(format!("{malformed} requests were not the one to be asked").into()),
+    };
+    finish(report, if has_flag("--new-sockets") { "new-sockets" } else { "probes" })?;
+    if wants("million") {
+        finish(million::run(&plan.million, &responder, folder.path())?, "million")?;
     }
+    if wants("growth") {
+        finish(growth::run(plan.million.checks, &responder, folder.path())?, "growth")?;
+    }
+    Ok(())
 }
 
 struct Bench<'a> {
@@ -234,9 +220,8 @@ impl Bench<'_> {
             }
         }
         let (Some(bare), Some(ours)) = (bare, ours) else { return Err("an arm is missing".into()) };
-        report.add(&format!("{name}: floor"), "us", bare.process);
-        report.add(&format!("{name}: rollcall"), "us", ours.process);
-        report.add(&format!("{name}: rollcall, prober thread"), "us", ours.probing);
+        report.add(&format!("{name}: floor"), "µs", bare.process);
+        report.add(&format!("{name}: rollcall"), "µs", ours.process);
         report.add(&format!("{name}: rollcall, probes a second"), "", ours.rate);
         let (floor_goal, haproxy_goal) = match kind {
             Kind::Http => (Some(Goal::AtMost(1.25, 1.12)), Goal::AtMost(0.9, 0.8)),
@@ -244,9 +229,9 @@ impl Bench<'_> {
             Kind::Kept => (Some(Goal::AtMost(1.35, 1.2)), Goal::AtMost(1.0, 1.0)),
         };
         let to_floor = ours.process / bare.process;
-        report.put(&format!("{name}: rollcall / floor"), "x", floor_goal, to_floor);
+        report.put(&format!("{name}: rollcall / floor"), "×", floor_goal, to_floor);
         if let Some(haproxy) = haproxy {
-            report.add(&format!("{name}: HAProxy"), "us", haproxy.process);
+            report.add(&format!("{name}: HAProxy"), "µs", haproxy.process);
             report.add(&format!("{name}: HAProxy, checks a second"), "", haproxy.rate);
             let ratio = ours.process / haproxy.process;
             report.aim(&format!("{name}: rollcall / HAProxy"), haproxy_goal, ratio);
@@ -269,8 +254,8 @@ impl Bench<'_> {
             }
         }
         let (Some(bare), Some(ours)) = (bare, ours) else { return Err("an arm is missing".into()) };
-        report.add("saturated: floor", "us", bare.process);
-        report.add("saturated: rollcall", "us", ours.process);
+        report.add("saturated: floor", "µs", bare.process);
+        report.add("saturated: rollcall", "µs", ours.process);
         report.add("saturated: floor, probes a second", "", bare.rate);
         report.add("saturated: rollcall, probes a second", "", ours.rate);
         let goal = Goal::AtMost(1.30, 1.15);
@@ -295,23 +280,24 @@ impl Bench<'_> {
             let path = ["/-/healthy", &http, &tcp][which];
             let driver = Driver::start(PORT, path);
             std::thread::sleep(Duration::from_secs(1));
-            let (cpu, answers) = (Cpu::read(arm.pid())?, driver.answers());
+            let (cpu, answers) = (gauge::cpu(arm.pid())?, driver.answers());
             std::thread::sleep(self.plan.window);
-            let (used, answers) = (Cpu::read(arm.pid())?.since(cpu), driver.answers() - answers);
-            costs[which] = used.process.as_secs_f64() * 1e6 / figure(answers);
+            let (used, answers) =
+                (gauge::cpu(arm.pid())?.saturating_sub(cpu), driver.answers() - answers);
+            costs[which] = used.as_secs_f64() * 1e6 / figure(answers);
         }
         arm.lives()?;
         drop(arm);
         self.responder.spin(true);
         let [healthy, http, tcp] = costs;
-        report.add("blackbox: /-/healthy", "us", healthy);
+        report.add("blackbox: /-/healthy", "µs", healthy);
         for (kind, cost, goal) in [
             (Kind::Http, http, Goal::AtLeast(15.0, 18.0)),
             (Kind::Tcp, tcp, Goal::AtLeast(9.0, 15.0)),
         ] {
             let ours = self.measure(kind, &mut self.rollcall(kind, SERVERS, RATE)?)?;
             let name = kind.as_str();
-            report.add(&format!("blackbox: /probe, {name}"), "us", cost);
+            report.add(&format!("blackbox: /probe, {name}"), "µs", cost);
             let ratio = (cost - healthy) / ours.process;
             report.aim(&format!("blackbox / rollcall, {name}"), goal, ratio);
         }
@@ -325,7 +311,7 @@ impl Bench<'_> {
     fn rollcall(&self, kind: Kind, checks: u32, rate: u32) -> Result<Arm, Failure> {
         let interval = Duration::from_secs(1) * checks / rate;
         let port = self.responder.port;
-        arms::rollcall(Fleet { kind, port, checks, interval, api: 0 }, self.folder)
+        arms::rollcall(Fleet { kind, port, checks, interval, api: 0 }, arms::Cpus::Own, self.folder)
     }
 
     /// Measures the cost of an arm over the window, after the warm-up.
@@ -335,9 +321,9 @@ impl Bench<'_> {
             Kind::Tcp => gauge::connections(),
         };
         std::thread::sleep(self.plan.warm_up);
-        let (start, cpu, counted) = (Instant::now(), Cpu::read(arm.pid())?, count()?);
+        let (start, cpu, counted) = (Instant::now(), gauge::cpu(arm.pid())?, count()?);
         std::thread::sleep(self.plan.window);
-        let (used, counted) = (Cpu::read(arm.pid())?.since(cpu), count()? - counted);
+        let (used, counted) = (gauge::cpu(arm.pid())?.saturating_sub(cpu), count()? - counted);
         let elapsed = start.elapsed().as_secs_f64();
         arm.lives()?;
         let probes = figure(counted);
@@ -345,15 +331,6 @@ impl Bench<'_> {
         if rate < f64::from(RATE) * 0.75 {
             return Err(format!("only {rate:.0} {} probes a second", kind.as_str()).into());
         }
-        Ok(Cost {
-            process: used.process.as_secs_f64() * 1e6 / probes,
-            probing: used.probing.as_secs_f64() * 1e6 / probes,
-            rate,
-        })
+        Ok(Cost { process: used.as_secs_f64() * 1e6 / probes, rate })
     }
-}
-
-#[expect(clippy::cast_precision_loss, reason = "figures for people")]
-fn figure(count: u64) -> f64 {
-    count as f64
 }

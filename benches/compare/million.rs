@@ -9,7 +9,7 @@
 //! measures the effect of a full scrape.
 
 use std::{
-    io::{Read as _, Write as _},
+    io::Write as _,
     net::{SocketAddr, TcpStream},
     path::Path,
     time::Duration,
@@ -23,15 +23,22 @@ use rustix::{
 use tokio::time::Instant;
 
 use super::{
-    Failure, Kind, TICK,
+    Failure, Kind, Pace, TICK,
     arms::{self, Fleet},
+    common::account::Account,
     figure,
-    gauge::{self, Cpu},
+    floor::Floor,
+    gauge,
     report::{Goal, Report},
     responder::Responder,
+    target,
 };
 
 const INTERVAL: Duration = Duration::from_secs(60);
+
+/// One interval, plus time to start up.
+const WARM_UP: Duration = Duration::from_secs(70);
+
 const API: u16 = 18_500;
 
 /// The size of a run.
@@ -51,123 +58,82 @@ impl Size {
     }
 }
 
-/// What the daemon's metrics report.
-struct Account {
-    /// Probe starts by lateness: upper bounds in seconds, with cumulative counts.
-    lag: Vec<(f64, f64)>,
-    skipped: f64,
-    checks: f64,
-}
-
-pub(super) fn run(
-    size: &Size,
-    responder: &Responder,
-    folder: &Path,
-    report: &mut Report,
-) -> Result<(), Failure> {
+pub(super) fn run(size: &Size, responder: &Responder, folder: &Path) -> Result<Report, Failure> {
     let Size { checks, window } = *size;
-    let bare = bare_lateness(Duration::from_secs(5))?;
+    let bare = 1e3 * bare_lateness(Duration::from_secs(5))?;
+    let floor = floor_cores(checks, responder.port)?;
     let fleet =
         Fleet { kind: Kind::Http, port: responder.port, checks, interval: INTERVAL, api: API };
-    let began = Instant::now();
-    let mut arm = arms::rollcall(fleet, folder)?;
-    let first = loop {
-        if responder.by_target().iter().any(|count| *count > 0) {
-            break began.elapsed();
-        }
+    let empty = {
+        let arm = arms::rollcall(Fleet { checks: 0, ..fleet }, arms::Cpus::Both, folder)?;
+        std::thread::sleep(Duration::from_secs(1));
+        gauge::memory(arm.pid())?.0
+    };
+    let mut arm = arms::rollcall(fleet, arms::Cpus::Both, folder)?;
+    let (began, earlier) = (Instant::now(), responder.requests());
+    while responder.requests() == earlier {
         arm.lives()?;
         std::thread::sleep(Duration::from_millis(20));
-    };
-    // One interval, plus time to start up.
-    std::thread::sleep(INTERVAL + Duration::from_secs(10));
-    let before = (account()?, responder.by_target(), Cpu::read(arm.pid())?, Instant::now());
+    }
+    let first = began.elapsed();
+    std::thread::sleep(WARM_UP);
+    let before = (account()?, responder.by_target(), gauge::cpu(arm.pid())?, Instant::now());
     std::thread::sleep(window);
-    let used = Cpu::read(arm.pid())?.since(before.2);
+    let used = gauge::cpu(arm.pid())?.saturating_sub(before.2).as_secs_f64();
     let (counts, elapsed) = (responder.by_target(), before.3.elapsed());
-    let (account, memory) = (account()?, gauge::memory(arm.pid())?);
+    let (account, (resident, peak)) = (account()?.since(&before.0), gauge::memory(arm.pid())?);
     arm.lives()?;
     drop(arm);
     let asked: Vec<u32> = counts.iter().zip(&before.1).map(|(now, then)| now - then).collect();
     let total = figure(asked.iter().map(|count| u64::from(*count)).sum());
     let due = u32::try_from(elapsed.as_secs() / INTERVAL.as_secs())?;
     let wrong = asked.iter().filter(|count| count.abs_diff(due) > 1).count();
-    let late = quantile(&before.0.lag, &account.lag, 0.99);
-    let bound = (2.5 * bare).max(TICK.as_secs_f64());
-    report.add("million: checks", "", account.checks);
-    report.add("million: to the first probe", "s", first.as_secs_f64());
-    report.add("million: probes a second", "", total / elapsed.as_secs_f64());
-    let core = used.process.as_secs_f64() / elapsed.as_secs_f64();
-    report.put("million: cores", "", Some(Goal::AtMost(0.6, 0.45)), core);
-    report.add("million: CPU a probe", "us", used.process.as_secs_f64() * 1e6 / total);
-    let none = Some(Goal::AtMost(0.0, 0.0));
-    report.put("million: runs skipped", "", none, account.skipped - before.0.skipped);
-    report.put("million: checks asked too often or seldom", "", none, figure(wrong as u64));
-    report.add("million: lateness p99 of a bare timer", "ms", bare * 1e3);
-    let goal = Some(Goal::AtMost(bound * 1e3, 1.5 * bare * 1e3));
-    report.put("million: lateness p99", "ms", goal, late * 1e3);
-    let per_check = figure(memory.0) / f64::from(checks);
-    report.put("million: resident a check", "B", Some(Goal::AtMost(512.0, 300.0)), per_check);
-    let peak = figure(memory.1) / figure(memory.0);
-    report.aim("million: most ever / resident", Goal::AtMost(1.5, 1.5), peak);
-    Ok(())
+    let (mut report, none) = (Report::default(), Some(Goal::AtMost(0.0, 0.0)));
+    report.add("checks", "", account.checks);
+    report.add("time to the first probe", "s", first.as_secs_f64());
+    report.add("runs skipped while warming up", "", before.0.skipped);
+    report.add("measured for", "s", elapsed.as_secs_f64());
+    report.add("probes a second", "", total / elapsed.as_secs_f64());
+    report.add("CPU of the floor at that rate", "cores", floor);
+    report.put("CPU", "cores", Some(Goal::AtMost(0.6, 0.45)), used / elapsed.as_secs_f64());
+    report.add("CPU per probe", "µs", used * 1e6 / total);
+    report.put("runs skipped", "", none, account.skipped);
+    report.put("targets probed too often or too rarely", "", none, figure(wrong as u64));
+    report.add("lateness p99 of a bare timer", "ms", bare);
+    report.add("lateness p50", "ms", account.lateness(0.5));
+    let goal = Goal::AtMost((2.5 * bare).max(1e3 * TICK.as_secs_f64()), 1.5 * bare);
+    report.put("lateness p99", "ms", Some(goal), account.lateness(0.99));
+    let own: usize = (0..checks).map(|n| format!("i{n}{}", target::address(n)).len()).sum();
+    let each = |bytes| figure(bytes) / f64::from(checks);
+    report.add("resident memory of the process, per check", "B", each(resident));
+    let goal = Some(Goal::AtMost(512.0, 300.0));
+    report.put(
+        "the same without ids, addresses and an empty daemon",
+        "B",
+        goal,
+        each(resident - empty - own as u64),
+    );
+    report.add("peak / resident memory", "×", figure(peak) / figure(resident));
+    Ok(report)
+}
+
+/// The cores that the bare exchange takes for as many probes; more than one if it cannot keep up.
+fn floor_cores(checks: u32, port: u16) -> Result<f64, Failure> {
+    let rate = checks / u32::try_from(INTERVAL.as_secs())?;
+    let pace = Pace::Rate { rate, tick: TICK };
+    let before = gauge::connections()?;
+    let mut arm = arms::floor(Floor { kind: Kind::Http, port, targets: checks, pace })?;
+    std::thread::sleep(Duration::from_secs(10));
+    arm.lives()?;
+    let each = gauge::cpu(arm.pid())?.as_secs_f64() / figure(gauge::connections()? - before);
+    Ok(each * f64::from(rate))
 }
 
 /// Reads `/metrics`.
 fn account() -> Result<Account, Failure> {
     let mut stream = TcpStream::connect(SocketAddr::from(([127, 0, 0, 1], API)))?;
     stream.write_all(b"GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n")?;
-    let mut account = Account { lag: Vec::new(), skipped: 0.0, checks: 0.0 };
-    let mut rest = Vec::new();
-    let mut piece = vec![0; 1 << 20];
-    loop {
-        let read = stream.read(&mut piece)?;
-        rest.extend_from_slice(&piece[..read]);
-        let whole = rest.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
-        for line in rest[..whole].split(|byte| *byte == b'\n') {
-            account.take(line)?;
-        }
-        rest.drain(..whole);
-        if read == 0 {
-            return Ok(account);
-        }
-    }
-}
-
-impl Account {
-    fn take(&mut self, line: &[u8]) -> Result<(), Failure> {
-        if !line.starts_with(b"rollcall_scheduler_") {
-            return Ok(());
-        }
-        let line = std::str::from_utf8(line)?;
-        let (name, value) = line.rsplit_once(' ').ok_or("a sample without a value")?;
-        let value: f64 = value.parse()?;
-        if let Some(bound) = name.strip_prefix("rollcall_scheduler_lag_seconds_bucket{le=\"") {
-            let bound = bound.trim_end_matches("\"}");
-            let bound = if bound == "+Inf" { f64::INFINITY } else { bound.parse()? };
-            self.lag.push((bound, value));
-        } else if name.starts_with("rollcall_scheduler_skipped_runs_total") {
-            self.skipped += value;
-        } else if name == "rollcall_scheduler_queue_length" {
-            self.checks = value;
-        }
-        Ok(())
-    }
-}
-
-/// A quantile of the samples between two readings, interpolated linearly within a bucket.
-fn quantile(before: &[(f64, f64)], after: &[(f64, f64)], share: f64) -> f64 {
-    let counts: Vec<(f64, f64)> =
-        before.iter().zip(after).map(|((_, then), (bound, now))| (*bound, now - then)).collect();
-    let wanted = counts.last().map_or(0.0, |(_, all)| all * share);
-    let mut below = (0.0, 0.0);
-    for (bound, count) in counts {
-        if count >= wanted {
-            let within = (wanted - below.1) / (count - below.1).max(1.0);
-            return below.0 + (bound - below.0) * within;
-        }
-        below = (bound, count);
-    }
-    f64::NAN
+    Account::of(&std::io::read_to_string(stream)?)
 }
 
 /// The 99th percentile of the lateness of a loop that only waits for a 1 ms timer, for events that

@@ -127,7 +127,10 @@ fn serve(listener: &OwnedFd, cpu: usize, shared: &Shared) -> io::Result<()> {
             }
             let index = usize::try_from(event.data.u64()).unwrap_or(usize::MAX);
             let Some(slot) = connections.get_mut(index) else { continue };
-            let lives = slot.as_mut().is_some_and(|connection| connection.answer(shared));
+            let has_ended =
+                { event.flags }.intersects(epoll::EventFlags::HUP | epoll::EventFlags::RDHUP);
+            let lives =
+                !has_ended && slot.as_mut().is_some_and(|connection| connection.answer(shared));
             if !lives && slot.take().is_some() {
                 free.push(index);
             }
@@ -187,9 +190,8 @@ impl Connection {
                 None => _ = shared.malformed.fetch_add(1, Relaxed),
             }
             self.length = 0;
-            if net::send(&self.socket, ANSWER, net::SendFlags::NOSIGNAL).is_err() {
-                return false;
-            }
+            // The next request only comes after this answer, with an event of its own.
+            return net::send(&self.socket, ANSWER, net::SendFlags::NOSIGNAL).is_ok();
         }
     }
 }

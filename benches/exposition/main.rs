@@ -4,8 +4,8 @@
 //! cargo bench --profile fast --bench exposition [-- --quick]
 //! ```
 //!
-//! It prints a table, and the same figures as JSON on one line. Each measurement runs in its own
-//! process, in rotating order: it creates its data, scrapes once as a warm-up, then three times.
+//! Each measurement runs in its own process, in rotating order: it creates its data, scrapes once as a
+//! warm-up, then three times.
 //! CPU time is what the kernel reports for the thread (`/proc/thread-self/schedstat`). Extra memory
 //! is the peak resident set during the scrapes (`VmHWM`, reset beforehand) minus the resident set
 //! before them. rollcall's scrape discards each chunk, as it does after sending it; the crate's
@@ -14,6 +14,8 @@
 //! must appear in rollcall's text with the same labels and value, and these families must have no
 //! other samples.
 
+#[path = "../common/lib.rs"]
+mod common;
 mod compare;
 mod fleet;
 mod peer;
@@ -29,9 +31,13 @@ use rollcall::{
 };
 use serde_json::{Value, json};
 
-use self::peer::Peer;
-
-pub(crate) type Failure = Box<dyn std::error::Error + Send + Sync>;
+use self::{
+    common::{
+        Failure, figure, gauge,
+        report::{Goal, Report},
+    },
+    peer::Peer,
+};
 
 const SCRAPES: usize = 3;
 
@@ -44,13 +50,15 @@ fn main() -> Result<(), Failure> {
         let (arm, targets) = (&arguments[at + 1], arguments[at + 2].parse()?);
         return measure(arm, targets);
     }
-    let is_quick = arguments.iter().any(|argument| argument == "--quick");
-    let (targets, rounds) = if is_quick { (20_000, 1) } else { (100_000, 5) };
-    let samples = compare::run(5_000)?;
-    let mut out = std::io::stdout().lock();
-    writeln!(out, "{samples} samples of 5000 targets are the same on both sides\n")?;
-    let mut results: Vec<Vec<Value>> = ARMS.iter().map(|_| Vec::new()).collect();
-    for round in 0..rounds {
+    let targets = if common::has_flag("--quick") { 20_000 } else { 100_000 };
+    let mut report = Report::default();
+    report.add(
+        "samples of 5000 targets that are the same on both sides",
+        "",
+        figure(compare::run(5_000)? as u64),
+    );
+    for round in 0..common::rounds() {
+        let mut seconds = [0.0; ARMS.len()];
         for n in 0..ARMS.len() {
             // Rotates the order from round to round.
             let arm = (n + round) % ARMS.len();
@@ -60,10 +68,18 @@ fn main() -> Result<(), Failure> {
             if !output.status.success() {
                 return Err(String::from_utf8_lossy(&output.stderr).into_owned().into());
             }
-            results[arm].push(serde_json::from_slice(&output.stdout)?);
+            let [took, bytes, extra] = serde_json::from_slice(&output.stdout)?;
+            seconds[arm] = took;
+            let name = ARMS[arm];
+            report.add(&format!("{name}: CPU"), "ms", took * 1e3);
+            report.add(&format!("{name}: size"), "MB", bytes / 1e6);
+            let goal = name.starts_with("rollcall").then_some(Goal::AtMost(16.0, 16.0));
+            report.put(&format!("{name}: extra memory"), "MB", goal, extra / 1e6);
         }
+        report.aim("crate / rollcall", Goal::AtLeast(15.0, 30.0), seconds[2] / seconds[0]);
+        report.add("crate / rollcall, both with gzip", "×", seconds[3] / seconds[1]);
     }
-    report(&mut out, targets, &results)
+    report.finish("scrape")
 }
 
 /// Measures one arm; runs in a process of its own.
@@ -130,9 +146,9 @@ fn pack(text: &[u8]) -> Result<Vec<u8>, Failure> {
     Ok(gzip.finish()?)
 }
 
-/// Measures the cost of several scrapes.
+/// Measures the cost of a scrape: seconds, bytes of text and bytes of extra memory.
 fn scrapes(mut scrape: impl FnMut() -> Result<usize, Failure>) -> Result<Value, Failure> {
-    let before = memory("VmRSS:")?;
+    let (before, _) = gauge::memory(std::process::id())?;
     // Resets the peak to the current value.
     fs::write("/proc/self/clear_refs", "5")?;
     let bytes = scrape()?;
@@ -143,13 +159,8 @@ fn scrapes(mut scrape: impl FnMut() -> Result<usize, Failure>) -> Result<Value, 
         seconds.push(cpu()? - start);
     }
     seconds.sort_by(f64::total_cmp);
-    let extra = memory("VmHWM:")? - before;
-    Ok(json!({
-        "seconds": seconds[SCRAPES / 2],
-        "bytes": bytes,
-        "extra_mb": extra / 1024.0,
-        "held_mb": before / 1024.0,
-    }))
+    let (_, peak) = gauge::memory(std::process::id())?;
+    Ok(json!([seconds[SCRAPES / 2], bytes, peak.saturating_sub(before)]))
 }
 
 /// CPU time of this thread so far, in seconds.
@@ -157,62 +168,4 @@ fn cpu() -> Result<f64, Failure> {
     let stat = fs::read_to_string("/proc/thread-self/schedstat")?;
     let nanos: f64 = stat.split(' ').next().ok_or("no schedstat")?.parse()?;
     Ok(nanos / 1e9)
-}
-
-/// A value from the kernel's memory statistics of this process, in KiB.
-fn memory(line: &str) -> Result<f64, Failure> {
-    let status = fs::read_to_string("/proc/self/status")?;
-    let value = status.lines().find_map(|held| held.strip_prefix(line)).ok_or("no such line")?;
-    Ok(value.trim().trim_end_matches(" kB").parse()?)
-}
-
-fn report(
-    out: &mut impl std::io::Write,
-    targets: usize,
-    results: &[Vec<Value>],
-) -> Result<(), Failure> {
-    let spread = |arm: usize, figure: &str| {
-        let mut values: Vec<f64> =
-            results[arm].iter().filter_map(|round| round[figure].as_f64()).collect();
-        values.sort_by(f64::total_cmp);
-        [values[0], values[values.len() / 2], values[values.len() - 1]]
-    };
-    writeln!(
-        out,
-        "a scrape of {targets} targets, {} rounds: median (min to max)",
-        results[0].len()
-    )?;
-    let mut json = serde_json::Map::new();
-    for (arm, name) in ARMS.iter().enumerate() {
-        let [least, median, most] = spread(arm, "seconds").map(|seconds| seconds * 1e3);
-        let [_, extra, _] = spread(arm, "extra_mb");
-        let [_, held, _] = spread(arm, "held_mb");
-        let [_, bytes, _] = spread(arm, "bytes");
-        writeln!(
-            out,
-            "{name:<14} {median:8.1} ms CPU ({least:.1} to {most:.1}), {:.1} MB, extra memory \
-             {extra:.1} MB over {held:.0} MB",
-            bytes / 1e6,
-        )?;
-        json.insert((*name).to_owned(), json!(results[arm]));
-    }
-    for (ours, theirs) in [(0, 2), (1, 3)] {
-        let mut ratios: Vec<f64> = results[theirs]
-            .iter()
-            .zip(&results[ours])
-            .filter_map(|(t, o)| Some(t["seconds"].as_f64()? / o["seconds"].as_f64()?))
-            .collect();
-        ratios.sort_by(f64::total_cmp);
-        writeln!(
-            out,
-            "{} to {}: {:.1} x ({:.1} to {:.1})",
-            ARMS[theirs],
-            ARMS[ours],
-            ratios[ratios.len() / 2],
-            ratios[0],
-            ratios[ratios.len() - 1],
-        )?;
-    }
-    writeln!(out, "{}", Value::Object(json))?;
-    Ok(())
 }

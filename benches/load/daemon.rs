@@ -10,11 +10,14 @@ use std::{
     time::Duration,
 };
 
-use crate::{Failure, client};
+use crate::{
+    Failure, client,
+    common::{account::Account, gauge},
+};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
-const TARGETS_OF_A_SERVICE: usize = 100;
+pub(crate) const TARGETS_OF_A_SERVICE: usize = 100;
 
 const HEAD: &str = "\
 listen: { http: \"127.0.0.1:0\", grpc: \"127.0.0.1:0\", dns: off }
@@ -96,69 +99,16 @@ impl Daemon {
         client::get(self.address, "/metrics", headers).await
     }
 
-    /// How late probes were while `work` ran.
-    pub(crate) async fn lag_while(&self, work: impl Future<Output = ()>) -> Result<Lag, Failure> {
-        let before = self.lag().await?;
+    /// How the schedule was kept while `work` ran.
+    pub(crate) async fn account(&self, work: impl Future<Output = ()>) -> Result<Account, Failure> {
+        let read = async || Account::of(&String::from_utf8(self.scrape("").await?)?);
+        let before = read().await?;
         work.await;
-        Ok(self.lag().await?.since(&before))
+        Ok(read().await?.since(&before))
     }
 
-    async fn lag(&self) -> Result<Lag, Failure> {
-        let text = String::from_utf8(self.scrape("").await?)?;
-        let buckets = text
-            .lines()
-            .filter_map(|line| line.strip_prefix("rollcall_scheduler_lag_seconds_bucket{le=\""));
-        let read = |bucket: &str| {
-            let (bound, count) = bucket.split_once("\"} ")?;
-            Some((bound.parse().ok()?, count.parse().ok()?))
-        };
-        Ok(Lag(buckets.filter_map(read).collect()))
-    }
-
-    /// Number of skipped runs so far, for any reason.
-    pub(crate) async fn skipped(&self) -> Result<f64, Failure> {
-        let text = String::from_utf8(self.scrape("").await?)?;
-        let lines =
-            text.lines().filter(|l| l.starts_with("rollcall_scheduler_skipped_runs_total{"));
-        Ok(lines.filter_map(|line| line.rsplit_once(' ')?.1.parse::<f64>().ok()).sum())
-    }
-
-    /// CPU time of all threads so far, in seconds.
-    pub(crate) fn cpu(&self) -> Result<f64, Failure> {
-        let mut cpu = 0.0;
-        for task in fs::read_dir(format!("/proc/{}/task", self.child.id()))? {
-            let stat = fs::read_to_string(task?.path().join("schedstat"))?;
-            let nanos = stat.split_ascii_whitespace().next().ok_or("schedstat is empty")?;
-            cpu += nanos.parse::<f64>()? / 1e9;
-        }
-        Ok(cpu)
-    }
-}
-
-/// Probes by lateness: upper bounds in seconds, with cumulative counts.
-pub(crate) struct Lag(Vec<(f64, f64)>);
-
-impl Lag {
-    fn since(self, before: &Self) -> Self {
-        let pairs = self.0.into_iter().zip(&before.0);
-        Self(pairs.map(|((bound, now), (_, then))| (bound, now - then)).collect())
-    }
-
-    pub(crate) fn count(&self) -> f64 {
-        self.0.last().map_or(0.0, |(_, count)| *count)
-    }
-
-    /// A quantile of the lateness, in seconds.
-    pub(crate) fn quantile(&self, share: f64) -> f64 {
-        let rank = self.count() * share;
-        let (mut below, mut within) = (0.0, 0.0);
-        for (bound, count) in &self.0 {
-            if *count >= rank {
-                let part = if *count > within { (rank - within) / (count - within) } else { 1.0 };
-                return if bound.is_finite() { below + (bound - below) * part } else { below };
-            }
-            (below, within) = (*bound, *count);
-        }
-        below
+    /// Its current and its peak resident memory, in bytes.
+    pub(crate) fn memory(&self) -> Result<(u64, u64), Failure> {
+        gauge::memory(self.child.id())
     }
 }

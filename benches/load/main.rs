@@ -5,9 +5,8 @@
 //! cargo bench --profile fast --bench load [-- [--quick] [--only start,api,blackhole]]
 //! ```
 //!
-//! It prints a table, and the same figures as JSON on one line. Lateness is what the daemon itself
-//! reports over a window, `rollcall_scheduler_lag_seconds`, interpolated within a histogram bucket.
-//! Each window ends with the scrape that reads it.
+//! Lateness is what the daemon itself reports over a window, `rollcall_scheduler_lag_seconds`,
+//! interpolated within a histogram bucket. Each window ends with the scrape that reads it.
 //!
 //! - `start`: from the start of the process to the first probe, and from there until each of
 //!   100,000 checks has been probed once, with an interval of 20 s.
@@ -18,25 +17,29 @@
 //!   the other targets are probed.
 
 mod client;
+#[path = "../common/lib.rs"]
+mod common;
 mod daemon;
 mod responder;
 mod wall;
 
 use std::{io::Write as _, time::Duration};
 
-use serde_json::{Map, Value, json};
 use tokio::{
     task::JoinSet,
     time::{Instant, sleep},
 };
 
 use self::{
-    daemon::{Daemon, Lag},
+    common::{
+        Failure, figure, has_flag,
+        report::{Goal, Report},
+        wants,
+    },
+    daemon::Daemon,
     responder::Responder,
     wall::Wall,
 };
-
-pub(crate) type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 const CLIENTS: usize = 100;
 
@@ -55,7 +58,7 @@ struct Plan {
 const WHOLE: Plan = Plan {
     checks: 100_000,
     interval: Duration::from_secs(20),
-    window: Duration::from_secs(20),
+    window: Duration::from_secs(10),
     few: 20_000,
 };
 
@@ -66,43 +69,20 @@ const QUICK: Plan = Plan {
     few: 5_000,
 };
 
-/// The results so far.
-struct Report(Map<String, Value>);
-
-impl Report {
-    fn say(&mut self, name: &str, value: f64, unit: &str) -> Result<(), Failure> {
-        writeln!(std::io::stdout().lock(), "{name:<64} {value:10.2} {unit}")?;
-        self.0.insert(name.to_owned(), json!(value));
-        Ok(())
-    }
-
-    fn lag(&mut self, name: &str, lag: &Lag) -> Result<(), Failure> {
-        self.say(&format!("{name}: lateness p50"), lag.quantile(0.5) * 1e3, "ms")?;
-        self.say(&format!("{name}: lateness p99"), lag.quantile(0.99) * 1e3, "ms")?;
-        self.say(&format!("{name}: probes"), lag.count(), "")
-    }
-}
-
 fn main() -> Result<(), Failure> {
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let plan = if arguments.iter().any(|argument| argument == "--quick") { QUICK } else { WHOLE };
-    let only = arguments.iter().position(|argument| argument == "--only");
-    let only = only.and_then(|at| arguments.get(at + 1)).map_or("", String::as_str);
-    let wanted = |what: &str| only.is_empty() || only.split(',').any(|one| one == what);
+    let plan = if has_flag("--quick") { QUICK } else { WHOLE };
     raise_limit_of_files();
-    let mut report = Report(Map::new());
+    let mut report = Report::default();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(async {
-        if wanted("start") || wanted("api") {
-            many(plan, &mut report, wanted("api")).await?;
+    for _ in 0..common::rounds() {
+        if wants("start") || wants("api") {
+            runtime.block_on(many(plan, &mut report, wants("api")))?;
         }
-        if wanted("blackhole") {
-            blackhole(plan, &mut report).await?;
+        if wants("blackhole") {
+            runtime.block_on(blackhole(plan, &mut report))?;
         }
-        Ok::<_, Failure>(())
-    })?;
-    writeln!(std::io::stdout().lock(), "{}", Value::Object(report.0))?;
-    Ok(())
+    }
+    report.finish("load")
 }
 
 /// Measures the start of a daemon with very many checks, and their lateness while the API is in
@@ -115,40 +95,60 @@ async fn many(plan: Plan, report: &mut Report, with_api: bool) -> Result<(), Fai
     let started = Instant::now();
     let daemon = Daemon::start(&config)?;
     let first = responder.first(Duration::from_secs(60)).await?;
-    report.say("start: to the first probe", (first - started).as_secs_f64() * 1e3, "ms")?;
+    let goal = Some(Goal::AtMost(1.0, 1.0));
+    report.put("start: time to the first probe", "s", goal, (first - started).as_secs_f64());
     let all = responder.all(plan.checks, first + plan.interval * 3).await?;
-    report.say("start: until all are asked", (all - first).as_secs_f64(), "s")?;
-    report.say("start: one interval", plan.interval.as_secs_f64(), "s")?;
-    if !with_api {
-        return Ok(());
+    report.add(
+        "start: from there until all are probed",
+        "intervals",
+        (all - first).div_duration_f64(plan.interval),
+    );
+    // Until the last results are published.
+    sleep(Duration::from_secs(3)).await;
+    let (resident, peak) = daemon.memory()?;
+    report.add("start: resident memory", "MB", figure(resident) / 1e6);
+    report.aim(
+        "start: peak / resident memory",
+        Goal::AtMost(1.5, 1.5),
+        figure(peak) / figure(resident),
+    );
+    if with_api { busy(&daemon, plan, report).await } else { Ok(()) }
+}
+
+/// Measures lateness while the API is idle, scraped, and queried by many clients.
+async fn busy(daemon: &Daemon, plan: Plan, report: &mut Report) -> Result<(), Failure> {
+    let quiet = daemon.account(sleep(plan.window)).await?;
+    report.add("quiet: lateness p99", "ms", quiet.lateness(0.99));
+    let mut skipped = quiet.skipped;
+    let gzip = "Accept-Encoding: gzip\r\n";
+    for (name, accept) in
+        [("scraped", Some("")), ("scraped with gzip", Some(gzip)), ("100 clients", None)]
+    {
+        let mut answers = 0;
+        let work = async {
+            answers = match accept {
+                Some(accept) => scrape(daemon, plan, accept).await,
+                None => hammer(daemon, plan).await,
+            };
+        };
+        let account = daemon.account(work).await?;
+        let rate = f64::from(answers) / plan.window.as_secs_f64();
+        report.add(&format!("{name}: responses a second"), "", rate);
+        let ratio = account.lateness(0.99) / quiet.lateness(0.99);
+        report.aim(&format!("{name}: lateness p99 / quiet"), Goal::AtMost(2.0, 1.2), ratio);
+        skipped += account.skipped;
     }
-    let lag = daemon.lag_while(sleep(plan.window)).await?;
-    report.lag("quiet", &lag)?;
-    for (name, accept) in [("identity", ""), ("gzip", "Accept-Encoding: gzip\r\n")] {
-        let mut scrapes = 0_u32;
-        let cpu = daemon.cpu()?;
-        let lag = daemon
-            .lag_while(async {
-                let end = Instant::now() + plan.window;
-                while Instant::now() < end && daemon.scrape(accept).await.is_ok() {
-                    scrapes += 1;
-                }
-            })
-            .await?;
-        report.lag(&format!("scraped without a pause, {name}"), &lag)?;
-        report.say(&format!("scrapes, {name}"), f64::from(scrapes), "")?;
-        let spent = (daemon.cpu()? - cpu) / plan.window.as_secs_f64();
-        report.say(&format!("CPU of the daemon meanwhile, {name}"), spent, "cores")?;
+    report.add("runs skipped meanwhile", "", skipped);
+    Ok(())
+}
+
+/// Scrapes without a pause. Returns the number of responses.
+async fn scrape(daemon: &Daemon, plan: Plan, accept: &str) -> u32 {
+    let (mut scrapes, end) = (0, Instant::now() + plan.window);
+    while Instant::now() < end && daemon.scrape(accept).await.is_ok() {
+        scrapes += 1;
     }
-    let mut answers = 0;
-    let lag = daemon
-        .lag_while(async {
-            answers = hammer(&daemon, plan).await;
-        })
-        .await?;
-    report.lag("hammered by 100 clients", &lag)?;
-    report.say("answers a second", f64::from(answers) / plan.window.as_secs_f64(), "")?;
-    report.say("runs left out", daemon.skipped().await?, "")
+    scrapes
 }
 
 /// Lets clients query services without a pause. Returns the number of responses.
@@ -157,7 +157,10 @@ async fn hammer(daemon: &Daemon, plan: Plan) -> u32 {
     let end = Instant::now() + plan.window;
     for n in 0..CLIENTS {
         let address = daemon.address;
-        let path = format!("/v1/health/service/{}?passing", daemon::service(n % plan.few));
+        let path = format!(
+            "/v1/health/service/{}?passing",
+            daemon::service(n * daemon::TARGETS_OF_A_SERVICE)
+        );
         clients.spawn(async move { client::ask_until(address, &path, end).await.unwrap_or(0) });
     }
     clients.join_all().await.into_iter().sum()
@@ -181,20 +184,20 @@ async fn blackhole(plan: Plan, report: &mut Report) -> Result<(), Failure> {
     let daemon = Daemon::start(&daemon::config(addresses, responder.port, times))?;
     let first = responder.first(Duration::from_secs(60)).await?;
     responder.all(plan.few - dark, first + Duration::from_secs(20)).await?;
-    let lag = daemon.lag_while(sleep(plan.window)).await?;
-    report.lag("all well", &lag)?;
-    let skipped = daemon.skipped().await?;
+    let before = daemon.account(sleep(plan.window)).await?.lateness(0.99);
+    report.add("blackhole: lateness p99 before", "ms", before);
     wall.swallow(DARK)?;
     // Past the first timeouts and their confirming probes.
     sleep(Duration::from_secs(6)).await;
-    let asked = responder.requests();
-    let lag = daemon.lag_while(sleep(plan.window)).await?;
-    report.lag("30 % cut off", &lag)?;
-    let due = f64::from(u32::try_from(plan.few - dark)?) * plan.window.as_secs_f64()
-        / times.0.as_secs_f64();
-    let share = f64::from(u32::try_from(responder.requests() - asked)?) / due;
-    report.say("those that are well: probes made of those due", share * 100.0, "%")?;
-    report.say("runs left out", daemon.skipped().await? - skipped, "")
+    let (asked, began) = (responder.requests(), Instant::now());
+    let account = daemon.account(sleep(plan.window)).await?;
+    let goal = Some(Goal::AtMost(5.0, 1.0));
+    report.put("blackhole: lateness p99 moves by", "ms", goal, account.lateness(0.99) - before);
+    let due = figure((plan.few - dark) as u64) * began.elapsed().div_duration_f64(times.0);
+    let share = figure(responder.requests() - asked) / due;
+    report.add("blackhole: probes of healthy targets, of those due", "%", share * 100.0);
+    report.add("blackhole: runs skipped", "", account.skipped);
+    Ok(())
 }
 
 /// Raises the open-files limit as far as possible.

@@ -7,10 +7,13 @@ use std::{
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
     thread,
-    time::Duration,
 };
 
-use super::{Failure, Plan, responder::Responder};
+use super::{
+    Failure, Plan,
+    common::{figure, gauge::cpu},
+    responder::Responder,
+};
 
 /// Number of loopback addresses to probe, enough not to run out of ports.
 pub(crate) const ADDRESSES: u8 = 50;
@@ -26,15 +29,6 @@ pub(crate) enum Arm {
     HttpsFull,
     HttpsResumed,
     HttpKept,
-}
-
-/// The cost of one run of an arm.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Cost {
-    /// CPU time of the whole process, in microseconds per probe.
-    pub(crate) cpu: f64,
-    /// Probes a second.
-    pub(crate) rate: f64,
 }
 
 /// A running process; killed when dropped.
@@ -82,13 +76,14 @@ impl Arm {
         matches!(self, Self::GrpcKept | Self::HttpKept | Self::BareKept)
     }
 
+    /// CPU time of the whole process, in microseconds per probe.
     pub(crate) fn measure(
         self,
         responder: &Responder,
         rate: u32,
         folder: &Path,
         plan: Plan,
-    ) -> Result<Cost, Failure> {
+    ) -> Result<f64, Failure> {
         let mut running = self.start(responder.port, rate, folder)?;
         thread::sleep(plan.warm_up);
         let pid = running.0.id();
@@ -113,7 +108,7 @@ impl Arm {
         if (self == Self::HttpsResumed) != (resumed > probes * 0.98) {
             return Err(format!("{}: {resumed} resumed of {probes}", self.name()).into());
         }
-        Ok(Cost { cpu: cpu.as_secs_f64() * 1e6 / probes, rate: probes / plan.window.as_secs_f64() })
+        Ok(cpu.as_secs_f64() * 1e6 / probes)
     }
 
     fn start(self, port: u16, rate: u32, folder: &Path) -> Result<Running, Failure> {
@@ -145,27 +140,11 @@ impl Arm {
     }
 }
 
-#[expect(clippy::cast_precision_loss, reason = "figures for people")]
-fn figure(count: u64) -> f64 {
-    count as f64
-}
-
 /// Runs a program on the CPU that the responder does not use.
 fn pinned(program: &Path) -> Command {
     let mut command = Command::new("taskset");
     command.args(["-c", "0"]).arg(program).stdin(Stdio::null()).stdout(Stdio::null());
     command
-}
-
-/// Sums the threads' time on a CPU: the first field of `schedstat`, in nanoseconds.
-fn cpu(pid: u32) -> Result<Duration, Failure> {
-    let mut sum = Duration::ZERO;
-    for task in fs::read_dir(format!("/proc/{pid}/task"))? {
-        let stat = fs::read_to_string(task?.path().join("schedstat"))?;
-        let nanos = stat.split_ascii_whitespace().next().ok_or("schedstat is empty")?;
-        sum += Duration::from_nanos(nanos.parse()?);
-    }
-    Ok(sum)
 }
 
 fn write_config(folder: &Path, check: &str, port: u16, rate: u32) -> Result<PathBuf, Failure> {

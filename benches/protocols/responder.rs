@@ -21,6 +21,7 @@ use tokio::{
     task::JoinSet,
 };
 use tokio_rustls::TlsAcceptor;
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{
     Failure,
@@ -69,10 +70,11 @@ enum Speech {
     Http,
 }
 
-/// The responder of one group of arms; runs until the process exits.
+/// The responder of one group of arms; runs until it is dropped.
 pub(crate) struct Responder {
     pub(crate) port: u16,
     counters: Arc<Counters>,
+    _stop: DropGuard,
 }
 
 impl Responder {
@@ -93,8 +95,10 @@ impl Responder {
         }
         drop(inside);
         let shared = Arc::clone(&counters);
-        thread::spawn(move || runtime.block_on(serve(listeners, speech, shared)));
-        Ok(Self { port, counters })
+        let stop = CancellationToken::new();
+        let serving = stop.clone().run_until_cancelled_owned(serve(listeners, speech, shared));
+        thread::spawn(move || runtime.block_on(serving));
+        Ok(Self { port, counters, _stop: stop.drop_guard() })
     }
 
     pub(crate) fn counted(&self) -> Counted {

@@ -6,7 +6,7 @@
 //! cargo bench --bench registry -- --against PATH    # registrations compared with another build
 //! ```
 //!
-//! It prints a table, and the same figures as JSON on one line. The load comes from this
+//! It prints a table, and writes `target/bench/registry.json`. The load comes from this
 //! process, over persistent connections. It shares the machine with the server, so throughput
 //! is what both achieve together; the server's own cost is its CPU time.
 //!
@@ -17,6 +17,7 @@
 //! - `restart`: 100,000 instances of 1,000 services with an HTTP check each, every 20 seconds; killed
 //!   and restarted. This process answers the probes. Memory is read before and after each check has
 //!   been probed twice.
+//! - `memory`, which has to be asked for: the memory of a million such instances.
 //! - `read`: `GET /v1/health/service/NAME?passing` with 100 instances, from 64 connections; as plain
 //!   text, and compressed, as Go's HTTP client and Python's `requests` ask for unless told otherwise.
 //! - `wake`: blocking queries on one service, and one change to it. Times start when the change is
@@ -24,14 +25,17 @@
 //! - `expire`: 100,000 TTL checks, each without a heartbeat for 30 seconds. Needs `CAP_SYS_NICE`.
 
 mod client;
+#[path = "../common/lib.rs"]
+mod common;
 mod expire;
+mod memory;
 mod process;
 #[path = "../load/responder.rs"]
 #[expect(dead_code, reason = "other benchmarks need more of it")]
 mod responder;
 mod write;
 
-use std::{fs, io::Write as _, net::Ipv4Addr, path::PathBuf, time::Duration};
+use std::{fs, net::Ipv4Addr, path::PathBuf, time::Duration};
 
 use futures_util::future::try_join_all;
 use tokio::{
@@ -41,11 +45,10 @@ use tokio::{
 
 use self::{
     client::{Client, Coding, get, request},
+    common::{Failure, report::Report, wants},
     process::Process,
     responder::Responder,
 };
-
-type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 const CONNECTIONS: u32 = 64;
 
@@ -61,49 +64,9 @@ struct Plan {
     watchers: u32,
 }
 
-/// A measured quantity with its unit.
-struct Figure {
-    name: String,
-    unit: &'static str,
-    values: Vec<f64>,
-}
-
-#[derive(Default)]
-struct Report(Vec<Figure>);
-
-impl Report {
-    fn add(&mut self, name: &str, unit: &'static str, value: f64) {
-        match self.0.iter_mut().find(|figure| figure.name == name) {
-            Some(figure) => figure.values.push(value),
-            None => self.0.push(Figure { name: name.to_owned(), unit, values: vec![value] }),
-        }
-    }
-
-    fn print(mut self) -> Result<(), Failure> {
-        let out = &mut std::io::stdout().lock();
-        writeln!(out, "{:58} {:>12} {:>10} {:>24}", "", "median", "", "min to max")?;
-        let mut json = serde_json::Map::new();
-        for Figure { name, unit, values } in &mut self.0 {
-            values.sort_by(f64::total_cmp);
-            let (low, high) = (values[0], values[values.len() - 1]);
-            let median = values[values.len() / 2];
-            writeln!(out, "{name:58} {median:>12.2} {unit:10} {low:>12.2} to {high:.2}")?;
-            let figure = serde_json::json!({ "unit": unit, "median": median, "all": values });
-            json.insert(name.clone(), figure);
-        }
-        writeln!(out, "{}", serde_json::Value::Object(json))?;
-        Ok(())
-    }
-}
-
 fn main() -> Result<(), Failure> {
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let quick = arguments.iter().any(|argument| argument == "--quick");
-    let value = |option: &str| {
-        let at = arguments.iter().position(|argument| argument == option)?;
-        arguments.get(at + 1).map(String::as_str)
-    };
-    let only = value("--only").unwrap_or_default();
+    let quick = common::has_flag("--quick");
+    let is_named = |part| common::option("--only").is_some() && wants(part);
     let plan = Plan {
         rounds: if quick { 1 } else { 3 },
         window: Duration::from_secs(if quick { 2 } else { 5 }),
@@ -114,24 +77,26 @@ fn main() -> Result<(), Failure> {
     let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
         let mut report = Report::default();
-        if let Some(other) = value("--against") {
-            write::builds(plan, other, &mut report).await?;
-            return report.print();
+        if let Some(other) = common::option("--against") {
+            write::builds(plan, &other, &mut report).await?;
+            return report.finish("registry");
         }
-        let wanted = |what: &str| only.is_empty() || only.split(',').any(|one| one == what);
-        if wanted("write") {
+        if is_named("memory") {
+            memory::run(10 * plan.instances).await?.finish("registered")?;
+        }
+        if wants("write") {
             write::write(plan, &mut report).await?;
         }
-        if only.split(',').any(|one| one == "share") {
+        if is_named("share") {
             write::share(plan, &mut report).await?;
         }
-        if wanted("restart") {
+        if wants("restart") {
             restart(plan, &mut report).await?;
         }
-        if wanted("read") {
+        if wants("read") {
             read(plan, &mut report).await?;
         }
-        if wanted("wake") {
+        if wants("wake") {
             for coding in [Coding::Plain, Coding::Gzip] {
                 wake((plan.watchers, 10), coding, &mut report).await?;
                 for instances in [10, 100] {
@@ -139,10 +104,10 @@ fn main() -> Result<(), Failure> {
                 }
             }
         }
-        if wanted("expire") {
+        if wants("expire") {
             expire::expire(plan, &mut report).await?;
         }
-        report.print()
+        report.finish("registry")
     })
 }
 
@@ -222,7 +187,7 @@ async fn restart(plan: Plan, report: &mut Report) -> Result<(), Failure> {
     let each =
         |resident: u64| resident.saturating_sub(empty) as f64 / f64::from(plan.instances) / 1024.0;
     report.add("resident, nothing registered", "MiB", mebibytes(empty));
-    fill(&rollcall, plan.instances, target.port).await?;
+    fill(&rollcall, plan.instances, (target.port, "20s")).await?;
     // Gives the server time to free memory that it only needed for the registrations.
     sleep(Duration::from_secs(2)).await;
     let name = "resident an instance with its check, registered";
@@ -270,13 +235,17 @@ async fn probe_twice(target: &Responder, instances: u32) -> Result<(), Failure> 
 }
 
 /// Registers `instances` instances, a hundred per service.
-async fn fill(rollcall: &Process, instances: u32, port: u16) -> Result<(), Failure> {
+async fn fill(
+    rollcall: &Process,
+    instances: u32,
+    (port, interval): (u16, &str),
+) -> Result<(), Failure> {
     let writer = async |connection: u32| {
         let mut client = Client::connect(rollcall.address).await?;
         for number in (0..instances).filter(|number| number % CONNECTIONS == connection) {
             let name = format!("svc-{}", number / 100);
             let id = format!("{name}-{}", number % 100);
-            let check = probed(number, port, "20s");
+            let check = probed(number, port, interval);
             client.demand(&registration(&name, &id, number, &check)).await?;
         }
         Ok::<(), Failure>(())
