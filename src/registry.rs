@@ -3,7 +3,7 @@
 //! The set of checks changes only here. [`Registry::replace`] takes the complete list of configured
 //! instances; the differences go to the scheduler as [`Order`]s, and unchanged checks are left
 //! alone. Readers (the API, metrics) share the same [`Check`]s that the prober threads write into,
-//! so reading never waits for probing, nor probing for reading.
+//! and wait for each other only while one slot is copied.
 
 use std::{
     path::Path,

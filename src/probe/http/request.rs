@@ -151,7 +151,7 @@ fn write_number(number: u16, out: &mut Vec<u8>) {
         0..10 => out.push(digit(number)),
         10..100 => out.extend_from_slice(&[digit(number / 10), digit(number)]),
         100..1000 => {
-            out.extend_from_slice(&[digit(number / 100), digit(number / 10), digit(number)])
+            out.extend_from_slice(&[digit(number / 100), digit(number / 10), digit(number)]);
         }
         1000.. => out.extend_from_slice(itoa::Buffer::new().format(number).as_bytes()),
     }
