@@ -306,17 +306,23 @@ pub enum Answer {
 
 /// The time spent in each phase of a probe; zero for phases that did not occur.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Phases([Duration; Phase::COUNT]);
+pub struct Phases([u64; Phase::COUNT]);
 
 impl Phases {
     /// The time spent in a phase.
     pub const fn get(&self, phase: Phase) -> Duration {
-        self.0[phase.index()]
+        Duration::from_nanos(self.0[phase.index()])
+    }
+
+    /// The nanoseconds spent in each phase, by [`Phase::index`].
+    pub const fn nanos(&self) -> [u64; Phase::COUNT] {
+        self.0
     }
 
     /// Adds to the time of a phase.
     pub fn add(&mut self, phase: Phase, time: Duration) {
-        self.0[phase.index()] += time;
+        let spent = &mut self.0[phase.index()];
+        *spent = spent.saturating_add(time.as_nanos().try_into().unwrap_or(u64::MAX));
     }
 }
 

@@ -376,34 +376,35 @@ impl<T: Ticket> Plain<T> {
     }
 
     fn land(&mut self, index: usize, result: Option<Result<(), Fault>>) {
-        let Some(flight) = self.flights[index].take() else { return };
-        let Flight { ticket, started, mut trace, wire, is_reusable, is_known, .. } = flight;
+        let Some(mut flight) = self.flights[index].take() else { return };
         let was_connected = !matches!(flight.stage, Stage::Connecting);
-        let redirect =
-            if let Stage::Redirected(redirect) = flight.stage { Some(redirect) } else { None };
-        let found = observed(&ticket, &mut trace, started, result.filter(|_| redirect.is_none()));
-        let is_taken = match wire {
+        let result = result.filter(|_| !matches!(flight.stage, Stage::Redirected(_)));
+        let found = observed(&flight.ticket, &mut flight.trace, flight.started, result);
+        let is_taken = match flight.wire {
             Wire::Kept(line, place) => {
-                contained(|| self.put_away(ticket.target(), (line, place), is_reusable));
+                contained(|| {
+                    self.put_away(flight.ticket.target(), (line, place), flight.is_reusable)
+                });
                 false
             }
             Wire::Own(own) => {
-                let spare = (index, Own { is_known, ..own });
+                let spare = (index, Own { is_known: flight.is_known, ..own });
                 was_connected && self.spares.put(spare, flight.address, &self.network)
             }
         };
         if !is_taken {
             self.free.push(index);
         }
-        if let Some(redirect) = redirect {
+        if let Stage::Redirected(redirect) = flight.stage {
+            let Flight { ticket, started, trace, .. } = flight;
             return self.detours.push(Detour { ticket, started, trace, redirect });
         }
-        let mut buffer = std::mem::take(&mut trace.buffer);
+        let mut buffer = std::mem::take(&mut flight.trace.buffer);
         if self.pool.len() < MAX_POOL && buffer.capacity() <= MAX_KEPT_BUFFER {
             buffer.clear();
             self.pool.push(buffer);
         }
-        self.landed.push((ticket, found));
+        self.landed.push((flight.ticket, found));
     }
 
     /// Keeps the connection of a probe that has ended, if it is reusable and there is a free slot.

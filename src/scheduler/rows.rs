@@ -60,6 +60,7 @@ impl Resting {
 }
 
 impl Held {
+    #[inline]
     fn wake(self) -> Row {
         match self {
             Self::Vacant => Row::default(),

@@ -172,11 +172,13 @@ impl<P: Prober> Shard<P> {
 
     fn land_all(&mut self) {
         let landed = self.flights.take_landed();
-        if !landed.is_empty() {
-            self.stall.wake(&self.partners.doubt);
+        if landed.is_empty() {
+            return;
         }
+        self.stall.wake(&self.partners.doubt);
+        let now = self.now();
         for landing in landed {
-            self.land(landing);
+            self.land(landing, now);
         }
     }
 
@@ -422,7 +424,7 @@ impl<P: Prober> Shard<P> {
         }
     }
 
-    fn land(&mut self, (flight, observation): Landing) {
+    fn land(&mut self, (flight, observation): Landing, now: Micros) {
         let Flight { row, id, check, started, departure } = flight;
         self.partners.metrics.in_flight(check.target.protocol()).dec();
         if let Some(Endpoint { host, .. }) = check.target.destination()
@@ -444,7 +446,7 @@ impl<P: Prober> Shard<P> {
         if let Some(observation) = observation {
             let partners = (&self.partners.doubt, &self.partners.metrics);
             let observation = self.stall.weigh(departure, observation, partners);
-            self.judge(row, started, observation);
+            self.judge(row, (started, now), observation);
         }
         self.wake_extra(row);
         self.rows.rest(row, started);

@@ -81,10 +81,9 @@ impl ClassSlot {
         if let Some(count) = by_reason {
             count.fetch_add(1, Relaxed);
         }
-        for phase in Phase::ALL {
-            let spent = nanos(observation.phases.get(*phase));
+        for (total, spent) in self.phases.iter().zip(observation.phases.nanos()) {
             if spent > 0 {
-                self.phases[phase.index()].fetch_add(spent, Relaxed);
+                total.fetch_add(spent, Relaxed);
             }
         }
         match observation.answer {

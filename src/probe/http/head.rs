@@ -81,9 +81,8 @@ impl Scan {
     /// The length of the head at the start of `buffer`, if it is complete. Takes linear time,
     /// however slowly the bytes arrive.
     pub(super) fn find_end(&mut self, buffer: &[u8], form: Form) -> Result<Option<usize>, Fault> {
-        const START: &[u8] = b"HTTP/1.";
-        let known = buffer.len().min(START.len());
-        if buffer[..known] != START[..known] {
+        const START: &[u8; 7] = b"HTTP/1.";
+        if buffer.first_chunk().map_or_else(|| !START.starts_with(buffer), |start| start != START) {
             return Err(not_http(buffer));
         }
         if self.seen == 0
@@ -111,8 +110,8 @@ impl Scan {
 
 /// The length of a head that has arrived whole, is not too long, and ends all its lines properly.
 fn usual_end(buffer: &[u8]) -> Option<usize> {
-    static END: LazyLock<Finder<'static>> = LazyLock::new(|| Finder::new(b"\r\n\r\n"));
-    let head = &buffer[..END.find(buffer)? + 4];
+    static END: LazyLock<Finder<'static>> = LazyLock::new(|| Finder::new(b"\n\r"));
+    let head = buffer.get(..END.find(buffer)? + 3).filter(|head| head.last() == Some(&b'\n'))?;
     // Without an early exit the compiler can vectorise this loop.
     let bare = head.iter().zip(&head[1..]).fold(0, |bare, (before, byte)| {
         bare | u8::from(*byte == b'\n') & u8::from(*before != b'\r')

@@ -103,8 +103,12 @@ impl<P: Prober> Shard<P> {
     }
 
     /// Passes on an observation to be judged, and schedules an extra probe if necessary.
-    pub(super) fn judge(&mut self, index: u32, started: Micros, observation: Observation) {
-        let now = self.now();
+    pub(super) fn judge(
+        &mut self,
+        index: u32,
+        (started, now): (Micros, Micros),
+        observation: Observation,
+    ) {
         let row = self.rows.wake(index);
         let Some(check) = row.check.clone() else { return };
         row.delay(now, &check.definition.schedule);

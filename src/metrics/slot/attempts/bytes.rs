@@ -47,6 +47,7 @@ pub(super) struct Splice<'a> {
 
 impl<'a> Splice<'a> {
     /// Appends an attempt to `held`, and drops the oldest if there are `most` already.
+    #[inline]
     pub(super) fn new(held: &'a [u8], observation: &Observation, most: usize) -> Self {
         let Observation { started, answer, peer, .. } = *observation;
         let (mut splice, origin) = (Self::default(), Origin { started, answer, peer });
@@ -135,6 +136,7 @@ impl Default for Bytes {
 }
 
 impl Bytes {
+    #[inline]
     fn origin(&mut self, Origin { started, answer, peer }: &Origin) {
         self.put(ShortTimestamp::from(*started).0);
         let kind = peer.map_or(0, |peer| 1 + u32::from(peer.is_ipv6()));
@@ -157,10 +159,10 @@ impl Bytes {
     fn attempt(&mut self, observation: &Observation) {
         let (first, mut present, mut left) = (self.len, 0, micros(observation.duration));
         self.put([0]);
-        for phase in Phase::ALL {
-            let spent = micros(observation.phases.get(*phase));
-            if spent > 0 {
-                present |= 1 << phase.index();
+        for (index, nanos) in observation.phases.nanos().into_iter().enumerate() {
+            if nanos >= 1000 {
+                let spent = u32::try_from(nanos / 1000).unwrap_or(u32::MAX);
+                present |= 1 << index;
                 left = left.wrapping_sub(spent);
                 self.number(spent);
             }
@@ -194,6 +196,7 @@ impl Bytes {
 struct Reading<'a>(&'a [u8]);
 
 impl Reading<'_> {
+    #[inline]
     fn origin(&mut self) -> Option<Origin> {
         let (started, code) = (ShortTimestamp(self.take()?).get(), self.number()?);
         let peer = match code % KINDS {
@@ -212,6 +215,7 @@ impl Reading<'_> {
         Some(Origin { started, answer: decode_answer(code / KINDS), peer })
     }
 
+    #[inline]
     fn attempt(&mut self) -> Option<Attempt> {
         let ([flags], mut phases) = (self.take()?, [0; Phase::COUNT]);
         for (index, spent) in phases.iter_mut().enumerate() {
