@@ -383,7 +383,7 @@ impl<T: Ticket> Plain<T> {
         let is_taken = match flight.wire {
             Wire::Kept(line, place) => {
                 contained(|| {
-                    self.put_away(flight.ticket.target(), (line, place), flight.is_reusable)
+                    self.put_away(flight.ticket.target(), (line, place), flight.is_reusable);
                 });
                 false
             }
