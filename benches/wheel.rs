@@ -6,7 +6,7 @@
 //! ```
 //!
 //! An operation is one check that fires and is reinserted an interval later, shifted by a jitter of
-//! 5 %, as the scheduler does. The time covers the whole run, including ticks at which nothing fires.
+//! 5 %, as the scheduler does. The time covers the whole run, including steps at which nothing fires.
 //! Memory is the growth of the process in the first round, before there is any to use again.
 
 #[path = "common/lib.rs"]
@@ -29,8 +29,8 @@ use self::{
 
 const ENTRIES: u32 = 1_000_000;
 
-/// 60 s in ticks of 5 ms.
-const INTERVAL: u32 = 12_000;
+/// 60 s in the wheel's usual steps of 1 ms.
+const INTERVAL: u32 = 60_000;
 
 /// The maximum shift of a run in either direction.
 const JITTER: u32 = INTERVAL / 20;
@@ -55,9 +55,9 @@ impl Dice {
         u32::try_from(((self.0 >> 32) * u64::from(n)) >> 32).unwrap_or(0)
     }
 
-    /// The tick of the run that follows the one at `tick`.
-    fn next(&mut self, tick: u32) -> u32 {
-        tick + INTERVAL - JITTER + self.below(2 * JITTER + 1)
+    /// The step of the run that follows the one at `step`.
+    fn next(&mut self, step: u32) -> u32 {
+        step + INTERVAL - JITTER + self.below(2 * JITTER + 1)
     }
 }
 
@@ -87,16 +87,16 @@ fn run_wheel() -> Result<Figures, Failure> {
     let mut wheel = Wheel::default();
     let start = Instant::now();
     for entry in 0..ENTRIES {
-        wheel.insert(entry, dice.below(INTERVAL));
+        wheel.insert(entry, dice.below(INTERVAL).into());
     }
     let insert = per_entry(start, ENTRIES);
     let bytes = grown(before)?;
     let (mut fired, mut count, start) = (Vec::new(), 0, Instant::now());
-    for tick in 0..LAPS * INTERVAL {
-        wheel.advance(tick, &mut fired);
+    for step in 0..LAPS * INTERVAL {
+        wheel.advance(step.into(), &mut fired);
         count += u32::try_from(fired.len())?;
         for entry in fired.drain(..) {
-            wheel.insert(entry, dice.next(tick));
+            wheel.insert(entry, dice.next(step).into());
         }
     }
     Ok(Figures { bytes, insert, fire: per_entry(start, count) })
@@ -113,12 +113,12 @@ fn run_heap() -> Result<Figures, Failure> {
     let insert = per_entry(start, ENTRIES);
     let bytes = grown(before)?;
     let (mut count, start) = (0, Instant::now());
-    for tick in 0..LAPS * INTERVAL {
+    for step in 0..LAPS * INTERVAL {
         while let Some(Reverse((due, entry))) = heap.peek().copied()
-            && due <= tick
+            && due <= step
         {
             heap.pop();
-            heap.push(Reverse((dice.next(tick), entry)));
+            heap.push(Reverse((dice.next(step), entry)));
             count += 1;
         }
     }

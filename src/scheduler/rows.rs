@@ -123,13 +123,6 @@ impl Rows {
         self.free.push(index);
     }
 
-    /// Releases all rows without a check. Returns the numbers of the others.
-    pub(super) fn release_vacant(&mut self) -> Vec<u32> {
-        let (used, free) = self.positions().partition(|at| self.all[*at].check().is_some());
-        self.free = free;
-        used
-    }
-
     /// A row, to be looked at.
     #[inline]
     pub(super) fn get(&self, index: u32) -> Cow<'_, Row> {

@@ -40,7 +40,7 @@ use super::{
     rows::Rows,
     stall::{Departure, Stall},
     tripwire::Wires,
-    wheel::Wheel,
+    wheel::{Step, Wheel},
 };
 
 mod beyond;
@@ -56,8 +56,9 @@ const MAX_LATENESS: Micros = 1_000_000;
 /// each take a new socket and find no cache warm, and so make the delay longer and longer.
 const IN_A_ROW: usize = 96;
 
-/// The wheel counts ticks in 32 bits. It is rebuilt long before they overflow.
-const REBASE_AT: u32 = 1 << 31;
+/// Steps of the wheel in a tick. The runs of a tick start in the order of their steps, so that the most
+/// overdue do not also wait for all others.
+const STEPS: Step = 5;
 
 /// The limits of a shard.
 #[derive(Debug, Clone, Copy)]
@@ -88,8 +89,6 @@ pub(super) struct Shard<P> {
     partners: Partners<P>,
     anchor: Anchor,
     tick: Micros,
-    /// The tick at which the wheel started counting.
-    base: Micros,
     wheel: Wheel,
     rows: Rows,
     hosts: HashMap<Host, usize, foldhash::fast::RandomState>,
@@ -111,7 +110,6 @@ impl<P: Prober> Shard<P> {
             partners,
             anchor,
             tick: micros(settings.tick).max(1),
-            base: 0,
             wheel: Wheel::default(),
             rows: Rows::default(),
             hosts: HashMap::default(),
@@ -190,11 +188,7 @@ impl<P: Prober> Shard<P> {
     /// When the loop has to wake up: for the next thing that is due, or for its next beat.
     fn next_wake(&self) -> Instant {
         let round = self.now() + micros(pulse::ROUND);
-        let due = if self.wheel.is_empty() {
-            round
-        } else {
-            (self.base + Micros::from(self.wheel.next_stop())) * self.tick
-        };
+        let due = self.next_tick().unwrap_or(round);
         let extra = self.extras.peek().map_or(round, |Reverse((due, _))| *due);
         let next = due.min(round).min(extra).max(0);
         let next = self.anchor.instant() + Duration::from_micros(next.unsigned_abs());
@@ -319,18 +313,29 @@ impl<P: Prober> Shard<P> {
             check.slot.plan(is_known.then(|| self.wall(next)), turn);
         }
         // Round to the nearest tick, so that a run starts at most half a tick early or late.
-        let tick = (due + self.tick / 2).div_euclid(self.tick);
-        let relative = u32::try_from((tick - self.base).max(0)).unwrap_or(u32::MAX - 1);
-        self.wheel.insert(index, relative);
+        self.wheel.insert(index, self.step(due + self.tick / 2));
+    }
+
+    /// The step of the wheel that a time is in.
+    const fn step(&self, time: Micros) -> Step {
+        time.saturating_mul(STEPS) / self.tick
+    }
+
+    /// The next tick at which a run may be due.
+    fn next_tick(&self) -> Option<Micros> {
+        self.wheel.next_stop().map(|stop| stop / STEPS * self.tick)
     }
 
     /// Starts or skips all runs that are due.
     fn fire(&mut self) {
         let now = self.now();
         self.fire_extras(now);
-        let tick = u32::try_from(now / self.tick - self.base).unwrap_or(u32::MAX);
+        if self.next_tick().is_some_and(|tick| now < tick) {
+            return;
+        }
         let mut fired = std::mem::take(&mut self.fired);
-        self.wheel.advance(tick, &mut fired);
+        // Counted from now and not from the tick, so that a timer that is always late makes no run late.
+        self.wheel.advance(self.step(now) + STEPS - 1, &mut fired);
         for (before, some) in fired.chunks(IN_A_ROW).enumerate() {
             if before > 0 {
                 self.flights.expect_news();
@@ -343,9 +348,6 @@ impl<P: Prober> Shard<P> {
         }
         fired.clear();
         self.fired = fired;
-        if tick >= REBASE_AT {
-            self.rebase(now / self.tick);
-        }
     }
 
     fn fire_row(&mut self, index: u32, now: Micros) {
@@ -354,7 +356,7 @@ impl<P: Prober> Shard<P> {
             self.rows.release(index);
             return;
         };
-        // An entry beyond the wheel's horizon fires early and has to be inserted again.
+        // A run that has been delayed meanwhile fires early, and has to be inserted again.
         let soon = now + self.tick / 2;
         if row.due <= soon {
             let rules = (&check.definition.schedule, &check.definition.thresholds);
@@ -474,15 +476,6 @@ impl<P: Prober> Shard<P> {
     /// since the wheel is no more precise.
     fn lateness_bound(&self, schedule: &Schedule) -> Micros {
         MAX_LATENESS.min(plan::interval(schedule) / 2).max(2 * self.tick)
-    }
-
-    /// Rebuilds the wheel, counting from `base`.
-    fn rebase(&mut self, base: Micros) {
-        self.base = base;
-        self.wheel = Wheel::default();
-        for index in self.rows.release_vacant() {
-            self.await_due(index);
-        }
     }
 }
 

@@ -35,6 +35,7 @@ use crate::{
 
 mod rows;
 mod stall;
+mod ticks;
 mod world;
 
 /// What the probe of a port does the n-th time.
@@ -410,47 +411,6 @@ async fn stopping_cuts_probes_that_take_too_long() {
     while rig.tasks.next_ended().await.is_some() {}
     assert!(rig.told().is_empty());
     assert_eq!(rig.metrics.skipped(Skip::Shutdown), 1);
-}
-
-/// Six days on a tick of 100 µs are more ticks than 32 bits hold.
-#[tokio::test(start_paused = true)]
-async fn the_wheel_does_not_run_out_of_ticks() {
-    const DAY: Duration = Duration::from_secs(86_400);
-    let settings = Settings { tick: Duration::from_micros(100), ..SETTINGS };
-    let rig = Rig::new(settings, |_, _| OK);
-    rig.registry.replace(vec![registration(1, schedule(DAY / 24))]).await;
-    sleep(DAY * 6).await;
-    let starts = rig.starts(1);
-    assert!((143..=145).contains(&starts.len()), "{}", starts.len());
-}
-
-/// Half of all runs start early by an eighth of a tick on the average, and are not late; the others are
-/// late by as much. If all waited for the tick after their time, they would be late by half a tick.
-#[tokio::test(start_paused = true)]
-async fn a_run_starts_at_the_tick_nearest_to_its_time() {
-    let settings = Settings { tick: TEN / 20, ..SETTINGS };
-    let rig = Rig::new(settings, |_, _| OK);
-    rig.registry.replace((1..=200).map(|port| registration(port, schedule(TEN)))).await;
-    sleep(TEN * 10).await;
-    let lag = &rig.metrics.lag;
-    assert!(lag.get_sample_count() > 1900);
-    #[expect(clippy::cast_precision_loss, reason = "a few thousand")]
-    let mean = lag.get_sample_sum() / lag.get_sample_count() as f64;
-    let tick = settings.tick.as_secs_f64();
-    assert!((0.1 * tick..0.15 * tick).contains(&mean), "{mean} of {tick}");
-}
-
-/// A run may start half a tick from its time; an interval of the order of the tick must bear that.
-#[tokio::test(start_paused = true)]
-async fn intervals_of_a_few_ticks_are_kept() {
-    for millis in [10, 12, 25] {
-        let rig = Rig::new(SETTINGS, |_, _| Act::Finds(Duration::ZERO, Outcome::Success));
-        let interval = Duration::from_millis(millis);
-        rig.registry.replace(vec![registration(1, schedule(interval))]).await;
-        sleep(interval * 1000).await;
-        let starts = rig.starts(1).len();
-        assert!(starts >= 990, "{starts} of 1000 runs at {interval:?}");
-    }
 }
 
 #[tokio::test(start_paused = true)]

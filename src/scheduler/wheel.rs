@@ -1,147 +1,112 @@
-//! A hierarchical timing wheel made of flat arrays.
+//! A hashed timing wheel made of flat arrays.
 //!
-//! Based on Varghese and Lauck, *Hashed and Hierarchical Timing Wheels* (1987). There are four
-//! wheels of 256 slots, and each slot covers as much time as the whole wheel below it. An entry is
-//! a number (the row of a check) and takes 8 bytes: its deadline, and the next entry in its slot.
-//! Inserting and firing take constant time; an entry is moved to a lower wheel at most three times.
+//! Scheme 6 of Varghese and Lauck, *Hashed and Hierarchical Timing Wheels* (1987). An entry is a number
+//! (the row of a check) and takes 8 bytes. It waits in the slot of its deadline, and is passed over once
+//! in each lap before that. The work is thus spread as evenly as the deadlines, whereas a hierarchy of
+//! wheels now and then moves nearly all its entries at once.
 //!
-//! Time is measured in ticks since the start of the schedule; the wheel does not know their length.
+//! Time is measured in steps since the start of the schedule; the wheel does not know their length.
 //! Entries cannot be removed early: if one is no longer needed, ignore it when it fires.
 
-const BITS: u32 = 8;
-const SLOTS: usize = 1 << BITS;
-const LEVELS: u32 = 4;
+use std::{cmp::Reverse, collections::BinaryHeap, mem};
+
+/// A time, in steps.
+pub(super) type Step = i64;
+
+/// Steps in a lap, each with its slot.
+const LAP: Step = 1 << 16;
+
 const NIL: u32 = u32::MAX;
 
 /// The timing wheel.
 #[derive(Debug)]
 pub(super) struct Wheel {
-    /// The first entry of each slot, by wheel.
-    heads: Box<[[u32; SLOTS]; LEVELS as usize]>,
-    /// The next entry in the same slot, by entry.
-    next: Vec<u32>,
-    /// The tick at which it is due, by entry.
-    due: Vec<u32>,
-    /// The last tick that has been processed.
-    now: u32,
-    len: usize,
+    /// The first entry of each slot.
+    heads: Vec<u32>,
+    links: Vec<Link>,
+    /// When each slot that has entries comes next.
+    stops: BinaryHeap<Reverse<Step>>,
+    /// The last step that has been processed.
+    now: Step,
+}
+
+/// What is kept of an entry.
+#[derive(Debug, Clone, Copy, Default)]
+struct Link {
+    /// The next entry in the same slot.
+    next: u32,
+    /// How often it is still to be passed over.
+    laps: u32,
 }
 
 impl Default for Wheel {
     fn default() -> Self {
-        Self {
-            heads: Box::new([[NIL; SLOTS]; LEVELS as usize]),
-            next: Vec::new(),
-            due: Vec::new(),
-            now: 0,
-            len: 0,
-        }
+        let heads = vec![NIL; slot_of(LAP - 1) + 1];
+        Self { heads, links: Vec::new(), stops: BinaryHeap::new(), now: 0 }
     }
 }
 
 impl Wheel {
-    /// Whether there are no entries.
-    pub(super) fn is_empty(&self) -> bool {
-        self.len == 0
-    }
-
-    /// Makes `entry` fire at the tick `due`, or at the next tick if that has passed. An entry must
-    /// not be inserted again before it has fired.
-    pub(super) fn insert(&mut self, entry: u32, due: u32) {
-        let index = entry as usize;
-        if index >= self.next.len() {
-            self.next.resize(index + 1, NIL);
-            self.due.resize(index + 1, 0);
+    /// Makes `entry` fire at the step `due`, or at the next step if that has passed, but within 2⁴⁸
+    /// steps. An entry must not be inserted again before it has fired.
+    pub(super) fn insert(&mut self, entry: u32, due: Step) {
+        if entry as usize >= self.links.len() {
+            self.links.resize(entry as usize + 1, Link::default());
         }
-        self.due[index] = due.max(self.now.saturating_add(1));
-        self.len += 1;
-        self.link(entry);
+        let between = (due - self.now - 1).max(0);
+        let laps = u32::try_from(between / LAP).unwrap_or(u32::MAX);
+        self.link(entry, self.now + 1 + between % LAP, laps);
     }
 
-    /// Adds an entry to the slot for its deadline, relative to the current tick.
-    fn link(&mut self, entry: u32) {
-        let due = self.due[entry as usize];
-        // The highest bit that differs between the deadline and now determines the wheel.
-        let differs = due ^ self.now;
-        let level = (differs | 1).ilog2() / BITS;
-        let slot = slot_of(due, level);
-        let head = &mut self.heads[level as usize][slot];
-        self.next[entry as usize] = *head;
-        *head = entry;
+    /// Adds an entry to the slot that comes next at `stop`.
+    fn link(&mut self, entry: u32, stop: Step, laps: u32) {
+        let next = mem::replace(&mut self.heads[slot_of(stop)], entry);
+        self.links[entry as usize] = Link { next, laps };
+        if next == NIL {
+            self.stops.push(Reverse(stop));
+        }
     }
 
-    /// Advances the time to the tick `to`. Appends the entries that fire to `fired`, ordered by
+    /// Advances the time to the step `to`. Appends the entries that fire to `fired`, ordered by
     /// deadline.
-    pub(super) fn advance(&mut self, to: u32, fired: &mut Vec<u32>) {
-        while self.now < to {
-            if self.is_empty() {
-                self.now = to;
-                return;
-            }
-            // Nothing happens before the next stop, so jump there.
-            let stop = self.next_stop().min(to);
-            self.now = stop;
-            self.cascade();
-            let mut entry = std::mem::replace(&mut self.heads[0][slot_of(stop, 0)], NIL);
+    pub(super) fn advance(&mut self, to: Step, fired: &mut Vec<u32>) {
+        while let Some(stop) = self.next_stop().filter(|stop| *stop <= to) {
+            self.stops.pop();
+            let mut entry = mem::replace(&mut self.heads[slot_of(stop)], NIL);
             while entry != NIL {
-                fired.push(entry);
-                self.len -= 1;
-                entry = self.next[entry as usize];
+                let Link { next, laps } = self.links[entry as usize];
+                match laps {
+                    0 => fired.push(entry),
+                    _ => self.link(entry, stop + LAP, laps - 1),
+                }
+                entry = next;
             }
         }
+        self.now = self.now.max(to);
     }
 
-    /// The earliest tick at which an entry may fire or has to move to a lower wheel. It is never
-    /// later than the first deadline. Without entries, it is the largest possible tick.
-    pub(super) fn next_stop(&self) -> u32 {
-        if self.is_empty() {
-            return u32::MAX;
-        }
-        for level in 0..LEVELS {
-            let from = slot_of(self.now, level) + 1;
-            let heads = &self.heads[level as usize];
-            if let Some(offset) = heads[from..].iter().position(|head| *head != NIL) {
-                let above = u64::from(self.now) >> ((level + 1) * BITS) << ((level + 1) * BITS);
-                let stop = above | ((from + offset) as u64) << (level * BITS);
-                return u32::try_from(stop).unwrap_or(u32::MAX);
-            }
-        }
-        u32::MAX
-    }
-
-    /// If a slot of a higher wheel starts at this tick, moves its entries to lower wheels.
-    fn cascade(&mut self) {
-        for level in (1..LEVELS).rev() {
-            if self.now.trailing_zeros() < level * BITS {
-                continue;
-            }
-            let slot = slot_of(self.now, level);
-            let mut entry = std::mem::replace(&mut self.heads[level as usize][slot], NIL);
-            while entry != NIL {
-                let following = self.next[entry as usize];
-                self.link(entry);
-                entry = following;
-            }
-        }
+    /// The earliest step at which an entry fires or is passed over; `None` without entries.
+    pub(super) fn next_stop(&self) -> Option<Step> {
+        self.stops.peek().map(|Reverse(stop)| *stop)
     }
 }
 
-const fn slot_of(tick: u32, level: u32) -> usize {
-    (tick >> (level * BITS)) as usize & (SLOTS - 1)
+#[expect(clippy::cast_possible_truncation, reason = "less than a lap")]
+const fn slot_of(step: Step) -> usize {
+    step.rem_euclid(LAP) as usize
 }
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
+    use std::collections::BTreeSet;
 
     use proptest::prelude::*;
 
     use super::*;
 
     #[test]
-    fn an_entry_fires_at_its_tick_however_far_away() {
-        for due in [1, 255, 256, 257, 65_535, 65_536, 70_000, 1 << 24, (1 << 24) + 1, u32::MAX - 1]
-        {
+    fn an_entry_fires_at_its_step_however_far_away() {
+        for due in [1, 255, LAP - 1, LAP, LAP + 1, 70_000, 1 << 24, (1 << 24) + 1, 1 << 33] {
             let mut wheel = Wheel::default();
             let mut fired = Vec::new();
             wheel.insert(7, due);
@@ -149,12 +114,12 @@ mod tests {
             assert!(fired.is_empty(), "not before {due}");
             wheel.advance(due, &mut fired);
             assert_eq!(fired, [7], "at {due}");
-            assert!(wheel.is_empty());
+            assert_eq!(wheel.next_stop(), None);
         }
     }
 
     #[test]
-    fn a_deadline_in_the_past_fires_at_the_next_tick() {
+    fn a_deadline_in_the_past_fires_at_the_next_step() {
         let mut wheel = Wheel::default();
         let mut fired = Vec::new();
         wheel.advance(1000, &mut fired);
@@ -165,38 +130,33 @@ mod tests {
 
     #[test]
     fn an_entry_costs_eight_bytes() {
-        let mut wheel = Wheel::default();
-        for entry in 0..1000 {
-            wheel.insert(entry, entry);
-        }
-        let bytes = size_of_val(&*wheel.next) + size_of_val(&*wheel.due);
-        assert_eq!(bytes, 8 * 1000);
+        assert_eq!(size_of::<Link>(), 8);
     }
 
     proptest! {
-        /// Compares the wheel with a simple model: a sorted map from deadlines to entries.
+        /// Compares the wheel with a simple model: a sorted set of deadlines with their entries.
         #[test]
-        fn it_fires_what_a_sorted_map_would(
-            steps in prop::collection::vec((0u32..100_000, 0u32..3000), 1..200),
+        fn it_fires_what_a_sorted_set_would(
+            steps in prop::collection::vec((0..200_i64, 0..70_i64), 1..200),
+            // With the larger one, entries of different laps share slots.
+            unit in prop::sample::select(&[1, LAP / 32][..]),
         ) {
             let mut wheel = Wheel::default();
-            let mut model = BTreeMap::<u32, Vec<u32>>::new();
-            for (entry, (delay, advance)) in steps.into_iter().enumerate() {
-                let entry = u32::try_from(entry).unwrap();
-                let due = wheel.now + 1 + delay;
+            let (mut model, mut dues) = (BTreeSet::new(), Vec::new());
+            for (entry, (delay, advance)) in (0..).zip(steps) {
+                let due = wheel.now + 1 + delay * unit;
                 wheel.insert(entry, due);
-                model.entry(due).or_default().push(entry);
-                let to = wheel.now + advance;
-                prop_assert!(wheel.next_stop() <= *model.keys().next().unwrap());
-                let later = model.split_off(&(to + 1));
-                let mut expected: Vec<u32> = model.into_values().flatten().collect();
-                model = later;
-                let mut fired = Vec::new();
+                model.insert((due, entry));
+                dues.push(due);
+                prop_assert!(wheel.next_stop().unwrap() <= model.first().unwrap().0);
+                let (to, mut fired) = (wheel.now + advance * unit, Vec::new());
                 wheel.advance(to, &mut fired);
+                let mut fired: Vec<_> = fired.iter().map(|at| (dues[*at as usize], *at)).collect();
+                prop_assert!(fired.is_sorted_by_key(|(due, _)| due));
                 fired.sort_unstable();
-                expected.sort_unstable();
-                prop_assert_eq!(fired, expected);
-                prop_assert_eq!(wheel.len, model.values().map(Vec::len).sum::<usize>());
+                let later = model.split_off(&(to + 1, 0));
+                prop_assert_eq!(fired, Vec::from_iter(mem::replace(&mut model, later)));
+                prop_assert_eq!(wheel.next_stop().is_none(), model.is_empty());
             }
         }
     }
