@@ -2,7 +2,10 @@
 
 use std::sync::{Arc, OnceLock};
 
-use rustls::{CipherSuite, RootCertStore, crypto::CryptoProvider};
+use rustls::{
+    CipherSuite, RootCertStore,
+    crypto::{CryptoProvider, GetRandomFailed, SecureRandom},
+};
 
 /// The cryptography provider shared by all clients.
 pub(super) fn default_provider() -> Arc<CryptoProvider> {
@@ -10,10 +13,23 @@ pub(super) fn default_provider() -> Arc<CryptoProvider> {
     Arc::clone(PROVIDER.get_or_init(|| {
         let mut provider = rustls::crypto::ring::default_provider();
         provider.cipher_suites.sort_by_key(|suite| !is_quick(suite.suite()));
+        provider.secure_random = &ThreadRandom;
         #[cfg(target_arch = "x86_64")]
         super::x25519::speed_up(&mut provider);
         Arc::new(provider)
     }))
+}
+
+/// The random values of a `ClientHello`, without a system call for each: from the thread's cryptographic
+/// generator, which the system seeds. Keys do not come from here.
+#[derive(Debug)]
+struct ThreadRandom;
+
+impl SecureRandom for ThreadRandom {
+    fn fill(&self, bytes: &mut [u8]) -> Result<(), GetRandomFailed> {
+        rand::fill(bytes);
+        Ok(())
+    }
 }
 
 /// Whether session keys are derived with SHA-256, which processors accelerate, rather than SHA-384:
@@ -40,4 +56,16 @@ pub(super) fn default_roots() -> Arc<RootCertStore> {
         Arc::new(roots)
     });
     Arc::clone(roots)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn random_values_are_not_repeated() {
+        let [one, other] = [[0; 32]; 2].map(|mut bytes| {
+            super::default_provider().secure_random.fill(&mut bytes).unwrap();
+            bytes
+        });
+        assert_ne!(one, other);
+    }
 }
