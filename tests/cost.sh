@@ -18,7 +18,7 @@ export LC_ALL=C
 # The goals are 12,000 and 11, better 8,000 and 10.
 readonly INSTRUCTIONS=10000
 # Sockets are only used again with CAP_NET_ADMIN, the twelfth capability.
-if ((0x$(sed -n 's/^CapEff:\s*//p' /proc/self/status) >> 12 & 1)); then SYSCALLS=6; else SYSCALLS=8; fi
+if ((0x$(sed -n 's/^CapEff:\s*//p' /proc/self/status) >> 12 & 1)); then SYSCALLS=5; else SYSCALLS=8; fi
 readonly SYSCALLS
 
 readonly program=$1

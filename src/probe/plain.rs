@@ -12,6 +12,7 @@
 //! The poller is itself a descriptor that the runtime waits for ([`Plain::ready`]), so nothing here
 //! blocks, and a thread without plain probes pays nothing.
 
+mod acknowledge;
 mod detour;
 mod flight;
 pub(super) mod renumber;
@@ -207,11 +208,11 @@ impl<T: Ticket> Plain<T> {
         trace: &mut Trace,
     ) -> Result<Wire, Fault> {
         trace.enter_directly(Phase::Connect);
-        let options = Options { close: way.close, acknowledge: Acknowledge::Late };
         if let Some(own) = own {
-            resolve::send_over(&own.socket, way.address, options, trace)?;
+            resolve::send_over(&own.socket, way.address, trace)?;
             return Ok(Wire::Own(own));
         }
+        let options = Options { close: way.close, acknowledge: Acknowledge::Late };
         let socket = resolve::send_for(way.address, options, trace)?;
         if !way.is_kept {
             let (socket, token) = (TcpStream::from_std(socket.into()), self.token(index));

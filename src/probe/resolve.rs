@@ -245,18 +245,15 @@ pub(super) fn send_for(
     Ok(socket)
 }
 
-/// Like [`send_for`], over an unconnected socket that was made by it with the same options.
+/// Like [`send_for`], over an unconnected socket that has its options already.
 pub(super) fn send_over<'s>(
     socket: impl Into<SockRef<'s>>,
     address: SocketAddr,
-    options: Options,
     trace: &mut Trace,
 ) -> Result<(), Fault> {
     vet(address.ip(), trace)?;
     trace.peer = Some(address);
-    let socket = socket.into();
-    acknowledge(&socket, options).map_err(|error| Fault::local(&error))?;
-    begin(&socket, address)
+    begin(&socket.into(), address)
 }
 
 /// A socket for a connection to `address`.
@@ -284,11 +281,6 @@ fn prepare(socket: &Socket, options: Options) -> io::Result<()> {
     if options.close == Close::Reset {
         socket.set_linger(Some(Duration::ZERO))?;
     }
-    acknowledge(socket, options)
-}
-
-/// Applies the option that the kernel forgets with each connection.
-fn acknowledge(socket: &Socket, options: Options) -> io::Result<()> {
     #[cfg(target_os = "linux")]
     if options.acknowledge == Acknowledge::Late {
         socket.set_tcp_quickack(false)?;

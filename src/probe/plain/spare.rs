@@ -13,7 +13,7 @@ use rustix::net::connect_unspec;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Network, grpc::Place, renumber};
+use super::{Network, acknowledge, grpc::Place, renumber};
 
 /// Maximum number of sockets of a thread and an address family that wait for the next probe. More
 /// probes than this rarely start at once, even if the thread is behind.
@@ -87,6 +87,7 @@ impl Spares {
         let is_kept = matches!(own.reuse, Reuse::Again(_))
             && spares.len() < MOST
             && connect_unspec(&own.socket).is_ok()
+            && (!is_first || acknowledge::always_late(&own.socket).is_ok())
             && (!network.renumbers || has_new_number(&own.socket, is_first));
         if is_kept {
             spares.push((row, own));

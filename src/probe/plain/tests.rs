@@ -245,6 +245,25 @@ async fn a_socket_that_is_used_again_gets_a_new_sequence_number() {
     assert!(!numbers.windows(2).all(follows), "{numbers:?}");
 }
 
+/// The handshake is never completed, so the listener has nothing to accept.
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_socket_that_is_used_again_still_acknowledges_late() {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    listener.set_nonblocking(true).unwrap();
+    let endpoint =
+        Endpoint::new("127.0.0.1".parse().unwrap(), listener.local_addr().unwrap().port());
+    let mut plain =
+        Network::default().reusing_sockets(ReuseSockets::Always).plain().unwrap().unwrap();
+    for _ in 0..10 {
+        assert!(plain.start(Named("again", tcp(endpoint.clone())), PATIENCE).is_ok());
+        assert_eq!(verdict(&landed(&mut plain).await.remove(0).1.unwrap()), "success");
+    }
+    assert_eq!(plain.spares.len(), 1);
+    // The kernel does acknowledge if this thread is held up for 200 ms.
+    assert!(listener.incoming().map_while(Result::ok).count() < 5);
+}
+
 #[tokio::test]
 async fn a_socket_serves_one_address_family() {
     let server = Server::answering(OK).await;
