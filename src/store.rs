@@ -49,7 +49,7 @@ use self::{
 pub use self::{
     counts::{COMMIT_BUCKETS, Commits, Totals},
     row::{Index, Key, Row},
-    tables::{Change, CheckRef, Checked, PackedCheck, Rows, Seen, Tables, folded},
+    tables::{Change, CheckRef, Checked, PackedCheck, Rows, Seen, Tables, Tally, folded},
     topic::{Listener, Topic},
     tx::Tx,
 };

@@ -251,7 +251,8 @@ fn plan(
 ) -> Round {
     let mut round = Round::default();
     let mut due: BTreeMap<Cow<'_, str>, Vec<(Timestamp, &ArcStr)>> = BTreeMap::new();
-    for instance in tables.each_checked_on(node).filter(|one| one.row.origin.is_local()) {
+    let all = (tables.tally(node).expiring > 0).then(|| tables.each_checked_on(node));
+    for instance in all.into_iter().flatten().filter(|one| one.row.origin.is_local()) {
         let (row, checks) = (&instance.row, instance.checks());
         let overdue = checks.filter(|check| is_overdue(*check, started, ages, &critical_since));
         let since = overdue.map(|check| check.since()).min();

@@ -53,6 +53,12 @@ impl Agent {
     }
 
     fn foreign(&self, tables: &Tables) -> Vec<Key> {
+        let service = tables.instance(&self.node, CONSUL).map(|row| row.origin);
+        let check = tables.check_ref(&self.node, ALIVE).map(|row| row.origin);
+        let own = [service, check].into_iter().filter(|origin| *origin == Some(Origin::Catalog));
+        if tables.tally(&self.node).catalog == own.count() {
+            return Vec::new();
+        }
         let services = tables.each_instance_on(&self.node);
         let services = services.filter(|row| row.origin == Origin::Catalog && *row.id != *CONSUL);
         let checks = tables.each_check_on(&self.node);

@@ -121,10 +121,16 @@ struct Opened {
 impl Scrape {
     /// Starts a scrape of the current targets.
     pub fn new(registry: &Registry, store: Arc<Store>, daemon: Daemon, config: &Config) -> Self {
-        let checks = registry.checks();
+        let (rows, checks) = match config.per_target {
+            PerTarget::Off => (class::rows(registry.walk().flatten()), Vec::new()),
+            PerTarget::State | PerTarget::Full => {
+                let checks = registry.checks();
+                (class::rows(&checks), checks)
+            }
+        };
         Self {
-            rows: class::rows(&checks),
-            targets: Targets::new(checks, config.per_target),
+            rows,
+            targets: Targets::new(checks),
             info_labels: info_labels(&config.metadata_labels),
             per_target: config.per_target,
             store,

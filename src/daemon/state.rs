@@ -37,9 +37,14 @@ const SHARE: u32 = 50;
 /// The pause after writing results to the logs, unless somebody waits for more...
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// ...and after writing more than this many, as with 500 probes a second.
+/// ...and while results are less than [`CLOSE`] apart, as with more than 500 probes a second.
 const LONG_PAUSE: Duration = Duration::from_millis(200);
-const MANY: usize = 100;
+const CLOSE: Duration = Duration::from_millis(2);
+
+/// The pause after writing so many results, which have come in since a pause of the given length began.
+fn pause_after(results: usize, last: Duration) -> Duration {
+    if results as u128 * CLOSE.as_millis() > last.as_millis() { LONG_PAUSE } else { PAUSE }
+}
 
 /// The saved state, if the registry is empty: then nothing else tells what is in maintenance.
 /// Otherwise it is needed only when checks are scheduled, and would delay the start.
@@ -150,7 +155,7 @@ impl Saver {
     pub(super) async fn log_results(self) {
         let recent = self.registry.recent();
         recent.done();
-        let mut is_working = true;
+        let (mut is_working, mut pause) = (true, PAUSE);
         loop {
             let is_last = tokio::select! {
                 biased;
@@ -158,7 +163,7 @@ impl Saver {
                 () = recent.wait() => false,
             };
             let batch = recent.take();
-            let pause = if batch.results() > MANY { LONG_PAUSE } else { PAUSE };
+            pause = pause_after(batch.results(), pause);
             let (log, registry) = (Arc::clone(&self.log), Arc::clone(&self.registry));
             let writing = tokio::task::spawn_blocking(move || lock(&log).append(&batch, &registry));
             let written =
@@ -194,6 +199,14 @@ mod tests {
         store::{Unwritten, row::Node},
         tasks::Tasks,
     };
+
+    #[test]
+    fn the_pause_depends_on_the_rate_of_results_whatever_it_was_before() {
+        for (last, per_second) in [(PAUSE, 50), (LONG_PAUSE, 5)] {
+            assert_eq!(pause_after(500 / per_second, last), PAUSE);
+            assert_eq!(pause_after(600 / per_second, last), LONG_PAUSE);
+        }
+    }
 
     #[tokio::test]
     async fn what_is_in_maintenance_is_known_at_once_although_the_registry_is_lost() {

@@ -83,7 +83,10 @@ impl News {
         // once.
         let mut left = self.lock();
         left.taken = left.recorded;
-        mem::take(&mut left.changed).into_iter().collect()
+        let changed = mem::take(&mut left.changed);
+        // Prober threads wait for the lock.
+        drop(left);
+        changed.into_iter().collect()
     }
 
     /// Records that the changes taken last have been published.
@@ -109,7 +112,9 @@ impl News {
         let mut left = self.lock();
         let Left { changed, said, kept, .. } = &mut *left;
         kept.retain(|key, _| changed.contains(key) || said.contains(key));
-        mem::take(said).into_iter().collect()
+        let said = mem::take(said);
+        drop(left);
+        said.into_iter().collect()
     }
 
     fn lock(&self) -> MutexGuard<'_, Left> {

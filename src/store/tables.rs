@@ -13,6 +13,7 @@ mod listed;
 mod mark;
 mod node;
 mod packed;
+mod tally;
 mod text;
 
 use arcstr::ArcStr;
@@ -27,6 +28,7 @@ pub(super) use mark::{Mark, Trace};
 pub use node::Checked;
 use node::{Instances, NodeEntry};
 pub use packed::{CheckRef, PackedCheck};
+pub use tally::Tally;
 
 /// The change of one row.
 #[derive(Debug, Clone)]
@@ -220,6 +222,11 @@ impl Tables {
     /// The instances on a node with their checks, in no particular order.
     pub fn each_checked_on(&self, node: &str) -> impl Iterator<Item = &Checked> {
         self.entry(node).into_iter().flat_map(|entry| entry.instances(&self.instances))
+    }
+
+    /// The numbers of some kinds of rows on a node, without looking at any.
+    pub fn tally(&self, node: &str) -> Tally {
+        self.entry(node).map(|entry| entry.tally).unwrap_or_default()
     }
 
     /// A copy of a check, by its node and id.

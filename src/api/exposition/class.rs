@@ -1,6 +1,6 @@
 //! Metrics of a class of checks: all checks of one id and protocol within a service.
 
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{borrow::Borrow, collections::HashMap, sync::Arc, time::Duration};
 
 use super::Out;
 use crate::{
@@ -71,10 +71,11 @@ impl Row {
 }
 
 /// The classes of these checks, sorted by service, check and protocol.
-pub(super) fn rows(checks: &[Arc<Check>]) -> Vec<Row> {
+pub(super) fn rows(checks: impl IntoIterator<Item: Borrow<Arc<Check>>>) -> Vec<Row> {
     let mut known = HashMap::with_hasher(foldhash::fast::RandomState::default());
     let mut rows: Vec<Row> = Vec::new();
     for check in checks {
+        let check = check.borrow();
         let row = *known.entry(Arc::as_ptr(&check.class)).or_insert_with(|| {
             rows.push(Row::new(check));
             rows.len() - 1

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::{
-    metrics::{Glance, PerTarget, text::push_escaped},
+    metrics::{Glance, text::push_escaped},
     registry::{Check, Class},
 };
 
@@ -27,13 +27,12 @@ struct Seen {
 }
 
 impl Targets {
-    /// Reads the values of these checks, unless none are shown per target.
-    pub(super) fn new(checks: Vec<Arc<Check>>, shown: PerTarget) -> Self {
-        let looked_at: &[Arc<Check>] = if shown == PerTarget::Off { &[] } else { &checks[..] };
-        let mut seen = Vec::with_capacity(looked_at.len());
+    /// Reads the values of these checks.
+    pub(super) fn new(checks: Vec<Arc<Check>>) -> Self {
+        let mut seen = Vec::with_capacity(checks.len());
         let mut classes: Vec<Arc<Class>> = Vec::new();
         let mut names = String::new();
-        for check in looked_at {
+        for check in &checks {
             if classes.last().is_none_or(|last| !Arc::ptr_eq(last, &check.class)) {
                 classes.push(Arc::clone(&check.class));
             }

@@ -7,7 +7,7 @@ use std::{
 
 use arcstr::ArcStr;
 
-use super::{Group, Instances, NodeEntry, Tables, Trace, folded};
+use super::{Group, Instances, NodeEntry, Tables, Tally, Trace, folded};
 use crate::store::{
     row::{Check, Index, Key, Node, Pair, Row, Service, Session},
     topic::Topic,
@@ -221,6 +221,7 @@ impl Tables {
         entry.index = index;
         (self.indexes.catalog, self.indexes.services) = (index, index);
         trace.topics.extend([Topic::Catalog, Topic::Node(folded.clone())]);
+        entry.tally.replace(before.as_ref().map(Tally::of_instance), now.map(Tally::of_instance));
         let position = match (held, now.cloned()) {
             (None, now) => now.map(|now| entry.add_instance(&mut self.instances, now)),
             (Some(at), Some(now)) => {
@@ -287,6 +288,8 @@ impl Tables {
         let before = entry.check(&self.instances, id);
         let is_quiet = before.zip(after).is_some_and(|(before, after)| before.stamp == after.stamp);
         let former = before.map(|before| before.service().clone());
+        let counted = before.map(|check| Tally::of_check(&check, check.status));
+        entry.tally.replace(counted, after.map(|check| Tally::of_check(check, check.status)));
         match after {
             Some(check) => entry.put_check(&mut self.instances, check, &mut self.texts),
             None => entry.remove_check(&mut self.instances, id),

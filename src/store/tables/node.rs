@@ -6,6 +6,7 @@ use hashbrown::HashTable;
 
 use super::{
     packed::{CheckRef, PackedCheck, blanks, search},
+    tally::Tally,
     text::Texts,
 };
 use crate::{
@@ -59,6 +60,7 @@ pub(super) struct NodeEntry {
     hasher: foldhash::fast::RandomState,
     /// The checks of the node itself, and of instances it does not have, ordered by id.
     own: Vec<PackedCheck>,
+    pub(super) tally: Tally,
     pub(super) index: Index,
     pub(super) checks_index: Index,
 }
