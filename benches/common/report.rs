@@ -4,7 +4,7 @@ use std::{fmt::Write as _, fs, io::Write as _, path::Path};
 
 use serde_json::json;
 
-use super::{Failure, has_flag};
+use super::{Failure, figure, has_flag};
 
 /// The target value of a figure.
 #[derive(Debug, Clone, Copy)]
@@ -88,6 +88,15 @@ impl Report {
         }
     }
 
+    /// Adds the memory per check of a process with so many `resident` bytes, of which the user's own
+    /// strings and an empty daemon take those that are `excused`.
+    pub(crate) fn memory(&mut self, checks: u32, resident: u64, excused: u64) {
+        let each = |bytes| figure(bytes) / f64::from(checks);
+        self.add("resident memory of the process, per check", "B", each(resident));
+        let name = "the same without ids, addresses and an empty daemon";
+        self.put(name, "B", Some(Goal::AtMost(512.0, 300.0)), each(resident - excused));
+    }
+
     /// Prints the table and writes `target/bench/TITLE.json`, unless nothing was measured.
     pub(crate) fn finish(self, title: &str) -> Result<(), Failure> {
         if self.0.is_empty() {
@@ -142,12 +151,12 @@ fn host() -> Result<String, Failure> {
     Ok(format!("{}, Linux {kernel}", model.unwrap_or(std::env::consts::ARCH)))
 }
 
-/// Replaces the table with this title in the documentation.
+/// Replaces the table with this title in the documentation, if there is one.
 fn document(title: &str, table: &str) -> Result<(), Failure> {
     const END: &str = "<!-- end -->";
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/performance.md");
     let (page, begin) = (fs::read_to_string(path)?, format!("<!-- figures: {title} -->"));
-    let (before, rest) = page.split_once(&begin).ok_or(format!("{path} lacks {begin}"))?;
+    let Some((before, rest)) = page.split_once(&begin) else { return Ok(()) };
     let (_, after) = rest.split_once(END).ok_or(format!("{path} lacks {END}"))?;
     let host = host()?;
     Ok(fs::write(path, format!("{before}{begin}\n\n{table}\nMeasured on {host}.\n{END}{after}"))?)

@@ -52,7 +52,7 @@ use self::{
     },
     driver::Driver,
     floor::Floor,
-    responder::Responder,
+    responder::{Idle, Responder},
 };
 
 /// rollcall's tick, which the floor uses too.
@@ -186,7 +186,10 @@ fn compare(plan: &Plan) -> Result<(), Failure> {
     };
     finish(report, if has_flag("--new-sockets") { "new-sockets" } else { "probes" })?;
     if wants("million") {
+        // The daemon is to have two CPUs, less what its targets need.
+        responder.when_idle(Idle::Nap);
         finish(million::run(&plan.million, &responder, folder.path())?, "million")?;
+        responder.when_idle(Idle::Spin);
     }
     if wants("growth") {
         finish(growth::run(plan.million.checks, &responder, folder.path())?, "growth")?;
@@ -269,7 +272,7 @@ impl Bench<'_> {
         const PORT: u16 = 19_115;
         let Some(mut arm) = arms::blackbox(PORT, self.folder)? else { return Ok(()) };
         // The exporter shares its CPU with the clients that query it, and takes its time.
-        self.responder.spin(false);
+        self.responder.when_idle(Idle::Sleep);
         std::thread::sleep(self.plan.warm_up);
         let target = format!("{}:{}", target::address(0), self.responder.port);
         let http = format!("/probe?module=http_2xx&target=http://{target}/health");
@@ -288,7 +291,7 @@ impl Bench<'_> {
         }
         arm.lives()?;
         drop(arm);
-        self.responder.spin(true);
+        self.responder.when_idle(Idle::Spin);
         let [healthy, http, tcp] = costs;
         report.add("blackbox: /-/healthy", "µs", healthy);
         for (kind, cost, goal) in [

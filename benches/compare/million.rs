@@ -104,15 +104,7 @@ pub(super) fn run(size: &Size, responder: &Responder, folder: &Path) -> Result<R
     let goal = Goal::AtMost((2.5 * bare).max(1e3 * TICK.as_secs_f64()), 1.5 * bare);
     report.put("lateness p99", "ms", Some(goal), account.lateness(0.99));
     let own: usize = (0..checks).map(|n| format!("i{n}{}", target::address(n)).len()).sum();
-    let each = |bytes| figure(bytes) / f64::from(checks);
-    report.add("resident memory of the process, per check", "B", each(resident));
-    let goal = Some(Goal::AtMost(512.0, 300.0));
-    report.put(
-        "the same without ids, addresses and an empty daemon",
-        "B",
-        goal,
-        each(resident - empty - own as u64),
-    );
+    report.memory(checks, resident, empty + own as u64);
     report.add("peak / resident memory", "×", figure(peak) / figure(resident));
     Ok(report)
 }

@@ -12,9 +12,10 @@ use std::{
     os::fd::OwnedFd,
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering::Relaxed},
+        atomic::{AtomicU8, AtomicU32, AtomicU64, Ordering::Relaxed},
     },
     thread,
+    time::Duration,
 };
 
 use rustix::{
@@ -37,6 +38,19 @@ const LONGEST: usize = 512;
 /// The listener's epoll token; all others are connections.
 const LISTENER: u64 = u64::MAX;
 
+/// What the responder does while there is nothing to answer.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Idle {
+    /// It looks again at once.
+    Spin,
+    /// It looks again after [`NAP`], and leaves its CPU to others. No sender pays for waking it.
+    Nap,
+    /// It waits to be woken.
+    Sleep,
+}
+
+const NAP: Duration = Duration::from_micros(100);
+
 /// A handle to the responder.
 pub(super) struct Responder {
     pub(super) port: u16,
@@ -44,7 +58,7 @@ pub(super) struct Responder {
 }
 
 struct Shared {
-    spins: AtomicBool,
+    idle: AtomicU8,
     requests: AtomicU64,
     malformed: AtomicU64,
     by_target: Box<[AtomicU32]>,
@@ -70,7 +84,7 @@ impl Responder {
         net::listen(&listener, 65_535)?;
         let port = std::net::SocketAddr::try_from(net::getsockname(&listener)?)?.port();
         let shared = Arc::new(Shared {
-            spins: AtomicBool::new(true),
+            idle: AtomicU8::new(Idle::Spin as u8),
             requests: AtomicU64::new(0),
             malformed: AtomicU64::new(0),
             by_target: (0..targets).map(|_| AtomicU32::new(0)).collect(),
@@ -85,9 +99,9 @@ impl Responder {
         Ok(Self { port, shared })
     }
 
-    /// Sets whether to spin or sleep when idle.
-    pub(super) fn spin(&self, spins: bool) {
-        self.shared.spins.store(spins, Relaxed);
+    /// Sets what it does when idle.
+    pub(super) fn when_idle(&self, idle: Idle) {
+        self.shared.idle.store(idle as u8, Relaxed);
     }
 
     /// Number of requests answered.
@@ -110,16 +124,22 @@ fn serve(listener: &OwnedFd, cpu: usize, shared: &Shared) -> io::Result<()> {
     let mut cpus = CpuSet::new();
     cpus.set(cpu);
     rustix::thread::sched_setaffinity(None, &cpus)?;
+    // Targets on other machines do not wait for a prober's background work. Without the permission, these do.
+    _ = rustix::process::setpriority_process(None, -10);
     let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
     epoll::add(&epoll, listener, epoll::EventData::new_u64(LISTENER), epoll::EventFlags::IN)?;
     let mut connections: Vec<Option<Connection>> = Vec::new();
     let mut free: Vec<usize> = Vec::new();
     let mut events = [MaybeUninit::uninit(); 512];
     let none = Timespec { tv_sec: 0, tv_nsec: 0 };
-    let nap = Timespec { tv_sec: 0, tv_nsec: 20_000_000 };
+    let long = Timespec { tv_sec: 0, tv_nsec: 20_000_000 };
     loop {
-        let patience = if shared.spins.load(Relaxed) { &none } else { &nap };
+        let idle = shared.idle.load(Relaxed);
+        let patience = if idle == Idle::Sleep as u8 { &long } else { &none };
         let (ready, _) = epoll::wait(&epoll, &mut events, Some(patience))?;
+        if ready.is_empty() && idle == Idle::Nap as u8 {
+            thread::sleep(NAP);
+        }
         for event in ready.iter() {
             if event.data.u64() == LISTENER {
                 accept_all(&epoll, listener, &mut connections, &mut free)?;

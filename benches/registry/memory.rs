@@ -5,11 +5,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::{
-    Failure, Process, Report, Responder,
-    common::{figure, report::Goal},
-    fill, folder,
-};
+use super::{Failure, Process, Report, Responder, common::figure, fill, folder};
 
 /// Probes a second, which leave CPU time for the registrations.
 const RATE: u32 = 8000;
@@ -21,20 +17,12 @@ pub(super) async fn run(instances: u32) -> Result<Report, Failure> {
     fill(&rollcall, instances, (target.port, &format!("{interval}s"))).await?;
     // Until all have been probed, and their results are published.
     sleep(Duration::from_secs(interval + 30)).await;
-    let each = |all: u64| figure(all) / f64::from(instances);
     let own = |n: u32| {
         format!("svc-{}-{}127.1.{}.{}", n / 100, n % 100, n / 250 % 250, n % 250).len() as u64
     };
     let (resident, own) = (rollcall.resident()?, (0..instances).map(own).sum::<u64>());
     report.add("checks", "", instances.into());
-    report.add("probes per check", "", each(target.requests()));
-    report.add("resident memory of the process, per check", "B", each(resident));
-    let goal = Some(Goal::AtMost(512.0, 300.0));
-    report.put(
-        "the same without ids, addresses and an empty daemon",
-        "B",
-        goal,
-        each(resident - empty - own),
-    );
+    report.add("probes per check", "", figure(target.requests()) / f64::from(instances));
+    report.memory(instances, resident, empty + own);
     Ok(report)
 }
