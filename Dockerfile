@@ -4,7 +4,7 @@
 #
 # tests/image.sh builds this file and proves what docs/operation.md says about the image.
 
-# Any image will do that has this Rust, its musl target and a C compiler.
+# Any image will do that has this Rust, its musl target and a C compiler for musl.
 ARG RUST_IMAGE=rust:1.95-alpine
 
 FROM ${RUST_IMAGE} AS build

@@ -3,7 +3,7 @@
 # static, there is nothing else to run, and the daemon works as nobody, on a read-only root, with
 # one writable volume.
 #
-# Needs root, Rust with its musl target and a C compiler; installs buildah if apt-get has it. Asks
+# Needs root and Rust with its musl target; installs buildah and musl-gcc if apt-get has them. Asks
 # no registry of images: the builder image is a stand-in, an empty root under which this machine's
 # own compilers are mounted. The Dockerfile is the one that is shipped, built with PROFILE=dev for
 # speed unless the environment names another.
@@ -80,7 +80,7 @@ install() {
 
 command -v buildah >/dev/null || install buildah || skip "buildah is not here and cannot be installed"
 [[ $EUID == 0 ]] || die "needs root, to mount the image and to change to the daemon's user"
-for need in curl:curl readelf:binutils ip:iproute2 setpriv:util-linux; do
+for need in curl:curl readelf:binutils ip:iproute2 setpriv:util-linux musl-gcc:musl-tools; do
     command -v "${need%:*}" >/dev/null || install "${need#*:}" || die "needs ${need%:*}"
 done
 
