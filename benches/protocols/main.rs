@@ -59,7 +59,8 @@ struct Group {
 const GROUPS: [Group; 3] = [
     Group {
         name: "grpc",
-        rate: 4000,
+        // Fresh channels take most of a slow CPU even at this rate, and time out when they need more.
+        rate: 3000,
         arms: &[Arm::TonicFresh, Arm::H2Fresh, Arm::GrpcFresh, Arm::GrpcKept],
         ratios: &[
             (Arm::H2Fresh, Arm::TonicFresh, None),
