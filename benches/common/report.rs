@@ -151,12 +151,12 @@ fn host() -> Result<String, Failure> {
     Ok(format!("{}, Linux {kernel}", model.unwrap_or(std::env::consts::ARCH)))
 }
 
-/// Replaces the table with this title in the documentation, if there is one.
+/// Replaces the table with this title in the documentation.
 fn document(title: &str, table: &str) -> Result<(), Failure> {
     const END: &str = "<!-- end -->";
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/performance.md");
     let (page, begin) = (fs::read_to_string(path)?, format!("<!-- figures: {title} -->"));
-    let Some((before, rest)) = page.split_once(&begin) else { return Ok(()) };
+    let (before, rest) = page.split_once(&begin).ok_or(format!("{path} lacks {begin}"))?;
     let (_, after) = rest.split_once(END).ok_or(format!("{path} lacks {END}"))?;
     let host = host()?;
     Ok(fs::write(path, format!("{before}{begin}\n\n{table}\nMeasured on {host}.\n{END}{after}"))?)
