@@ -3,7 +3,7 @@
 # calls. Installs the peers from Debian's packages if they are missing, prints tables with the goals,
 # and writes target/bench/*.json. Needs two idle CPUs, and root for the firewall and CAP_NET_ADMIN.
 #
-#   benches/run.sh           five rounds of everything, and the million checks: about 50 minutes
+#   benches/run.sh           five rounds of everything, and the million checks: more than an hour
 #   benches/run.sh --quick   one short round
 #   benches/run.sh --docs    also replaces the tables in docs/performance.md
 #

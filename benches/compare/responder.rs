@@ -4,7 +4,7 @@
 //! kernel charges the cost of waking a sleeping thread to the sender, which would not happen with a
 //! target on another machine. It listens on the wildcard address, so each of the 16 million
 //! loopback addresses is a target, and counts requests per target by their `Host` header. It closes
-//! a connection when the client has.
+//! a connection when the client has. Where it shares its CPU, it does not spin ([`Idle`]).
 
 use std::{
     io,
