@@ -29,7 +29,6 @@ mod line;
 mod malformed;
 mod memory;
 mod network;
-mod nonce;
 mod pattern;
 mod plain;
 mod prepare;

@@ -30,7 +30,6 @@ use super::{
     PrepareError,
     endpoint::{Endpoint, Host},
     fault::Fault,
-    nonce::nonce,
     pattern::Pattern,
     resolve::{self, Acknowledge, Close},
     trace::Trace,
@@ -403,8 +402,7 @@ enum Read {
 
 impl<'a> Question<'a> {
     fn new(spec: &'a Spec) -> Self {
-        let [high, low, ..] = nonce().to_be_bytes();
-        Self { spec, id: u16::from_be_bytes([high, low]) }
+        Self { spec, id: rand::random() }
     }
 
     fn bytes(&self) -> Result<Vec<u8>, Fault> {

@@ -21,7 +21,6 @@ use super::{
     http2::{
         self, ACK, GOAWAY, HEAD_LEN, Head, Meaning, Opaque, PING, PREFACE, SETTINGS, protocol,
     },
-    nonce::nonce,
     resolve::{self, Acknowledge, Close},
     tls,
     trace::Trace,
@@ -118,7 +117,7 @@ where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     trace.enter(Phase::Exchange);
-    let opaque = nonce().to_be_bytes();
+    let opaque = rand::random();
     exchange(&mut stream, opaque, trace).await?;
     let goodbye = async {
         stream.write_all(&frame(GOAWAY, 0, &[0; 8])).await?;

@@ -34,7 +34,6 @@ use super::{
     PrepareError,
     endpoint::Endpoint,
     fault::Fault,
-    nonce::nonce,
     resolve,
     trace::Trace,
     udp,
@@ -274,11 +273,10 @@ impl Pinger {
         }
         let socket =
             connect(spec, socket, family, address).map_err(|error| Fault::at_once(&error))?;
-        let token = nonce().to_be_bytes();
-        let [.., high, low] = nonce().to_be_bytes();
+        let token: [u8; 8] = rand::random();
         let filler = (0..=u8::MAX).cycle();
         let payload = token.into_iter().chain(filler).take(usize::from(spec.payload_size));
-        let identifier = [high, low];
+        let identifier = rand::random();
         Ok(Self { socket, family, rights, identifier, payload: payload.collect() })
     }
 
