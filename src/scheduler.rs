@@ -67,10 +67,11 @@ pub struct Config {
     pub max_tripwires: u32,
     /// Number of intervals without a result, plus the timeout, after which a check is stale.
     pub stale_after: NonZeroU32,
-    /// Whether HTTP and TCP probes use their sockets again, which takes 17 to 30 % less CPU time:
-    /// with the capability `CAP_NET_ADMIN` (`auto`), or even without (`always`). Then, whoever
-    /// receives a probe can predict the TCP sequence numbers of others, so only use `always` where
-    /// nobody can forge source addresses.
+    /// Whether HTTP and TCP probes use their sockets again, which takes 17 to 30 % less CPU time.
+    /// `auto`: for any target with the capability `CAP_NET_ADMIN`; without it, up to 4,096 targets
+    /// with an interval of at most 15s have a socket each. `always`: for any target even without
+    /// it. Then, whoever receives a probe can predict the TCP sequence numbers of others, so only
+    /// use `always` where nobody can forge source addresses.
     pub reuse_sockets: ReuseSockets,
 }
 

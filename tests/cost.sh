@@ -17,8 +17,8 @@ export LC_ALL=C
 # Measured with the binary of the image (musl, fast profile); with glibc it is a twenty-fifth less.
 # The goals are 12,000 and 11, better 8,000 and 10.
 readonly INSTRUCTIONS=10000
-# Sockets are only used again with CAP_NET_ADMIN, the twelfth capability.
-if ((0x$(sed -n 's/^CapEff:\s*//p' /proc/self/status) >> 12 & 1)); then SYSCALLS=5; else SYSCALLS=8; fi
+# With CAP_NET_ADMIN, the twelfth capability, one call renumbers the socket.
+if ((0x$(sed -n 's/^CapEff:\s*//p' /proc/self/status) >> 12 & 1)); then SYSCALLS=5; else SYSCALLS=4.1; fi
 readonly SYSCALLS
 
 readonly program=$1

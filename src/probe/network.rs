@@ -10,7 +10,7 @@ use super::{
     exec,
     fault::Fault,
     grpc,
-    plain::{ReuseSockets, renumber},
+    plain::{Heir, ReuseSockets},
     resolve::Gate,
     trace::Trace,
 };
@@ -28,10 +28,8 @@ const MAX_SESSIONS: usize = 20_000;
 #[derive(Debug, Clone)]
 pub struct Network {
     pub(super) places: grpc::Places,
-    /// Slots for sockets of plain probes that are used again.
-    pub(super) spares: grpc::Places,
-    /// Whether these get new sequence numbers.
-    pub(super) renumbers: bool,
+    /// Who gets the socket of a plain probe that has ended.
+    pub(super) heir: Heir,
     /// Slots for TLS sessions.
     sessions: grpc::Places,
     pub(super) programs: exec::Places,
@@ -44,11 +42,7 @@ impl Network {
     /// limit: half is for probes in flight, the last quarter for the API and the daemon's own
     /// files.
     pub fn new(egress: egress::Policy) -> Self {
-        /// Used if there is no limit, and as an upper bound.
-        const MOST: u64 = 100_000;
-        let files = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
-        let max_kept = files.map_or(MOST, |files| (files / 4).min(MOST));
-        Self::keeping(usize::try_from(max_kept).unwrap_or(usize::MAX), egress)
+        Self::keeping(quarter_of_files(), egress)
     }
 
     /// A prober that keeps at most `max_kept` connections open between probes, over all targets.
@@ -58,8 +52,7 @@ impl Network {
         let api = gate.for_api(gate.egress.clone());
         Self {
             places: grpc::Places::new(max_kept),
-            spares: grpc::Places::new(0),
-            renumbers: false,
+            heir: Heir::Nobody,
             sessions: grpc::Places::new(MAX_SESSIONS),
             programs: exec::Places::default(),
             gates: [gate, api].map(Arc::new),
@@ -72,15 +65,11 @@ impl Network {
         Self { sessions: grpc::Places::new(max_sessions), ..Self::new(egress) }
     }
 
-    /// Sets whether plain probes use their sockets again. These take an eighth of the file
-    /// descriptors for kept connections.
+    /// Sets whether plain probes use their sockets again. These borrow the file descriptors of probes
+    /// in flight: see [`Plain::limit_spares`].
     #[must_use]
-    pub fn reusing_sockets(mut self, reuse: ReuseSockets) -> Self {
-        self.renumbers = reuse != ReuseSockets::Never && renumber::is_allowed();
-        if self.renumbers || reuse == ReuseSockets::Always {
-            [self.places, self.spares] = self.places.without_an_eighth();
-        }
-        self
+    pub fn reusing_sockets(self, reuse: ReuseSockets) -> Self {
+        Self { heir: Heir::of(reuse, quarter_of_files()), ..self }
     }
 
     /// Sets the egress policy for checks registered through the API.
@@ -109,6 +98,14 @@ impl Network {
             Origin::Api => api,
         })
     }
+}
+
+/// A quarter of the open-files limit.
+fn quarter_of_files() -> usize {
+    /// Used if there is no limit, and as an upper bound.
+    const MOST: u64 = 100_000;
+    let files = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
+    usize::try_from(files.map_or(MOST, |files| (files / 4).min(MOST))).unwrap_or(usize::MAX)
 }
 
 /// Follows the default egress policy.

@@ -15,7 +15,8 @@
 mod acknowledge;
 mod detour;
 mod flight;
-pub(super) mod renumber;
+mod renumber;
+mod reserved;
 mod spare;
 mod way;
 
@@ -29,10 +30,11 @@ use std::{
 use mio::{Events, Poll, Token, net::TcpStream};
 use tokio::{io::unix::AsyncFd, time::Instant};
 
+pub(super) use self::spare::Heir;
 pub use self::{detour::Detour, spare::ReuseSockets};
 use self::{
     flight::{Flight, News, Progress, Stage, Wire},
-    spare::{Own, Reuse, Spares},
+    spare::{Own, Spares},
     way::Way,
 };
 use super::{
@@ -75,6 +77,11 @@ const KEPT: usize = 1 << (HALF - 1);
 pub trait Ticket {
     /// The target to probe. Must be the same on every call.
     fn target(&self) -> &Target;
+
+    /// The usual time between two probes of the target. A socket is not reserved for a long one.
+    fn interval(&self) -> Duration {
+        Duration::MAX
+    }
 }
 
 /// The plain probes in flight on one thread.
@@ -104,12 +111,12 @@ impl<T: Ticket> Plain<T> {
         )]
         let poll = AsyncFd::new(Poll::new()?)?;
         Ok(Self {
+            spares: Spares::new(network.heir.clone()),
             network,
             poll,
             events: Events::with_capacity(BATCH),
             flights: Vec::new(),
             free: Vec::new(),
-            spares: Spares::default(),
             lines: Lines::default(),
             generation: 0,
             earliest: None,
@@ -164,6 +171,19 @@ impl<T: Ticket> Plain<T> {
         Ok(())
     }
 
+    /// Closes sockets that wait to be used again, until no more than `most` are left.
+    pub fn limit_spares(&mut self, most: usize) {
+        for _ in most..self.spares.len() {
+            self.free.extend(self.spares.close_one());
+        }
+    }
+
+    /// Closes sockets that wait for targets that are no longer probed. Call it every few seconds or
+    /// more often.
+    pub fn sweep_spares(&mut self) {
+        self.free.extend(self.spares.close_abandoned());
+    }
+
     /// A free row.
     fn room(&mut self) -> usize {
         self.free.pop().unwrap_or_else(|| {
@@ -216,8 +236,8 @@ impl<T: Ticket> Plain<T> {
         let socket = resolve::send_for(way.address, options, trace)?;
         if !way.is_kept {
             let (socket, token) = (TcpStream::from_std(socket.into()), self.token(index));
-            let reuse = if way.is_usual(trace) { Reuse::First } else { Reuse::Never };
-            return Ok(Wire::Own(Own { socket, token, is_known: false, reuse }));
+            let reuses = way.is_usual(trace).then_some(0);
+            return Ok(Wire::Own(Own { socket, token, is_known: false, reuses }));
         }
         // Otherwise the kernel delays later writes until the first is acknowledged.
         socket.set_tcp_nodelay(true).map_err(|error| Fault::local(&error))?;
@@ -390,7 +410,7 @@ impl<T: Ticket> Plain<T> {
             }
             Wire::Own(own) => {
                 let spare = (index, Own { is_known: flight.is_known, ..own });
-                was_connected && self.spares.put(spare, flight.address, &self.network)
+                was_connected && self.spares.put(spare, flight.address, flight.ticket.interval())
             }
         };
         if !is_taken {

@@ -351,6 +351,16 @@ pub(super) fn is_made(socket: &Socket, address: SocketAddr) -> io::Result<bool> 
     }
 }
 
+/// Acknowledges what has arrived, despite [`Acknowledge::Late`]. A target that uses Nagle's algorithm
+/// (RFC 896) holds back the rest of its response until then, which would add 40 ms to its latency. The
+/// connection works without it, so errors are ignored.
+pub(super) fn acknowledge_now<'s>(stream: impl Into<SockRef<'s>>) {
+    #[cfg(target_os = "linux")]
+    drop(stream.into().set_tcp_quickack(true));
+    #[cfg(not(target_os = "linux"))]
+    let _ = stream;
+}
+
 /// Lets a connection fail if sent data stays unacknowledged for this long. The connection works
 /// without it, so errors are ignored.
 pub(super) fn give_up_after<'s>(time: Duration, stream: impl Into<SockRef<'s>>) {

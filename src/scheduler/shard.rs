@@ -113,7 +113,7 @@ impl<P: Prober> Shard<P> {
             wheel: Wheel::default(),
             rows: Rows::default(),
             hosts: HashMap::default(),
-            flights: Flights::new(),
+            flights: Flights::new(settings.max_in_flight),
             last_flight: FlightId::MIN,
             fired: Vec::new(),
             extras: BinaryHeap::new(),

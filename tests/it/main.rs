@@ -12,5 +12,7 @@ mod explain;
 mod hostile;
 mod lock;
 mod registry;
+#[cfg(target_os = "linux")]
+mod sockets;
 mod support;
 mod tidy;

@@ -43,12 +43,6 @@ impl Places {
         Self { taken: Arc::default(), most }
     }
 
-    /// Separates an eighth of the slots, none of which may be taken yet. Returns the others first.
-    pub(in crate::probe) fn without_an_eighth(&self) -> [Self; 2] {
-        let eighth = self.most / 8;
-        [Self::new(self.most - eighth), Self::new(eighth)]
-    }
-
     /// Takes a slot, unless all are taken.
     pub(in crate::probe) fn take(&self) -> Option<Place> {
         let one_more = |taken| (taken < self.most).then_some(taken + 1);

@@ -1,6 +1,9 @@
 //! One request and its response over HTTP/1.1: on a fresh connection, or on any stream.
 
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
+use tokio::{
+    io::{AsyncRead, AsyncWrite, AsyncWriteExt},
+    net::TcpStream,
+};
 
 use super::{
     Probe, Spec,
@@ -83,7 +86,7 @@ pub(super) async fn ask(
     let Spec { expected_headers: expected, form, .. } = &*probe.spec;
     let terms = Terms { body: route.body, after: After::Close, expected, form: *form };
     match (route.scheme, &probe.tls) {
-        (Scheme::Http, _) => exchange(&mut stream, terms, trace).await,
+        (Scheme::Http, _) => exchange(&mut stream, |tcp| Some(tcp), terms, trace).await,
         // Boxed, so that plain probes do not carry the state of a TLS session.
         (Scheme::Https, Some(tls)) => {
             Box::pin(async move {
@@ -95,7 +98,7 @@ pub(super) async fn ask(
                     Origin::Own => tls.connect(host, stream, trace).await?,
                     Origin::Foreign => tls.connect_as(host, stream, trace).await?,
                 };
-                exchange(&mut stream, terms, trace).await
+                exchange(&mut stream, |tls| Some(tls.get_ref().0), terms, trace).await
             })
             .await
         }
@@ -103,8 +106,10 @@ pub(super) async fn ask(
     }
 }
 
+/// Like [`ask`], on an open stream. `socket` finds the socket under it, if there is one.
 pub(super) async fn exchange<S>(
     stream: &mut S,
+    socket: fn(&S) -> Option<&TcpStream>,
     terms: Terms<'_>,
     trace: &mut Trace,
 ) -> Result<Received, Fault>
@@ -122,6 +127,9 @@ where
         }
         if let Some(received) = reader.advance(terms, trace)? {
             return Ok(received);
+        }
+        if let Some(socket) = socket(stream) {
+            resolve::acknowledge_now(socket);
         }
     }
 }

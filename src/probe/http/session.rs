@@ -50,6 +50,13 @@ use crate::{
 /// A TCP connection, with or without TLS.
 pub(super) type Stream = Either<TcpStream, Box<TlsStream<TcpStream>>>;
 
+fn socket(stream: &Stream) -> &TcpStream {
+    match stream {
+        Either::Left(tcp) => tcp,
+        Either::Right(tls) => tls.get_ref().0,
+    }
+}
+
 /// A request and where it goes.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Outgoing<'a> {
@@ -183,7 +190,7 @@ impl Connection {
                     Rendering::Ready => probe.render(place, &mut trace.buffer),
                     Rendering::Made => request.write(place, &mut trace.buffer),
                 }
-                exchange::exchange(stream, terms, trace).await
+                exchange::exchange(stream, |stream| Some(socket(stream)), terms, trace).await
             }
             Speech::Http2(session) => {
                 let fields = request.fields(place).map_err(|error| {

@@ -444,7 +444,7 @@ fn exchange_of(bytes: Vec<u8>) -> Result<Received, Fault> {
             expected: &expected,
             form: Form::Own,
         };
-        let received = exchange::exchange(&mut stream, terms, &mut trace).await;
+        let received = exchange::exchange(&mut stream, |_| None, terms, &mut trace).await;
         assert!(trace.buffer.len() <= 2 * body::MAX_BODY);
         received
     })

@@ -286,7 +286,12 @@ fn hear(
             None => receive(socket, trace)?,
         };
         let (read, room) = match read {
-            None => return Ok(None),
+            None => {
+                if trace.has_answer_begun() {
+                    resolve::acknowledge_now(socket);
+                }
+                return Ok(None);
+            }
             Some((0, _)) => return reader.end(trace).map(Some),
             Some(read) => read,
         };

@@ -73,7 +73,7 @@ pub(super) use system::number;
 pub(super) use system::{prepare, renumber};
 
 /// Whether this process may renumber sockets.
-pub(in crate::probe) fn is_allowed() -> bool {
+pub(super) fn is_allowed() -> bool {
     let socket = socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None);
     socket.is_ok_and(|socket| prepare(&socket).is_ok())
 }

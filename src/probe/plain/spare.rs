@@ -4,33 +4,71 @@
 //! ends with a reset needs neither: dissolving the association of its socket (`connect` to
 //! `AF_UNSPEC`, connect(2)) sends the same reset and leaves a socket without a local port. It even
 //! stays registered with the poller. But the sequence numbers of the next connection follow from
-//! those of the last, unless the process may [have new ones drawn](super::renumber).
+//! those of the last. So unless the process may [have new ones drawn](super::renumber), a socket is
+//! [reserved] for the target that has seen them.
 
-use std::net::SocketAddr;
+use std::{io, net::SocketAddr, time::Duration};
 
 use mio::{Token, net::TcpStream};
 use rustix::net::connect_unspec;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Network, acknowledge, grpc::Place, renumber};
+use super::{
+    acknowledge,
+    grpc::Places,
+    renumber,
+    reserved::{self, Reserved},
+};
 
-/// Maximum number of sockets of a thread and an address family that wait for the next probe. More
+/// Maximum number of sockets of a thread and an address family that wait for any probe. More
 /// probes than this rarely start at once, even if the thread is behind.
-const MOST: usize = 1024;
+const MOST_SHARED: usize = 1024;
+
+/// Maximum number of sockets of the process that wait for their target: 16 MiB of the kernel's memory.
+const MOST_RESERVED: usize = 4096;
 
 /// When plain probes use their sockets again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
 pub enum ReuseSockets {
-    /// If the daemon can give them a new sequence number each time.
+    /// Where no target learns the sequence numbers of another's probes.
     #[default]
     Auto,
     /// Always, even if targets can then predict the sequence numbers of other probes.
     Always,
     /// Never.
     Never,
+}
+
+/// Who gets a socket after its probe.
+#[derive(Debug, Clone)]
+pub(in crate::probe) enum Heir {
+    /// It is closed.
+    Nobody,
+    /// The next probe of the same address and port, if one of these slots is free to wait in.
+    SameTarget(Places),
+    /// The next probe.
+    AnyTarget {
+        /// Whether it gets a new sequence number.
+        renumbers: bool,
+    },
+}
+
+impl Heir {
+    /// What a setting means for this process, which can spare so many file descriptors.
+    pub(in crate::probe) fn of(reuse: ReuseSockets, files: usize) -> Self {
+        if reuse == ReuseSockets::Never || !cfg!(target_os = "linux") {
+            return Self::Nobody;
+        }
+        let renumbers = renumber::is_allowed();
+        if renumbers || reuse == ReuseSockets::Always {
+            Self::AnyTarget { renumbers }
+        } else {
+            Self::SameTarget(Places::new(files.min(MOST_RESERVED)))
+        }
+    }
 }
 
 /// A socket that belongs to one probe at a time.
@@ -41,62 +79,88 @@ pub(super) struct Own {
     pub(super) token: Token,
     /// Whether it is registered with the poller.
     pub(super) is_known: bool,
-    pub(super) reuse: Reuse,
+    /// How often it has been used again, up to 255. `None` if it cannot be: its connections do not end
+    /// with a reset, or it has options that other probes do not want.
+    pub(super) reuses: Option<u8>,
 }
 
-/// Whether a socket can be used again.
+impl Own {
+    /// Resets the connection, and prepares for the next.
+    fn disconnect(&mut self, renumbers: bool) -> io::Result<()> {
+        connect_unspec(&self.socket)?;
+        if self.reuses == Some(0) {
+            acknowledge::always_late(&self.socket)?;
+            if renumbers {
+                renumber::prepare(&self.socket)?;
+            }
+        }
+        self.reuses = self.reuses.map(|reuses| reuses.saturating_add(1));
+        if renumbers { renumber::renumber(&self.socket) } else { Ok(()) }
+    }
+}
+
+/// An unconnected socket with its row.
+pub(super) type Spare = (usize, Own);
+
+/// The unconnected sockets of a thread.
 #[derive(Debug)]
-pub(super) enum Reuse {
-    /// Its connections do not end with a reset, or it has options that other probes do not want.
-    Never,
-    /// Not yet.
-    First,
-    /// It has been.
-    Again(#[expect(dead_code, reason = "free again when dropped")] Place),
+pub(super) struct Spares {
+    heir: Heir,
+    /// For any target with IPv4, and with IPv6.
+    shared: [Vec<Spare>; 2],
+    reserved: Reserved<Spare>,
 }
-
-/// Unconnected sockets with their rows, for IPv4 and for IPv6.
-#[derive(Debug, Default)]
-pub(super) struct Spares([Vec<(usize, Own)>; 2]);
 
 impl Spares {
-    /// The number of rows with such a socket.
+    pub(super) fn new(heir: Heir) -> Self {
+        Self { heir, shared: Default::default(), reserved: Reserved::new() }
+    }
+
     pub(super) fn len(&self) -> usize {
-        self.0.iter().map(Vec::len).sum()
+        self.shared.iter().map(Vec::len).sum::<usize>() + self.reserved.len()
     }
 
-    /// Takes a socket for a connection to this address, with its row.
-    pub(super) fn take(&mut self, address: SocketAddr) -> Option<(usize, Own)> {
-        self.0[usize::from(address.is_ipv6())].pop()
+    /// Takes a socket for a connection to this address.
+    pub(super) fn take(&mut self, address: SocketAddr) -> Option<Spare> {
+        self.shared[usize::from(address.is_ipv6())].pop().or_else(|| self.reserved.take(address))
     }
 
-    /// Resets the connection of a socket to `address`, and keeps the socket in its row if it can be
-    /// used again. Returns whether it is kept.
+    /// Ends the connection of a socket to `address`, which is probed at this `interval`, and keeps
+    /// the socket if it is worth it. Returns whether it is kept.
     pub(super) fn put(
         &mut self,
-        (row, mut own): (usize, Own),
+        mut spare: Spare,
         address: SocketAddr,
-        network: &Network,
+        interval: Duration,
     ) -> bool {
-        let spares = &mut self.0[usize::from(address.is_ipv6())];
-        let is_first = matches!(own.reuse, Reuse::First);
-        own.reuse = match own.reuse {
-            Reuse::First => network.spares.take().map_or(Reuse::Never, Reuse::Again),
-            known @ (Reuse::Never | Reuse::Again(_)) => known,
-        };
-        let is_kept = matches!(own.reuse, Reuse::Again(_))
-            && spares.len() < MOST
-            && connect_unspec(&own.socket).is_ok()
-            && (!is_first || acknowledge::always_late(&own.socket).is_ok())
-            && (!network.renumbers || has_new_number(&own.socket, is_first));
-        if is_kept {
-            spares.push((row, own));
+        let Some(reuses) = spare.1.reuses else { return false };
+        let shared = &mut self.shared[usize::from(address.is_ipv6())];
+        if let Heir::AnyTarget { renumbers } = self.heir
+            && shared.len() < MOST_SHARED
+            && spare.1.disconnect(renumbers).is_ok()
+        {
+            shared.push(spare);
+            return true;
         }
-        is_kept
+        if let Heir::SameTarget(places) = &self.heir
+            && reserved::admits(reuses, interval)
+            && let Some(place) = places.take()
+            && spare.1.disconnect(false).is_ok()
+        {
+            self.reserved.put(address, spare, place);
+            return true;
+        }
+        false
     }
-}
 
-/// Whether the next connection of a socket starts with a new sequence number.
-fn has_new_number(socket: &TcpStream, is_first: bool) -> bool {
-    (!is_first || renumber::prepare(socket).is_ok()) && renumber::renumber(socket).is_ok()
+    /// Closes one socket, if there is any. Returns its row.
+    pub(super) fn close_one(&mut self) -> Option<usize> {
+        let spare = self.shared.iter_mut().find_map(Vec::pop).or_else(|| self.reserved.take_any());
+        spare.map(|(row, _)| row)
+    }
+
+    /// Closes some of the sockets whose targets are no longer probed. Returns their rows.
+    pub(super) fn close_abandoned(&mut self) -> impl Iterator<Item = usize> {
+        self.reserved.sweep().into_iter().map(|(row, _)| row)
+    }
 }

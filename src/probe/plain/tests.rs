@@ -1,9 +1,7 @@
 //! Plain probes by the dozen. What a single one makes of an answer is tested where the protocols
 //! are: their tests ask by way of this, too.
 
-use std::{
-    cell::Cell, collections::BTreeMap, os::fd::AsRawFd as _, rc::Rc, sync::Arc, time::Duration,
-};
+use std::{cell::Cell, collections::BTreeMap, rc::Rc, sync::Arc, time::Duration};
 
 use serde_json::json;
 use socket2::SockRef;
@@ -15,11 +13,14 @@ use crate::{
     probe::{
         Endpoint, Held, Prober as _, Spec, egress,
         testing::{
-            Deaf, PATIENCE, Server, closed_port, endpoint, landed, read_request, spec, target,
+            Deaf, PATIENCE, Server, ask, closed_port, endpoint, landed, read_request, spec, target,
             target_dialing, verdict,
         },
     },
 };
+
+#[cfg(target_os = "linux")]
+mod spares;
 
 /// A target with a name.
 struct Named(&'static str, Target);
@@ -182,102 +183,30 @@ async fn rows_and_buffers_are_used_again() {
     assert_eq!((plain.flights.len(), plain.pool.len()), (1, 1));
 }
 
+/// The kernel would acknowledge the head after 40 ms, and the target send the body only then.
 #[cfg(target_os = "linux")]
 #[tokio::test]
-async fn a_socket_is_used_again_if_that_is_wanted() {
-    let (ended, mut ends) = tokio::sync::mpsc::channel(1);
-    let server = Server::start(move |mut stream| {
-        let ended = ended.clone();
-        async move {
-            let port = stream.peer_addr().unwrap().port();
-            read_request(&mut stream).await;
-            stream.write_all(OK).await.unwrap();
-            let end = stream.read(&mut [0]).await.map_err(|error| error.kind());
-            ended.send((port, end)).await.unwrap();
+async fn a_response_in_two_writes_does_not_wait_for_a_late_acknowledgement() {
+    let server = Server::start(|mut stream| async move {
+        stream.set_nodelay(false).unwrap();
+        read_request(&mut stream).await;
+        for part in OK.chunks(OK.len() - 2) {
+            stream.write_all(part).await.unwrap();
         }
+        drop(stream.read(&mut [0]).await);
     })
     .await;
-    let mut plain =
-        Network::default().reusing_sockets(ReuseSockets::Always).plain().unwrap().unwrap();
-    let mut ports = std::collections::HashSet::new();
-    let mut sockets = Vec::new();
-    for asked in [json!({}), json!({}), json!({ "close": "fin" }), json!({})] {
-        let target = http(asked, server.endpoint());
-        assert!(plain.start(Named("again", target), PATIENCE).is_ok());
-        let flight = plain.flights.iter().flatten().next().unwrap();
-        sockets.push(flight.wire.socket().as_raw_fd());
-        let (_, found) = landed(&mut plain).await.remove(0);
-        assert_eq!(verdict(&found.unwrap()), "success 200");
-        let (port, end) = ends.recv().await.unwrap();
-        let is_new = ports.insert(port);
-        assert!(is_new, "{port}");
-        let is_fin = ports.len() == 3;
-        assert_eq!(end, if is_fin { Ok(0) } else { Err(ErrorKind::ConnectionReset) });
-    }
-    assert_eq!((sockets[1], sockets[3]), (sockets[0], sockets[0]));
-    assert_ne!(sockets[2], sockets[0]);
-}
-
-#[cfg(target_os = "linux")]
-#[tokio::test]
-async fn a_socket_that_is_used_again_gets_a_new_sequence_number() {
-    if !renumber::is_allowed() {
-        eprintln!("skipped: needs CAP_NET_ADMIN");
-        return;
-    }
-    let server = Server::answering(OK).await;
-    let mut plain =
-        Network::default().reusing_sockets(ReuseSockets::Auto).plain().unwrap().unwrap();
-    let (mut sockets, mut numbers) = (Vec::new(), Vec::new());
-    for _ in 0..10 {
-        assert!(plain.start(Named("again", http(json!({}), server.endpoint())), PATIENCE).is_ok());
-        let socket = plain.flights.iter().flatten().next().unwrap().wire.socket();
-        sockets.push(socket.as_raw_fd());
-        numbers.extend(renumber::number(socket));
-        let (_, found) = landed(&mut plain).await.remove(0);
-        assert_eq!(verdict(&found.unwrap()), "success 200");
-    }
-    assert!(sockets.iter().all(|socket| *socket == sockets[0]), "{sockets:?}");
-    // It cannot be read before the first time.
-    assert_eq!(numbers.len(), 9);
-    // Linux would go on 65,540 numbers later.
-    let follows = |pair: &[u32]| pair[1].wrapping_sub(pair[0]) < 1 << 24;
-    assert!(!numbers.windows(2).all(follows), "{numbers:?}");
-}
-
-/// The handshake is never completed, so the listener has nothing to accept.
-#[cfg(target_os = "linux")]
-#[tokio::test]
-async fn a_socket_that_is_used_again_still_acknowledges_late() {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    listener.set_nonblocking(true).unwrap();
-    let endpoint =
-        Endpoint::new("127.0.0.1".parse().unwrap(), listener.local_addr().unwrap().port());
-    let mut plain =
-        Network::default().reusing_sockets(ReuseSockets::Always).plain().unwrap().unwrap();
-    for _ in 0..10 {
-        assert!(plain.start(Named("again", tcp(endpoint.clone())), PATIENCE).is_ok());
-        assert_eq!(verdict(&landed(&mut plain).await.remove(0).1.unwrap()), "success");
-    }
-    assert_eq!(plain.spares.len(), 1);
-    // The kernel does acknowledge if this thread is held up for 200 ms.
-    assert!(listener.incoming().map_while(Result::ok).count() < 5);
-}
-
-#[tokio::test]
-async fn a_socket_serves_one_address_family() {
-    let server = Server::answering(OK).await;
-    let mut plain =
-        Network::default().reusing_sockets(ReuseSockets::Always).plain().unwrap().unwrap();
-    for _ in 0..2 {
-        assert!(plain.start(Named("4", tcp(server.endpoint())), PATIENCE).is_ok());
-        let (_, found) = landed(&mut plain).await.remove(0);
-        assert_eq!(verdict(&found.unwrap()), "success");
-        let six = Endpoint::new("::1".parse().unwrap(), closed_port().port());
-        assert!(plain.start(Named("6", tcp(six)), PATIENCE).is_ok());
-        let (_, found) = landed(&mut plain).await.remove(0);
-        // Without IPv6 on this machine the fault is ours.
-        assert_ne!(verdict(&found.unwrap()), "success");
+    for asked in [json!({}), json!({ "keep_alive": true })] {
+        let mut quickest = [Duration::MAX; 2];
+        for _ in 0..20 {
+            let target = || http(asked.clone(), server.endpoint());
+            let by_task = Network::default().probe(&target(), PATIENCE).await;
+            for (quickest, found) in quickest.iter_mut().zip([by_task, ask(&target()).await]) {
+                assert_eq!(verdict(&found), "success 200");
+                *quickest = found.duration.min(*quickest);
+            }
+        }
+        assert!(quickest.iter().all(|time| time.as_millis() < 35), "{asked}: {quickest:?}");
     }
 }
 

@@ -32,6 +32,10 @@ impl Ticket for Flight {
     fn target(&self) -> &Target {
         &self.check.target
     }
+
+    fn interval(&self) -> Duration {
+        self.check.definition.schedule.interval
+    }
 }
 
 /// A finished probe, with its observation unless it panicked.
@@ -40,6 +44,8 @@ pub(super) type Landing = (Flight, Option<Observation>);
 /// The probes in flight.
 #[derive(Debug)]
 pub(super) struct Flights {
+    /// The limit on their number. What they leave of it is for sockets that wait to be used again.
+    most: usize,
     plain: Option<Plain<Flight>>,
     tasks: JoinSet<Landing>,
     /// Whether plain probes may have made progress.
@@ -48,8 +54,8 @@ pub(super) struct Flights {
 }
 
 impl Flights {
-    pub(super) fn new() -> Self {
-        Self { plain: None, tasks: JoinSet::new(), has_news: false, landed: Vec::new() }
+    pub(super) fn new(most: usize) -> Self {
+        Self { most, plain: None, tasks: JoinSet::new(), has_news: false, landed: Vec::new() }
     }
 
     /// Prepares for plain probes. Call it on the prober thread, inside its runtime.
@@ -78,11 +84,14 @@ impl Flights {
     }
 
     pub(super) fn start<P: Prober>(&mut self, prober: &P, flight: Flight, timeout: Duration) {
+        let room = self.most.saturating_sub(self.len() + 1);
         let flight = match &mut self.plain {
-            Some(plain) => match plain.start(flight, timeout) {
-                Ok(()) => return,
-                Err(flight) => flight,
-            },
+            Some(plain) => {
+                let started = plain.start(flight, timeout);
+                plain.limit_spares(room);
+                let Err(flight) = started else { return };
+                flight
+            }
             None => flight,
         };
         let prober = prober.clone();
@@ -114,12 +123,13 @@ impl Flights {
             self.landed.extend(landed.ok());
         }
         let has_news = std::mem::take(&mut self.has_news);
-        if let Some(plain) = &mut self.plain
-            && (has_news || plain.wants_a_turn())
-        {
-            self.landed.extend(plain.turn());
-            for detour in plain.detours() {
-                self.tasks.spawn(detour.follow());
+        if let Some(plain) = &mut self.plain {
+            plain.sweep_spares();
+            if has_news || plain.wants_a_turn() {
+                self.landed.extend(plain.turn());
+                for detour in plain.detours() {
+                    self.tasks.spawn(detour.follow());
+                }
             }
         }
         std::mem::take(&mut self.landed)
