@@ -28,5 +28,6 @@ fi
 
 bench=(cargo bench --locked --profile "${PROFILE:-release}")
 "${bench[@]}" --bench compare --bench protocols --bench load --bench exposition --bench wheel -- "$@"
+"${bench[@]}" --bench compare -- --only paced --unprivileged "$@"
 "${bench[@]}" --bench compare -- --only paced --new-sockets "$@"
 "${bench[@]}" --bench registry -- --only memory "$@"

@@ -1,15 +1,25 @@
 //! Kernel statistics about a process and the network.
 
-use std::{fs, time::Duration};
+use std::{fs, ops::Range, time::Duration};
 
 use super::Failure;
 
-/// CPU time of a process so far, including threads that have ended: `utime` and `stime` of
-/// `proc_pid_stat(5)`, which are in hundredths of a second.
+/// CPU time of a process so far, including threads that have ended: `utime` and `stime`.
 pub(crate) fn cpu(pid: u32) -> Result<Duration, Failure> {
+    times(pid, 14..16)
+}
+
+/// The part of [`cpu`] that was spent in the kernel: `stime`.
+pub(crate) fn kernel_cpu(pid: u32) -> Result<Duration, Failure> {
+    times(pid, 15..16)
+}
+
+/// The sum of the fields of `proc_pid_stat(5)` with these numbers, which are in hundredths of a second.
+fn times(pid: u32, numbers: Range<usize>) -> Result<Duration, Failure> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
     let (_, fields) = stat.rsplit_once(')').ok_or("no name of a program")?;
-    let ticks = fields.split_ascii_whitespace().skip(11).take(2).map(str::parse::<u32>);
+    let fields = (3..).zip(fields.split_ascii_whitespace());
+    let ticks = fields.filter(|(n, _)| numbers.contains(n)).map(|(_, ticks)| ticks.parse::<u32>());
     Ok(Duration::from_millis(10) * ticks.sum::<Result<u32, _>>()?)
 }
 

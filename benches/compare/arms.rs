@@ -102,7 +102,11 @@ pub(super) fn rollcall(fleet: Fleet, cpus: Cpus, folder: &Path) -> Result<Arm, F
     if data.exists() {
         fs::remove_dir_all(&data)?;
     }
-    let mut command = on(cpus, env!("CARGO_BIN_EXE_rollcall"));
+    let mut command = on(cpus, "setpriv");
+    if super::has_flag("--unprivileged") && rustix::process::geteuid().is_root() {
+        command.args(["--bounding-set=-all", "--inh-caps=-all"]);
+    }
+    command.arg(env!("CARGO_BIN_EXE_rollcall"));
     command.arg("run").arg("--config").arg(&config).arg("--data-dir").arg(&data);
     command.args(["--log-filter", "error"]).stderr(Stdio::inherit());
     Ok(Arm { name: "rollcall", child: command.spawn()? })

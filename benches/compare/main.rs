@@ -21,11 +21,13 @@
 //! - `kept`: 10,000 HTTP probes a second over persistent connections.
 //! - `blackbox`: probes made by `blackbox_exporter` on request, minus the cost of the request
 //!   itself.
-//! - `million`: 1,000,000 checks a minute, for ten minutes ([`million`]).
+//! - `million`: 1,000,000 checks a minute, for ten minutes ([`million`]). `--checks`, `--interval`
+//!   and `--seconds` change that.
 //! - `growth`: the cost of a check among a thousand and among a million, for five minutes
 //!   ([`growth`]).
 //!
-//! With `--new-sockets`, rollcall opens a socket for each probe, as it does without `CAP_NET_ADMIN`.
+//! With `--unprivileged`, rollcall has no capabilities, as in its unit and its image. With
+//! `--new-sockets`, it opens a socket for each probe, as it then does for all but 4,096 targets.
 
 #![expect(clippy::print_stderr, reason = "a program for people")]
 
@@ -139,7 +141,7 @@ fn main() -> Result<(), Failure> {
     compare(&Plan {
         warm_up: Duration::from_secs(2),
         window: Duration::from_secs(if is_quick { 3 } else { 5 }),
-        million: million::Size::new(number("--checks"), number("--seconds"), is_quick),
+        million: million::Size::new(number, is_quick),
     })
 }
 
@@ -184,11 +186,13 @@ fn compare(plan: &Plan) -> Result<(), Failure> {
         0 => report.finish(title),
         malformed => Err(format!("{malformed} requests were not the one to be asked").into()),
     };
-    finish(report, if has_flag("--new-sockets") { "new-sockets" } else { "probes" })?;
+    let variant =
+        ["new-sockets", "unprivileged"].into_iter().find(|it| has_flag(&format!("--{it}")));
+    finish(report, variant.unwrap_or("probes"))?;
     if wants("million") {
         // The daemon is to have two CPUs, less what its targets need.
         responder.when_idle(Idle::Nap);
-        finish(million::run(&plan.million, &responder, folder.path())?, "million")?;
+        finish(million::run(&plan.million, &responder, folder.path())?, plan.million.title())?;
         responder.when_idle(Idle::Spin);
     }
     if wants("growth") {

@@ -34,10 +34,11 @@ use super::{
     target,
 };
 
-const INTERVAL: Duration = Duration::from_secs(60);
+/// The interval that the goals are for, in seconds.
+const INTERVAL: u32 = 60;
 
-/// One interval, plus time to start up.
-const WARM_UP: Duration = Duration::from_secs(70);
+/// The warm-up lasts one interval, plus this.
+const START_UP: Duration = Duration::from_secs(10);
 
 const API: u16 = 18_500;
 
@@ -45,25 +46,35 @@ const API: u16 = 18_500;
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Size {
     pub(super) checks: u32,
+    interval: Duration,
     window: Duration,
 }
 
 impl Size {
-    pub(super) fn new(checks: Option<u32>, seconds: Option<u32>, is_quick: bool) -> Self {
-        let usual = if is_quick { 60 } else { 600 };
+    /// The size that the options ask for.
+    pub(super) fn new(option: impl Fn(&str) -> Option<u32>, is_quick: bool) -> Self {
+        let seconds = |name, usual| Duration::from_secs(1) * option(name).unwrap_or(usual).max(1);
         Self {
-            checks: checks.unwrap_or(1_000_000),
-            window: Duration::from_secs(u64::from(seconds.unwrap_or(usual))),
+            checks: option("--checks").unwrap_or(1_000_000),
+            interval: seconds("--interval", INTERVAL),
+            window: seconds("--seconds", if is_quick { 60 } else { 600 }),
         }
+    }
+
+    fn has_goals(&self) -> bool {
+        self.interval.as_secs() == u64::from(INTERVAL)
+    }
+
+    pub(super) fn title(&self) -> &'static str {
+        if self.has_goals() { "million" } else { "other-interval" }
     }
 }
 
 pub(super) fn run(size: &Size, responder: &Responder, folder: &Path) -> Result<Report, Failure> {
-    let Size { checks, window } = *size;
+    let Size { checks, interval, window } = *size;
     let bare = 1e3 * bare_lateness(Duration::from_secs(5))?;
-    let floor = floor_cores(checks, responder.port)?;
-    let fleet =
-        Fleet { kind: Kind::Http, port: responder.port, checks, interval: INTERVAL, api: API };
+    let floor = floor_cores(checks, interval, responder.port)?;
+    let fleet = Fleet { kind: Kind::Http, port: responder.port, checks, interval, api: API };
     let empty = {
         let arm = arms::rollcall(Fleet { checks: 0, ..fleet }, arms::Cpus::Both, folder)?;
         std::thread::sleep(Duration::from_secs(1));
@@ -76,9 +87,11 @@ pub(super) fn run(size: &Size, responder: &Responder, folder: &Path) -> Result<R
         std::thread::sleep(Duration::from_millis(20));
     }
     let first = began.elapsed();
-    std::thread::sleep(WARM_UP);
+    std::thread::sleep(interval + START_UP);
     let before = (account()?, responder.by_target(), gauge::cpu(arm.pid())?, Instant::now());
+    let kernel = gauge::kernel_cpu(arm.pid())?;
     std::thread::sleep(window);
+    let kernel = gauge::kernel_cpu(arm.pid())?.saturating_sub(kernel);
     let used = gauge::cpu(arm.pid())?.saturating_sub(before.2).as_secs_f64();
     let (counts, elapsed) = (responder.by_target(), before.3.elapsed());
     let (account, (resident, peak)) = (account()?.since(&before.0), gauge::memory(arm.pid())?);
@@ -86,7 +99,7 @@ pub(super) fn run(size: &Size, responder: &Responder, folder: &Path) -> Result<R
     drop(arm);
     let asked: Vec<u32> = counts.iter().zip(&before.1).map(|(now, then)| now - then).collect();
     let total = figure(asked.iter().map(|count| u64::from(*count)).sum());
-    let due = u32::try_from(elapsed.as_secs() / INTERVAL.as_secs())?;
+    let due = u32::try_from(elapsed.as_secs() / interval.as_secs())?;
     let wrong = asked.iter().filter(|count| count.abs_diff(due) > 1).count();
     let (mut report, none) = (Report::default(), Some(Goal::AtMost(0.0, 0.0)));
     report.add("checks", "", account.checks);
@@ -95,14 +108,16 @@ pub(super) fn run(size: &Size, responder: &Responder, folder: &Path) -> Result<R
     report.add("measured for", "s", elapsed.as_secs_f64());
     report.add("probes a second", "", total / elapsed.as_secs_f64());
     report.add("CPU of the floor at that rate", "cores", floor);
-    report.put("CPU", "cores", Some(Goal::AtMost(0.6, 0.45)), used / elapsed.as_secs_f64());
+    let goal = size.has_goals().then_some(Goal::AtMost(0.6, 0.45));
+    report.put("CPU", "cores", goal, used / elapsed.as_secs_f64());
+    report.add("of that in the kernel", "cores", kernel.div_duration_f64(elapsed));
     report.add("CPU per probe", "µs", used * 1e6 / total);
     report.put("runs skipped", "", none, account.skipped);
     report.put("targets probed too often or too rarely", "", none, figure(wrong as u64));
     report.add("lateness p99 of a bare timer", "ms", bare);
     report.add("lateness p50", "ms", account.lateness(0.5));
     let goal = Goal::AtMost((2.5 * bare).max(1e3 * TICK.as_secs_f64()), 1.5 * bare);
-    report.put("lateness p99", "ms", Some(goal), account.lateness(0.99));
+    report.put("lateness p99", "ms", size.has_goals().then_some(goal), account.lateness(0.99));
     let own: usize = (0..checks).map(|n| format!("i{n}{}", target::address(n)).len()).sum();
     report.memory(checks, resident, empty + own as u64);
     report.add("peak / resident memory", "×", figure(peak) / figure(resident));
@@ -110,8 +125,8 @@ pub(super) fn run(size: &Size, responder: &Responder, folder: &Path) -> Result<R
 }
 
 /// The cores that the bare exchange takes for as many probes; more than one if it cannot keep up.
-fn floor_cores(checks: u32, port: u16) -> Result<f64, Failure> {
-    let rate = checks / u32::try_from(INTERVAL.as_secs())?;
+fn floor_cores(checks: u32, interval: Duration, port: u16) -> Result<f64, Failure> {
+    let rate = checks / u32::try_from(interval.as_secs())?;
     let pace = Pace::Rate { rate, tick: TICK };
     let before = gauge::connections()?;
     let mut arm = arms::floor(Floor { kind: Kind::Http, port, targets: checks, pace })?;

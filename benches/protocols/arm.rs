@@ -24,6 +24,8 @@ pub(crate) enum Arm {
     TonicFresh,
     H2Fresh,
     BareKept,
+    RustlsFull,
+    RustlsResumed,
     GrpcFresh,
     GrpcKept,
     HttpsFull,
@@ -48,6 +50,8 @@ impl Arm {
             Self::TonicFresh => "tonic, fresh channel",
             Self::H2Fresh => "h2 library, fresh",
             Self::BareKept => "bare exchange, kept",
+            Self::RustlsFull => "rustls, full",
+            Self::RustlsResumed => "rustls, resumed",
             Self::GrpcFresh => "rollcall gRPC, fresh",
             Self::GrpcKept => "rollcall gRPC, kept",
             Self::HttpsFull => "rollcall HTTPS, full",
@@ -63,7 +67,11 @@ impl Arm {
             format!("http: {{ path: /health, https: true, tls: {tls} }}")
         };
         match self {
-            Self::TonicFresh | Self::H2Fresh | Self::BareKept => None,
+            Self::TonicFresh
+            | Self::H2Fresh
+            | Self::BareKept
+            | Self::RustlsFull
+            | Self::RustlsResumed => None,
             Self::GrpcFresh => Some("grpc: { keep_alive: false }".to_owned()),
             Self::GrpcKept => Some("grpc: {}".to_owned()),
             Self::HttpsFull => Some(https(false)),
@@ -105,7 +113,7 @@ impl Arm {
         if self.is_kept() != (connections < probes / 100.0) {
             return Err(format!("{}: {connections} connections for {probes}", self.name()).into());
         }
-        if (self == Self::HttpsResumed) != (resumed > probes * 0.98) {
+        if matches!(self, Self::HttpsResumed | Self::RustlsResumed) != (resumed > probes * 0.98) {
             return Err(format!("{}: {resumed} resumed of {probes}", self.name()).into());
         }
         Ok(cpu.as_secs_f64() * 1e6 / probes)
@@ -115,13 +123,15 @@ impl Arm {
         let drive = |kind| -> Result<Command, Failure> {
             let mut command = pinned(&std::env::current_exe()?);
             command.args(["--drive", kind, "--port", &port.to_string()]);
-            command.args(["--rate", &rate.to_string()]);
+            command.args(["--rate", &rate.to_string()]).current_dir(folder);
             Ok(command)
         };
         let mut command = match self {
             Self::TonicFresh => drive("tonic")?,
             Self::H2Fresh => drive("h2")?,
             Self::BareKept => drive("bare")?,
+            Self::RustlsFull => drive("tls-full")?,
+            Self::RustlsResumed => drive("tls-resumed")?,
             Self::GrpcFresh
             | Self::GrpcKept
             | Self::HttpsFull

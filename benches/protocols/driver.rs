@@ -1,16 +1,22 @@
 //! The probing loops that rollcall is compared with: every 5 ms they start what is due, nothing
 //! else.
 
-use std::{cell::RefCell, net::SocketAddr, rc::Rc, time::Duration};
+use std::{cell::RefCell, net::SocketAddr, rc::Rc, sync::Arc, time::Duration};
 
 use bytes::Bytes;
+use rustls::{
+    ClientConfig, RootCertStore,
+    client::Resumption,
+    pki_types::{CertificateDer, pem::PemObject as _},
+};
 use tokio::{
-    io::{AsyncReadExt as _, AsyncWriteExt as _},
+    io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _},
     net::{TcpSocket, TcpStream},
     runtime,
     task::{JoinSet, LocalSet},
     time::{Instant, MissedTickBehavior, interval, timeout},
 };
+use tokio_rustls::TlsConnector;
 use tonic_health::pb::{HealthCheckRequest, health_client::HealthClient};
 
 use super::{Failure, arm::address};
@@ -24,6 +30,7 @@ type Idle = Rc<RefCell<Vec<Option<TcpStream>>>>;
 /// Makes `rate` exchanges a second, forever.
 pub(crate) fn run(kind: &str, port: u16, rate: u32) -> Result<(), Failure> {
     let idle: Idle = Rc::new(RefCell::new((0..rate).map(|_| None).collect()));
+    let tls = kind.strip_prefix("tls-").map(|how| connector(how == "resumed")).transpose()?;
     let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
     let local = LocalSet::new();
     local.block_on(&runtime, async {
@@ -39,10 +46,13 @@ pub(crate) fn run(kind: &str, port: u16, rate: u32) -> Result<(), Failure> {
                 let number = u32::try_from(made % u64::from(rate))?;
                 made += 1;
                 let target = SocketAddr::from((address(number), port));
-                match kind {
-                    "tonic" => flights.spawn_local(within(tonic_fresh(target))),
-                    "h2" => flights.spawn_local(within(h2_fresh(target))),
-                    "bare" => flights.spawn_local(within(bare(target, number, Rc::clone(&idle)))),
+                match (kind, tls.clone()) {
+                    (_, Some(tls)) => flights.spawn_local(within(tls_fresh(target, tls))),
+                    ("tonic", _) => flights.spawn_local(within(tonic_fresh(target))),
+                    ("h2", _) => flights.spawn_local(within(h2_fresh(target))),
+                    ("bare", _) => {
+                        flights.spawn_local(within(bare(target, number, Rc::clone(&idle))))
+                    }
                     _ => return Err(format!("no such driver: {kind}").into()),
                 };
             }
@@ -69,12 +79,9 @@ async fn tonic_fresh(target: SocketAddr) -> Result<(), Failure> {
     if answer.into_inner().status == 1 { Ok(()) } else { Err("not serving".into()) }
 }
 
-/// The library below tonic, polled by the caller, on a socket with rollcall's options.
+/// The library below tonic, polled by the caller.
 async fn h2_fresh(target: SocketAddr) -> Result<(), Failure> {
-    let socket = TcpSocket::new_v4()?;
-    socket2::SockRef::from(&socket).set_tcp_quickack(false)?;
-    socket.set_zero_linger()?;
-    let stream = socket.connect(target).await?;
+    let stream = connect(target).await?;
     let (sender, connection) = h2::client::Builder::new().handshake(stream).await?;
     let talk = async {
         let mut sender = sender.ready().await?;
@@ -106,6 +113,42 @@ async fn bare(target: SocketAddr, number: u32, idle: Idle) -> Result<(), Failure
         Some(stream) => stream,
         None => TcpStream::connect(target).await?,
     };
+    get(&mut stream, target).await?;
+    if let Some(place) = idle.borrow_mut().get_mut(number as usize) {
+        *place = Some(stream);
+    }
+    Ok(())
+}
+
+/// The TLS library with its defaults. It trusts the authority in the working directory.
+fn connector(resumes: bool) -> Result<TlsConnector, Failure> {
+    let mut roots = RootCertStore::empty();
+    roots.add(CertificateDer::from_pem_file("ca.pem")?)?;
+    let mut config = ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
+    config.resumption =
+        if resumes { Resumption::in_memory_sessions(4096) } else { Resumption::disabled() };
+    Ok(Arc::new(config).into())
+}
+
+/// A handshake and a request.
+async fn tls_fresh(target: SocketAddr, tls: TlsConnector) -> Result<(), Failure> {
+    let stream = connect(target).await?;
+    stream.set_nodelay(true)?;
+    get(&mut tls.connect(target.ip().into(), stream).await?, target).await
+}
+
+/// Connects with rollcall's socket options.
+async fn connect(target: SocketAddr) -> std::io::Result<TcpStream> {
+    let socket = TcpSocket::new_v4()?;
+    socket2::SockRef::from(&socket).set_tcp_quickack(false)?;
+    socket.set_zero_linger()?;
+    socket.connect(target).await
+}
+
+async fn get(
+    stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
+    target: SocketAddr,
+) -> Result<(), Failure> {
     let request = format!("GET /health HTTP/1.1\r\nHost: {target}\r\nAccept: */*\r\n\r\n");
     stream.write_all(request.as_bytes()).await?;
     let (mut answer, mut read) = ([0; 512], 0);
@@ -114,9 +157,6 @@ async fn bare(target: SocketAddr, number: u32, idle: Idle) -> Result<(), Failure
             0 => return Err("the connection ended".into()),
             more => read += more,
         }
-    }
-    if let Some(place) = idle.borrow_mut().get_mut(number as usize) {
-        *place = Some(stream);
     }
     Ok(())
 }

@@ -11,7 +11,7 @@
 //!   (both in a child process of this program, see `driver`); rollcall on fresh connections
 //!   (`keep_alive: false`) and on persistent ones;
 //! - `https`: rollcall with a full handshake each time (`resume: false`), and with resumed
-//!   sessions;
+//!   sessions; the same by the TLS library alone;
 //! - `keepalive`: the bare exchange on persistent connections, and rollcall with `keep_alive:
 //!   true`.
 //!
@@ -71,8 +71,12 @@ const GROUPS: [Group; 3] = [
     Group {
         name: "https",
         rate: 1000,
-        arms: &[Arm::HttpsFull, Arm::HttpsResumed],
-        ratios: &[(Arm::HttpsResumed, Arm::HttpsFull, Some(Goal::AtMost(0.55, 0.48)))],
+        arms: &[Arm::RustlsFull, Arm::RustlsResumed, Arm::HttpsFull, Arm::HttpsResumed],
+        ratios: &[
+            (Arm::RustlsResumed, Arm::RustlsFull, None),
+            (Arm::HttpsResumed, Arm::RustlsResumed, None),
+            (Arm::HttpsResumed, Arm::HttpsFull, Some(Goal::AtMost(0.55, 0.48))),
+        ],
     },
     Group {
         name: "keepalive",
