@@ -10,7 +10,7 @@ use super::{
     exec,
     fault::Fault,
     grpc,
-    plain::{Heir, ReuseSockets},
+    plain::{Heir, MOST_SPARES, ReuseSockets},
     resolve::Gate,
     trace::Trace,
 };
@@ -30,6 +30,8 @@ pub struct Network {
     pub(super) places: grpc::Places,
     /// Who gets the socket of a plain probe that has ended.
     pub(super) heir: Heir,
+    /// Slots for such sockets to wait in.
+    pub(super) spares: grpc::Places,
     /// Slots for TLS sessions.
     sessions: grpc::Places,
     pub(super) programs: exec::Places,
@@ -53,6 +55,7 @@ impl Network {
         Self {
             places: grpc::Places::new(max_kept),
             heir: Heir::Nobody,
+            spares: grpc::Places::new(0),
             sessions: grpc::Places::new(MAX_SESSIONS),
             programs: exec::Places::default(),
             gates: [gate, api].map(Arc::new),
@@ -66,10 +69,11 @@ impl Network {
     }
 
     /// Sets whether plain probes use their sockets again. These borrow the file descriptors of probes
-    /// in flight: see [`Plain::limit_spares`].
+    /// in flight ([`Plain::limit_spares`]), and at most a quarter of all.
     #[must_use]
     pub fn reusing_sockets(self, reuse: ReuseSockets) -> Self {
-        Self { heir: Heir::of(reuse, quarter_of_files()), ..self }
+        let spares = grpc::Places::new(quarter_of_files().min(MOST_SPARES));
+        Self { heir: Heir::of(reuse), spares, ..self }
     }
 
     /// Sets the egress policy for checks registered through the API.

@@ -30,7 +30,7 @@ use std::{
 use mio::{Events, Poll, Token, net::TcpStream};
 use tokio::{io::unix::AsyncFd, time::Instant};
 
-pub(super) use self::spare::Heir;
+pub(super) use self::spare::{Heir, MOST_SPARES};
 pub use self::{detour::Detour, spare::ReuseSockets};
 use self::{
     flight::{Flight, News, Progress, Stage, Wire},
@@ -111,7 +111,7 @@ impl<T: Ticket> Plain<T> {
         )]
         let poll = AsyncFd::new(Poll::new()?)?;
         Ok(Self {
-            spares: Spares::new(network.heir.clone()),
+            spares: Spares::new(network.heir, network.spares.clone()),
             network,
             poll,
             events: Events::with_capacity(BATCH),

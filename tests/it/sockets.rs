@@ -11,6 +11,7 @@ fn unprivileged() -> Command {
     }
     let mut command = Command::new("setpriv");
     command.args(["--bounding-set=-net_admin", "--inh-caps=-all"]).arg(program().get_program());
+    command.env_remove("ROLLCALL_LOG");
     command
 }
 

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     acknowledge,
-    grpc::Places,
+    grpc::{Place, Places},
     renumber,
     reserved::{self, Reserved},
 };
@@ -25,8 +25,8 @@ use super::{
 /// probes than this rarely start at once, even if the thread is behind.
 const MOST_SHARED: usize = 1024;
 
-/// Maximum number of sockets of the process that wait for their target: 16 MiB of the kernel's memory.
-const MOST_RESERVED: usize = 4096;
+/// Maximum number of sockets of the process that wait: 16 MiB of the kernel's memory.
+pub(in crate::probe) const MOST_SPARES: usize = 4096;
 
 /// When plain probes use their sockets again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize, Serialize, JsonSchema)]
@@ -43,12 +43,12 @@ pub enum ReuseSockets {
 }
 
 /// Who gets a socket after its probe.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Copy)]
 pub(in crate::probe) enum Heir {
     /// It is closed.
     Nobody,
-    /// The next probe of the same address and port, if one of these slots is free to wait in.
-    SameTarget(Places),
+    /// The next probe of the same address and port.
+    SameTarget,
     /// The next probe.
     AnyTarget {
         /// Whether it gets a new sequence number.
@@ -57,8 +57,8 @@ pub(in crate::probe) enum Heir {
 }
 
 impl Heir {
-    /// What a setting means for this process, which can spare so many file descriptors.
-    pub(in crate::probe) fn of(reuse: ReuseSockets, files: usize) -> Self {
+    /// What a setting means for this process.
+    pub(in crate::probe) fn of(reuse: ReuseSockets) -> Self {
         if reuse == ReuseSockets::Never || !cfg!(target_os = "linux") {
             return Self::Nobody;
         }
@@ -66,7 +66,7 @@ impl Heir {
         if renumbers || reuse == ReuseSockets::Always {
             Self::AnyTarget { renumbers }
         } else {
-            Self::SameTarget(Places::new(files.min(MOST_RESERVED)))
+            Self::SameTarget
         }
     }
 }
@@ -106,14 +106,16 @@ pub(super) type Spare = (usize, Own);
 #[derive(Debug)]
 pub(super) struct Spares {
     heir: Heir,
+    /// Each takes one of these, which all threads share.
+    places: Places,
     /// For any target with IPv4, and with IPv6.
-    shared: [Vec<Spare>; 2],
+    shared: [Vec<(Spare, Place)>; 2],
     reserved: Reserved<Spare>,
 }
 
 impl Spares {
-    pub(super) fn new(heir: Heir) -> Self {
-        Self { heir, shared: Default::default(), reserved: Reserved::new() }
+    pub(super) fn new(heir: Heir, places: Places) -> Self {
+        Self { heir, places, shared: Default::default(), reserved: Reserved::new() }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -122,7 +124,8 @@ impl Spares {
 
     /// Takes a socket for a connection to this address.
     pub(super) fn take(&mut self, address: SocketAddr) -> Option<Spare> {
-        self.shared[usize::from(address.is_ipv6())].pop().or_else(|| self.reserved.take(address))
+        let shared = self.shared[usize::from(address.is_ipv6())].pop();
+        shared.map(|(spare, _)| spare).or_else(|| self.reserved.take(address))
     }
 
     /// Ends the connection of a socket to `address`, which is probed at this `interval`, and keeps
@@ -135,28 +138,27 @@ impl Spares {
     ) -> bool {
         let Some(reuses) = spare.1.reuses else { return false };
         let shared = &mut self.shared[usize::from(address.is_ipv6())];
-        if let Heir::AnyTarget { renumbers } = self.heir
-            && shared.len() < MOST_SHARED
-            && spare.1.disconnect(renumbers).is_ok()
-        {
-            shared.push(spare);
-            return true;
+        let renumbers = match self.heir {
+            Heir::AnyTarget { renumbers } if shared.len() < MOST_SHARED => renumbers,
+            Heir::SameTarget if reserved::admits(reuses, interval) => false,
+            Heir::AnyTarget { .. } | Heir::SameTarget | Heir::Nobody => return false,
+        };
+        let Some(place) = self.places.take() else { return false };
+        if spare.1.disconnect(renumbers).is_err() {
+            return false;
         }
-        if let Heir::SameTarget(places) = &self.heir
-            && reserved::admits(reuses, interval)
-            && let Some(place) = places.take()
-            && spare.1.disconnect(false).is_ok()
-        {
+        if let Heir::SameTarget = self.heir {
             self.reserved.put(address, spare, place);
-            return true;
+        } else {
+            shared.push((spare, place));
         }
-        false
+        true
     }
 
     /// Closes one socket, if there is any. Returns its row.
     pub(super) fn close_one(&mut self) -> Option<usize> {
-        let spare = self.shared.iter_mut().find_map(Vec::pop).or_else(|| self.reserved.take_any());
-        spare.map(|(row, _)| row)
+        let shared = self.shared.iter_mut().find_map(Vec::pop).map(|(spare, _)| spare);
+        shared.or_else(|| self.reserved.take_any()).map(|(row, _)| row)
     }
 
     /// Closes some of the sockets whose targets are no longer probed. Returns their rows.

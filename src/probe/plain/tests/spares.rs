@@ -100,6 +100,21 @@ async fn a_socket_serves_one_address_family() {
     }
 }
 
+#[tokio::test]
+async fn after_a_burst_no_more_sockets_stay_open_than_there_are_slots() {
+    let server = Server::answering(OK).await;
+    let mut network = Network::default().reusing_sockets(ReuseSockets::Always);
+    network.spares = grpc::Places::new(3);
+    let mut plain = network.plain().unwrap().unwrap();
+    for _ in 0..10 {
+        assert!(plain.start(Named("burst", http(json!({}), server.endpoint())), PATIENCE).is_ok());
+    }
+    while !plain.is_empty() {
+        landed(&mut plain).await;
+    }
+    assert_eq!(plain.spares.len(), 3);
+}
+
 /// A target that is probed every so many seconds.
 struct Every(u64, Target);
 
@@ -116,7 +131,7 @@ impl Ticket for Every {
 /// As without `CAP_NET_ADMIN`, with slots for so many sockets.
 fn unprivileged(slots: usize) -> Plain<Every> {
     let mut network = Network::default();
-    network.heir = Heir::SameTarget(grpc::Places::new(slots));
+    (network.heir, network.spares) = (Heir::SameTarget, grpc::Places::new(slots));
     network.plain().unwrap().unwrap()
 }
 
