@@ -288,9 +288,9 @@ impl<T: Ticket> Plain<T> {
         self.lines.len() > 0 || self.next_deadline().is_some_and(is_due)
     }
 
-    /// Processes all events without waiting, and returns the probes that have ended. The
+    /// Processes all events without waiting, and adds the probes that have ended to `ended`. The
     /// observation is `None` if the probe panicked.
-    pub fn turn(&mut self) -> std::vec::Drain<'_, (T, Option<Observation>)> {
+    pub fn turn(&mut self, ended: &mut Vec<(T, Option<Observation>)>) {
         let mut events = std::mem::replace(&mut self.events, Events::with_capacity(0));
         for look in 1.. {
             match self.poll.get_mut().poll(&mut events, Some(Duration::ZERO)) {
@@ -318,7 +318,7 @@ impl<T: Ticket> Plain<T> {
         if self.earliest.is_some_and(|earliest| earliest <= Instant::now()) {
             self.expire();
         }
-        self.landed.drain(..)
+        ended.append(&mut self.landed);
     }
 
     /// Takes the probes that [`Plain::turn`] has found to be redirected. The caller has to finish them.

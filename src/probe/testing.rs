@@ -201,10 +201,17 @@ async fn probe(target: &Target, timeout: Duration) -> Observation {
     landed(&mut plain).await.remove(0).1.unwrap()
 }
 
+/// The plain probes that have ended by now.
+pub(super) fn turn<T: Ticket>(plain: &mut Plain<T>) -> Vec<(T, Option<Observation>)> {
+    let mut landed = Vec::new();
+    plain.turn(&mut landed);
+    landed
+}
+
 /// Waits until some of the plain probes have ended.
 pub(super) async fn landed<T: Ticket>(plain: &mut Plain<T>) -> Vec<(T, Option<Observation>)> {
     loop {
-        let mut landed: Vec<_> = plain.turn().collect();
+        let mut landed = turn(plain);
         for detour in plain.detours() {
             landed.push(Box::pin(detour.follow()).await);
         }

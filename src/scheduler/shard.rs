@@ -410,16 +410,16 @@ impl<P: Prober> Shard<P> {
 
     /// Why a run cannot start now, if there is a reason.
     fn obstacle(&self, index: u32, check: &Check, lateness: Micros) -> Option<Skip> {
-        let to_host = check.target.destination().and_then(|to| self.hosts.get(&to.host));
-        let row = self.rows.get(index);
+        let to_host = || check.target.destination().and_then(|to| self.hosts.get(&to.host));
+        let (row, in_flight) = (self.rows.get(index), self.flights.len());
+        let fills_a_host = |n: &usize| *n >= room_for(&row.machine, self.settings.max_per_host);
         if row.flight.is_some() {
             Some(Skip::Overrun)
         } else if lateness > self.lateness_bound(&check.definition.schedule) {
             Some(Skip::Late)
-        } else if self.flights.len() >= room_for(&row.machine, self.settings.max_in_flight) {
+        } else if in_flight >= room_for(&row.machine, self.settings.max_in_flight) {
             Some(Skip::Saturated)
-        } else if to_host.is_some_and(|n| *n >= room_for(&row.machine, self.settings.max_per_host))
-        {
+        } else if fills_a_host(&in_flight) && to_host().is_some_and(fills_a_host) {
             Some(Skip::Destination)
         } else {
             None

@@ -14,7 +14,7 @@ use crate::{
         Endpoint, Held, Prober as _, Spec, egress,
         testing::{
             Deaf, PATIENCE, Server, ask, closed_port, endpoint, landed, read_request, spec, target,
-            target_dialing, verdict,
+            target_dialing, turn, verdict,
         },
     },
 };
@@ -244,8 +244,8 @@ async fn what_cannot_begin_has_ended_at_once() {
     let bound = target_dialing(&asked, endpoint(closed_port()), dial);
     assert!(plain.start(Named("bound", bound), PATIENCE).is_ok());
     assert_eq!(plain.len(), 2);
-    let found: Vec<_> = plain
-        .turn()
+    let found: Vec<_> = turn(&mut plain)
+        .into_iter()
         .map(|(Named(name, _), found)| format!("{name}: {}", verdict(&found.unwrap())))
         .collect();
     assert_eq!(found, ["denied: failure denied", "bound: inconclusive internal"]);
@@ -329,7 +329,7 @@ async fn the_end_of_a_kept_connection_is_news_while_nobody_asks() {
     let end = loop {
         tokio::select! {
             end = &mut ended => break end,
-            () = plain.ready() => assert_eq!(plain.turn().count(), 0),
+            () = plain.ready() => assert_eq!(turn(&mut plain).len(), 0),
         }
     };
     assert!(matches!(end, Held::Cut(_)), "{end:?}");

@@ -126,7 +126,7 @@ impl Flights {
         if let Some(plain) = &mut self.plain {
             plain.sweep_spares();
             if has_news || plain.wants_a_turn() {
-                self.landed.extend(plain.turn());
+                plain.turn(&mut self.landed);
                 for detour in plain.detours() {
                     self.tasks.spawn(detour.follow());
                 }

@@ -37,7 +37,11 @@ impl Ticket for Asked {
 
 impl Thread {
     fn turn(&mut self) {
-        self.landed.extend(self.plain.turn().map(|(asked, found)| (asked, found.unwrap())));
+        self.landed.extend(
+            testing::turn(&mut self.plain)
+                .into_iter()
+                .map(|(asked, found)| (asked, found.unwrap())),
+        );
     }
 
     fn found(&mut self, target: &Arc<Target>) -> Option<Observation> {
