@@ -29,6 +29,7 @@ use crate::{
     model::{Cause, CheckKey, Registered, Schedule, Status, Transition},
     probe::egress,
     registry::{Registration, Registry, snapshot::Known},
+    source::SourceId,
     store::{
         CheckRef, Key, Store, Tables, Tx, Unwritten, folded,
         row::{Check, Coordinate, Health, Index, Note, Service, Session, Tombstone},
@@ -53,6 +54,7 @@ mod rows;
 mod said;
 mod sidecar;
 mod silence;
+mod sources;
 mod stale;
 pub mod sweep;
 #[cfg(test)]
@@ -113,6 +115,8 @@ pub struct Agent {
     dropped: std::sync::Mutex<HashMap<ArcStr, Index>>,
     /// The configured instances whose rows could not be written.
     owed: std::sync::Mutex<Option<Vec<Registration>>>,
+    /// The sources of instances besides the configuration and the API.
+    sources: OnceLock<Vec<SourceId>>,
     /// Whether the configured instances have been scheduled since the start.
     configured: watch::Sender<bool>,
     /// The sequence number up to which transitions are stored.
@@ -146,6 +150,7 @@ impl Agent {
                 latest: std::sync::Mutex::default(),
                 dropped: std::sync::Mutex::default(),
                 owed: std::sync::Mutex::default(),
+                sources: OnceLock::new(),
                 configured: watch::Sender::default(),
                 history: Progress::idle(),
             },

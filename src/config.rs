@@ -17,6 +17,7 @@ pub mod check;
 mod consul;
 mod crowd;
 mod destination;
+pub(crate) mod files;
 pub mod noticed;
 mod program;
 mod read;
@@ -55,7 +56,9 @@ use crate::{
     },
     publish,
     registry::Registration,
-    scheduler, telemetry, vantage as own,
+    scheduler,
+    source::kubernetes,
+    telemetry, vantage as own,
 };
 
 /// Hash collections for the contents of the file, which may have a hundred thousand entries.
@@ -107,6 +110,12 @@ pub struct File {
     /// How many of the latest attempts of each check to keep for `rollcall explain`. At most 32; 0
     /// keeps none.
     pub explain_attempts: metrics::Kept,
+    /// What to discover in a Kubernetes cluster.
+    pub kubernetes: kubernetes::Config,
+    /// Whether to reload by itself within five seconds when this file, one of `service_files`, or a
+    /// file that a check names (a token, a certificate) has changed. Default: true if
+    /// `kubernetes.enabled` is, otherwise false.
+    pub watch_files: Option<bool>,
     /// Files with Consul service definitions (JSON) to read in addition to this file. Paths are
     /// relative to this file's folder and may contain the wildcards `*`, `?`, `[]` and `**`.
     pub service_files: Vec<String>,
@@ -141,6 +150,8 @@ impl Default for File {
             grace_period: Period::from_secs(10),
             event_history: 1000,
             explain_attempts: metrics::Kept::default(),
+            kubernetes: kubernetes::Config::default(),
+            watch_files: None,
             service_files: Vec::new(),
             check_defaults: None,
             services: Vec::new(),
@@ -186,6 +197,10 @@ pub struct Config {
     pub event_history: usize,
     /// How many attempts of each check are kept.
     pub explain_attempts: metrics::Kept,
+    /// What to discover in a Kubernetes cluster.
+    pub kubernetes: kubernetes::Config,
+    /// Whether to reload when a file of the configuration has changed.
+    pub watch_files: bool,
     /// The instances and their checks, in file order, with unique ids.
     pub registrations: Vec<Registration>,
 }
@@ -366,6 +381,7 @@ fn mean(file: File, overrides: &Overrides, registrations: Vec<Registration>) -> 
             http: over.http.unwrap_or(file.listen.http),
             grpc: over.grpc.unwrap_or(file.listen.grpc),
             dns: over.dns.unwrap_or(file.listen.dns),
+            metrics: file.listen.metrics,
         },
         insecure: over.insecure.unwrap_or(file.insecure),
         limits: file.limits,
@@ -384,6 +400,8 @@ fn mean(file: File, overrides: &Overrides, registrations: Vec<Registration>) -> 
         grace_period: file.grace_period.get(),
         event_history: file.event_history,
         explain_attempts: file.explain_attempts,
+        watch_files: file.watch_files.unwrap_or(file.kubernetes.enabled),
+        kubernetes: file.kubernetes,
         registrations,
     }
 }

@@ -8,7 +8,7 @@
 
 use std::{
     fs, io,
-    net::SocketAddr,
+    net::{Ipv4Addr, Ipv6Addr, SocketAddr},
     os::unix::fs::DirBuilderExt as _,
     path::{Path, PathBuf},
     sync::Arc,
@@ -29,8 +29,11 @@ use crate::{
 
 mod core;
 mod dns;
+#[cfg(feature = "kubernetes")]
+mod kubernetes;
 mod reload;
 mod signal;
+mod sources;
 mod state;
 mod stops;
 mod systemd;
@@ -38,6 +41,7 @@ mod systemd;
 use self::core::{Core, Ordered};
 pub use reload::Reloader;
 use signal::Stop;
+use sources::Sources;
 use state::Saver;
 use stops::Stops;
 
@@ -127,6 +131,7 @@ pub struct Daemon {
     http: TcpListener,
     grpc: TcpListener,
     dns: Option<dns::Sockets>,
+    metrics: Option<TcpListener>,
     data: DataDir,
     stop: Stop,
     hang_up: tokio::signal::unix::Signal,
@@ -142,6 +147,7 @@ impl Daemon {
             http: listen("the HTTP API", config.listen.http).await?,
             grpc: listen("gRPC", config.listen.grpc).await?,
             dns: dns::Sockets::bind(config.listen.dns).await?,
+            metrics: listen_for_metrics(config.listen.metrics).await?,
             config,
             reloader,
         })
@@ -154,16 +160,22 @@ impl Daemon {
         Ok((self.http.local_addr()?, self.grpc.local_addr()?, dns))
     }
 
+    fn metrics_address(&self) -> Option<SocketAddr> {
+        self.metrics.as_ref()?.local_addr().ok()
+    }
+
     fn announce(&self) {
         if let Ok((http, grpc, dns)) = self.addresses() {
-            info!(%http, %grpc, %dns, data_dir = %self.config.data_dir.display(), "Listening");
+            let metrics = self.metrics_address().map(tracing::field::display);
+            info!(%http, %grpc, %dns, metrics, data_dir = %self.config.data_dir.display(), "Listening");
         }
     }
 
     /// Runs until the daemon is told to stop or a part fails.
     pub async fn run(self) -> Result<Stopped, Fault> {
         self.announce();
-        let Self { config, mut reloader, http, grpc, dns, data, mut stop, hang_up } = self;
+        let metrics_port = self.metrics_address().map(|address| address.port());
+        let Self { config, mut reloader, http, grpc, dns, metrics, data, mut stop, hang_up } = self;
         let DataDir { store, mut keeper, _lock } = data;
         let stops = Stops::default();
         let mut tasks = Tasks::default();
@@ -177,6 +189,9 @@ impl Daemon {
             (core.view(&config, reloader.streams(), reload), config.limits.clone());
         let end = || stops.listening.clone();
         tasks.spawn("http", api::serve::http(http, view.clone(), limits.clone(), end()));
+        if let Some(open) = metrics {
+            tasks.spawn("metrics", api::serve::metrics(open, view.clone(), limits.clone(), end()));
+        }
         if let Some(sockets) = dns {
             let responder = dns::responder(&config, &core.store, &core.metrics);
             sockets.start(responder, config.limits.connections(), &mut tasks, &end());
@@ -190,10 +205,12 @@ impl Daemon {
         tasks.spawn("saver", saver.clone().run());
         tasks.spawn("watchdog", systemd::watchdog(pulse, end()));
         let grace = config.grace_period;
+        let mut sources = Sources::start(&core, &config, metrics_port, &end(), &mut tasks).await?;
+        reloader.share_by(sources.sharding.take(), core.leave.clone());
         reloader.begin((&core.agent, &core.registry), &core.metrics, config).await;
         let (agent, metrics) = (Arc::clone(&core.agent), core.metrics.clone());
         tasks.spawn("reloader", reloader.run((agent, metrics), requests, hang_up, end()));
-        core.readiness.send_replace(Readiness::Ready);
+        sources.await_lists(&core, end(), &mut tasks);
         systemd::ready();
 
         let fault = supervise(&mut tasks, &mut stop, &core.leave).await;
@@ -250,6 +267,20 @@ fn fault_of(ended: Ended) -> Fault {
 
 async fn listen(what: &'static str, address: SocketAddr) -> Result<TcpListener, BindError> {
     TcpListener::bind(address).await.map_err(|source| BindError::Listen { what, address, source })
+}
+
+/// One configuration has to serve nodes with and without IPv6.
+async fn listen_for_metrics(binding: Binding) -> Result<Option<TcpListener>, BindError> {
+    let Some(address) = binding.address() else { return Ok(None) };
+    let no_ipv6 = Some(rustix::io::Errno::AFNOSUPPORT.raw_os_error());
+    match listen("metrics", address).await {
+        Err(BindError::Listen { source, .. })
+            if address.ip() == Ipv6Addr::UNSPECIFIED && source.raw_os_error() == no_ipv6 =>
+        {
+            listen("metrics", (Ipv4Addr::UNSPECIFIED, address.port()).into()).await.map(Some)
+        }
+        result => result.map(Some),
+    }
 }
 
 /// The data directory, locked for as long as this is held.

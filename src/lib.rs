@@ -22,6 +22,14 @@
 //!
 //! The modules below are listed by layer: each uses only those above it.
 
+#![cfg_attr(
+    not(feature = "kubernetes"),
+    allow(
+        dead_code,
+        reason = "Kubernetes is the only source, and so the only user of their parts"
+    )
+)]
+
 pub mod build;
 pub mod clock;
 pub mod compact;
@@ -46,8 +54,11 @@ pub mod registry;
 
 pub mod consul;
 pub mod monitor;
+pub mod source;
 
 pub mod agent;
+#[cfg(feature = "kubernetes")]
+mod sink;
 pub mod vantage;
 
 pub mod api;

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 pub mod catalogue;
 mod daemon;
 mod doubt;
+pub(crate) mod kubernetes;
 mod process;
 mod slot;
 pub mod text;

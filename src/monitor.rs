@@ -42,7 +42,9 @@ impl Monitor {
 
     /// Processes a finished probe. An inconclusive result is counted but not judged, since it says
     /// nothing about the target.
-    pub fn observe(&self, check: &Check, machine: &mut Machine, observation: Observation) {
+    pub fn observe(&self, check: &Check, machine: &mut Machine, mut observation: Observation) {
+        let is_excused = matches!(observation.outcome, Outcome::Failure(_))
+            && self.registry.graces().excuse(check, &mut observation);
         debug!(
             check = %check.key(),
             outcome = ?observation.outcome,
@@ -57,7 +59,9 @@ impl Monitor {
         let agrees = machine.agrees(&check.definition.thresholds, observation.outcome);
         let said = if agrees { None } else { check.said(&check.slot.read()) };
         let says_otherwise = check.slot.record(&observation, self.attempts);
-        check.class.slot.record(&observation);
+        if !is_excused {
+            check.class.slot.record(&observation);
+        }
         recording.add(check, &observation, machine.streak());
         if says_otherwise || machine.verdict() != verdict {
             recording.changed(check);

@@ -25,6 +25,7 @@ mod hold;
 pub mod http;
 mod http2;
 pub mod icmp;
+pub(crate) mod kubernetes;
 mod line;
 mod malformed;
 mod memory;
@@ -143,6 +144,8 @@ pub struct Probe(Kind, Manner);
 struct Manner {
     dial: Option<Arc<dial::Spec>>,
     origin: Origin,
+    /// Whether redirects stay within the origin and no response is a mere warning.
+    like_kubelet: bool,
 }
 
 #[derive(Debug, PartialEq)]

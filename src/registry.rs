@@ -20,6 +20,8 @@ use crate::{
 
 mod changes;
 mod check;
+pub(crate) mod discovered;
+pub(crate) mod grace;
 mod instances;
 mod merge;
 mod news;
@@ -35,6 +37,7 @@ use arcstr::ArcStr;
 use changes::Bell;
 pub use changes::Changes;
 pub use check::{Check, Shape};
+use grace::Graces;
 use instances::Held;
 use merge::State;
 pub use news::News;
@@ -177,6 +180,7 @@ pub struct Registry {
     changed: Bell,
     news: News,
     recent: Recent,
+    graces: Graces,
     outbox: Outbox,
 }
 
@@ -191,6 +195,7 @@ impl Registry {
             changed: Bell::default(),
             news: News::default(),
             recent: Recent::default(),
+            graces: Graces::default(),
             outbox: Outbox::new(orders),
         }
     }
@@ -237,10 +242,20 @@ impl Registry {
         &self,
         registrations: impl IntoIterator<Item = Registration>,
     ) -> Difference {
+        self.replace_within(|_, _| true, registrations).await
+    }
+
+    /// Like [`Registry::replace`], but removes only instances for whose id and metadata `contains`
+    /// holds.
+    pub(crate) async fn replace_within(
+        &self,
+        contains: impl Fn(&str, &Pairs) -> bool,
+        registrations: impl IntoIterator<Item = Registration>,
+    ) -> Difference {
         let difference = {
             let mut remembered = self.remembered.lock().unwrap_or_else(PoisonError::into_inner);
             let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
-            let (difference, orders) = state.replace(registrations, &mut remembered);
+            let (difference, orders) = state.replace(contains, registrations, &mut remembered);
             self.recent.begin_afresh(&orders);
             self.outbox.leave(orders);
             difference
@@ -287,6 +302,11 @@ impl Registry {
     /// The results that have not been written to the logs yet.
     pub const fn recent(&self) -> &Recent {
         &self.recent
+    }
+
+    /// The checks whose failures do not count yet.
+    pub(crate) const fn graces(&self) -> &Graces {
+        &self.graces
     }
 
     /// Puts an instance into maintenance with a reason, or ends its maintenance with `None`. This

@@ -13,8 +13,9 @@ use arcstr::ArcStr;
 use futures_util::{StreamExt as _, stream::FuturesOrdered};
 use tracing::error;
 
-use super::{Agent, follow::again, register::free, rows};
+use super::{Agent, follow::again, register::free, rows, sources::Scope};
 use crate::{
+    compact::Pairs,
     probe::Pushed,
     registry::{self, Difference, Registration},
     store::{
@@ -52,7 +53,9 @@ impl Agent {
             difference
         } else {
             self.join_all(&mut registrations);
-            self.registry.replace(registrations).await
+            let scope = self.configuration();
+            let contains = |id: &str, meta: &Pairs| scope.contains(id, meta);
+            self.registry.replace_within(contains, registrations).await
         };
         for instance in losers {
             self.take_over(&instance);
@@ -117,7 +120,16 @@ impl Agent {
         &self,
         registrations: &[Registration],
     ) -> Result<BTreeSet<ArcStr>, Unwritten> {
-        let mut gone = self.configured();
+        self.keep_within(self.configuration(), registrations).await
+    }
+
+    /// The same for the instances in a scope.
+    pub(super) async fn keep_within(
+        &self,
+        scope: Scope<'_>,
+        registrations: &[Registration],
+    ) -> Result<BTreeSet<ArcStr>, Unwritten> {
+        let mut gone = self.configured(scope);
         let held: &[Registration] = if gone.is_empty() { &[] } else { registrations };
         for Registration { instance, checks } in held {
             gone.remove(&Key::Service(self.node.clone(), instance.id.shared()));
@@ -232,7 +244,7 @@ impl Agent {
         self.put_maintenance(tx, instance.id.as_str(), maintenance.as_ref());
     }
 
-    fn join_all(&self, registrations: &mut [Registration]) {
+    pub(super) fn join_all(&self, registrations: &mut [Registration]) {
         let tables = self.store.read();
         for registration in registrations {
             self.join(&tables, registration);
@@ -252,20 +264,25 @@ impl Agent {
         }
     }
 
-    /// The keys of all rows that come from the configuration.
-    fn configured(&self) -> BTreeSet<Key> {
+    /// The keys of all rows in a scope that come from the configuration or from a source.
+    fn configured(&self, scope: Scope<'_>) -> BTreeSet<Key> {
         let tables = self.store.read();
+        let contains = |id: &str| {
+            scope.is_everything()
+                || tables.instance(&self.node, id).is_none_or(|row| scope.contains(id, &row.meta))
+        };
         let services = tables.each_instance_on(&self.node);
-        let services = services.filter(|row| row.origin == Origin::Config);
+        let services = services.filter(|row| row.origin == Origin::Config && contains(&row.id));
         let services = services.map(|row| Key::Service(self.node.clone(), row.id.clone()));
         let checks = tables.each_check_on(&self.node).filter(|row| row.origin == Origin::Config);
+        let checks = checks.filter(|row| contains(row.service()));
         let checks = checks.map(|row| Key::Check(self.node.clone(), row.id().into()));
         services.chain(checks).collect()
     }
 
     /// Queues checks for publication whose rows do not show their current state, such as state
     /// saved before the store existed.
-    fn say_what_is_known(&self) {
+    pub(super) fn say_what_is_known(&self) {
         let tables = self.store.read();
         self.registry.each_check(|check| self.say_if_unsaid(&tables, check));
     }

@@ -32,6 +32,7 @@ mod heartbeat;
 mod registration;
 mod restart;
 mod resuming;
+mod sources;
 
 /// Ages as of a moment of the wall clock.
 fn as_of(now: Timestamp) -> Ages {

@@ -25,7 +25,7 @@ use crate::{
         text::{Value, Writer, push_label, push_label_of},
     },
     model::Status,
-    registry::{Check, Class, Registry},
+    registry::{Check, Class, Registry, discovered},
     store::Store,
 };
 pub(super) use answer::answer;
@@ -89,6 +89,8 @@ const SECTIONS: &[Section] = &[
 pub struct Scrape {
     targets: Targets,
     rows: Vec<Row>,
+    /// The checks that work for kubelet but have never been reached.
+    unreachable: Vec<Arc<Check>>,
     info_labels: Vec<(String, String)>,
     per_target: PerTarget,
     store: Arc<Store>,
@@ -128,8 +130,11 @@ impl Scrape {
                 (class::rows(&checks), checks)
             }
         };
+        let graces = registry.graces();
+        let with_grace = graces.keys().into_iter().filter_map(|key| registry.check(&key));
         Self {
             rows,
+            unreachable: with_grace.filter(|check| graces.is_unreachable(check)).collect(),
             targets: Targets::new(checks),
             info_labels: info_labels(&config.metadata_labels),
             per_target: config.per_target,
@@ -213,6 +218,14 @@ impl Scrape {
 
     fn tail(&mut self) {
         let Out { writer, shown, .. } = &mut self.out;
+        if !self.unreachable.is_empty() {
+            writer.family(&catalogue::TARGET_UNREACHABLE);
+        }
+        for check in &self.unreachable {
+            let mut target = String::new();
+            push_label(&mut target, "target", check.instance.as_str());
+            writer.count(catalogue::TARGET_UNREACHABLE.name, &[&check.class.labels, &target], 1);
+        }
         writer.family(&catalogue::SERIES);
         for (family, series) in shown {
             let mut label = String::new();
@@ -290,8 +303,11 @@ impl Out {
         push_label(labels, "target", check.instance.as_str());
         let address = check.target.destination().unwrap_or(check.target.endpoint());
         push_label_of(labels, "address", address);
+        discovered::push_labels(labels, &check.meta, discovered::INFO_LABELS);
         for (name, key) in metadata {
-            if let Some(value) = check.meta.get(key.as_str()) {
+            if let Some(value) = check.meta.get(key.as_str())
+                && !discovered::has_label(&check.meta, name)
+            {
                 let value: String = value.chars().take(MAX_LABEL_VALUE).collect();
                 push_label(labels, name, &value);
             }

@@ -18,6 +18,10 @@ pub struct Listen {
     /// Address and port of DNS, over UDP and TCP; port 0 picks one that is free for both, `off`
     /// disables DNS.
     pub dns: Binding,
+    /// Address and port of a listener that serves only `/metrics`, `/-/healthy` and `/-/ready`, and
+    /// so may be open to other hosts without `insecure`; or `off`. `[::]` stands for all addresses
+    /// of both families, or of IPv4 on a host without IPv6.
+    pub metrics: Binding,
 }
 
 impl Default for Listen {
@@ -26,6 +30,7 @@ impl Default for Listen {
             http: SocketAddr::from(([127, 0, 0, 1], 8500)),
             grpc: SocketAddr::from(([127, 0, 0, 1], 8502)),
             dns: Binding::At(SocketAddr::from(([127, 0, 0, 1], 8600))),
+            metrics: Binding::Off,
         }
     }
 }

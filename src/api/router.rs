@@ -107,16 +107,30 @@ impl IntoResponse for Refusal {
 /// The whole HTTP API.
 pub(super) fn router(view: View, limits: &Limits, stop: CancellationToken) -> Router {
     let app = Arc::new(App::new(view, limits, stop));
-    let routes = Router::new()
+    let routes = monitoring_routes()
         .route("/", get(index))
-        .route("/metrics", get(metrics))
-        .route("/-/healthy", get(async || "rollcall is alive\n"))
-        .route("/-/ready", get(ready))
         .route("/-/reload", only("OPTIONS,PUT,POST", routing::put(reload).post(reload)))
         .merge(native::routes())
         .merge(consul::routes())
         .fallback(unknown);
     guard::around(routes, &app).with_state(app)
+}
+
+/// What `listen.metrics` serves.
+pub(super) fn monitoring_router(view: View, limits: &Limits, stop: CancellationToken) -> Router {
+    let app = Arc::new(App::new(view, limits, stop));
+    let text = "this port serves only /metrics, /-/healthy and /-/ready\n";
+    let routes =
+        monitoring_routes().fallback(async move || Refusal::new(StatusCode::NOT_FOUND, text));
+    guard::around(routes, &app).with_state(app)
+}
+
+/// The routes that change nothing and show nothing but metrics.
+fn monitoring_routes() -> Router<Arc<App>> {
+    Router::new()
+        .route("/metrics", get(metrics))
+        .route("/-/healthy", get(async || "rollcall is alive\n"))
+        .route("/-/ready", get(ready))
 }
 
 /// A route that only accepts GET.

@@ -79,7 +79,21 @@ pub(super) struct Peer(pub(super) IpAddr);
 /// Serves the HTTP API and `/metrics` until `stop`, and then until the last request is answered.
 pub async fn http(listener: TcpListener, view: View, limits: Limits, stop: CancellationToken) {
     let room = Room::new(&limits, &view, TOO_MANY);
-    let router = router::router(view, &limits, stop.clone());
+    http1(listener, room, router::router(view, &limits, stop.clone()), stop).await;
+}
+
+/// Like [`http`], but serves only `/metrics`, `/-/healthy` and `/-/ready`.
+pub(crate) async fn metrics(
+    listener: TcpListener,
+    view: View,
+    limits: Limits,
+    stop: CancellationToken,
+) {
+    let room = Room::new(&limits, &view, TOO_MANY);
+    http1(listener, room, router::monitoring_router(view, &limits, stop.clone()), stop).await;
+}
+
+async fn http1(listener: TcpListener, room: Room, router: axum::Router, stop: CancellationToken) {
     let mut builder = auto::Builder::new(TokioExecutor::new()).http1_only();
     builder
         .http1()

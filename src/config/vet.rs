@@ -64,6 +64,11 @@ pub(super) fn file(reader: &mut Reader<'_>, root: &Node, file: &File, overrides:
             .help("remove the list; the Prometheus rules in `alerts/` raise the same alerts");
         setting("alertmanagers", "", false).blame(reader, problem, "not empty");
     }
+    if file.kubernetes.enabled && !cfg!(feature = "kubernetes") {
+        let problem = Problem::error("this build of rollcall does not include Kubernetes")
+            .help("build it with the feature `kubernetes`, which is on by default");
+        setting("kubernetes", "enabled", false).blame(reader, problem, "set here");
+    }
     bounds(reader, root, file);
     brakes::vet(reader, root, file);
     series::warn(reader, root, &file.metrics);
@@ -107,12 +112,13 @@ fn listeners(reader: &mut Reader<'_>, root: &Node, file: &File, overrides: &Over
         ("http", overrides.http.is_some(), overrides.http.or(Some(listen.http))),
         ("grpc", overrides.grpc.is_some(), overrides.grpc.or(Some(listen.grpc))),
         ("dns", overrides.dns.is_some(), dns.address()),
+        ("metrics", false, listen.metrics.address()),
     ];
     let listening = |(key, flag, address): (_, _, Option<_>)| Some((key, flag, address?));
     let listening: Vec<_> = all.into_iter().filter_map(listening).collect();
     for (at, (key, flag, address)) in listening.iter().copied().enumerate() {
         let setting = Setting { root, path: ["listen", key], flag };
-        if !address.ip().is_loopback() && !insecure {
+        if !address.ip().is_loopback() && !insecure && key != "metrics" {
             let problem = Problem::error(format!(
                 "`listen.{key}` would be open to other hosts, without TLS or authentication"
             ))

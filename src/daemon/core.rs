@@ -76,6 +76,7 @@ impl Core {
         let (leases, sessions) = leases::leases(Arc::clone(&store), metrics.clone());
         let network = Network::new(Policy::new(&config.egress))
             .with_api_egress(config.api_egress())
+            .with_kubernetes_egress(&config.egress)
             .reusing_sockets(config.scheduler.reuse_sockets);
         let core = Self {
             agent: Arc::new(agent),

@@ -4,11 +4,17 @@
 //! logged and returned to the client, and a gauge reports the failure. Of a valid one, instances,
 //! checks, the guard, damping and the log filter take effect immediately; unchanged checks continue
 //! undisturbed. Settings that are only read at startup (listeners, DNS, data directory, node name,
-//! threads, limits, egress) are logged with the advice to restart.
+//! threads, limits, egress) are logged with the advice to restart. An agent in Kubernetes that
+//! finds such a change by itself stops in order instead, and kubelet starts it again.
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
-use tokio::{signal::unix::Signal, time::sleep};
+use tokio::{
+    signal::unix::Signal,
+    sync::watch,
+    task::spawn_blocking,
+    time::{Instant, MissedTickBehavior, interval_at, sleep_until},
+};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 
@@ -16,9 +22,10 @@ use crate::{
     agent::Agent,
     api::ReloadRequests,
     clock,
-    config::{self, Config, Loaded, Overrides, Rejected},
+    config::{self, Config, Loaded, Overrides, Rejected, files::Files},
     metrics,
-    registry::{Difference, Registry},
+    registry::{Difference, Registration, Registry},
+    source::sharding::{self, Sharding},
     telemetry,
 };
 
@@ -28,6 +35,9 @@ const SOURCE: &str = "config";
 /// How long to wait before retrying a failed write to the store.
 const OWED: Duration = Duration::from_secs(5);
 
+/// How often `watch_files` looks at the files.
+const WATCH_EVERY: Duration = Duration::from_secs(5);
+
 /// Reloads the configuration.
 #[derive(Debug)]
 pub struct Reloader {
@@ -36,6 +46,25 @@ pub struct Reloader {
     log: Option<telemetry::Handle>,
     /// The active configuration, without its registrations.
     current: Option<Config>,
+    /// The files as they were when they were last read, if they are watched.
+    files: Option<Arc<Files>>,
+    shared: Option<Shared>,
+}
+
+/// The configured instances of a daemon that shares them with others.
+#[derive(Debug)]
+struct Shared {
+    all: Vec<Registration>,
+    sharding: watch::Receiver<Option<Sharding>>,
+    /// Stops the daemon, which its supervisor then starts again.
+    restart: CancellationToken,
+    needs_restart: bool,
+}
+
+impl Shared {
+    fn own(&mut self) -> Vec<Registration> {
+        sharding::share(&self.all, self.sharding.borrow_and_update().as_ref())
+    }
 }
 
 impl Reloader {
@@ -46,7 +75,49 @@ impl Reloader {
         overrides: Overrides,
         log: Option<telemetry::Handle>,
     ) -> Self {
-        Self { path, overrides, log, current: None }
+        Self { path, overrides, log, current: None, files: None, shared: None }
+    }
+
+    /// Has the daemon probe only its share of the configured instances, if there is a sharding.
+    pub(super) fn share_by(
+        &mut self,
+        sharding: Option<watch::Receiver<Option<Sharding>>>,
+        restart: CancellationToken,
+    ) {
+        self.shared = sharding.map(|sharding| Shared {
+            all: Vec::new(),
+            sharding,
+            restart,
+            needs_restart: false,
+        });
+    }
+
+    /// Takes those instances out of a configuration that this daemon probes.
+    fn own(&mut self, config: &mut Config) -> Vec<Registration> {
+        let all = std::mem::take(&mut config.registrations);
+        let Some(shared) = &mut self.shared else { return all };
+        shared.all = all;
+        shared.own()
+    }
+
+    /// Notes the state of the files, so that later changes are noticed.
+    async fn note_files(&mut self) {
+        let Some(path) = self.path.clone() else { return };
+        self.files = spawn_blocking(move || Arc::new(Files::of(&path))).await.ok();
+    }
+
+    /// Reloads if a file has changed.
+    async fn follow_files(&mut self, agent: &Agent, metrics: &metrics::Daemon) {
+        let Some(files) = self.files.clone() else { return };
+        if !spawn_blocking(move || files.have_changed()).await.unwrap_or(false) {
+            return;
+        }
+        if self.reload(agent, metrics).await.is_ok()
+            && let Some(shared) = self.shared.as_ref().filter(|shared| shared.needs_restart)
+        {
+            info!("Stopping, to start again with settings that are only read at startup");
+            shared.restart.cancel();
+        }
     }
 
     /// Lets clients subscribe to the log.
@@ -61,10 +132,13 @@ impl Reloader {
         metrics: &metrics::Daemon,
         mut config: Config,
     ) {
-        let registrations = std::mem::take(&mut config.registrations);
+        if config.watch_files {
+            self.note_files().await;
+        }
+        let registrations = self.own(&mut config);
         let configured = registrations.len();
         let difference = agent.configure(registrations).await;
-        if registry.services().is_empty() {
+        if registry.services().is_empty() && !config.kubernetes.enabled {
             info!(
                 "Started with an empty registry; to fill it, define services in a file, check it \
                  with `rollcall validate FILE` and start with `--config FILE`"
@@ -87,6 +161,10 @@ impl Reloader {
         mut hang_up: Signal,
         stop: CancellationToken,
     ) {
+        let mut ticks = interval_at(Instant::now() + WATCH_EVERY, WATCH_EVERY);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        // A deadline, since the other branches would start a delay anew.
+        let mut settle_at = Instant::now() + OWED;
         let work = async {
             loop {
                 tokio::select! {
@@ -94,7 +172,16 @@ impl Reloader {
                     Some(request) = requests.next() => {
                         request.answer(self.reload(&agent, &metrics).await);
                     }
-                    () = sleep(OWED), if agent.owes() => settle(&agent, &metrics).await,
+                    () = sleep_until(settle_at), if agent.owes() => {
+                        settle(&agent, &metrics).await;
+                        settle_at = Instant::now() + OWED;
+                    }
+                    _ = ticks.tick(), if self.files.is_some() => {
+                        self.follow_files(&agent, &metrics).await;
+                    }
+                    Some(own) = next_share(self.shared.as_mut()) => {
+                        count(&metrics, agent.configure(own).await);
+                    }
                 }
             }
         };
@@ -107,9 +194,11 @@ impl Reloader {
     /// Reads the configuration and applies it if it is valid. Returns a human-readable summary of
     /// the changes or problems.
     async fn reload(&mut self, agent: &Agent, metrics: &metrics::Daemon) -> Result<String, String> {
+        if self.files.is_some() {
+            self.note_files().await;
+        }
         let (path, overrides) = (self.path.clone(), self.overrides.clone());
-        let reading =
-            tokio::task::spawn_blocking(move || config::load(path.as_deref(), &overrides));
+        let reading = spawn_blocking(move || config::load(path.as_deref(), &overrides));
         let loaded = match reading.await {
             Ok(loaded) => loaded,
             Err(panicked) => std::panic::resume_unwind(panicked.into_panic()),
@@ -127,7 +216,7 @@ impl Reloader {
         Loaded { mut config, warnings }: Loaded,
     ) -> String {
         warnings.log();
-        let registrations = std::mem::take(&mut config.registrations);
+        let registrations = self.own(&mut config);
         agent.allow_programs(config.checks.exec.allows_api());
         agent.brake_by(config.guard.clone(), config.damping.clone());
         let difference = agent.configure(registrations).await;
@@ -138,6 +227,9 @@ impl Reloader {
         }
         let needs_restart = self.current.as_ref().map(|old| fixed_settings(old, &config));
         let needs_restart = needs_restart.unwrap_or_default();
+        if let Some(shared) = &mut self.shared {
+            shared.needs_restart = !needs_restart.is_empty();
+        }
         succeeded(metrics, difference);
         metrics.reload_successful.set(i64::from(!agent.owes()));
         let Difference { registered, deregistered, changed } = difference;
@@ -161,6 +253,13 @@ impl Reloader {
     }
 }
 
+/// Waits until the daemon's share of the configured instances may have changed, and returns it.
+async fn next_share(shared: Option<&mut Shared>) -> Option<Vec<Registration>> {
+    let shared = shared?;
+    shared.sharding.changed().await.ok()?;
+    Some(shared.own())
+}
+
 /// The settings that have changed but are only read at startup.
 fn fixed_settings(old: &Config, new: &Config) -> Vec<&'static str> {
     let differ = [
@@ -177,6 +276,8 @@ fn fixed_settings(old: &Config, new: &Config) -> Vec<&'static str> {
         ("grace_period", old.grace_period != new.grace_period),
         ("event_history", old.event_history != new.event_history),
         ("explain_attempts", old.explain_attempts != new.explain_attempts),
+        ("kubernetes", old.kubernetes != new.kubernetes),
+        ("watch_files", old.watch_files != new.watch_files),
     ];
     differ.into_iter().filter(|(_, differs)| *differs).map(|(name, _)| name).collect()
 }
@@ -197,13 +298,17 @@ async fn settle(agent: &Agent, metrics: &metrics::Daemon) {
     }
 }
 
-fn succeeded(metrics: &metrics::Daemon, difference: Difference) {
-    let now = clock::now().seconds();
+fn count(metrics: &metrics::Daemon, difference: Difference) {
     let count = |action: &str, n: usize| {
         metrics.registrations.with_label_values(&[action]).inc_by(n as u64);
     };
     count("register", difference.registered);
     count("deregister", difference.deregistered);
+}
+
+fn succeeded(metrics: &metrics::Daemon, difference: Difference) {
+    let now = clock::now().seconds();
+    count(metrics, difference);
     metrics.discovery_refreshes.with_label_values(&[SOURCE, "success"]).inc();
     metrics.discovery_last_success.with_label_values(&[SOURCE]).set(now);
     metrics.reload_successful.set(1);

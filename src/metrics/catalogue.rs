@@ -64,7 +64,7 @@ pub struct Family {
 }
 
 macro_rules! families {
-    ($($id:ident = $name:literal $kind:ident $class:ident [$($label:literal),*] $help:literal;)+) => {
+    ($(#[$doc:meta])* $list:ident: $($id:ident = $name:literal $kind:ident $class:ident [$($label:literal),*] $help:literal;)+) => {
         $(
             #[doc = $help]
             pub const $id: Family = Family {
@@ -76,12 +76,33 @@ macro_rules! families {
             };
         )+
 
-        /// All families, in the order of the documentation.
-        pub const ALL: &[&Family] = &[$(&$id),+];
+        $(#[$doc])*
+        pub const $list: &[&Family] = &[$(&$id),+];
     };
 }
 
 families! {
+    /// The families that only a daemon in Kubernetes has, in the order of the documentation.
+    KUBERNETES:
+    TARGET_UNREACHABLE = "rollcall_target_unreachable" Gauge Target ["check", "service_name", "protocol", "target"]
+        "1 while kubelet calls the pod ready and no probe has ever reached it; otherwise absent.";
+    DISCOVERY_UP = "rollcall_discovery_up" Gauge Process ["source"]
+        "1 while an instance source is being followed, 0 while its last list is used because it does not answer.";
+    KUBERNETES_PODS = "rollcall_kubernetes_pods" Gauge Process ["state"]
+        "Pods of this node: probed, starting and not probed yet, or ignored because they have no check or are not selected.";
+    KUBERNETES_AGENTS = "rollcall_kubernetes_agents" Gauge Process []
+        "Ready agents that this one sees, among which shared targets are divided.";
+    KUBERNETES_INVALID_ANNOTATIONS = "rollcall_kubernetes_invalid_annotations" Gauge Target ["target_namespace", "target_kind", "target_name"]
+        "Annotations of an object that are ignored because they are invalid; absent if it has none.";
+    READINESS_GATE_PODS = "rollcall_readiness_gate_pods" Gauge Process ["state"]
+        "Pods of this node with the readiness gate: ready, unready, or critical but kept as the last ready pod of their workload (last_ready).";
+    READINESS_GATE_UPDATES = "rollcall_readiness_gate_updates_total" Counter Process ["result"]
+        "Attempts to change the readiness gate of a pod, by result.";
+}
+
+families! {
+    /// The families of every daemon, in the order of the documentation.
+    ALL:
     PROBES = "rollcall_probes_total" Counter Target ["check", "service_name", "protocol", "target"]
         "Completed probes, without inconclusive ones.";
     PROBE_FAILURES = "rollcall_probe_failures_total" Counter Target ["check", "service_name", "protocol", "target"]
@@ -257,10 +278,21 @@ pub fn markdown() -> String {
     let mut out = String::from(
         "# Metrics\n\n\
          All metrics exposed at `/metrics`. The *Series* column shows what the number of series \
-         grows with. This file is generated from `src/metrics/catalogue.rs`.\n\n\
-         | Metric | Type | Labels | Series | Description |\n|---|---|---|---|---|\n",
+         grows with. This file is generated from `src/metrics/catalogue.rs`.\n\n",
     );
-    for family in ALL {
+    table(ALL, &mut out);
+    out.push_str(
+        "\n## In Kubernetes\n\n\
+         An agent also has these metrics, and [more labels](kubernetes.md#names-and-labels) on the \
+         series of what it discovers.\n\n",
+    );
+    table(KUBERNETES, &mut out);
+    out
+}
+
+fn table(families: &[&Family], out: &mut String) {
+    out.push_str("| Metric | Type | Labels | Series | Description |\n|---|---|---|---|---|\n");
+    for family in families {
         let labels = family.labels.iter().map(|l| format!("`{l}`")).collect::<Vec<_>>().join(" ");
         writeln!(
             out,
@@ -272,7 +304,6 @@ pub fn markdown() -> String {
         )
         .expect("a String takes all that is written to it");
     }
-    out
 }
 
 #[cfg(test)]
@@ -304,7 +335,7 @@ mod tests {
 
     #[test]
     fn names_follow_the_rules_of_promlint() {
-        for family in ALL {
+        for family in ALL.iter().chain(KUBERNETES) {
             let counter = family.kind == Kind::Counter;
             assert_eq!(counter, family.name.ends_with("_total"), "{}", family.name);
             assert!(family.help.ends_with('.'), "{}", family.name);
@@ -318,15 +349,15 @@ mod tests {
 
     #[test]
     fn names_are_unique() {
-        let mut names: Vec<_> = ALL.iter().map(|family| family.name).collect();
+        let mut names: Vec<_> = ALL.iter().chain(KUBERNETES).map(|family| family.name).collect();
         names.sort_unstable();
         names.dedup();
-        assert_eq!(names.len(), ALL.len());
+        assert_eq!(names.len(), ALL.len() + KUBERNETES.len());
     }
 
     #[test]
     fn no_label_collides_with_a_target_label() {
-        for family in ALL {
+        for family in ALL.iter().chain(KUBERNETES) {
             for label in family.labels {
                 assert!(!RESERVED.contains(label), "{} has label {label}", family.name);
             }

@@ -72,7 +72,7 @@ impl Skip {
 /// The daemon's own metrics. Clones share the same values.
 #[derive(Debug, Clone)]
 pub struct Daemon {
-    registry: Registry,
+    pub(super) registry: Registry,
     started: Timestamp,
     /// How late probes started, in seconds.
     pub lag: Histogram,

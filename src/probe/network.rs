@@ -5,7 +5,7 @@ use std::{io, sync::Arc, time::Duration};
 use tokio::time::timeout_at;
 
 use super::{
-    Held, Plain, Probe, Prober, Target, Ticket,
+    Held, Manner, Plain, Probe, Prober, Target, Ticket,
     egress::{self, Origin},
     exec,
     fault::Fault,
@@ -35,8 +35,9 @@ pub struct Network {
     /// Slots for TLS sessions.
     sessions: grpc::Places,
     pub(super) programs: exec::Places,
-    /// For checks from the configuration, and for those registered through the API.
-    gates: [Arc<Gate>; 2],
+    /// For checks from the configuration, those registered through the API, and those whose host a
+    /// Kubernetes object has chosen.
+    gates: [Arc<Gate>; 3],
 }
 
 impl Network {
@@ -51,14 +52,14 @@ impl Network {
     /// Further targets get a new connection for each probe.
     pub(super) fn keeping(max_kept: usize, egress: egress::Policy) -> Self {
         let gate = Gate { egress, ..Gate::default() };
-        let api = gate.for_api(gate.egress.clone());
+        let api = Arc::new(gate.for_api(gate.egress.clone()));
         Self {
             places: grpc::Places::new(max_kept),
             heir: Heir::Nobody,
             spares: grpc::Places::new(0),
             sessions: grpc::Places::new(MAX_SESSIONS),
             programs: exec::Places::default(),
-            gates: [gate, api].map(Arc::new),
+            gates: [Arc::new(gate), Arc::clone(&api), api],
         }
     }
 
@@ -79,26 +80,40 @@ impl Network {
     /// Sets the egress policy for checks registered through the API.
     #[must_use]
     pub fn with_api_egress(mut self, egress: egress::Policy) -> Self {
-        let [configured, api] = &mut self.gates;
+        let [configured, api, _] = &mut self.gates;
         *api = Arc::new(configured.for_api(egress));
+        self
+    }
+
+    /// Sets the egress policy for hosts that Kubernetes objects choose: that of the API, without
+    /// loopback, where the daemon's own API is.
+    #[must_use]
+    pub(crate) fn with_kubernetes_egress(mut self, config: &egress::Config) -> Self {
+        let mut config = config.clone();
+        let loopback = ["127.0.0.0/8", "::1/128"].map(|net| net.parse().expect("a valid network"));
+        config.api.deny.extend::<[egress::Cidr; 2]>(loopback);
+        let [configured, _, kubernetes] = &mut self.gates;
+        *kubernetes = Arc::new(configured.for_api(egress::Policy::for_api(&config)));
         self
     }
 
     /// The trace of a new probe, with the settings of the target's check.
     pub(super) fn trace(&self, target: &Target, timeout: Duration) -> Trace {
         let Probe(_, manner) = &*target.probe;
-        let mut trace = Trace::new(timeout, self.gate(manner.origin));
+        let mut trace = Trace::new(timeout, self.gate(manner));
+        trace.stays_in_origin = manner.like_kubelet;
         trace.dial.clone_from(&manner.dial);
         let session = target.memory.as_ref().and_then(|memory| memory.session());
         trace.session = session.filter(|session| session.has_place(&self.sessions)).cloned();
         trace
     }
 
-    /// Where checks of this origin may go.
-    fn gate(&self, origin: Origin) -> Arc<Gate> {
-        let [configured, api] = &self.gates;
-        Arc::clone(match origin {
+    /// Where a check with these settings may go.
+    fn gate(&self, manner: &Manner) -> Arc<Gate> {
+        let [configured, api, kubernetes] = &self.gates;
+        Arc::clone(match manner.origin {
             Origin::Configuration => configured,
+            Origin::Api if manner.like_kubelet => kubernetes,
             Origin::Api => api,
         })
     }
@@ -135,7 +150,13 @@ pub(super) fn observe(
     let (phases, duration) = trace.finish();
     let (outcome, detail) = match result {
         Ok(()) => (Outcome::Success, target.remark(trace)),
-        Err(fault) => (fault.outcome, Some(target.detail(&fault, trace))),
+        Err(fault) => {
+            let outcome = match (fault.outcome, target.probe.1.like_kubelet) {
+                (Outcome::Warning(reason), true) => Outcome::Failure(reason),
+                (outcome, _) => outcome,
+            };
+            (outcome, Some(target.detail(&fault, trace)))
+        }
     };
     Observation {
         phases,

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, ops::Bound, slice, sync::Arc};
 
 use super::{Check, Instance, Source};
 use crate::{
-    compact::{Lookup, Slab, Sorted},
+    compact::{Lookup, Pairs, Slab, Sorted},
     model::{InstanceId, ServiceName},
 };
 
@@ -49,6 +49,11 @@ impl Held {
     fn service(&self) -> &ServiceName {
         let Self::Unchecked(_, instance) = self else { return &self.checks()[0].service };
         &instance.service
+    }
+
+    pub(super) fn meta(&self) -> &Pairs {
+        let Self::Unchecked(_, instance) = self else { return &self.checks()[0].meta };
+        &instance.meta
     }
 
     pub(super) fn to_instance(&self) -> Instance {

@@ -10,13 +10,13 @@ use foldhash::fast::RandomState;
 
 use super::{
     Assigned, Check, Class, Definition, Difference, Instance, Listed, Order, Registration, Shape,
-    Source, Start,
+    Source, Start, discovered,
     instances::{Held, Instances},
     snapshot::{Maintained, Snapshot},
 };
 use crate::{
     clock,
-    compact::Interner,
+    compact::{Interner, Pairs},
     judge::{Machine, Streak},
     metrics::{ClassSlot, text},
     model::{CheckId, InstanceId, ServiceName},
@@ -67,14 +67,16 @@ impl State {
         }
     }
 
-    /// Replaces all configured instances with this list. Returns what changed, and the orders to
-    /// carry it out.
+    /// Replaces the configured instances for which `contains` holds with this list. Returns what
+    /// changed, and the orders to carry it out.
     pub(super) fn replace(
         &mut self,
+        contains: impl Fn(&str, &Pairs) -> bool,
         registrations: impl IntoIterator<Item = Registration>,
         remembered: &mut Snapshot,
     ) -> (Difference, Vec<Order>) {
         let configured = self.instances.values().filter(|held| held.source() == Source::Config);
+        let configured = configured.filter(|held| contains(held.id().as_str(), held.meta()));
         let mut missing: HashSet<_, RandomState> =
             configured.map(|held| held.id().clone()).collect();
         let mut merge = Merge { remembered, orders: Vec::new(), gone: Vec::new() };
@@ -216,6 +218,7 @@ impl State {
             text::push_label(&mut labels, "check", definition.id.as_str());
             text::push_label(&mut labels, "service_name", instance.service.as_str());
             text::push_label(&mut labels, "protocol", protocol.as_str());
+            discovered::push_labels(&mut labels, &instance.meta, discovered::CLASS_LABELS);
             let class = Arc::new(Class { labels: labels.into(), slot: ClassSlot::default() });
             Kin { class, members: 0, definition: Weak::new() }
         });

@@ -9,6 +9,7 @@ mod dial;
 mod dns;
 mod doubt;
 mod explain;
+mod exposed;
 mod hostile;
 mod lock;
 mod registry;

@@ -17,8 +17,8 @@ const LAYERS: &[&[&str]] = &[
     &["doubt", "event", "judge", "probe", "telemetry"],
     &["metrics", "publish", "store"],
     &["leases", "registry"],
-    &["consul", "monitor"],
-    &["agent", "vantage"],
+    &["consul", "monitor", "source"],
+    &["agent", "sink", "vantage"],
     &["api", "dns", "scheduler"],
     &["config"],
     &["daemon"],
@@ -219,7 +219,8 @@ fn family_of(name: &str) -> &str {
 /// promise is documented.
 #[test]
 fn metric_names_are_in_step() {
-    let exported: BTreeSet<&str> = catalogue::ALL.iter().map(|family| family.name).collect();
+    let families = catalogue::ALL.iter().chain(catalogue::KUBERNETES);
+    let exported: BTreeSet<&str> = families.map(|family| family.name).collect();
     let rules = fs::read_to_string(root().join("alerts/rollcall.rules.yml")).unwrap();
     let record = Regex::new(r"record: *(\S+)").unwrap();
     let recorded: BTreeSet<String> =

@@ -10,7 +10,7 @@ use crate::{
     },
     model::{CheckId, Reason, ServiceName, Serving, Status},
     probe::Protocol,
-    registry::{Check, Class},
+    registry::{Check, Class, discovered},
 };
 
 /// A state of [`crate::metrics::catalogue::TARGETS`], for checks whose evidence is too old. No
@@ -159,6 +159,7 @@ pub(super) fn slo(out: &mut Out, row: &Row) {
         let mut labels = String::new();
         push_label(&mut labels, "check", row.example.definition.id.as_str());
         push_label(&mut labels, "service_name", row.example.service.as_str());
+        discovered::push_labels(&mut labels, &row.example.meta, discovered::CLASS_LABELS);
         out.plain(&labels, Value::Number(row.slo));
     }
 }

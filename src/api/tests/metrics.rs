@@ -430,3 +430,27 @@ async fn the_id_of_a_target_is_escaped() {
     let probes = lines(&text, catalogue::PROBES.name);
     assert!(probes[0].ends_with(r#",target="a\"b\\c"} 0"#), "{probes:?}");
 }
+
+#[tokio::test]
+async fn what_a_source_has_found_carries_its_namespace_in_every_series() {
+    use crate::{
+        registry::grace::Grace,
+        source::{SourceId, testing::discovered},
+    };
+    let rig = Rig::new(&[]).await;
+    let pod = discovered(SourceId("pods"), "a", "1").registration;
+    rig.view.registry.graces().set(&pod.instance.id, &[("tcp".parse().unwrap(), Grace::PodReady)]);
+    rig.view.agent.configure(vec![pod]).await;
+    rig.observe("a", Outcome::Failure(crate::model::Reason::TimeoutConnect), Answer::None);
+    let text = rig.get("/metrics").await.body;
+    let of_service: Vec<_> = text.lines().filter(|line| line.contains("web.shop")).collect();
+    assert!(of_service.len() > 20);
+    assert!(of_service.iter().all(|line| line.contains("target_namespace=\"shop\"")), "{text}");
+    assert!(lines(&text, "rollcall_target_info")[0].contains("target_pod=\"a\""));
+    assert_eq!(
+        lines(&text, "rollcall_target_unreachable"),
+        ["rollcall_target_unreachable{check=\"tcp\",service_name=\"web.shop\",protocol=\"tcp\",\
+          target_namespace=\"shop\",target=\"a\"} 1"]
+    );
+    assert!(lines(&text, "rollcall_probe_failures_total")[0].ends_with(" 0"));
+}

@@ -27,6 +27,7 @@ struct Walk<'a> {
     method: &'a str,
     body: &'a str,
     origin: Origin,
+    stays_in_origin: bool,
 }
 
 /// Follows the redirect in `answer` and further ones, as many as allowed, and judges the last
@@ -47,6 +48,7 @@ pub(super) async fn follow(
         method: spec.method.as_str(),
         body: &spec.body,
         origin: Origin::Own,
+        stays_in_origin: trace.stays_in_origin,
     };
     for _ in 0..spec.follow_redirects.min(trace.gate.egress.most_redirects()) {
         let Some(location) = &answer.head.location else { break };
@@ -71,6 +73,9 @@ impl Walk<'_> {
         }
         let is_own = next.scheme == self.at.scheme && next.endpoint.is_at(&self.at.endpoint);
         let is_foreign = !is_own;
+        if is_foreign && self.stays_in_origin {
+            return Err(format!("{next} is another origin"));
+        }
         // 303 requires GET; for 301 and 302 after POST, all clients do the same (RFC 9110, 15.4.2).
         let becomes_get = match status {
             303 => self.method != "HEAD",

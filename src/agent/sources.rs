@@ -1,0 +1,156 @@
+//! Applies the changes of sources.
+//!
+//! A source's instances are kept like those of the configuration, and name their source in their
+//! metadata. After a restart their rows wait for the source's first list; if the source is not
+//! configured any more, they go with the first configuration.
+
+use tracing::error;
+
+use super::Agent;
+use crate::{
+    compact::Pairs,
+    judge::Verdict,
+    model::{CheckKey, InstanceId, Outcome},
+    registry::{
+        Registration,
+        discovered::{self, UID},
+    },
+    source::{Change, Discovered, SourceId},
+    store::Unwritten,
+};
+
+/// The instances that a list replaces.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Scope<'a> {
+    /// All that belong to none of these sources.
+    Configuration(&'a [SourceId]),
+    /// All of a source.
+    Source(SourceId),
+    /// One of a source.
+    Instance(SourceId, &'a InstanceId),
+}
+
+impl Scope<'_> {
+    pub(super) fn contains(self, id: &str, meta: &Pairs) -> bool {
+        let is_of = |source: SourceId| discovered::source(meta) == Some(source.0);
+        match self {
+            Self::Configuration(sources) => !sources.iter().copied().any(is_of),
+            Self::Source(source) => is_of(source),
+            Self::Instance(source, only) => only.as_str() == id && is_of(source),
+        }
+    }
+
+    /// Whether it contains every instance, which need not be looked at then.
+    pub(super) const fn is_everything(self) -> bool {
+        matches!(self, Self::Configuration([]))
+    }
+}
+
+impl Agent {
+    /// Names the sources whose instances the configuration leaves alone. Only the first call has an
+    /// effect; make it before the first [`Agent::configure`].
+    pub(crate) fn expect_sources(&self, sources: Vec<SourceId>) {
+        self.sources.get_or_init(|| sources);
+    }
+
+    pub(super) fn configuration(&self) -> Scope<'_> {
+        Scope::Configuration(self.sources.get().map_or(&[], Vec::as_slice))
+    }
+
+    /// Applies a change of a source. Probing follows it even if the rows cannot be written; the
+    /// source should then send a [`Change::Reset`] later.
+    pub(crate) async fn apply(&self, source: SourceId, change: Change) -> Result<(), Unwritten> {
+        // The first configuration restores the state of all checks. The sender is our own.
+        drop(self.configured.subscribe().wait_for(|is_configured| *is_configured).await);
+        let result = match change {
+            Change::Reset(all) => self.upsert(source, Scope::Source(source), all).await,
+            Change::Upsert(one) => {
+                let id = one.id().clone();
+                self.upsert(source, Scope::Instance(source, &id), vec![one]).await
+            }
+            Change::Remove(id) => self.replace(Scope::Instance(source, &id), Vec::new()).await,
+            Change::Recheck(id) => {
+                let checks = self.registry.instance(id.as_str()).map(|listed| listed.checks);
+                for check in checks.unwrap_or_default() {
+                    self.registry.recheck(&check.key()).await;
+                }
+                Ok(())
+            }
+        };
+        if let Err(error) = &result {
+            let error = error as &dyn std::error::Error;
+            error!(source = source.0, error, "Discovered instances not stored; will retry");
+        }
+        result
+    }
+
+    async fn upsert(
+        &self,
+        source: SourceId,
+        scope: Scope<'_>,
+        found: Vec<Discovered>,
+    ) -> Result<(), Unwritten> {
+        let mut removed = Ok(());
+        for one in found.iter().filter(|one| self.is_successor(one) || self.was_misjudged(one)) {
+            removed =
+                removed.and(self.replace(Scope::Instance(source, one.id()), Vec::new()).await);
+            self.registry.remember(one.registration.checks.iter().map(|check| {
+                (CheckKey { instance: one.id().clone(), check: check.definition.id.clone() }, None)
+            }));
+        }
+        for one in &found {
+            self.registry.graces().set(one.id(), &one.graces);
+        }
+        let registrations = found.into_iter().map(|one| one.registration).collect();
+        removed.and(self.replace(scope, registrations).await)
+    }
+
+    /// Whether the id belonged to another instance until now, whose results say nothing of this one.
+    fn is_successor(&self, one: &Discovered) -> bool {
+        let tables = self.store.read();
+        let existing = tables.instance(&self.node, one.id().as_str());
+        existing.is_some_and(|row| row.meta.get(UID) != one.registration.instance.meta.get(UID))
+    }
+
+    /// Whether a check that has never succeeded is critical for a reason that a grace now covers.
+    /// No result could change its status any more, so it has to start afresh.
+    fn was_misjudged(&self, one: &Discovered) -> bool {
+        one.graces.iter().any(|(check, grace)| {
+            let key = CheckKey { instance: one.id().clone(), check: check.clone() };
+            let Some(check) = self.registry.check(&key) else { return false };
+            let facts = check.slot.read_numbers();
+            let is_covered = matches!(
+                facts.last_outcome,
+                Some(Outcome::Failure(reason)) if grace.covers(reason)
+            );
+            is_covered && facts.last_success.is_none() && facts.verdict != Verdict::Passing
+        })
+    }
+
+    /// Makes these the only instances in a scope, in the store and in the registry.
+    async fn replace(
+        &self,
+        scope: Scope<'_>,
+        mut registrations: Vec<Registration>,
+    ) -> Result<(), Unwritten> {
+        let _turn = self.turn.write().await;
+        let stored = self.keep_within(scope, &registrations).await;
+        self.join_all(&mut registrations);
+        let contains = |id: &str, meta: &Pairs| scope.contains(id, meta);
+        let difference = self.registry.replace_within(contains, registrations).await;
+        let counts = [("register", difference.registered), ("deregister", difference.deregistered)];
+        for (action, count) in counts {
+            self.metrics.registrations.with_label_values(&[action]).inc_by(count as u64);
+        }
+        let graces = self.registry.graces();
+        for gone in graces.keys().iter().filter(|key| !self.registry.has(&key.instance)) {
+            graces.set(&gone.instance, &[]);
+        }
+        for instance in stored? {
+            self.take_over(&instance);
+        }
+        self.registry.flush().await;
+        self.say_what_is_known();
+        Ok(())
+    }
+}

@@ -1,0 +1,131 @@
+//! Instances of sources: who owns them, and when their failures count.
+
+use super::*;
+use crate::{
+    model::Status,
+    registry::grace::Grace,
+    source::{Change, Discovered, SourceId, testing::discovered},
+};
+
+const PODS: SourceId = SourceId("pods");
+const SERVICES: SourceId = SourceId("services");
+const TIMEOUT: Outcome = Outcome::Failure(Reason::TimeoutConnect);
+const REFUSED: Outcome = Outcome::Failure(Reason::ConnectionRefused);
+
+impl Rig {
+    async fn with_sources(self, sources: &[SourceId]) -> Self {
+        self.agent.expect_sources(sources.to_vec());
+        self.agent.configure(Vec::new()).await;
+        self.without_guard()
+    }
+
+    async fn upsert(&self, uid: &str, grace: Option<Grace>) {
+        let graces = grace.map(|grace| ("tcp".parse().unwrap(), grace)).into_iter().collect();
+        let one = Discovered { graces, ..discovered(PODS, "a", uid) };
+        self.agent.apply(PODS, Change::Upsert(one)).await.unwrap();
+    }
+
+    /// The ids of the stored instances, which must be the ones that are probed.
+    fn instances(&self) -> String {
+        self.agrees();
+        self.registry.list().iter().map(|listed| listed.instance.id.as_str()).collect()
+    }
+
+    fn only_check(&self) -> Arc<crate::registry::Check> {
+        self.registry.check(&self.key("a:tcp")).unwrap()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_source_and_the_configuration_remove_only_their_own() {
+    let rig = Rig::new().await.with_sources(&[PODS, SERVICES]).await;
+    let list = |source, ids: &[&str]| {
+        Change::Reset(ids.iter().map(|id| discovered(source, id, "1")).collect())
+    };
+    let mut configured = discovered(PODS, "f", "").registration;
+    configured.instance.meta = Arc::default();
+    rig.agent.apply(PODS, list(PODS, &["a", "b"])).await.unwrap();
+    rig.agent.apply(SERVICES, list(SERVICES, &["s"])).await.unwrap();
+    rig.agent.configure(vec![configured]).await;
+    assert_eq!(rig.instances(), "abfs");
+    rig.observe("a", "tcp", &[Outcome::Success]).await;
+    rig.agent.apply(PODS, list(PODS, &["a", "c"])).await.unwrap();
+    rig.agent.apply(PODS, Change::Remove("s".parse().unwrap())).await.unwrap();
+    assert_eq!(rig.instances(), "acfs");
+    assert_eq!(rig.only_check().slot.read().probes, 1);
+    rig.agent.apply(PODS, Change::Remove("c".parse().unwrap())).await.unwrap();
+    rig.agent.configure(Vec::new()).await;
+    assert_eq!(rig.instances(), "as");
+}
+
+#[tokio::test(start_paused = true)]
+async fn after_a_restart_rows_wait_for_their_source_if_it_is_still_there() {
+    let rig = Rig::new().await.with_sources(&[PODS]).await;
+    rig.upsert("1", None).await;
+    rig.observe("a", "tcp", &[Outcome::Success]).await;
+    let rig = rig.restarted().await.with_sources(&[PODS]).await;
+    assert_eq!(rig.row("a:tcp").status, Health::Passing);
+    rig.upsert("1", None).await;
+    assert_eq!(rig.only_check().slot.status(), Status::Passing);
+    let rig = rig.restarted().await.with_sources(&[]).await;
+    assert!(rig.store.read().instance("node-1", "a").is_none());
+}
+
+#[tokio::test(start_paused = true)]
+async fn another_instance_under_the_same_id_starts_afresh() {
+    for restarts in [false, true] {
+        let mut rig = Rig::new().await.with_sources(&[PODS]).await;
+        rig.upsert("1", None).await;
+        rig.observe("a", "tcp", &[Outcome::Success]).await;
+        if restarts {
+            rig = rig.restarted().await.with_sources(&[PODS]).await;
+        }
+        rig.upsert("2", None).await;
+        assert_eq!(rig.only_check().slot.status(), Status::Unknown);
+        assert!(!rig.row("a:tcp").judged);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_grace_covers_its_failures_until_the_first_success() {
+    let status = Outcome::Failure(Reason::Status);
+    for (grace, outcomes, expected, is_unreachable) in [
+        (Grace::Starting, &[REFUSED, status][..], Status::Unknown, false),
+        (Grace::Starting, &[REFUSED, Outcome::Success, REFUSED], Status::Critical, false),
+        (Grace::ProbePasses, &[], Status::Unknown, false),
+        (Grace::ProbePasses, &[TIMEOUT, REFUSED], Status::Unknown, true),
+        (Grace::ProbePasses, &[TIMEOUT, status], Status::Critical, false),
+        (Grace::ProbePasses, &[TIMEOUT, Outcome::Success, TIMEOUT], Status::Critical, false),
+        (Grace::PodReady, &[TIMEOUT], Status::Unknown, true),
+        (Grace::PodReady, &[REFUSED], Status::Critical, false),
+    ] {
+        let rig = Rig::new().await.with_sources(&[PODS]).await;
+        rig.upsert("1", Some(grace)).await;
+        rig.observe("a", "tcp", outcomes).await;
+        let check = rig.only_check();
+        let found = (check.slot.status(), rig.registry.graces().is_unreachable(&check));
+        assert_eq!(found, (expected, is_unreachable), "{grace:?} {outcomes:?}");
+        let counted = check.class.slot.read();
+        let counted = counted.reasons.iter().chain(&counted.inconclusive).sum::<u64>();
+        assert_eq!(counted, u64::from(expected == Status::Critical), "{grace:?} {outcomes:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pod_that_was_never_reached_is_critical_only_while_kubelet_agrees() {
+    let rig = Rig::new().await.with_sources(&[PODS]).await;
+    for (grace, expected) in [
+        (Some(Grace::ProbePasses), Status::Unknown),
+        (None, Status::Critical),
+        (Some(Grace::ProbePasses), Status::Unknown),
+    ] {
+        rig.upsert("1", grace).await;
+        rig.observe("a", "tcp", &[TIMEOUT]).await;
+        assert_eq!(rig.only_check().slot.status(), expected);
+    }
+    assert!(
+        rig.only_check().slot.read().detail.unwrap().starts_with("ready for kubelet, but never")
+    );
+    rig.agent.apply(PODS, Change::Reset(Vec::new())).await.unwrap();
+    assert_eq!(rig.registry.graces().keys(), []);
+}

@@ -1,0 +1,121 @@
+//! Notices when the configuration file, or a file that it names, has changed.
+//!
+//! It compares metadata. Notifications from the kernel would miss how Kubernetes updates a mounted
+//! `ConfigMap` or Secret, by swapping a symbolic link to its directory.
+
+use std::{
+    fs,
+    os::unix::fs::MetadataExt as _,
+    path::{Path, PathBuf},
+};
+
+use super::{open, tree};
+
+/// The files of a configuration, as they were at one moment.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Files {
+    path: PathBuf,
+    /// The patterns of `service_files`.
+    patterns: Vec<String>,
+    /// The values of all keys that end in `_file`.
+    named: Vec<PathBuf>,
+    versions: Vec<Option<Version>>,
+}
+
+/// Inode, size, and time of the last change.
+type Version = (u64, u64, i64, i64);
+
+impl Files {
+    /// Finds the files of a configuration, even of an invalid one. Blocks.
+    pub(crate) fn of(path: &Path) -> Self {
+        let own = version(path);
+        let mut files = Self {
+            path: path.to_owned(),
+            patterns: Vec::new(),
+            named: Vec::new(),
+            versions: Vec::new(),
+        };
+        // A pipe cannot be read twice.
+        let source = path.is_file().then(|| open(path, &mut Vec::new())).flatten();
+        if let Some(root) = source.and_then(|source| tree::parse(&source).0) {
+            let folder = path.parent().unwrap_or(Path::new(""));
+            let patterns = root.get("service_files").map(tree::Node::items).unwrap_or_default();
+            let patterns =
+                patterns.iter().filter_map(|pattern| Some(folder.join(pattern.as_str()?)));
+            files.patterns = patterns.map(|full| full.to_string_lossy().into_owned()).collect();
+            collect_named(&root, &mut files.named);
+            files.named.sort_unstable();
+            files.named.dedup();
+        }
+        files.versions = files.versions();
+        // What was read may be older than what is there now.
+        files.versions[0] = own;
+        files
+    }
+
+    /// Whether any of them has changed, appeared or gone since. Blocks.
+    pub(crate) fn have_changed(&self) -> bool {
+        self.versions() != self.versions
+    }
+
+    fn versions(&self) -> Vec<Option<Version>> {
+        let matched =
+            self.patterns.iter().flat_map(|pattern| glob::glob(pattern)).flatten().flatten();
+        let named = std::iter::once(&self.path).chain(&self.named).cloned();
+        named.chain(matched).map(|path| version(&path)).collect()
+    }
+}
+
+fn version(path: &Path) -> Option<Version> {
+    let file = fs::metadata(path).ok().filter(fs::Metadata::is_file)?;
+    Some((file.ino(), file.size(), file.ctime(), file.ctime_nsec()))
+}
+
+fn collect_named(node: &tree::Node, paths: &mut Vec<PathBuf>) {
+    for entry in node.entries() {
+        paths.extend(
+            entry.value.as_str().filter(|_| entry.key.ends_with("_file")).map(PathBuf::from),
+        );
+        collect_named(&entry.value, paths);
+    }
+    node.items().iter().for_each(|item| collect_named(item, paths));
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::symlink;
+
+    use super::*;
+
+    #[test]
+    fn every_way_of_changing_a_named_file_is_noticed() {
+        let folder = tempfile::tempdir().unwrap();
+        let at = |name: &str| folder.path().join(name);
+        let text = format!(
+            "service_files: ['*.json']\nservices: [{{checks: [{{http: {{auth: {{bearer_file: {:?}}}}}}}]}}]",
+            at("data/token")
+        );
+        fs::write(at("rollcall.yml"), &text).unwrap();
+        for revision in ["1", "2"] {
+            fs::create_dir(at(revision)).unwrap();
+            fs::write(at(revision).join("token"), revision).unwrap();
+        }
+        let changes: [&dyn Fn(); 5] = [
+            &|| symlink("1", at("data")).unwrap(),
+            &|| {
+                symlink("2", at("next")).unwrap();
+                fs::rename(at("next"), at("data")).unwrap();
+            },
+            &|| fs::write(at("web.json"), "{}").unwrap(),
+            &|| fs::remove_file(at("web.json")).unwrap(),
+            &|| fs::write(at("rollcall.yml"), format!("{text}\n")).unwrap(),
+        ];
+        for (index, change) in changes.iter().enumerate() {
+            let files = Files::of(&at("rollcall.yml"));
+            fs::write(at("unrelated"), index.to_string()).unwrap();
+            assert!(!files.have_changed(), "{index}");
+            change();
+            assert!(files.have_changed(), "{index}");
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! Grace for checks that have never succeeded: failures that are shown, but not counted or judged.
+//!
+//! A source may know that a target is still starting, or that it works for somebody else. The first
+//! success ends the grace, so it cannot hide the outage of a target that was seen to work.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Mutex, MutexGuard, PoisonError},
+};
+
+use super::Check;
+use crate::model::{CheckId, CheckKey, InstanceId, Observation, Outcome, Reason};
+
+/// Why failures of a check that has never succeeded do not count.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Grace {
+    /// The target is starting: no failure counts.
+    Starting,
+    /// kubelet calls the pod ready, so silence is the network's doing. A refused connection counts:
+    /// nothing shows that this port works.
+    PodReady,
+    /// The same probe passes for kubelet, so any failure to connect is the network's doing.
+    ProbePasses,
+}
+
+impl Grace {
+    /// Whether a failure for this reason does not count.
+    pub(crate) fn covers(self, reason: Reason) -> bool {
+        let is_silence = matches!(reason, Reason::TimeoutConnect | Reason::Unreachable);
+        match self {
+            Self::Starting => true,
+            Self::PodReady => is_silence,
+            Self::ProbePasses => is_silence || reason == Reason::ConnectionRefused,
+        }
+    }
+
+    const fn explanation(self) -> &'static str {
+        match self {
+            Self::Starting => "still starting",
+            Self::PodReady | Self::ProbePasses => {
+                "ready for kubelet, but never reached from here (a NetworkPolicy?)"
+            }
+        }
+    }
+}
+
+/// The graces of all checks that have one.
+#[derive(Debug, Default)]
+pub(crate) struct Graces(Mutex<BTreeMap<CheckKey, Granted>>);
+
+#[derive(Debug, Clone, Copy)]
+struct Granted {
+    grace: Grace,
+    /// Whether it has covered a failure.
+    is_used: bool,
+}
+
+impl Graces {
+    /// Makes these the only graces of an instance's checks.
+    pub(crate) fn set(&self, instance: &InstanceId, graces: &[(CheckId, Grace)]) {
+        let mut all = self.lock();
+        all.retain(|key, granted| {
+            key.instance != *instance || graces.contains(&(key.check.clone(), granted.grace))
+        });
+        for (check, grace) in graces {
+            let key = CheckKey { instance: instance.clone(), check: check.clone() };
+            all.entry(key).or_insert(Granted { grace: *grace, is_used: false });
+        }
+    }
+
+    /// Turns a failure that a grace covers into an inconclusive result that says why. Returns
+    /// whether it has done so.
+    pub(crate) fn excuse(&self, check: &Check, observation: &mut Observation) -> bool {
+        let Outcome::Failure(reason) = observation.outcome else { return false };
+        if has_succeeded(check) {
+            return false;
+        }
+        let mut all = self.lock();
+        let granted = all.get_mut(&check.key()).filter(|granted| granted.grace.covers(reason));
+        let Some(granted) = granted else { return false };
+        granted.is_used = true;
+        let detail = observation.detail.as_deref().unwrap_or(reason.as_str());
+        observation.detail = Some(format!("{}: {detail}", granted.grace.explanation()).into());
+        observation.outcome = Outcome::Inconclusive(reason);
+        true
+    }
+
+    /// Whether the target works for kubelet, but no probe of this check has reached it.
+    pub(crate) fn is_unreachable(&self, check: &Check) -> bool {
+        let granted = self.lock().get(&check.key()).copied();
+        granted.is_some_and(|granted| granted.is_used && granted.grace != Grace::Starting)
+            && !check.slot.read_numbers().is_judged()
+    }
+
+    /// The checks that have a grace.
+    pub(crate) fn keys(&self) -> Vec<CheckKey> {
+        self.lock().keys().cloned().collect()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<CheckKey, Granted>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn has_succeeded(check: &Check) -> bool {
+    check.slot.read_numbers().last_success.is_some()
+}

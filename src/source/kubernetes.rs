@@ -1,0 +1,32 @@
+//! Kubernetes as a source: the pods of this node, annotated Services and Ingresses, and some of the
+//! other agents.
+//!
+//! `watch` keeps a small summary of each object, which `pod`, `service` and `agents` make and turn
+//! into instances, without any I/O. `discovery` ties them together.
+
+mod config;
+
+pub use config::{Config, Pods};
+
+#[cfg(feature = "kubernetes")]
+mod agents;
+#[cfg(feature = "kubernetes")]
+mod annotations;
+#[cfg(feature = "kubernetes")]
+mod check;
+#[cfg(feature = "kubernetes")]
+pub(crate) mod discovery;
+#[cfg(feature = "kubernetes")]
+mod events;
+#[cfg(feature = "kubernetes")]
+pub(crate) mod gate;
+#[cfg(feature = "kubernetes")]
+mod pod;
+#[cfg(feature = "kubernetes")]
+mod service;
+#[cfg(all(test, feature = "kubernetes"))]
+mod tests;
+#[cfg(feature = "kubernetes")]
+mod watch;
+#[cfg(feature = "kubernetes")]
+pub(crate) mod workload;

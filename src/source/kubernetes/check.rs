@@ -1,0 +1,181 @@
+//! Builds checks and instances from what Kubernetes objects say.
+
+use std::{net::IpAddr, num::NonZeroU32, sync::Arc, time::Duration};
+
+use super::annotations::{Annotations, Family, Tuning};
+use crate::{
+    judge::{Thresholds, Verdict},
+    model::{Pace, Schedule},
+    probe::{
+        Endpoint, Host,
+        kubernetes::{Action, Destination},
+    },
+    registry::{Assigned, Definition, Instance, Registration, discovered::SOURCE},
+    source::SourceId,
+};
+
+/// A check before the annotations have tuned it.
+#[derive(Debug, Clone)]
+pub(super) struct Draft {
+    pub(super) id: String,
+    pub(super) action: Action,
+    pub(super) port: u16,
+    pub(super) timing: Timing,
+}
+
+/// When a check is probed, and how many results in a row decide.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Timing {
+    pub(super) interval: Duration,
+    pub(super) timeout: Duration,
+    pub(super) failures: NonZeroU32,
+    pub(super) successes: NonZeroU32,
+}
+
+/// The same as for checks in the configuration.
+impl Default for Timing {
+    fn default() -> Self {
+        Self {
+            interval: Duration::from_secs(10),
+            timeout: Duration::from_secs(2),
+            failures: NonZeroU32::new(3).expect("not zero"),
+            successes: NonZeroU32::MIN,
+        }
+    }
+}
+
+impl Draft {
+    /// The checks of these hosts. If there are two, the second's id ends in its address family.
+    pub(super) fn at(
+        &self,
+        hosts: &[Host],
+        destination: Destination,
+        tuning: &Tuning,
+    ) -> Result<Vec<Assigned>, String> {
+        let each = hosts.iter().enumerate().map(|(index, host)| {
+            let suffix = match (index, host) {
+                (0, _) => "",
+                (_, Host::Ip(IpAddr::V6(_))) => "-ipv6",
+                (_, Host::Ip(IpAddr::V4(_)) | Host::Name(_)) => "-ipv4",
+            };
+            let definition = self.define(&format!("{}{suffix}", self.id), destination, tuning)?;
+            let endpoint = Some(Endpoint::new(host.clone(), self.port));
+            Ok(Assigned { definition: Arc::new(definition), endpoint, consul_id: None })
+        });
+        each.collect()
+    }
+
+    fn define(
+        &self,
+        id: &str,
+        destination: Destination,
+        tuning: &Tuning,
+    ) -> Result<Definition, String> {
+        let mut action = self.action.clone();
+        if let Action::Http(request) = &mut action {
+            let own = request.expected_status.take();
+            request.expected_status = tuning.expected_status.clone().or(own);
+            request.body_contains.clone_from(&tuning.body_contains);
+        }
+        let timing = self.timing;
+        let failures = tuning.failures.unwrap_or(timing.failures);
+        let successes = tuning.successes.unwrap_or(timing.successes);
+        let schedule = Schedule {
+            interval: tuning.interval.unwrap_or(timing.interval),
+            // A shorter interval than the timeout would only have runs skipped.
+            timeout: tuning.timeout.unwrap_or_else(|| {
+                tuning.interval.map_or(timing.timeout, |every| timing.timeout.min(every * 4 / 5))
+            }),
+            jitter: Schedule::DEFAULT_JITTER,
+            initial_delay: Duration::ZERO,
+            // kubelet keeps its period whatever the results, so that a recovery is seen in time.
+            pace: Pace { max_backoff: 1, heeds_wishes: false, ..Pace::default() },
+        };
+        Ok(Definition {
+            id: id.parse().map_err(|error| format!("invalid id: {error}"))?,
+            name: None,
+            notes: None,
+            probe: Arc::new(action.prepare(destination)?),
+            schedule,
+            thresholds: Thresholds::new(successes, failures, failures)
+                .map_err(|error| error.to_string())?,
+            initial: Verdict::Unknown,
+            slo_objective: tuning.slo_objective.unwrap_or(Definition::DEFAULT_OBJECTIVE),
+        })
+    }
+}
+
+/// Those of an object's addresses that are probed. Without one of the family asked for, it is the
+/// first, with a complaint.
+pub(super) fn hosts(addresses: &[IpAddr], annotations: &mut Annotations) -> Vec<Host> {
+    let family = annotations.family;
+    let chosen = addresses.iter().enumerate().filter(|(index, address)| match family {
+        Family::Primary => *index == 0,
+        Family::Ipv4 => address.is_ipv4(),
+        Family::Ipv6 => address.is_ipv6(),
+        Family::Both => *index < 2,
+    });
+    let mut chosen: Vec<_> = chosen.map(|(_, address)| Host::Ip(*address)).collect();
+    if let ([], [first, ..]) = (chosen.as_slice(), addresses) {
+        annotations.complain("rollcall.dev/address-family", "there is no address of this family");
+        chosen.push(Host::Ip(*first));
+    }
+    chosen
+}
+
+/// The checks that the annotations define, except for those with a problem. `port_of` looks up a
+/// port, and `taken` are the checks that the object has already.
+pub(super) fn annotated(
+    annotations: &mut Annotations,
+    hosts: &[Host],
+    destination: Destination,
+    taken: &[&Assigned],
+    port_of: impl Fn(&str) -> Option<u16>,
+) -> Vec<Assigned> {
+    let mut checks: Vec<Assigned> = Vec::new();
+    for defined in std::mem::take(&mut annotations.checks) {
+        let port = port_of(&defined.port).ok_or_else(|| format!("no port {:?}", defined.port));
+        let made = port.and_then(|port| {
+            let (id, action) = (defined.id, defined.action);
+            let draft = Draft { id, action, port, timing: Timing::default() };
+            draft.at(hosts, destination, &annotations.tuning)
+        });
+        let is_taken = |new: &Assigned| {
+            let mut all = taken.iter().copied().chain(&checks);
+            all.any(|other| other.definition.id == new.definition.id)
+        };
+        match made {
+            Ok(made) if made.iter().any(is_taken) => annotations.complain(
+                &defined.key,
+                "another check has this name; add a name of its own to the key, such as `.admin`",
+            ),
+            Ok(made) => checks.extend(made),
+            Err(problem) => annotations.complain(&defined.key, &problem),
+        }
+    }
+    checks
+}
+
+/// A port number, if it is a valid one.
+pub(super) fn port(number: i32) -> Option<u16> {
+    u16::try_from(number).ok().filter(|port| *port != 0)
+}
+
+/// An instance at the endpoint of its first check; `None` if it has none.
+pub(super) fn registration(
+    source: SourceId,
+    id: &str,
+    service: &str,
+    meta: &[(&str, &str)],
+    checks: Vec<Assigned>,
+) -> Option<Registration> {
+    let meta = meta.iter().copied().chain([(SOURCE, source.0)]);
+    let instance = Instance {
+        id: id.parse().ok()?,
+        service: service.parse().ok()?,
+        endpoint: checks.first()?.endpoint.clone()?,
+        tags: Arc::default(),
+        meta: Arc::new(meta.map(|(key, value)| (key.into(), value.into())).collect()),
+    };
+    Some(Registration { instance, checks })
+}

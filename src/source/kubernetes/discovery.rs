@@ -1,0 +1,227 @@
+//! Runs the watches, and turns what they know into the changes of four sources.
+
+use std::{convert::Infallible, sync::Arc, time::Duration};
+
+use arcstr::ArcStr;
+use futures_util::future::OptionFuture;
+use k8s_openapi::api::{
+    core::v1::{self as core, Service},
+    networking::v1::Ingress,
+};
+use kube::{Api, Client, runtime::watcher};
+use tokio::{sync::watch, time::sleep};
+
+use super::{
+    Config,
+    agents::{self, Agent},
+    config::{AGENTS, INGRESSES, PODS, SERVICES},
+    events::{self, Complaints, Problems},
+    gate::Gated,
+    pod::{Pod, Site},
+    service::Shared,
+    watch::{Cache, WATCH_SECONDS, Watch},
+};
+use crate::{
+    clock::{self, Timestamp},
+    metrics::kubernetes::{Kubernetes as Metrics, set_count},
+    source::{Change, Differ, Discovered, SourceId, sharding::Sharding},
+};
+
+/// How long to wait before instances that could not be stored are sent again.
+const RETRY: Duration = Duration::from_secs(5);
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Makes a client of the cluster that the environment names. It does not connect yet.
+pub(crate) async fn client() -> Result<Client, Box<dyn std::error::Error + Send + Sync>> {
+    let mut config = kube::Config::infer().await?;
+    config.connect_timeout = Some(CONNECT_TIMEOUT);
+    config.read_timeout = Some(Duration::from_secs(WATCH_SECONDS.into()) + CONNECT_TIMEOUT);
+    // Every caller has its own back-off, and reports its failures meanwhile.
+    config.default_retry = false;
+    Ok(config.try_into()?)
+}
+
+/// Discovers what the agent of one node probes.
+pub(crate) struct Discovery {
+    pub(crate) config: Config,
+    pub(crate) client: Client,
+    pub(crate) node: ArcStr,
+    /// The port at which agents answer each other.
+    pub(crate) peer_port: Option<u16>,
+    pub(crate) metrics: Metrics,
+    /// Gets this agent's share of the targets that belong to no node.
+    pub(crate) sharding: watch::Sender<Option<Sharding>>,
+    /// Gets the pods that have the readiness gate, after their instances have been applied.
+    pub(crate) gated: watch::Sender<Vec<Gated>>,
+    /// Turns true once the first list of every source has been applied.
+    pub(crate) listed: watch::Sender<bool>,
+}
+
+struct Caches {
+    pods: watch::Receiver<Cache<Pod>>,
+    services: watch::Receiver<Cache<Shared>>,
+    ingresses: watch::Receiver<Cache<Shared>>,
+    agents: watch::Receiver<Cache<Agent>>,
+}
+
+/// What follows from the caches at one moment.
+#[derive(Default)]
+struct Findings {
+    /// The instances of each source that has listed.
+    lists: Vec<(SourceId, Vec<Discovered>)>,
+    problems: Vec<Problems>,
+    gated: Vec<Gated>,
+    /// When this changes by itself.
+    expires: Option<Timestamp>,
+}
+
+impl Discovery {
+    /// Runs for ever. `apply` takes a change and says whether it has been stored.
+    pub(crate) async fn run<F: Future<Output = bool>>(
+        self,
+        apply: impl Fn(SourceId, Change) -> F,
+    ) -> Infallible {
+        let (config, client) = (&self.config, &self.client);
+        let selected = || watcher::Config::default().labels(&config.label_selector);
+        let is_on = |source| config.sources().contains(&source);
+        let (pods, of_pods) = self.watch(PODS, |pod: &core::Pod| Pod::of(pod, config));
+        let (services, of_services) =
+            self.watch(SERVICES, |it: &Service| Shared::of_service(it, config));
+        let (ingresses, of_ingresses) =
+            self.watch(INGRESSES, |it: &Ingress| Shared::of_ingress(it, config));
+        let (agents, of_agents) = self.watch(AGENTS, Agent::of);
+        let on_node = selected().fields(&format!("spec.nodeName={}", self.node));
+        let labelled = watcher::Config::default().labels(&config.agent_selector);
+        let (complaints, queue) = Complaints::new(self.metrics.invalid_annotations.clone());
+        // Boxed: each holds whole objects.
+        let pods_run =
+            is_on(PODS).then(|| Box::pin(of_pods.run(Api::all(client.clone()), on_node)));
+        let services_run = is_on(SERVICES)
+            .then(|| Box::pin(of_services.run(Api::all(client.clone()), selected())));
+        let ingresses_run = is_on(INGRESSES)
+            .then(|| Box::pin(of_ingresses.run(Api::all(client.clone()), selected())));
+        let (never, ..) = tokio::join!(
+            self.reconcile(Caches { pods, services, ingresses, agents }, complaints, apply),
+            OptionFuture::from(pods_run),
+            OptionFuture::from(services_run),
+            OptionFuture::from(ingresses_run),
+            Box::pin(of_agents.run(Api::default_namespaced(client.clone()), labelled)),
+            Box::pin(events::send(client.clone(), &self.node, queue)),
+        );
+        never
+    }
+
+    fn watch<T, F>(
+        &self,
+        source: SourceId,
+        summarise: F,
+    ) -> (watch::Receiver<Cache<T>>, Watch<'_, T, F>) {
+        let (cache, reader) = watch::channel(Cache::default());
+        (reader, Watch { source, summarise, cache, metrics: &self.metrics })
+    }
+
+    /// Applies what the caches say, whenever that may have changed.
+    async fn reconcile<F: Future<Output = bool>>(
+        &self,
+        mut caches: Caches,
+        mut complaints: Complaints,
+        apply: impl Fn(SourceId, Change) -> F,
+    ) -> Infallible {
+        let sources = self.config.sources();
+        let mut differs: Vec<_> = sources.iter().map(|id| (*id, Differ::default())).collect();
+        loop {
+            let Findings { mut lists, problems, gated, expires } = self.find(&mut caches);
+            let mut wait = expires.map(|at| at.since(clock::now()));
+            let mut listed = 0;
+            for (source, differ) in &mut differs {
+                let Some(at) = lists.iter().position(|(id, _)| id == source) else { continue };
+                listed += 1;
+                for change in differ.changes(lists.swap_remove(at).1) {
+                    if !apply(*source, change).await {
+                        differ.forget();
+                        wait = Some(wait.unwrap_or(RETRY).min(RETRY));
+                    }
+                }
+            }
+            complaints.update(problems);
+            publish(&self.gated, gated);
+            publish(&self.listed, listed == sources.len());
+            tokio::select! {
+                Ok(()) = caches.pods.changed() => {}
+                Ok(()) = caches.services.changed() => {}
+                Ok(()) = caches.ingresses.changed() => {}
+                Ok(()) = caches.agents.changed() => {}
+                () = sleep(wait.unwrap_or(Duration::MAX)) => {}
+            }
+        }
+    }
+
+    fn find(&self, caches: &mut Caches) -> Findings {
+        let mut findings = Findings::default();
+        let (agents, has_failed) = {
+            let cache = caches.agents.borrow_and_update();
+            (cache.list(), cache.has_failed)
+        };
+        let pods = caches.pods.borrow_and_update().list();
+        let shared = [
+            (SERVICES, caches.services.borrow_and_update().list()),
+            (INGRESSES, caches.ingresses.borrow_and_update().list()),
+        ];
+        // Everything depends on the agents, but must not wait for ever if they cannot be listed.
+        if agents.is_none() && !has_failed {
+            return findings;
+        }
+        let known: Vec<&Agent> = agents.iter().flatten().map(Arc::as_ref).collect();
+        set_count(&self.metrics.agents, known.iter().filter(|agent| agent.is_ready).count());
+        if agents.is_some() {
+            let peers = agents::peers(&known, &self.node, self.config.peers.into());
+            let each =
+                peers.iter().filter_map(|peer| agents::peer(peer, &self.node, self.peer_port?));
+            findings.lists.push((AGENTS, each.collect()));
+        }
+        let sharding =
+            agents::sharding(&known, &self.node, self.config.agents_per_target.get().into());
+        for (source, objects) in shared {
+            let Some(mut objects) = objects else { continue };
+            objects.retain(|object| sharding.owns(&object.id));
+            findings.problems.extend(objects.iter().filter_map(|object| object.problems.clone()));
+            let instances = objects.iter().filter_map(|object| object.instance.clone());
+            findings.lists.push((source, instances.collect()));
+        }
+        publish(&self.sharding, Some(sharding));
+        if let Some(pods) = pods {
+            let has_host_network =
+                known.iter().any(|it| it.node == self.node && it.has_host_network);
+            self.find_pods(&pods, Site { node: &self.node, has_host_network }, &mut findings);
+        }
+        findings
+    }
+
+    fn find_pods(&self, pods: &[Arc<Pod>], site: Site<'_>, findings: &mut Findings) {
+        let now = clock::now();
+        let (mut instances, mut starting) = (Vec::new(), 0);
+        for pod in pods {
+            let plan = pod.plan(site, now);
+            starting += usize::from(plan.is_starting && plan.instance.is_none());
+            instances.extend(plan.instance);
+            findings.gated.extend(plan.gate);
+            findings.problems.extend(pod.problems.clone());
+            findings.expires = findings.expires.into_iter().chain(plan.expires).min();
+        }
+        let (probed, ignored) = (instances.len(), pods.len() - instances.len() - starting);
+        for (state, count) in [("probed", probed), ("starting", starting), ("ignored", ignored)] {
+            set_count(&self.metrics.pods.with_label_values(&[state]), count);
+        }
+        findings.lists.push((PODS, instances));
+    }
+}
+
+/// Wakes the readers only if the value differs.
+fn publish<T: PartialEq>(sender: &watch::Sender<T>, value: T) {
+    sender.send_if_modified(|current| {
+        let differs = *current != value;
+        *current = value;
+        differs
+    });
+}

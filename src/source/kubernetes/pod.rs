@@ -1,0 +1,283 @@
+//! The checks of a pod, and which of them run at each stage of its life.
+//!
+//! A check starts when kubelet would start its probe: once the container runs, its startup probe
+//! has passed and the initial delay is over. From then on it runs until the pod is deleted or has
+//! ended, also while the container is restarted, since the pod is down then.
+
+mod probes;
+
+use std::{
+    hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher},
+    net::IpAddr,
+    time::Duration,
+};
+
+use k8s_openapi::api::core::v1::{self as core, ContainerStatus};
+use kube::ResourceExt as _;
+
+use self::probes::{Inherited, Role};
+use super::{
+    Config, Pods,
+    annotations::{Annotations, Kind},
+    check,
+    config::PODS,
+    events::Problems,
+    gate::{self, Checks, Gated},
+    workload::Workload,
+};
+use crate::{
+    clock::Timestamp,
+    probe::{Host, kubernetes::Destination},
+    registry::{
+        Assigned,
+        discovered::{KIND, NAMESPACE, NODE, POD, UID, WORKLOAD, WORKLOAD_KIND},
+        grace::Grace,
+    },
+    source::Discovered,
+};
+
+/// What is kept of a pod that has not ended.
+#[derive(Debug, PartialEq)]
+pub(super) struct Pod {
+    namespace: String,
+    name: String,
+    uid: String,
+    workload: Workload,
+    /// `None` until it has an address.
+    checks: Option<Vec<Check>>,
+    startup_grace: Duration,
+    gate: Option<Gated>,
+    pub(super) problems: Option<Problems>,
+}
+
+#[derive(Debug, PartialEq)]
+struct Check {
+    assigned: Assigned,
+    role: Role,
+    initial_delay: Duration,
+    /// Of its container; of all together for a check from an annotation.
+    life: Life,
+}
+
+/// How far a container has come.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
+struct Life {
+    /// Since when it runs, once it has passed its startup probe.
+    started: Option<Timestamp>,
+    /// How often it has ended.
+    deaths: i32,
+    is_ready: bool,
+}
+
+/// What to do about a pod now.
+#[derive(Debug, Default)]
+pub(super) struct Plan {
+    pub(super) instance: Option<Discovered>,
+    /// Whether any check is still to start.
+    pub(super) is_starting: bool,
+    pub(super) gate: Option<Gated>,
+    /// When the plan changes by itself.
+    pub(super) expires: Option<Timestamp>,
+}
+
+/// Where the agent runs.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Site<'a> {
+    pub(super) node: &'a str,
+    /// Whether its loopback is the node's.
+    pub(super) has_host_network: bool,
+}
+
+impl Pod {
+    /// `None` for a pod that is being deleted or has ended: its address may be another's soon.
+    pub(super) fn of(pod: &core::Pod, config: &Config) -> Option<Self> {
+        let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
+        if pod.metadata.deletion_timestamp.is_some()
+            || matches!(phase, Some("Succeeded" | "Failed"))
+        {
+            return None;
+        }
+        let namespace = pod.namespace()?;
+        let mut annotations = Annotations::read(Kind::Pod, pod.annotations());
+        let is_watched = config.selects(&namespace) && config.pods != Pods::Off;
+        let is_probed = is_watched && annotations.probe.unwrap_or(config.pods == Pods::All);
+        let checks = if is_probed { checks(pod, &mut annotations) } else { Some(Vec::new()) };
+        Some(Self {
+            namespace,
+            name: pod.name_any(),
+            uid: pod.uid()?,
+            workload: Workload::of(pod),
+            checks,
+            startup_grace: annotations.startup_grace.unwrap_or(config.startup_grace.get()),
+            gate: Gated::of(pod),
+            problems: Problems::of(pod, Kind::Pod, annotations.problems).filter(|_| is_watched),
+        })
+    }
+
+    pub(super) fn plan(&self, site: Site<'_>, now: Timestamp) -> Plan {
+        let mut plan = Plan { is_starting: self.checks.is_none(), ..Plan::default() };
+        let (mut running, mut graces, mut lives) = (Vec::new(), Vec::new(), Vec::new());
+        for check in self.checks.iter().flatten().filter(|check| check.can_run_at(site)) {
+            let (stage, until) = check.stage(self.startup_grace, now);
+            plan.expires = plan.expires.into_iter().chain(until).min();
+            let Stage::Running(grace) = stage else {
+                plan.is_starting = true;
+                continue;
+            };
+            running.push(check.assigned.clone());
+            graces.extend(grace.map(|grace| (check.assigned.definition.id.clone(), grace)));
+            lives.push(check.life);
+        }
+        let meta = [
+            (KIND, Kind::Pod.as_str()),
+            (NAMESPACE, &self.namespace),
+            (NODE, site.node),
+            (POD, &self.name),
+            (UID, &self.uid),
+            (WORKLOAD, &self.workload.name),
+            (WORKLOAD_KIND, &self.workload.kind),
+        ];
+        let id = format!("{}.{}", self.name, self.namespace);
+        let service = format!("{}.{}", self.workload.name, self.namespace);
+        let revision = BuildHasherDefault::<DefaultHasher>::default().hash_one(lives);
+        plan.instance = check::registration(PODS, &id, &service, &meta, running)
+            .map(|registration| Discovered { registration, graces, revision });
+        let checks = match &plan.instance {
+            _ if plan.is_starting => Checks::Pending,
+            Some(instance) => Checks::Running(instance.id().clone()),
+            None => Checks::None,
+        };
+        plan.gate = self.gate.clone().map(|gate| Gated { checks, ..gate });
+        plan
+    }
+}
+
+/// Whether a check runs.
+enum Stage {
+    Waiting,
+    Running(Option<Grace>),
+}
+
+impl Check {
+    /// kubelet reaches a host-network pod on the node's loopback, but an agent only from there.
+    fn can_run_at(&self, site: Site<'_>) -> bool {
+        let host = self.assigned.endpoint.as_ref().map(|endpoint| &endpoint.host);
+        site.has_host_network || !matches!(host, Some(Host::Ip(ip)) if ip.is_loopback())
+    }
+
+    /// Its stage, and when that ends by itself.
+    fn stage(&self, startup_grace: Duration, now: Timestamp) -> (Stage, Option<Timestamp>) {
+        let Life { started, deaths, is_ready } = self.life;
+        if is_ready && self.role == Role::Readiness {
+            return (Stage::Running(Some(Grace::ProbePasses)), None);
+        }
+        let settled = Stage::Running(is_ready.then_some(Grace::PodReady));
+        if deaths > 0 {
+            return (settled, None);
+        }
+        let Some(started) = started else { return (Stage::Waiting, None) };
+        let first_probe = started.after(self.initial_delay);
+        let end_of_grace = first_probe.after(startup_grace);
+        if now < first_probe {
+            (Stage::Waiting, Some(first_probe))
+        } else if now < end_of_grace {
+            (Stage::Running(Some(Grace::Starting)), Some(end_of_grace))
+        } else {
+            (settled, None)
+        }
+    }
+}
+
+impl Life {
+    fn of(status: &ContainerStatus) -> Self {
+        let state = status.state.as_ref();
+        let since = state.and_then(|state| state.running.as_ref()?.started_at.as_ref());
+        let since = since.map(|time| Timestamp::from_millis(time.0.as_millisecond()));
+        // While a container waits to be started again, its count of restarts is one behind.
+        let has_run = status.last_state.as_ref().is_some_and(|last| last.terminated.is_some());
+        let is_dead = state.is_some_and(|state| {
+            state.terminated.is_some() || (state.waiting.is_some() && has_run)
+        });
+        Self {
+            started: since.filter(|_| status.started != Some(false)),
+            deaths: status.restart_count.saturating_add(is_dead.into()),
+            is_ready: status.ready,
+        }
+    }
+
+    /// The life of a pod whose containers have these.
+    fn of_all(lives: &[Self], is_ready: bool) -> Self {
+        let started: Option<Vec<_>> = lives.iter().map(|life| life.started).collect();
+        let deaths = lives.iter().fold(0, |sum: i32, life| sum.saturating_add(life.deaths));
+        Self { started: started.and_then(|all| all.into_iter().max()), deaths, is_ready }
+    }
+}
+
+/// All checks of a pod; `None` until it has an address.
+fn checks(pod: &core::Pod, annotations: &mut Annotations) -> Option<Vec<Check>> {
+    let (spec, status) = (pod.spec.as_ref()?, pod.status.as_ref()?);
+    let listed = status.pod_ips.iter().flatten().map(|address| &address.ip);
+    let mut addresses: Vec<IpAddr> =
+        status.pod_ip.iter().chain(listed).filter_map(|ip| ip.parse().ok()).collect();
+    addresses.dedup();
+    if addresses.is_empty() {
+        return None;
+    }
+    let hosts = check::hosts(&addresses, annotations);
+    let containers = containers(spec, status);
+    let mut checks = Vec::new();
+    for (container, life) in containers.iter().filter(|_| annotations.inherit != Some(false)) {
+        let Some(probe) = Inherited::of(container) else { continue };
+        let hosts = probe.hosts(&hosts, &addresses, spec.host_network == Some(true));
+        // What cannot be sent is left to kubelet, like an `exec` probe.
+        let made = probe.draft.at(&hosts, Destination::Assigned, &annotations.tuning);
+        checks.extend(made.into_iter().flatten().map(|assigned| Check {
+            assigned,
+            role: probe.role,
+            initial_delay: probe.initial_delay,
+            life: *life,
+        }));
+    }
+    let port_of = |text: &str| match text.parse() {
+        Ok(number) => check::port(number),
+        Err(_) => spec_containers(spec).find_map(|container| probes::named_port(container, text)),
+    };
+    let taken: Vec<_> = checks.iter().map(|check| &check.assigned).collect();
+    let annotated = check::annotated(annotations, &hosts, Destination::Assigned, &taken, port_of);
+    let lives: Vec<_> = containers.iter().map(|(_, life)| *life).collect();
+    let life = Life::of_all(&lives, gate::holds(pod, "ContainersReady"));
+    checks.extend(annotated.into_iter().map(|assigned| Check {
+        assigned,
+        role: Role::Other,
+        initial_delay: Duration::ZERO,
+        life,
+    }));
+    Some(checks)
+}
+
+/// The containers that keep running: the pod's own and its sidecars.
+fn spec_containers(spec: &core::PodSpec) -> impl Iterator<Item = &core::Container> {
+    let init = spec.init_containers.iter().flatten();
+    spec.containers.iter().chain(init.filter(|container| is_sidecar(container)))
+}
+
+fn is_sidecar(container: &core::Container) -> bool {
+    container.restart_policy.as_deref() == Some("Always")
+}
+
+/// These containers with their lives, without those that have completed for good.
+fn containers<'a>(
+    spec: &'a core::PodSpec,
+    status: &core::PodStatus,
+) -> Vec<(&'a core::Container, Life)> {
+    let statuses = [&status.container_statuses, &status.init_container_statuses];
+    let may_complete = matches!(spec.restart_policy.as_deref(), Some("Never" | "OnFailure"));
+    let each = spec_containers(spec).filter_map(|container| {
+        let status = statuses.into_iter().flatten().flatten().find(|of| of.name == container.name);
+        let ended = status.and_then(|status| status.state.as_ref()?.terminated.as_ref());
+        let has_completed =
+            may_complete && !is_sidecar(container) && ended.is_some_and(|end| end.exit_code == 0);
+        (!has_completed).then(|| (container, status.map(Life::of).unwrap_or_default()))
+    });
+    each.collect()
+}

@@ -1,0 +1,64 @@
+//! What Kubernetes objects turn into.
+
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use super::Config;
+use crate::{duration::Period, source::Discovered};
+
+mod agents;
+mod pods;
+mod services;
+mod watch;
+
+/// An object from a base with a merge patch (RFC 7386) applied.
+fn object<K: DeserializeOwned>(mut base: Value, patch: &Value) -> K {
+    fn merge(base: &mut Value, patch: &Value) {
+        match (base, patch) {
+            (Value::Object(base), Value::Object(patch)) => {
+                for (key, value) in patch {
+                    merge(base.entry(key).or_insert(Value::Null), value);
+                }
+            }
+            (base, patch) => *base = patch.clone(),
+        }
+    }
+    merge(&mut base, patch);
+    serde_json::from_value(base).unwrap()
+}
+
+/// A patch that sets these annotations, which lack their prefix.
+fn annotated(annotations: &[(&str, &str)]) -> Value {
+    let all = annotations.iter().map(|(key, value)| (format!("rollcall.dev/{key}"), json!(value)));
+    json!({ "metadata": { "annotations": all.collect::<serde_json::Map<_, _>>() } })
+}
+
+/// Each check as `id protocol endpoint interval/timeout failures/successes`.
+fn checks(instance: Option<&Discovered>) -> Vec<String> {
+    let all = instance.iter().flat_map(|instance| &instance.registration.checks);
+    let described = all.map(|check| {
+        let definition = &check.definition;
+        format!(
+            "{} {} {} {}/{} {}/{}",
+            definition.id,
+            definition.probe.protocol().as_str(),
+            check.endpoint.as_ref().unwrap(),
+            Period::from(definition.schedule.interval),
+            Period::from(definition.schedule.timeout),
+            definition.thresholds.failures_before_critical(),
+            definition.thresholds.success_before_passing(),
+        )
+    });
+    described.collect()
+}
+
+/// The HTTP settings of an instance's check.
+fn http(instance: Option<&Discovered>, index: usize) -> crate::probe::http::Spec {
+    let spec = instance.unwrap().registration.checks[index].definition.probe.spec();
+    let crate::probe::Spec::Http(spec) = spec else { panic!("{spec:?}") };
+    spec
+}
+
+fn config() -> Config {
+    Config { enabled: true, ..Config::default() }
+}

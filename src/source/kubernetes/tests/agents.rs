@@ -1,0 +1,43 @@
+//! Which agents share the work, and which probe each other.
+
+use super::*;
+use crate::source::kubernetes::agents::{Agent, peers, sharding};
+
+fn agent(node: usize, is_ready: bool) -> Agent {
+    let pod = json!({
+        "metadata": { "uid": node.to_string() },
+        "spec": { "nodeName": format!("node{node}"), "containers": [] },
+        "status": {
+            "phase": "Running", "podIP": format!("10.244.{node}.2"),
+            "conditions": [{ "type": "Ready", "status": if is_ready { "True" } else { "False" } }],
+        },
+    });
+    Agent::of(&object(pod, &json!({}))).unwrap()
+}
+
+#[test]
+fn shared_targets_go_to_ready_agents_and_never_to_nobody() {
+    let members = |agents: &[Agent]| {
+        sharding(&agents.iter().collect::<Vec<_>>(), &"node1".into(), 1).members.join(" ")
+    };
+    assert_eq!(members(&[agent(1, true), agent(2, true), agent(3, false)]), "node1 node2");
+    assert_eq!(members(&[agent(1, false), agent(2, true)]), "node2");
+    assert_eq!(members(&[agent(1, false), agent(2, false)]), "node1");
+    assert_eq!(members(&[agent(2, true)]), "node1 node2");
+}
+
+#[test]
+fn every_agent_has_as_many_ready_observers_also_when_a_third_is_cut_off() {
+    for (size, all_are_ready) in [(2, true), (3, true), (60, true), (60, false)] {
+        let all: Vec<_> =
+            (0..size).map(|node| agent(node, all_are_ready || node % 3 != 0)).collect();
+        let all: Vec<_> = all.iter().collect();
+        let ready = all.iter().filter(|agent| agent.is_ready);
+        let probed: Vec<_> = ready.map(|observer| peers(&all, &observer.node, 3)).collect();
+        assert!(probed.iter().all(|peers| peers.len() <= if all_are_ready { 3 } else { 12 }));
+        for agent in &all {
+            let observers = probed.iter().filter(|peers| peers.contains(agent)).count();
+            assert_eq!(observers, 3.min(size - 1), "{} of {size}", agent.node);
+        }
+    }
+}

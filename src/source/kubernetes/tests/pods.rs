@@ -1,0 +1,304 @@
+//! The checks of a pod, through its life.
+
+use k8s_openapi::api::core::v1 as core;
+
+use super::*;
+use crate::{
+    clock::Timestamp,
+    registry::grace::Grace,
+    source::kubernetes::{
+        Pods,
+        gate::Checks,
+        pod::{Plan, Pod, Site},
+        workload::Workload,
+    },
+};
+
+/// When the container has started.
+const START: i64 = 1_800_000_000;
+const STARTED_AT: &str = "2027-01-15T08:00:00Z";
+
+const SITE: Site<'static> = Site { node: "node1", has_host_network: false };
+const APP: &str = "app http 10.244.1.5:8080 10s/1s 3/1";
+
+fn whole(patch: &Value) -> core::Pod {
+    let base = json!({
+        "metadata": {
+            "name": "web-5d8f-x", "namespace": "shop", "uid": "1",
+            "labels": { "app": "web", "pod-template-hash": "5d8f" },
+            "ownerReferences": [owner("ReplicaSet", "web-5d8f")],
+        },
+        "spec": {
+            "containers": [container(&json!({}))],
+            "readinessGates": [{ "conditionType": "rollcall.dev/ready" }],
+        },
+        "status": {
+            "phase": "Running", "podIP": "10.244.1.5",
+            "podIPs": [{ "ip": "10.244.1.5" }, { "ip": "fd00::5" }],
+            "conditions": [{ "type": "ContainersReady", "status": "True" }],
+            "containerStatuses": [status(&json!({}))],
+        },
+    });
+    object(base, patch)
+}
+
+fn owner(kind: &str, name: &str) -> Value {
+    json!({ "apiVersion": "v1", "kind": kind, "name": name, "uid": "0", "controller": true })
+}
+
+fn container(patch: &Value) -> Value {
+    let base = json!({
+        "name": "app", "ports": [{ "name": "web", "containerPort": 8080 }],
+        "readinessProbe": { "httpGet": { "path": "/ready", "port": "web" } },
+    });
+    object(base, patch)
+}
+
+fn status(patch: &Value) -> Value {
+    let base = json!({
+        "name": "app", "ready": true, "started": true, "restartCount": 0,
+        "state": { "running": { "startedAt": STARTED_AT } },
+    });
+    object(base, patch)
+}
+
+fn with_container(patch: &Value) -> Value {
+    json!({ "spec": { "containers": [container(patch)] } })
+}
+
+fn plan_at(patch: &Value, seconds: i64) -> Plan {
+    Pod::of(&whole(patch), &config()).unwrap().plan(SITE, Timestamp::from_seconds(START + seconds))
+}
+
+fn probed(patch: &Value) -> Vec<String> {
+    checks(plan_at(patch, 3600).instance.as_ref())
+}
+
+fn problems(patch: &Value) -> Vec<String> {
+    Pod::of(&whole(patch), &config()).unwrap().problems.map(|all| all.lines).unwrap_or_default()
+}
+
+#[test]
+fn a_readiness_probe_becomes_a_check_of_the_workload() {
+    let instance = plan_at(&json!({}), 0).instance;
+    assert_eq!(checks(instance.as_ref()), [APP]);
+    assert_eq!(http(instance.as_ref(), 0).path.as_str(), "/ready");
+    let instance = instance.unwrap().registration.instance;
+    assert_eq!((instance.id.as_str(), instance.service.as_str()), ("web-5d8f-x.shop", "web.shop"));
+    assert_eq!(
+        (&*instance.meta["target_namespace"], &*instance.meta["target_node"]),
+        ("shop", "node1")
+    );
+}
+
+#[test]
+fn every_kind_of_probe_keeps_its_meaning() {
+    let timed = json!({ "httpGet": null, "tcpSocket": { "port": 5432 }, "periodSeconds": 3,
+        "timeoutSeconds": 2, "failureThreshold": 5, "successThreshold": 2 });
+    let exec = json!({ "httpGet": null, "exec": { "command": ["true"] } });
+    for (container, expected) in [
+        (json!({ "readinessProbe": timed }), vec!["app tcp 10.244.1.5:5432 3s/2s 5/2"]),
+        (json!({ "livenessProbe": { "grpc": { "port": 9 } } }), vec![APP]),
+        (
+            json!({ "readinessProbe": exec, "livenessProbe": { "grpc": { "port": 9 } } }),
+            vec!["app grpc 10.244.1.5:9 10s/1s 3/1"],
+        ),
+        (json!({ "readinessProbe": exec }), vec![]),
+        (json!({ "readinessProbe": { "httpGet": { "port": "none" } } }), vec![]),
+    ] {
+        assert_eq!(probed(&with_container(&container)), expected, "{container}");
+    }
+    let https = with_container(&json!({ "readinessProbe": { "httpGet": { "scheme": "HTTPS" } } }));
+    assert!(http(plan_at(&https, 0).instance.as_ref(), 0).tls.unwrap().insecure_skip_verify);
+}
+
+#[test]
+fn a_probe_reaches_only_the_pods_own_addresses() {
+    let at = |host: &str, pod_on_host: bool, has_host_network: bool| {
+        let mut patch =
+            with_container(&json!({ "readinessProbe": { "httpGet": { "host": host } } }));
+        patch["spec"]["hostNetwork"] = pod_on_host.into();
+        let pod = Pod::of(&whole(&patch), &config()).unwrap();
+        checks(pod.plan(Site { has_host_network, ..SITE }, Timestamp::default()).instance.as_ref())
+    };
+    assert_eq!(at("fd00::5", false, false), ["app http [fd00::5]:8080 10s/1s 3/1"]);
+    assert_eq!(at("localhost", true, true), ["app http 127.0.0.1:8080 10s/1s 3/1"]);
+    for (host, pod_on_host, agent_on_host) in [
+        ("10.0.0.1", false, false),
+        ("db.example", true, true),
+        ("127.0.0.1", true, false),
+        ("127.0.0.1", false, true),
+    ] {
+        assert_eq!(at(host, pod_on_host, agent_on_host), [""; 0], "{host}");
+    }
+}
+
+#[test]
+fn a_check_starts_when_kubelets_does_and_has_a_grace_at_first() {
+    let stage = |state: Value, seconds| {
+        let mut patch = with_container(&json!({ "readinessProbe": { "initialDelaySeconds": 20 } }));
+        patch["status"] = json!({ "containerStatuses": [status(&state)] });
+        let plan = plan_at(&patch, seconds);
+        let expires = plan.expires.map(|at| at.millis() / 1000 - START);
+        (plan.instance.map(|one| one.graces.first().map(|(_, grace)| *grace)), expires)
+    };
+    let unready = || json!({ "ready": false });
+    let waiting = || json!({ "running": null, "waiting": {} });
+    assert_eq!(stage(json!({ "ready": false, "state": waiting() }), 999), (None, None));
+    assert_eq!(stage(json!({ "ready": false, "started": false }), 999), (None, None));
+    assert_eq!(stage(unready(), 19), (None, Some(20)));
+    assert_eq!(stage(unready(), 20), (Some(Some(Grace::Starting)), Some(80)));
+    assert_eq!(stage(unready(), 80), (Some(None), None));
+    assert_eq!(stage(json!({}), 1), (Some(Some(Grace::ProbePasses)), None));
+    // A container that has died is down, however young it is.
+    for dead in [
+        json!({ "ready": false, "started": false, "restartCount": 1 }),
+        json!({ "ready": false, "state": { "running": null, "terminated": { "exitCode": 0 } } }),
+        json!({ "ready": false, "state": waiting(), "lastState": { "terminated": { "exitCode": 1 } } }),
+    ] {
+        assert_eq!(stage(dead, 1), (Some(None), None));
+    }
+}
+
+#[test]
+fn a_death_or_a_change_of_readiness_asks_for_a_probe() {
+    let revision = |state: Value| {
+        let patch = json!({ "status": { "containerStatuses": [status(&state)] } });
+        plan_at(&patch, 3600).instance.unwrap().revision
+    };
+    assert_eq!(revision(json!({})), revision(json!({ "image": "other" })));
+    assert_ne!(revision(json!({})), revision(json!({ "restartCount": 1 })));
+    assert_ne!(revision(json!({})), revision(json!({ "ready": false })));
+}
+
+#[test]
+fn a_pod_that_ends_is_not_probed() {
+    for patch in [
+        json!({ "metadata": { "deletionTimestamp": STARTED_AT } }),
+        json!({ "status": { "phase": "Succeeded" } }),
+        json!({ "status": { "phase": "Failed" } }),
+    ] {
+        assert_eq!(Pod::of(&whole(&patch), &config()), None, "{patch}");
+    }
+    let done = status(&json!({ "state": { "running": null, "terminated": { "exitCode": 0 } } }));
+    let job =
+        json!({ "spec": { "restartPolicy": "Never" }, "status": { "containerStatuses": [done] } });
+    assert_eq!(probed(&job), [""; 0]);
+}
+
+#[test]
+fn sidecars_are_probed_and_other_init_containers_are_not() {
+    let init = [json!({ "name": "proxy", "restartPolicy": "Always" }), json!({ "name": "setup" })];
+    let patch = json!({
+        "spec": { "initContainers": init.iter().map(container).collect::<Vec<_>>() },
+        "status": { "initContainerStatuses": init.iter().map(status).collect::<Vec<_>>() },
+    });
+    assert_eq!(probed(&patch), [APP, "proxy http 10.244.1.5:8080 10s/1s 3/1"]);
+}
+
+#[test]
+fn annotations_define_and_tune_checks() {
+    let patch = annotated(&[
+        ("probe.http", ":web/deep?x=1"),
+        ("probe.tcp.db", "5432"),
+        ("interval", "1s"),
+        ("failures-before-critical", "2"),
+        ("expected-status", "200"),
+        ("slo-objective", "99.9%"),
+    ]);
+    let instance = plan_at(&patch, 3600).instance;
+    assert_eq!(
+        checks(instance.as_ref()),
+        [
+            "app http 10.244.1.5:8080 1s/800ms 2/1",
+            "http http 10.244.1.5:8080 1s/800ms 2/1",
+            "db tcp 10.244.1.5:5432 1s/800ms 2/1"
+        ]
+    );
+    let request = http(instance.as_ref(), 1);
+    assert_eq!(
+        (request.path.as_str(), &*request.expected_status.to_string()),
+        ("/deep?x=1", "200")
+    );
+    assert_eq!(instance.unwrap().graces[1].1, Grace::PodReady);
+    assert_eq!(problems(&patch), [""; 0]);
+    let only = annotated(&[("inherit", "false"), ("probe.grpc", ":9/cart")]);
+    assert_eq!(probed(&only), ["grpc grpc 10.244.1.5:9 10s/2s 3/1"]);
+    let both = annotated(&[("address-family", "both")]);
+    assert_eq!(probed(&both), [APP, "app-ipv6 http [fd00::5]:8080 10s/1s 3/1"]);
+    assert_eq!(
+        probed(&annotated(&[("address-family", "IPv6")])),
+        ["app http [fd00::5]:8080 10s/1s 3/1"]
+    );
+}
+
+#[test]
+fn a_bad_annotation_is_named_and_harms_nothing_else() {
+    for (key, value, expected) in [
+        ("intervall", "5s", "unknown annotation; did you mean rollcall.dev/interval?"),
+        ("probe.exec", "/bin/sh", "unknown annotation"),
+        ("interval", "1ms", "must be 1s to 1d"),
+        ("probe", "maybe", "expected \"true\" or \"false\""),
+        ("probe.http", "http://10.0.0.1/", "expected a port without a host"),
+        ("probe.http", "10.0.0.1:80/", "expected a port without a host"),
+        ("probe.http", ":99999/", "no port \"99999\""),
+        ("probe.tcp", ":80/path", "expected only a port"),
+        ("probe.tcp.app", ":80", "another check has this name"),
+        ("path", "/", "does not apply to objects of the kind Pod"),
+        ("slo-objective", "100%", "expected a share between 0 and 1"),
+    ] {
+        let patch = annotated(&[(key, value)]);
+        let lines = problems(&patch);
+        assert!(
+            lines.len() == 1 && lines[0].starts_with(&format!("rollcall.dev/{key}: {expected}")),
+            "{lines:?}"
+        );
+        assert_eq!(probed(&patch), [APP], "{key}");
+    }
+    let keys: Vec<_> = (0..20).map(|n| format!("probe.tcp.c{n}")).collect();
+    let many = annotated(&keys.iter().map(|key| (&**key, ":80")).collect::<Vec<_>>());
+    assert_eq!((probed(&many).len(), problems(&many).len()), (17, 4));
+}
+
+#[test]
+fn a_pod_that_is_not_selected_has_no_checks_to_wait_for() {
+    let gate = |patch: Value, config: Config| {
+        let plan = Pod::of(&whole(&patch), &config).unwrap().plan(SITE, Timestamp::default());
+        plan.gate.unwrap().checks
+    };
+    let running = Checks::Running("web-5d8f-x.shop".parse().unwrap());
+    let opt_in = || Config { pods: Pods::Annotated, ..config() };
+    assert_eq!(gate(json!({}), config()), running);
+    assert_eq!(gate(annotated(&[("probe", "true")]), opt_in()), running);
+    assert_eq!(gate(json!({}), opt_in()), Checks::None);
+    assert_eq!(gate(annotated(&[("probe", "false")]), config()), Checks::None);
+    assert_eq!(
+        gate(json!({}), Config { namespaces: vec!["other".into()], ..config() }),
+        Checks::None
+    );
+    assert_eq!(
+        gate(json!({}), Config { exclude_namespaces: vec!["shop".into()], ..config() }),
+        Checks::None
+    );
+    assert_eq!(
+        gate(json!({ "status": { "podIP": null, "podIPs": null } }), config()),
+        Checks::Pending
+    );
+}
+
+#[test]
+fn workloads_are_named_across_their_revisions() {
+    for (owners, expected) in [
+        (vec![owner("ReplicaSet", "web-5d8f")], "Deployment web"),
+        (vec![owner("ReplicaSet", "alone")], "ReplicaSet alone"),
+        (vec![owner("StatefulSet", "db")], "StatefulSet db"),
+        (vec![owner("Job", "backup-29971234")], "CronJob backup"),
+        (vec![owner("Job", "migrate-7")], "Job migrate-7"),
+        (vec![owner("Node", "x")], "StaticPod web-5d8f"),
+        (vec![], "Pod web-5d8f-x"),
+    ] {
+        let workload = Workload::of(&whole(&json!({ "metadata": { "ownerReferences": owners } })));
+        assert_eq!(format!("{} {}", workload.kind, workload.name), expected);
+    }
+    assert_eq!(plan_at(&json!({}), 0).gate.unwrap().selector.unwrap(), "app=web");
+}

@@ -1,0 +1,104 @@
+//! Divides targets among daemons by rendezvous hashing.
+//!
+//! Every daemon ranks the members for a target by the hash of both names, and the first ones probe
+//! it. Daemons that know the same members agree without talking to each other, and a member that
+//! comes or goes moves only its own share.
+
+use arcstr::ArcStr;
+
+use crate::{
+    model::{InstanceId, hash},
+    probe::Host,
+    registry::Registration,
+};
+
+/// Which targets one daemon probes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Sharding {
+    /// The name of this daemon. If it is not a member, it probes nothing.
+    pub(crate) own: ArcStr,
+    pub(crate) members: Vec<ArcStr>,
+    /// How many members probe each target.
+    pub(crate) replicas: usize,
+}
+
+impl Sharding {
+    /// Whether this daemon probes a target.
+    pub(crate) fn owns(&self, target: &InstanceId) -> bool {
+        let rank = |member: &ArcStr| (hash::check(member, target.as_str()), member.clone());
+        let own = rank(&self.own);
+        self.members.contains(&self.own)
+            && self.members.iter().filter(|member| rank(member) > own).count() < self.replicas
+    }
+}
+
+/// The configured instances that a daemon probes: its share, if it knows it yet, and those that
+/// are something else on every host.
+pub(crate) fn share(all: &[Registration], sharding: Option<&Sharding>) -> Vec<Registration> {
+    let is_own = |one: &Registration| sharding.is_some_and(|of| of.owns(&one.instance.id));
+    all.iter().filter(|one| is_local(one) || is_own(one)).cloned().collect()
+}
+
+/// Whether no check of an instance leaves this host.
+fn is_local(registration: &Registration) -> bool {
+    let own = &registration.instance.endpoint;
+    let mut hosts = registration.checks.iter().filter_map(|check| {
+        let endpoint = check.endpoint.as_ref().unwrap_or(own);
+        Some(&check.definition.probe.destination(endpoint)?.host)
+    });
+    hosts.all(|host| match host {
+        Host::Ip(ip) => ip.is_loopback(),
+        Host::Name(name) => name.eq_ignore_ascii_case("localhost"),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::source::{SourceId, testing::discovered};
+
+    /// The members that probe a target.
+    fn owners(members: &[&str], replicas: usize, target: usize) -> Vec<String> {
+        let target = format!("target-{target}").parse().unwrap();
+        let all: Vec<ArcStr> = members.iter().map(|&name| name.into()).collect();
+        let of = |own: &str| Sharding { own: own.into(), members: all.clone(), replicas };
+        let everybody = ["a", "b", "c", "d"].into_iter();
+        everybody.filter(|own| of(own).owns(&target)).map(str::to_owned).collect()
+    }
+
+    #[test]
+    fn each_target_has_as_many_owners_as_asked_for_and_only_members() {
+        for target in 0..200 {
+            assert_eq!(owners(&["a", "b", "c"], 1, target).len(), 1);
+            assert_eq!(owners(&["a", "b", "c"], 2, target).len(), 2);
+            assert_eq!(owners(&["a", "b", "c"], 5, target), ["a", "b", "c"]);
+        }
+    }
+
+    #[test]
+    fn a_member_that_goes_moves_only_its_own_fair_share() {
+        let mut moved = 0;
+        for target in 0..3000 {
+            let before = owners(&["a", "b", "c"], 1, target);
+            if before == ["c"] {
+                moved += 1;
+            } else {
+                assert_eq!(owners(&["a", "b"], 1, target), before);
+            }
+        }
+        assert!((900..1100).contains(&moved), "{moved}");
+    }
+
+    #[test]
+    fn instances_on_loopback_are_everybodys() {
+        let local = discovered(SourceId(""), "local", "").registration;
+        let mut remote = discovered(SourceId(""), "remote", "").registration;
+        remote.instance.endpoint.host = "db.example".parse().unwrap();
+        let all = [local.clone(), remote];
+        let sharding =
+            |own: &str| Sharding { own: own.into(), members: vec!["a".into()], replicas: 1 };
+        assert_eq!(share(&all, Some(&sharding("a"))), all);
+        assert_eq!(share(&all, Some(&sharding("b"))), [local.clone()]);
+        assert_eq!(share(&all, None), [local]);
+    }
+}

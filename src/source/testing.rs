@@ -1,0 +1,47 @@
+//! Discovered instances for tests.
+
+use std::{num::NonZeroU32, sync::Arc, time::Duration};
+
+use super::{Discovered, SourceId};
+use crate::{
+    judge::{Thresholds, Verdict},
+    model::{Pace, Schedule},
+    probe::{Probe, parse_url},
+    registry::{
+        Assigned, Definition, Instance, Registration,
+        discovered::{NAMESPACE, POD, SOURCE, UID},
+    },
+};
+
+/// An instance of `web.shop` with the check `tcp`, for which a single result decides.
+pub(crate) fn discovered(source: SourceId, id: &str, uid: &str) -> Discovered {
+    let (spec, endpoint) = parse_url("tcp://127.0.0.1:1").unwrap();
+    let one = NonZeroU32::MIN;
+    let definition = Definition {
+        id: "tcp".parse().unwrap(),
+        name: None,
+        notes: None,
+        probe: Arc::new(Probe::prepare(&spec).unwrap()),
+        schedule: Schedule {
+            interval: Duration::from_secs(10),
+            timeout: Duration::from_secs(1),
+            jitter: 0.0,
+            initial_delay: Duration::ZERO,
+            pace: Pace::STEADY,
+        },
+        thresholds: Thresholds::new(one, one, one).unwrap(),
+        initial: Verdict::Unknown,
+        slo_objective: Definition::DEFAULT_OBJECTIVE,
+    };
+    let meta = [(SOURCE, source.0), (UID, uid), (NAMESPACE, "shop"), (POD, id)];
+    let instance = Instance {
+        id: id.parse().unwrap(),
+        service: "web.shop".parse().unwrap(),
+        endpoint,
+        tags: Arc::default(),
+        meta: Arc::new(meta.map(|(key, value)| (key.into(), value.into())).into()),
+    };
+    let check = Assigned { definition: Arc::new(definition), endpoint: None, consul_id: None };
+    let registration = Registration { instance, checks: vec![check] };
+    Discovered { registration, graces: Vec::new(), revision: 0 }
+}
