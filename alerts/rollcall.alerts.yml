@@ -14,6 +14,9 @@ groups:
   # Multi-window, multi-burn-rate alerts on a 30-day error budget. Both windows must
   # exceed factor * (1 - objective); the short one makes the alert end soon after the
   # trouble does. One rule serves all checks: each exports its own objective.
+  #
+  # A page also takes three failures: for a check that is new or seldom probed, a single
+  # one is a large share.
   - name: rollcall-slo.alerts
     rules:
       - alert: RollcallErrorBudgetBurn
@@ -23,6 +26,8 @@ groups:
           and
           check:rollcall_probe_failures_per_probes:ratio_rate5m
             > on (job, check, service_name) (14.4 * (1 - check:rollcall_check_slo_objective:ratio))
+          and
+          round(sum by (job, check, service_name) (increase(rollcall_probe_failures_total[1h]))) >= 3
         for: 2m
         labels:
           severity: critical
@@ -43,6 +48,8 @@ groups:
           and
           check:rollcall_probe_failures_per_probes:ratio_rate30m
             > on (job, check, service_name) (6 * (1 - check:rollcall_check_slo_objective:ratio))
+          and
+          round(sum by (job, check, service_name) (increase(rollcall_probe_failures_total[6h]))) >= 3
         for: 15m
         labels:
           severity: critical
@@ -99,14 +106,15 @@ groups:
   # What the probes say about services and targets.
   - name: rollcall-checks.alerts
     rules:
-      # The second half keeps quiet about a new service whose targets have no verdict yet (long
-      # interval, initial delay), and about one that is in maintenance: at least one target must
-      # really be critical.
+      # Targets without a verdict or with a stale one are not known to be down. So the critical
+      # ones must outnumber those that were healthy when last probed.
       - alert: RollcallCheckDown
         expr: |
           check:rollcall_targets_healthy:ratio < 0.5
           and
-          sum by (job, check, service_name, protocol) (rollcall_targets{state="critical"}) > 0
+          sum by (job, check, service_name, protocol) (rollcall_targets{state="critical"})
+            >
+          sum by (job, check, service_name, protocol) (rollcall_targets{state=~"passing|warning|stale"})
         for: 2m
         labels:
           severity: critical
@@ -133,10 +141,12 @@ groups:
             {{ $labels.protocol }} check {{ $labels.check }} for more than a minute.
           runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallTargetDown.md
 
+      # max: every daemon that probes the target counts the same changes. round: increase()
+      # extrapolates five changes to a little more.
       - alert: RollcallTargetFlapping
         expr: |
-          sum by (job, check, service_name, protocol, target) (
-            increase(rollcall_target_state_changes_total[30m])
+          max by (job, check, service_name, protocol, target) (
+            round(increase(rollcall_target_state_changes_total[30m]))
           ) > 5
         for: 0m
         labels:
@@ -149,11 +159,16 @@ groups:
             {{ $labels.protocol }} check {{ $labels.check }}.
           runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallTargetFlapping.md
 
+      # The quantile is interpolated within a bucket: probes of 1.1 s give 2.485 s. The exact
+      # durations overrule it, where they are exported. TTL checks and aliases send no probes.
       - alert: RollcallProbeLatencyHigh
         expr: |
-          check:rollcall_probe_duration_seconds:p99_5m
+          check:rollcall_probe_duration_seconds:p99_5m{protocol!~"ttl|alias"}
             > on (job, check, service_name) group_left ()
           (0.8 * max by (job, check, service_name) (rollcall_check_timeout_seconds))
+          unless on (job, check, service_name)
+          max by (job, check, service_name) (max_over_time(rollcall_target_last_probe_duration_seconds[10m]))
+            <= 0.8 * max by (job, check, service_name) (rollcall_check_timeout_seconds)
         for: 10m
         labels:
           severity: warning
@@ -197,13 +212,31 @@ groups:
             {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}.
           runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallCertificateExpiry.md
 
+      # The age of the last probe is taken at the scrape, not at the evaluation, which may be a
+      # scrape interval later. The limit is five intervals plus the timeout, or twenty if all
+      # targets fail: they back off by up to sixteen. A timestamp that advances shows that probes
+      # run, whatever the daemon's clock says. TTL checks and aliases send no probes.
       - alert: RollcallProbesStalled
         expr: |
-          time() - max by (job, check, service_name) (
-            rollcall_target_last_probe_timestamp_seconds
+          min by (job, check, service_name) (
+            timestamp(rollcall_target_last_probe_timestamp_seconds{protocol!~"ttl|alias"})
+            - rollcall_target_last_probe_timestamp_seconds
           )
             > on (job, check, service_name) group_left ()
-          (5 * max by (job, check, service_name) (rollcall_check_interval_seconds))
+          (
+            (
+              20 * max by (job, check, service_name) (rollcall_check_interval_seconds)
+                and min by (job, check, service_name) (rollcall_target_consecutive_failures) > 0
+              or
+              5 * max by (job, check, service_name) (rollcall_check_interval_seconds)
+            )
+            +
+            max by (job, check, service_name) (
+              rollcall_check_timeout_seconds or 0 * rollcall_check_interval_seconds
+            )
+          )
+          unless on (job, check, service_name)
+          changes(rollcall_target_last_probe_timestamp_seconds[3m]) > 0
         for: 2m
         labels:
           severity: critical
@@ -300,8 +333,9 @@ groups:
           runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallProbeCapacitySaturated.md
 
       # max_over_time, so that neither a failed scrape nor a moment of trust restarts the `for`.
+      # With one scrape a minute that range can be empty, hence the `or`.
       - alert: RollcallAbstaining
-        expr: max_over_time(rollcall_abstaining[1m]) == 1
+        expr: (max_over_time(rollcall_abstaining[1m]) or rollcall_abstaining) == 1
         for: 2m
         labels:
           severity: critical

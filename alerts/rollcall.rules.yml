@@ -51,7 +51,8 @@ groups:
         expr: |
           sum by (job, check, service_name, protocol) (rollcall_targets)
 
-      # Of the targets in service: those in maintenance are neither healthy nor missing.
+      # Of the targets in service: those in maintenance, or whose last success is stale, are
+      # neither healthy nor missing.
       - record: check:rollcall_targets_healthy:ratio
         expr: |
           sum by (job, check, service_name, protocol) (
@@ -60,7 +61,7 @@ groups:
           /
           (
             sum by (job, check, service_name, protocol) (
-              rollcall_targets{state!="maintenance"}
+              rollcall_targets{state!~"maintenance|stale"}
             )
             > 0
           )
