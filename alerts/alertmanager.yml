@@ -13,7 +13,7 @@ route:
   receiver: default
   # What one person mends together: one check of one service. Never group by `target`,
   # or a failed rack is a hundred notifications.
-  group_by: [alertname, service_name, check]
+  group_by: [alertname, namespace, service_name, check]
   group_wait: 30s
   group_interval: 5m
   repeat_interval: 4h
@@ -26,6 +26,12 @@ route:
       group_wait: 0s
       group_interval: 1m
       repeat_interval: 50s
+    # In Kubernetes, an alert about a target has the target's namespace. Add one such route
+    # for each team. Alerts about nodes and agents have none, and take the routes below.
+    - matchers:
+        - namespace="shop"
+        - severity=~"critical|warning"
+      receiver: team-shop
     - matchers:
         - severity="critical"
       receiver: page
@@ -61,6 +67,24 @@ inhibit_rules:
       - check=~".+"
     equal: [service_name, check]
 
+  # A node that is cut off explains the alerts about its pods and its agent. Those about a
+  # whole workload have no `node`, and still reach its team.
+  - source_matchers:
+      - alertname="RollcallNodeUnreachable"
+      - node=~".+"
+    target_matchers:
+      - alertname=~"Rollcall.*"
+      - alertname!="RollcallNodeUnreachable"
+      - node=~".+"
+    equal: [job, node]
+
+  # Without the API, no gate can be updated.
+  - source_matchers:
+      - alertname="RollcallKubernetesApiUnreachable"
+    target_matchers:
+      - alertname="RollcallReadinessGateUpdatesFailing"
+    equal: [job]
+
   # Without any daemon, all else that rollcall says is out of date.
   - source_matchers:
       - alertname="RollcallDown"
@@ -87,6 +111,12 @@ receivers:
   - name: ticket
     webhook_configs:
       - url: http://127.0.0.1:9099/ticket # replace by your ticket system
+        send_resolved: true
+
+  # The team that owns the namespace "shop".
+  - name: team-shop
+    webhook_configs:
+      - url: http://127.0.0.1:9099/team-shop # replace by the team's pager or chat
         send_resolved: true
 
   # The heartbeat. It must leave this machine, to a service that raises the alarm when it

@@ -12,6 +12,8 @@ global:
 rule_files:
   - rollcall.rules.yml
   - rollcall.alerts.yml
+  # Only for the DaemonSet; silent without its series.
+  - rollcall-kubernetes.alerts.yml
   # Only for users of blackbox_exporter (later also of rollcall's /probe, which is not in this
   # version); silent without its series.
   - blackbox-compat.rules.yml

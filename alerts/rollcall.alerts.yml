@@ -9,6 +9,14 @@
 #
 # Several daemons that probe the same targets count as one: everything about a check
 # or a target is aggregated over `instance`.
+#
+# In Kubernetes (see also rollcall-kubernetes.alerts.yml):
+# - `namespace` is that of the target, and `node` that of the pod or agent an alert is
+#   about. label_replace copies them from `target_namespace` and `target_node`, where those
+#   exist. (A template under `labels` that comes out empty would show up in ALERTS as text.)
+# - The Prometheus Operator attaches the agent's own `namespace`, `pod` and `container`
+#   to every series. No alert keeps them, or it would be routed like one about a target.
+# - The service rollcall-peers is left to RollcallNodeUnreachable.
 
 groups:
   # Multi-window, multi-burn-rate alerts on a 30-day error budget. Both windows must
@@ -21,13 +29,19 @@ groups:
     rules:
       - alert: RollcallErrorBudgetBurn
         expr: |
-          check:rollcall_probe_failures_per_probes:ratio_rate1h
-            > on (job, check, service_name) (14.4 * (1 - check:rollcall_check_slo_objective:ratio))
-          and
-          check:rollcall_probe_failures_per_probes:ratio_rate5m
-            > on (job, check, service_name) (14.4 * (1 - check:rollcall_check_slo_objective:ratio))
-          and
-          round(sum by (job, check, service_name) (increase(rollcall_probe_failures_total[1h]))) >= 3
+          label_replace(
+            check:rollcall_probe_failures_per_probes:ratio_rate1h
+              > on (job, target_namespace, check, service_name)
+            (14.4 * (1 - check:rollcall_check_slo_objective:ratio))
+            and
+            check:rollcall_probe_failures_per_probes:ratio_rate5m
+              > on (job, target_namespace, check, service_name)
+            (14.4 * (1 - check:rollcall_check_slo_objective:ratio))
+            and
+            round(sum by (job, target_namespace, check, service_name) (
+              increase(rollcall_probe_failures_total[1h])
+            )) >= 3,
+          "namespace", "$1", "target_namespace", "(.+)")
         for: 2m
         labels:
           severity: critical
@@ -43,13 +57,19 @@ groups:
 
       - alert: RollcallErrorBudgetBurn
         expr: |
-          check:rollcall_probe_failures_per_probes:ratio_rate6h
-            > on (job, check, service_name) (6 * (1 - check:rollcall_check_slo_objective:ratio))
-          and
-          check:rollcall_probe_failures_per_probes:ratio_rate30m
-            > on (job, check, service_name) (6 * (1 - check:rollcall_check_slo_objective:ratio))
-          and
-          round(sum by (job, check, service_name) (increase(rollcall_probe_failures_total[6h]))) >= 3
+          label_replace(
+            check:rollcall_probe_failures_per_probes:ratio_rate6h
+              > on (job, target_namespace, check, service_name)
+            (6 * (1 - check:rollcall_check_slo_objective:ratio))
+            and
+            check:rollcall_probe_failures_per_probes:ratio_rate30m
+              > on (job, target_namespace, check, service_name)
+            (6 * (1 - check:rollcall_check_slo_objective:ratio))
+            and
+            round(sum by (job, target_namespace, check, service_name) (
+              increase(rollcall_probe_failures_total[6h])
+            )) >= 3,
+          "namespace", "$1", "target_namespace", "(.+)")
         for: 15m
         labels:
           severity: critical
@@ -65,11 +85,15 @@ groups:
 
       - alert: RollcallErrorBudgetBurn
         expr: |
-          check:rollcall_probe_failures_per_probes:ratio_rate1d
-            > on (job, check, service_name) (3 * (1 - check:rollcall_check_slo_objective:ratio))
-          and
-          check:rollcall_probe_failures_per_probes:ratio_rate2h
-            > on (job, check, service_name) (3 * (1 - check:rollcall_check_slo_objective:ratio))
+          label_replace(
+            check:rollcall_probe_failures_per_probes:ratio_rate1d
+              > on (job, target_namespace, check, service_name)
+            (3 * (1 - check:rollcall_check_slo_objective:ratio))
+            and
+            check:rollcall_probe_failures_per_probes:ratio_rate2h
+              > on (job, target_namespace, check, service_name)
+            (3 * (1 - check:rollcall_check_slo_objective:ratio)),
+          "namespace", "$1", "target_namespace", "(.+)")
         for: 1h
         labels:
           severity: warning
@@ -85,11 +109,15 @@ groups:
 
       - alert: RollcallErrorBudgetBurn
         expr: |
-          check:rollcall_probe_failures_per_probes:ratio_rate3d
-            > on (job, check, service_name) (1 * (1 - check:rollcall_check_slo_objective:ratio))
-          and
-          check:rollcall_probe_failures_per_probes:ratio_rate6h
-            > on (job, check, service_name) (1 * (1 - check:rollcall_check_slo_objective:ratio))
+          label_replace(
+            check:rollcall_probe_failures_per_probes:ratio_rate3d
+              > on (job, target_namespace, check, service_name)
+            (1 * (1 - check:rollcall_check_slo_objective:ratio))
+            and
+            check:rollcall_probe_failures_per_probes:ratio_rate6h
+              > on (job, target_namespace, check, service_name)
+            (1 * (1 - check:rollcall_check_slo_objective:ratio)),
+          "namespace", "$1", "target_namespace", "(.+)")
         for: 3h
         labels:
           severity: warning
@@ -108,14 +136,32 @@ groups:
     rules:
       # Targets without a verdict or with a stale one are not known to be down. So the critical
       # ones must outnumber those that were healthy when last probed.
+      #
+      # An agent that reaches none of several peers is cut off. It is believed about the pods of
+      # its node (series with a `target_node`), but not about other targets.
+      #
+      # keep_firing_for bridges the time without a verdict when a target moves to another agent.
       - alert: RollcallCheckDown
         expr: |
-          check:rollcall_targets_healthy:ratio < 0.5
-          and
-          sum by (job, check, service_name, protocol) (rollcall_targets{state="critical"})
-            >
-          sum by (job, check, service_name, protocol) (rollcall_targets{state=~"passing|warning|stale"})
+          label_replace(
+            check:rollcall_targets_healthy:ratio < 0.5
+            and
+            sum by (job, target_namespace, check, service_name, protocol) (
+              rollcall_targets{state="critical"}
+              unless on (job, instance, target_node)
+              (
+                count by (job, instance) (rollcall_target_healthy{service_name="rollcall-peers"} == 0) > 1
+                unless on (job, instance)
+                rollcall_target_healthy{service_name="rollcall-peers"} == 1
+              )
+            )
+              >
+            sum by (job, target_namespace, check, service_name, protocol) (
+              rollcall_targets{state=~"passing|warning|stale"}
+            ),
+          "namespace", "$1", "target_namespace", "(.+)")
         for: 2m
+        keep_firing_for: 2m
         labels:
           severity: critical
         annotations:
@@ -125,11 +171,21 @@ groups:
             {{ $labels.check }} of service {{ $labels.service_name }} are healthy.
           runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallCheckDown.md
 
-      # One daemon that sees the target down is enough here. With many vantage points
-      # prefer `avg by (…) (rollcall_target_healthy) < 0.5`.
+      # One daemon that sees the target down is enough here, unless it is cut off (see above).
+      # With many vantage points prefer `avg by (…) (rollcall_target_healthy) < 0.5`.
       - alert: RollcallTargetDown
         expr: |
-          min by (job, check, service_name, protocol, target) (rollcall_target_healthy) == 0
+          label_replace(label_replace(
+            min by (job, target_namespace, target_node, check, service_name, protocol, target) (
+              rollcall_target_healthy{service_name!="rollcall-peers"}
+              unless on (job, instance, target_node)
+              (
+                count by (job, instance) (rollcall_target_healthy{service_name="rollcall-peers"} == 0) > 1
+                unless on (job, instance)
+                rollcall_target_healthy{service_name="rollcall-peers"} == 1
+              )
+            ) == 0,
+          "namespace", "$1", "target_namespace", "(.+)"), "node", "$1", "target_node", "(.+)")
         for: 1m
         keep_firing_for: 2m
         labels:
@@ -145,9 +201,11 @@ groups:
       # extrapolates five changes to a little more.
       - alert: RollcallTargetFlapping
         expr: |
-          max by (job, check, service_name, protocol, target) (
-            round(increase(rollcall_target_state_changes_total[30m]))
-          ) > 5
+          label_replace(label_replace(
+            max by (job, target_namespace, target_node, check, service_name, protocol, target) (
+              round(increase(rollcall_target_state_changes_total{service_name!="rollcall-peers"}[30m]))
+            ) > 5,
+          "namespace", "$1", "target_namespace", "(.+)"), "node", "$1", "target_node", "(.+)")
         for: 0m
         labels:
           severity: warning
@@ -163,12 +221,18 @@ groups:
       # durations overrule it, where they are exported. TTL checks and aliases send no probes.
       - alert: RollcallProbeLatencyHigh
         expr: |
-          check:rollcall_probe_duration_seconds:p99_5m{protocol!~"ttl|alias"}
-            > on (job, check, service_name) group_left ()
-          (0.8 * max by (job, check, service_name) (rollcall_check_timeout_seconds))
-          unless on (job, check, service_name)
-          max by (job, check, service_name) (max_over_time(rollcall_target_last_probe_duration_seconds[10m]))
-            <= 0.8 * max by (job, check, service_name) (rollcall_check_timeout_seconds)
+          label_replace(
+            check:rollcall_probe_duration_seconds:p99_5m{protocol!~"ttl|alias"}
+              > on (job, target_namespace, check, service_name) group_left ()
+            (0.8 * max by (job, target_namespace, check, service_name) (rollcall_check_timeout_seconds))
+            unless on (job, target_namespace, check, service_name)
+            max by (job, target_namespace, check, service_name) (
+              max_over_time(rollcall_target_last_probe_duration_seconds[10m])
+            )
+              <= 0.8 * max by (job, target_namespace, check, service_name) (
+                rollcall_check_timeout_seconds
+              ),
+          "namespace", "$1", "target_namespace", "(.+)")
         for: 10m
         labels:
           severity: warning
@@ -182,9 +246,11 @@ groups:
 
       - alert: RollcallCertificateExpiry
         expr: |
-          min by (job, check, service_name, target) (
-            rollcall_target_cert_expiry_timestamp_seconds
-          ) - time() < 14 * 86400
+          label_replace(label_replace(
+            min by (job, target_namespace, target_node, check, service_name, target) (
+              rollcall_target_cert_expiry_timestamp_seconds
+            ) - time() < 14 * 86400,
+          "namespace", "$1", "target_namespace", "(.+)"), "node", "$1", "target_node", "(.+)")
         for: 1h
         labels:
           severity: warning
@@ -198,9 +264,11 @@ groups:
 
       - alert: RollcallCertificateExpiry
         expr: |
-          min by (job, check, service_name, target) (
-            rollcall_target_cert_expiry_timestamp_seconds
-          ) - time() < 3 * 86400
+          label_replace(label_replace(
+            min by (job, target_namespace, target_node, check, service_name, target) (
+              rollcall_target_cert_expiry_timestamp_seconds
+            ) - time() < 3 * 86400,
+          "namespace", "$1", "target_namespace", "(.+)"), "node", "$1", "target_node", "(.+)")
         for: 10m
         labels:
           severity: critical
@@ -218,25 +286,29 @@ groups:
       # run, whatever the daemon's clock says. TTL checks and aliases send no probes.
       - alert: RollcallProbesStalled
         expr: |
-          min by (job, check, service_name) (
-            timestamp(rollcall_target_last_probe_timestamp_seconds{protocol!~"ttl|alias"})
-            - rollcall_target_last_probe_timestamp_seconds
-          )
-            > on (job, check, service_name) group_left ()
-          (
+          label_replace(
+            min by (job, target_namespace, check, service_name) (
+              timestamp(rollcall_target_last_probe_timestamp_seconds{protocol!~"ttl|alias"})
+              - rollcall_target_last_probe_timestamp_seconds{service_name!="rollcall-peers"}
+            )
+              > on (job, target_namespace, check, service_name) group_left ()
             (
-              20 * max by (job, check, service_name) (rollcall_check_interval_seconds)
-                and min by (job, check, service_name) (rollcall_target_consecutive_failures) > 0
-              or
-              5 * max by (job, check, service_name) (rollcall_check_interval_seconds)
+              (
+                20 * max by (job, target_namespace, check, service_name) (rollcall_check_interval_seconds)
+                  and min by (job, target_namespace, check, service_name) (
+                    rollcall_target_consecutive_failures
+                  ) > 0
+                or
+                5 * max by (job, target_namespace, check, service_name) (rollcall_check_interval_seconds)
+              )
+              +
+              max by (job, target_namespace, check, service_name) (
+                rollcall_check_timeout_seconds or 0 * rollcall_check_interval_seconds
+              )
             )
-            +
-            max by (job, check, service_name) (
-              rollcall_check_timeout_seconds or 0 * rollcall_check_interval_seconds
-            )
-          )
-          unless on (job, check, service_name)
-          changes(rollcall_target_last_probe_timestamp_seconds[3m]) > 0
+            unless on (job, target_namespace, check, service_name)
+            changes(rollcall_target_last_probe_timestamp_seconds[3m]) > 0,
+          "namespace", "$1", "target_namespace", "(.+)")
         for: 2m
         labels:
           severity: critical
@@ -266,7 +338,8 @@ groups:
           runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallDown.md
 
       - alert: RollcallInstanceUnreachable
-        expr: up{job="rollcall"} == 0
+        expr: |
+          max without (namespace, pod, container) (up{job="rollcall"}) == 0
         for: 5m
         labels:
           severity: warning
@@ -282,7 +355,7 @@ groups:
       - alert: RollcallSchedulerLagging
         expr: |
           histogram_quantile(0.99,
-            sum by (job, instance, le) (rate(rollcall_scheduler_lag_seconds_bucket[5m]))
+            sum by (job, instance, node, le) (rate(rollcall_scheduler_lag_seconds_bucket[5m]))
           ) > 0.5
         for: 10m
         labels:
@@ -297,7 +370,7 @@ groups:
       # Runs skipped while the daemon stops (reason="shutdown") are meant to be skipped.
       - alert: RollcallProbesSkipped
         expr: |
-          sum by (job, instance, reason) (
+          sum by (job, instance, node, reason) (
             rate(rollcall_scheduler_skipped_runs_total{reason!="shutdown"}[5m])
           ) > 0
         for: 10m
@@ -318,9 +391,9 @@ groups:
       # Checks that fail are turned away from three quarters on, so hanging targets lead no further.
       - alert: RollcallProbeCapacitySaturated
         expr: |
-          sum by (job, instance) (rollcall_probes_in_flight)
+          sum by (job, instance, node) (rollcall_probes_in_flight)
           /
-          sum by (job, instance) (rollcall_probes_in_flight_limit)
+          sum by (job, instance, node) (rollcall_probes_in_flight_limit)
             > 0.7
         for: 10m
         labels:
@@ -335,7 +408,10 @@ groups:
       # max_over_time, so that neither a failed scrape nor a moment of trust restarts the `for`.
       # With one scrape a minute that range can be empty, hence the `or`.
       - alert: RollcallAbstaining
-        expr: (max_over_time(rollcall_abstaining[1m]) or rollcall_abstaining) == 1
+        expr: |
+          max without (namespace, pod, container) (
+            max_over_time(rollcall_abstaining[1m]) or rollcall_abstaining
+          ) == 1
         for: 2m
         labels:
           severity: critical
@@ -349,14 +425,16 @@ groups:
       # Inconclusive probes are in no ratio of successes or failures, so nothing else tells of them.
       - alert: RollcallProbesInconclusive
         expr: |
-          sum by (job, check, service_name, protocol) (
-            rate(rollcall_probe_inconclusive_total[5m])
-          )
-          /
-          sum by (job, check, service_name, protocol) (
-            rate(rollcall_probe_duration_seconds_count[5m])
-          )
-            > 0.1
+          label_replace(
+            sum by (job, target_namespace, check, service_name, protocol) (
+              rate(rollcall_probe_inconclusive_total{service_name!="rollcall-peers"}[5m])
+            )
+            /
+            sum by (job, target_namespace, check, service_name, protocol) (
+              rate(rollcall_probe_duration_seconds_count[5m])
+            )
+              > 0.1,
+          "namespace", "$1", "target_namespace", "(.+)")
         for: 10m
         labels:
           severity: warning
@@ -370,7 +448,10 @@ groups:
 
       # max_over_time, so that one failed scrape does not restart the `for`.
       - alert: RollcallConfigReloadFailed
-        expr: max_over_time(rollcall_config_last_reload_successful[5m]) == 0
+        expr: |
+          max without (namespace, pod, container) (
+            max_over_time(rollcall_config_last_reload_successful[5m])
+          ) == 0
         for: 10m
         labels:
           severity: warning
@@ -382,10 +463,13 @@ groups:
           runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallConfigReloadFailed.md
 
       # The configuration file is read at the start and when told to, not again and again;
-      # RollcallConfigReloadFailed is about it.
+      # RollcallConfigReloadFailed is about it. A watch of Kubernetes may be quiet for long;
+      # RollcallKubernetesApiUnreachable is about those.
       - alert: RollcallDiscoveryFailing
         expr: |
-          time() - rollcall_discovery_last_success_timestamp_seconds{source!="config"} > 900
+          time() - max without (namespace, pod, container) (
+            rollcall_discovery_last_success_timestamp_seconds{source!~"config|kubernetes-.+"}
+          ) > 900
         for: 5m
         labels:
           severity: warning
@@ -397,16 +481,16 @@ groups:
           runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallDiscoveryFailing.md
 
       # A daemon with an empty registry has no checks either, and so no rollcall_targets at all:
-      # the second half finds it.
+      # the `or` finds it. In Kubernetes, a node without pods to probe is normal.
       - alert: RollcallNoTargets
         expr: |
-          sum by (job, instance) (rollcall_targets) == 0
-          or
           (
-            count by (job, instance) (rollcall_build_info)
-            unless on (job, instance)
-            rollcall_targets
+            sum by (job, instance, node) (rollcall_targets) == 0
+            or
+            count by (job, instance, node) (rollcall_build_info) unless on (job, instance) rollcall_targets
           )
+          unless on (job, instance)
+          rollcall_discovery_up{source=~"kubernetes-.+"}
         for: 15m
         labels:
           severity: warning
@@ -418,7 +502,7 @@ groups:
 
       - alert: RollcallSeriesLimitHit
         expr: |
-          sum by (job, instance, metric) (increase(rollcall_series_dropped_total[15m])) > 0
+          sum by (job, instance, node, metric) (increase(rollcall_series_dropped_total[15m])) > 0
         for: 0m
         labels:
           severity: warning
@@ -433,7 +517,7 @@ groups:
       # 500, and statuses wait to be published.
       - alert: RollcallRegistryWriteFailing
         expr: |
-          sum by (job, instance) (increase(rollcall_registry_commit_failures_total[5m])) > 0
+          sum by (job, instance, node) (increase(rollcall_registry_commit_failures_total[5m])) > 0
         for: 0m
         labels:
           severity: critical
@@ -447,7 +531,8 @@ groups:
 
       # The gauge is set every 30 s.
       - alert: RollcallDeregistrationHeld
-        expr: rollcall_deregistrations_held > 0
+        expr: |
+          max without (namespace, pod, container) (rollcall_deregistrations_held) > 0
         for: 2m
         labels:
           severity: warning
@@ -462,9 +547,9 @@ groups:
       # A hold may be shorter than the time between two scrapes: the counter does not miss it.
       - alert: RollcallGuardHolding
         expr: |
-          sum by (job, instance) (rollcall_guard_active) > 0
+          sum by (job, instance, node) (rollcall_guard_active) > 0
           or
-          sum by (job, instance) (increase(rollcall_guard_holds_total[5m])) > 0
+          sum by (job, instance, node) (increase(rollcall_guard_holds_total[5m])) > 0
         for: 0m
         labels:
           severity: warning
@@ -478,7 +563,7 @@ groups:
           runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallGuardHolding.md
 
       - alert: RollcallCheckFlapping
-        expr: sum by (job, instance) (rollcall_checks_flapping) > 0
+        expr: sum by (job, instance, node) (rollcall_checks_flapping) > 0
         for: 10m
         labels:
           severity: warning
@@ -493,9 +578,9 @@ groups:
       # long as their interval.
       - alert: RollcallChecksStale
         expr: |
-          sum by (job, instance) (rollcall_checks_stale)
+          sum by (job, instance, node) (rollcall_checks_stale)
           /
-          sum by (job, instance) (rollcall_targets)
+          sum by (job, instance, node) (rollcall_targets)
             > 0.05
         for: 10m
         labels:
@@ -510,7 +595,7 @@ groups:
 
       - alert: RollcallRegistrationConflicts
         expr: |
-          sum by (job, instance) (increase(rollcall_registration_conflicts_total[15m])) > 0
+          sum by (job, instance, node) (increase(rollcall_registration_conflicts_total[15m])) > 0
         for: 0m
         labels:
           severity: warning
@@ -524,9 +609,9 @@ groups:
 
       - alert: RollcallBlockingQueriesNearLimit
         expr: |
-          sum by (job, instance) (rollcall_blocking_queries)
+          sum by (job, instance, node) (rollcall_blocking_queries)
           /
-          sum by (job, instance) (rollcall_blocking_queries_limit)
+          sum by (job, instance, node) (rollcall_blocking_queries_limit)
             > 0.8
         for: 10m
         labels:

@@ -1,0 +1,138 @@
+# Alerts for rollcall as a Kubernetes DaemonSet. They go with rollcall.rules.yml and
+# rollcall.alerts.yml, whose conventions they follow, and are silent outside Kubernetes.
+#
+# The scrape must give every agent the label `node`, the name of its node.
+
+groups:
+  - name: rollcall-kubernetes.alerts
+    rules:
+      # Each agent is the target NODE.peer of a few others; `source_node` is who probes. A node is
+      # named if all of them fail. An agent that is cut off sees all its peers down, so one of the
+      # witnesses must not be unreachable itself, unless no path at all works.
+      #
+      # keep_firing_for outlasts that of RollcallTargetDown, which this alert inhibits.
+      - alert: RollcallNodeUnreachable
+        expr: |
+          max by (job, node) (
+            label_replace(
+              max by (job, target) (rollcall_target_healthy{service_name="rollcall-peers"}) == 0
+              and on (job, target)
+              (
+                rollcall_target_healthy{service_name="rollcall-peers"}
+                unless on (job, source_node)
+                label_replace(
+                  max by (job, target) (rollcall_target_healthy{service_name="rollcall-peers"}) == 0,
+                  "source_node", "$1", "target", "(.+)\\.peer"
+                )
+                or
+                rollcall_target_healthy{service_name="rollcall-peers"}
+                and on (job)
+                max by (job) (rollcall_target_healthy{service_name="rollcall-peers"}) == 0
+              ),
+              "node", "$1", "target", "(.+)\\.peer"
+            )
+          )
+        for: 1m
+        keep_firing_for: 3m
+        labels:
+          severity: critical
+        annotations:
+          summary: No other node reaches a node over the pod network.
+          description: >-
+            None of the agents that probe the agent on node {{ $labels.node }} reach it. The node is
+            down or cut off from the pod network, or its agent is not running.
+          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallNodeUnreachable.md
+
+      # Such a check stays unknown and counts in no ratio, so no other alert tells of it.
+      - alert: RollcallPodUnreachable
+        expr: |
+          label_replace(label_replace(
+            max by (job, target_namespace, target_node, check, service_name, protocol, target) (
+              rollcall_target_unreachable
+            ) == 1,
+          "namespace", "$1", "target_namespace", "(.+)"), "node", "$1", "target_node", "(.+)")
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: A pod is ready, but rollcall has never reached it.
+          description: >-
+            Kubelet calls pod {{ $labels.target }} ready, but no probe of its {{ $labels.protocol }}
+            check {{ $labels.check }} has ever reached it. This is not an outage: the pod is not
+            monitored, probably because of a NetworkPolicy.
+          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallPodUnreachable.md
+
+      # One alert for all agents. One whose node is cut off is left to RollcallNodeUnreachable.
+      - alert: RollcallKubernetesApiUnreachable
+        expr: |
+          count by (job) (
+            min by (job, instance, node) (rollcall_discovery_up{source=~"kubernetes-.+"}) == 0
+            unless on (job, node)
+            label_replace(
+              max by (job, target) (rollcall_target_healthy{service_name="rollcall-peers"}) == 0,
+              "node", "$1", "target", "(.+)\\.peer"
+            )
+          )
+        for: 30s
+        labels:
+          severity: warning
+        annotations:
+          summary: Agents cannot watch the Kubernetes API.
+          description: >-
+            {{ $value }} of the rollcall agents cannot watch the Kubernetes API. They keep probing the
+            targets they know, but see no new or deleted ones and leave readiness gates as they are.
+          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallKubernetesApiUnreachable.md
+
+      # A pod is reported by the agent of its node, a Service or Ingress by any agent.
+      - alert: RollcallInvalidAnnotations
+        expr: |
+          label_replace(
+            max by (job, node, target_namespace, target_kind, target_name) (
+              rollcall_kubernetes_invalid_annotations{target_kind="Pod"}
+            ) > 0
+            or
+            max by (job, target_namespace, target_kind, target_name) (
+              rollcall_kubernetes_invalid_annotations{target_kind!="Pod"}
+            ) > 0,
+          "namespace", "$1", "target_namespace", "(.+)")
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: An object has invalid rollcall annotations.
+          description: >-
+            {{ $value }} of the rollcall.dev annotations of {{ $labels.target_kind }}
+            {{ $labels.target_namespace }}/{{ $labels.target_name }} cannot be used, so it is not
+            probed as intended. Its Events say why.
+          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallInvalidAnnotations.md
+
+      # `for` is longer than the range, so that failures which a retry mends raise nothing.
+      - alert: RollcallReadinessGateUpdatesFailing
+        expr: |
+          sum by (job, instance, node) (
+            rate(rollcall_readiness_gate_updates_total{result="failure"}[5m])
+          ) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: An agent cannot update readiness gates.
+          description: >-
+            The rollcall agent on node {{ $labels.node }} keeps failing to set the condition
+            rollcall.dev/ready. New pods with that gate do not become ready, and failing ones stay
+            in their Services.
+          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallReadinessGateUpdatesFailing.md
+
+      # A warning: RollcallCheckDown pages for the workload itself.
+      - alert: RollcallLastReadyPodKept
+        expr: |
+          sum by (job, instance, node) (rollcall_readiness_gate_pods{state="last_ready"}) > 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: A failing pod is kept ready because it is its workload's last.
+          description: >-
+            On node {{ $labels.node }}, the readiness gate keeps {{ $value }} of the failing pods in
+            their Services, because their workloads have no other ready pod.
+          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallLastReadyPodKept.md
