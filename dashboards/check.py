@@ -30,8 +30,13 @@ UID_PREFIX = "rollcall-"
 TAG = "rollcall"
 SCHEMA_VERSION = 39
 
-# Names of the chained query variables, in their order.
-CHAIN = ["job", "instance", "service", "check", "target"]
+# Names of the chained query variables, in their order. A dashboard has the start of one chain.
+CHAINS = [
+    ["job", "instance", "service", "check", "target"],
+    ["job", "instance", "namespace", "workload", "pod", "node"],
+]
+# Variables that only these narrow, not all before them: a node without pods can be selected too.
+NARROWED_BY = {"node": ["job", "instance"]}
 
 PANEL_TYPES = {"stat", "timeseries", "table", "state-timeline", "status-history", "heatmap", "gauge", "row"}
 TRANSFORMATIONS = {"organize", "merge", "labelsToFields"}
@@ -774,9 +779,10 @@ class Checker:
             report(variable.get("multi") is True and variable.get("includeAll") is True and variable.get("allValue") == ".+",
                    "variable-chain", f"variable {name!r} is not multi-value with all = '.+'")
         chain = [variable.get("name") for variable in queries]
-        report(chain == CHAIN[:len(chain)], "variable-chain", f"query variables are {chain}, expected the start of {CHAIN}")
+        report(any(chain == known[:len(chain)] for known in CHAINS), "variable-chain",
+               f"query variables are {chain}, expected the start of one of {CHAINS}")
         for position, variable in enumerate(queries):
-            wanted = set(chain[:position])
+            wanted = set(NARROWED_BY.get(variable.get("name"), chain[:position]))
             report(variables_in(query_text(variable)) == wanted, "variable-chain",
                    f"query of variable {variable.get('name')!r} must use {sorted(wanted)}")
 
