@@ -58,12 +58,13 @@ enum Kind {
     Annotation,
 }
 
-/// All dashboards, each with its JSON.
+/// All dashboards, each with its JSON, but the one that has data only in a cluster.
 fn load() -> Vec<(String, Value)> {
     let mut all: Vec<(String, Value)> = fs::read_dir(dashboards())
         .unwrap()
         .map(|entry| entry.unwrap().path())
         .filter(|path| path.extension().is_some_and(|extension| extension == "json"))
+        .filter(|path| !path.ends_with("rollcall-kubernetes.json"))
         .map(|path| {
             let json: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
             (json["uid"].as_str().unwrap().to_owned(), json)

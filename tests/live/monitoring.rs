@@ -171,7 +171,12 @@ fn rewrite(text: &str, value: impl Fn(&str, &str) -> Option<&'static str>) -> St
 }
 
 fn write_rules(folder: &Path) {
-    for name in ["rollcall.rules.yml", "rollcall.alerts.yml", "blackbox-compat.rules.yml"] {
+    for name in [
+        "rollcall.rules.yml",
+        "rollcall.alerts.yml",
+        "rollcall-kubernetes.alerts.yml",
+        "blackbox-compat.rules.yml",
+    ] {
         let rules = rewrite(&shipped(name), |key, old| match (key, old) {
             ("for", "0m") => None,
             ("for", "1m") | ("keep_firing_for", _) => Some("2s"),
