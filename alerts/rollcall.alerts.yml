@@ -24,7 +24,8 @@ groups:
   # trouble does. One rule serves all checks: each exports its own objective.
   #
   # A page also takes three failures: for a check that is new or seldom probed, a single
-  # one is a large share.
+  # one is a large share. Those of an agent that was cut off (see RollcallCheckDown) do not
+  # count until the short window is past them.
   - name: rollcall-slo.alerts
     rules:
       - alert: RollcallErrorBudgetBurn
@@ -40,6 +41,12 @@ groups:
             and
             round(sum by (job, target_namespace, check, service_name) (
               increase(rollcall_probe_failures_total[1h])
+              unless on (job, instance, target_node)
+              last_over_time((
+                count by (job, instance) (rollcall_target_healthy{service_name="rollcall-peers"} == 0) > 1
+                unless on (job, instance)
+                rollcall_target_healthy{service_name="rollcall-peers"} == 1
+              )[10m:1m])
             )) >= 3,
           "namespace", "$1", "target_namespace", "(.+)")
         for: 2m
@@ -68,6 +75,12 @@ groups:
             and
             round(sum by (job, target_namespace, check, service_name) (
               increase(rollcall_probe_failures_total[6h])
+              unless on (job, instance, target_node)
+              last_over_time((
+                count by (job, instance) (rollcall_target_healthy{service_name="rollcall-peers"} == 0) > 1
+                unless on (job, instance)
+                rollcall_target_healthy{service_name="rollcall-peers"} == 1
+              )[35m:1m])
             )) >= 3,
           "namespace", "$1", "target_namespace", "(.+)")
         for: 15m

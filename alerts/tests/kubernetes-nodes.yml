@@ -50,11 +50,11 @@ tests:
       - series: rollcall_targets{job="rollcall", instance="n1:9850", node="n1", namespace="rollcall", pod="rollcall-n1", container="rollcall", check="web", service_name="web.shop", protocol="http", target_namespace="shop", target_node="n1", state="critical"}
         values: 0x14
       - series: rollcall_target_healthy{job="rollcall", instance="n3:9850", node="n3", namespace="rollcall", pod="rollcall-n3", container="rollcall", check="web", service_name="web.shop", protocol="http", target_namespace="shop", target_node="n3", target="web-3.shop"}
-        values: 0x14
+        values: 1 1 0x3 1x8
       - series: rollcall_targets{job="rollcall", instance="n3:9850", node="n3", namespace="rollcall", pod="rollcall-n3", container="rollcall", check="web", service_name="web.shop", protocol="http", target_namespace="shop", target_node="n3", state="passing"}
-        values: 0x14
+        values: 1 1 0x3 1x8
       - series: rollcall_targets{job="rollcall", instance="n3:9850", node="n3", namespace="rollcall", pod="rollcall-n3", container="rollcall", check="web", service_name="web.shop", protocol="http", target_namespace="shop", target_node="n3", state="critical"}
-        values: 1x14
+        values: 0 0 1x3 0x8
       # Peers are ordinary checks, with all their series.
       - series: rollcall_targets{job="rollcall", instance="n1:9850", node="n1", namespace="rollcall", pod="rollcall-n1", container="rollcall", check="peer", service_name="rollcall-peers", source_node="n1", protocol="http", state="passing"}
         values: 0x14
@@ -112,6 +112,34 @@ tests:
           - labels: '{alertname="RollcallNodeUnreachable", job="rollcall", severity="critical", node="n3"}'
             value: 1
           - labels: '{alertname="RollcallTargetDown", job="rollcall", severity="warning", namespace="shop", target_namespace="shop", check="web", service_name="web.shop", node="n3", target_node="n3", target="web-3.shop", protocol="http"}'
+            value: 1
+
+  - name: the probes of a Service that fail while its agent is cut off do not page
+    interval: 1m
+    input_series:
+      - series: rollcall_target_healthy{job="rollcall", instance="n1:9850", node="n1", namespace="rollcall", pod="rollcall-n1", container="rollcall", check="peer", service_name="rollcall-peers", protocol="http", target="n3.peer", source_node="n1"}
+        values: 1 1 0x19 1x40
+      - series: rollcall_target_healthy{job="rollcall", instance="n3:9850", node="n3", namespace="rollcall", pod="rollcall-n3", container="rollcall", check="peer", service_name="rollcall-peers", protocol="http", target="n1.peer", source_node="n3"}
+        values: 1 1 0x19 1x40
+      - series: rollcall_target_healthy{job="rollcall", instance="n2:9850", node="n2", namespace="rollcall", pod="rollcall-n2", container="rollcall", check="peer", service_name="rollcall-peers", protocol="http", target="n3.peer", source_node="n2"}
+        values: 1 1 0x19 1x40
+      - series: rollcall_target_healthy{job="rollcall", instance="n3:9850", node="n3", namespace="rollcall", pod="rollcall-n3", container="rollcall", check="peer", service_name="rollcall-peers", protocol="http", target="n2.peer", source_node="n3"}
+        values: 1 1 0x19 1x40
+      - series: rollcall_target_healthy{job="rollcall", instance="n1:9850", node="n1", namespace="rollcall", pod="rollcall-n1", container="rollcall", check="peer", service_name="rollcall-peers", protocol="http", target="n2.peer", source_node="n1"}
+        values: 1x62
+      - series: rollcall_target_healthy{job="rollcall", instance="n2:9850", node="n2", namespace="rollcall", pod="rollcall-n2", container="rollcall", check="peer", service_name="rollcall-peers", protocol="http", target="n1.peer", source_node="n2"}
+        values: 1x62
+      - series: rollcall_probes_total{job="rollcall", instance="n3:9850", node="n3", namespace="rollcall", pod="rollcall-n3", container="rollcall", check="http", service_name="web.shop.svc", protocol="http", target_namespace="shop", target="web.shop.svc"}
+        values: 0+6x62
+      - series: rollcall_probe_failures_total{job="rollcall", instance="n3:9850", node="n3", namespace="rollcall", pod="rollcall-n3", container="rollcall", check="http", service_name="web.shop.svc", protocol="http", target_namespace="shop", target="web.shop.svc"}
+        values: 0 0 6+6x19 120x40
+      - series: rollcall_check_slo_objective_ratio{job="rollcall", instance="n3:9850", node="n3", namespace="rollcall", pod="rollcall-n3", container="rollcall", check="http", service_name="web.shop.svc", target_namespace="shop"}
+        values: 0.99x62
+    promql_expr_test:
+      - expr: group without (alertstate) (count_over_time(ALERTS{alertstate="firing", alertname!~"RollcallWatchdog|RollcallDown"}[1d]))
+        eval_time: 60m
+        exp_samples:
+          - labels: '{alertname="RollcallNodeUnreachable", job="rollcall", severity="critical", node="n3"}'
             value: 1
 
   - name: a node dies with its agent
