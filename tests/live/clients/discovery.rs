@@ -1,6 +1,6 @@
 //! A Prometheus that finds its targets by `consul_sd_configs`.
 //!
-//! Debian's is built without this discovery, so `install.sh` builds one from its source.
+//! Debian's is built without this discovery, so `install.sh` gets that of conda-forge.
 
 use std::{collections::BTreeSet, fs, process::Command, thread, time::Duration};
 

@@ -8,6 +8,7 @@
 set -euo pipefail
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+root=$(cd "$here/../../.." && pwd)
 mkdir -p "$1"
 folder=$(cd "$1" && pwd)
 python=$2
@@ -69,30 +70,28 @@ get_go() {
     go test -c -vet=off -o watch.test $api/watch
 }
 
-# Debian's Prometheus is built without discovery by Consul. This one has no other discovery, which
-# would take longer to build than all the rest.
+# Debian's Prometheus is built without discovery by Consul.
 get_prometheus() {
+    # shellcheck source=tests/conda.sh
+    source "$root/tests/conda.sh"
+    conda_install "$root/target/conda/prometheus" 'prometheus>=2.34'
     rm -rf "$folder/prometheus"
     mkdir "$folder/prometheus"
-    cp "$here"/prometheus/* "$folder/prometheus"
-    cd "$folder/prometheus"
-    local module=github.com/prometheus/prometheus
-    local version
-    version=$(sed -n "s|^require $module ||p" go.mod)
-    # Outside the module, which replaces this one by `src`.
-    (cd / && { go mod download -json "$module@$version" || GOSUMDB=off go mod download -json "$module@$version"; }) |
-        sed -n 's/.*"Dir": "\(.*\)".*/\1/p' >source
-    cp -r "$(<source)" src
-    chmod -R u+w src
-    printf 'package plugins\n\nimport _ "%s/discovery/consul"\n' $module >src/plugins/plugins.go
-    GOSUMDB=off go build -ldflags '-s -w' -o prometheus $module/cmd/prometheus
-    rm -rf src
+    ln -s "$root/target/conda/prometheus/bin/prometheus" "$folder/prometheus/prometheus"
 }
 
-export folder here python PATH
+# No client, but a target: our health server on the grpc-go library.
+get_grpc_go() {
+    cd "$root/tests/live/grpc-go"
+    GOSUMDB=off go build -buildvcs=false -o "$folder/grpc_go/server" .
+}
+
+export folder here root python PATH
 export py_consul=py-consul==1.8.0
 
 get python "$py_consul $(declare -f get_python)"
 get node "$(cat "$here"/node/*) $(declare -f get_node)"
-get prometheus "$(cat "$here"/prometheus/*) $(declare -f get_prometheus)"
+[[ -x $folder/prometheus/prometheus ]] || rm -f "$folder/prometheus.ready"
+get prometheus "$(declare -f get_prometheus)"
 get go "$(cat "$here"/go/*) $(declare -f get_go)"
+get grpc_go "$(cat "$root"/tests/live/grpc-go/*) $(declare -f get_grpc_go)"
