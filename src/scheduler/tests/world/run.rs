@@ -23,7 +23,7 @@ use crate::{
     metrics::{Daemon, Kept},
     model::{Cause, CheckKey, Pace, Schedule},
     monitor::Monitor,
-    probe::{Endpoint, Probe, Spec, tcp},
+    probe::{Endpoint, Probe, Spec, http},
     registry::{
         Assigned, Definition, Instance, Orders, Registration, Registry, snapshot::Snapshot,
     },
@@ -276,7 +276,7 @@ fn definition(subject: &Subject) -> Definition {
         id: key(subject).check,
         name: None,
         notes: None,
-        probe: Arc::new(Probe::prepare(&Spec::Tcp(tcp::Spec::default())).unwrap()),
+        probe: Arc::new(Probe::prepare(&Spec::Http(http::Spec::default())).unwrap()),
         schedule: Schedule {
             interval: Duration::from_millis(subject.interval),
             timeout: Duration::from_millis(subject.timeout),
