@@ -50,7 +50,6 @@ mod tests;
 
 use std::{future::Future, io, sync::Arc, time::Duration};
 
-pub(crate) use self::resolve::ephemeral_ports;
 use self::{egress::Origin, fault::Fault, memory::Memory, trace::Trace};
 pub use self::{
     endpoint::{Endpoint, Host, HostError},
@@ -67,6 +66,7 @@ pub use self::{
     short::parse_url,
     url::{HttpUrl, UrlError},
 };
+pub(crate) use self::{hold::Holding, resolve::ephemeral_ports};
 use crate::model::Observation;
 
 /// Runs probes. Tests substitute their own implementation.
@@ -84,6 +84,17 @@ pub trait Prober: Clone + Send + Sync + 'static {
         within: Duration,
         life: Duration,
     ) -> impl Future<Output = Held> + Send;
+
+    /// Like [`Prober::hold`], for a target that is not known to serve other clients while a
+    /// connection is held. Ends with [`Held::Useless`] as soon as it turns out not to.
+    fn hold_on_trial(
+        &self,
+        target: &Target,
+        within: Duration,
+        life: Duration,
+    ) -> impl Future<Output = Held> + Send {
+        self.hold(target, within, life)
+    }
 
     /// Creates the runner of a thread's plain probes, which do not need a task each; `None` if all
     /// probes go through [`Prober::probe`]. Must be called on that thread, within its runtime.

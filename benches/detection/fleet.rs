@@ -23,7 +23,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{Failure, dice::Dice};
 
-const ANSWER: &[u8] = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\nok";
+const ANSWER: &[u8] = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok";
 
 /// The targets of one network.
 pub(crate) struct Fleet {
@@ -123,7 +123,7 @@ async fn serve(listener: TcpListener, manner: Arc<Manner>) {
     }
 }
 
-/// Answers one request, or none if the connection is only held open.
+/// Answers one request, and keeps the connection open until the client closes it.
 async fn answer(mut stream: TcpStream, is_lost: bool, delay: Duration) -> io::Result<()> {
     // Closes with a reset, whenever that happens.
     stream.set_zero_linger()?;

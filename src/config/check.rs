@@ -108,9 +108,12 @@ pub struct Check {
     #[schemars(range(min = 1, max = 16))]
     pub max_backoff: Option<u8>,
     /// Whether to keep an idle connection open to the target, in order to detect a crashed process
-    /// at once: when the connection closes, the target is probed immediately. Works with `http`,
-    /// `tcp`, `grpc` and `h2ping`. Default: true if more than one failure in a row is needed for
-    /// critical.
+    /// at once: when the connection closes, the target is probed immediately. With `http` and `grpc`,
+    /// it is a connection that has completed the check's request and that the server keeps open. With
+    /// `tcp` and `h2ping`, it is a silent one, which blocks or upsets some servers. Unless this is
+    /// set to true, a target whose probes fail or slow down beside the connection gets no more.
+    /// Default: true for `grpc`, and for `http` with a read-only method or `keep_alive`, if more than
+    /// one failure in a row is needed for critical.
     pub tripwire: Option<bool>,
     /// The share of probes that should succeed, for the error budget. Between 0 and 1, written as
     /// `99%` or 0.99. Default: 0.99.

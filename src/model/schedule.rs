@@ -42,11 +42,11 @@ pub struct Pace {
 /// Whether to keep an idle connection to a target.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Tripwire {
-    /// Only if a single failure is not decisive, so that a target that does not tolerate idle
-    /// connections does not become critical because of them.
+    /// Only a connection that has completed a request and that the target keeps open, and only if a
+    /// single failure is not decisive, so that the connection cannot make a target critical.
     #[default]
     Auto,
-    /// Always.
+    /// Wherever possible; a silent connection if the protocol has no requests.
     On,
     /// Never.
     Off,

@@ -14,10 +14,10 @@
 //! connection is kept forever: the name is resolved, the egress policy consulted and the
 //! certificate checked only when a connection is opened.
 //!
-//! The call is implemented here (`request`, `answer`, `call`), on a connection that nothing drives
-//! between probes. A server may say how long its answer is valid (`ttl_seconds` in the metadata of
-//! the response), and it may be watched between probes (`watch`). Watching needs a connection that
-//! is driven all the time, which is that of the library (`channel`).
+//! The call is implemented here (`request`, `answer`, `call`); between probes, a kept connection only
+//! replies to pings and closes on `GOAWAY` (`kept`). A server may say how long its answer is valid
+//! (`ttl_seconds` in the metadata of the response), and it may be watched between probes (`watch`).
+//! Watching needs concurrent streams, and so the connection of the library (`channel`).
 
 mod answer;
 mod call;
@@ -37,13 +37,12 @@ use tonic_health::pb::{HealthCheckRequest, health_check_response::ServingStatus}
 
 use self::{
     answer::{Reply, Said},
-    call::Connection,
     channel::Channel,
     kept::Held,
     request::Request,
 };
 pub(super) use self::{
-    call::Lone,
+    call::{Connection, Lone},
     kept::{Kept, Place, Places},
 };
 use super::{
@@ -253,6 +252,18 @@ pub(super) async fn probe(
             judge(connection.call(probe, endpoint, trace).await?, trace)
         }
     }
+}
+
+/// Makes the call on a new connection. Returns the connection if the target is serving and keeps it
+/// open.
+pub(super) async fn open_idle(
+    probe: &Probe,
+    endpoint: &Endpoint,
+    trace: &mut Trace,
+) -> Result<Option<Box<Connection>>, Fault> {
+    let mut connection = Box::new(Connection::open(probe, endpoint, Close::Fin, trace).await?);
+    let reply = connection.call(probe, endpoint, trace).await?;
+    Ok((judge(reply, trace).is_ok() && connection.settle()).then_some(connection))
 }
 
 /// Makes the call on the kept connection, or else on a new one. Keeps the connection if it still

@@ -1,24 +1,34 @@
 //! An idle connection, held open to notice at once when the target closes it.
 //!
-//! It is a bare TCP connection: no TLS, no request, no keep-alive packets. Nothing is sent while it
-//! is open, and it costs the target one socket. Unsolicited data from the target, such as a banner,
-//! is read and discarded. Targets whose probes keep an HTTP connection need no other, because that
-//! one is watched while it is idle; nor do targets that report changes over a stream.
+//! By default it is a connection that has completed a request and that the server keeps open, like
+//! that of any client with a connection pool: the one that the probes keep, or else one on which the
+//! check's request was sent once. A protocol without requests only offers a silent connection, which
+//! blocks some servers and counts as an error in others; see [`Holding`].
 
-use std::{io, time::Duration};
+use std::{future::poll_fn, io, time::Duration};
 
 use tokio::{
     net::TcpStream,
-    time::{Instant, sleep, timeout_at},
+    time::{Instant, sleep, timeout, timeout_at},
 };
 
 use super::{
-    Endpoint, Network, Target, grpc, http,
+    Kind, Network, Protocol, Target, each,
+    fault::Fault,
+    grpc, http,
     resolve::{self, Acknowledge, Close, Options},
 };
+use crate::model::Outcome;
 
 /// A target that sends more unsolicited bytes than this is not idle.
 const MAX_SAID: usize = 16 * 1024;
+
+/// A second client has this long to be served beside a held connection, plus twice the time that the
+/// request on the held one took. Covers a retransmission.
+const TRIAL: Duration = Duration::from_millis(500);
+
+/// When a process dies, the ends of its connections arrive within this time of each other.
+const TOGETHER: Duration = Duration::from_millis(50);
 
 /// Why a held connection ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,10 +37,41 @@ pub enum Held {
     Cut(Duration),
     /// The target reported a change by itself (`watch` of gRPC checks).
     Told,
-    /// Its time is over, or another connection is to be watched instead.
+    /// Its time is over or, if it is not, the target has not kept a connection open.
     Expired,
-    /// Nothing can be learned from holding a connection to this target.
+    /// No connection should be held to this target: it harms the target, or reveals nothing.
     Useless,
+}
+
+/// Which connection to a target can be held.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Holding {
+    /// The one that the probes keep anyway.
+    Shared,
+    /// A separate one, on which the check's request is sent once.
+    Separate,
+    /// A separate one, on which nothing is ever sent.
+    Silent,
+}
+
+/// Whether to verify that the target serves a second client beside a separate connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Trial {
+    Due,
+    Passed,
+}
+
+/// A separate connection that has completed a request.
+enum Answered {
+    Http(Box<http::Connection>),
+    Grpc(Box<grpc::Connection>),
+}
+
+impl Protocol {
+    /// Whether an idle connection can be held, but only one on which nothing is sent.
+    pub(crate) const fn is_held_silently(self) -> bool {
+        self.waits_for_tcp() && !matches!(self, Self::Http | Self::Grpc)
+    }
 }
 
 impl Target {
@@ -44,6 +85,32 @@ impl Target {
     pub fn is_listened_to(&self) -> bool {
         self.grpc().is_some_and(grpc::Kept::tells)
     }
+
+    /// Which connection can be held now, if any.
+    pub(crate) fn holding(&self) -> Option<Holding> {
+        if !self.can_be_held() {
+            return None;
+        }
+        if self.protocol().is_held_silently() {
+            return Some(Holding::Silent);
+        }
+        if self.is_listened_to() {
+            return Some(Holding::Shared);
+        }
+        let is_there = match (self.kept(), self.grpc()) {
+            // Probes of all addresses keep nothing.
+            _ if each::name_of(self).is_some() => return Some(Holding::Separate),
+            (Some(kept), _) => kept.is_there(),
+            (_, Some(kept)) if !kept.is_watched() => kept.is_there(),
+            (None, _) => return Some(Holding::Separate),
+        };
+        is_there.then_some(Holding::Shared)
+    }
+
+    /// Whether the check's request may change something on the target (RFC 9110, 9.2.1).
+    pub(crate) fn has_side_effects(&self) -> bool {
+        self.probe.http().is_some_and(|spec| !spec.method.is_safe())
+    }
 }
 
 impl Network {
@@ -52,35 +119,85 @@ impl Network {
     pub(super) async fn keep_watch(
         &self,
         target: &Target,
-        within: Duration,
-        life: Duration,
+        (within, life): (Duration, Duration),
+        trial: Trial,
     ) -> Held {
-        let kept = target.kept();
         let end = async {
-            if target.is_listened_to() {
-                listen(target).await
-            } else if let Some(kept) = kept.filter(|kept| kept.is_there()) {
-                kept.until_its_end().await
-            } else {
-                tokio::select! {
-                    end = self.keep_bare(target, within) => end,
-                    // From now on the other connection is watched.
-                    () = until_there(kept) => Held::Expired,
-                    () = until_it_tells(target, true) => Held::Expired,
-                }
+            match target.holding() {
+                Some(Holding::Shared) => watch_shared(target).await,
+                Some(Holding::Separate) => self.keep_separate(target, within, trial).await,
+                Some(Holding::Silent) => self.keep_silent(target, within).await,
+                // The target may have closed the kept connection just now.
+                None if target.can_be_held() => watch_shared(target).await,
+                None => Held::Useless,
             }
         };
         tokio::select! {
+            biased;
+            () = target.woken() => Held::Told,
             end = end => end,
             () = sleep(life) => Held::Expired,
         }
     }
 
-    async fn keep_bare(&self, target: &Target, within: Duration) -> Held {
-        let Some(destination) = target.destination() else { return Held::Useless };
-        // Boxed, because thousands of connections may be held, and opening one takes 800 bytes that are
+    async fn keep_separate(&self, target: &Target, within: Duration, trial: Trial) -> Held {
+        let began = Instant::now();
+        // Boxed, because thousands of connections may be held, and opening one takes memory that is
         // not needed while waiting for its end.
-        let Some(stream) = Box::pin(self.open_bare(target, destination, within)).await else {
+        let mut connection = match Box::pin(self.open_separate(target, within)).await {
+            Ok(Some(connection)) => connection,
+            Ok(None) => return Held::Expired,
+            Err(_) => return Held::Cut(Duration::ZERO),
+        };
+        let opened = Instant::now();
+        if trial == Trial::Due {
+            // A server that handles one connection at a time may well offer keep-alive. Its users
+            // must not have to wait until the next probe finds that out.
+            let limit = within.min(TRIAL + (opened - began) * 2);
+            let second = tokio::select! {
+                biased;
+                () = connection.end() => return Held::Cut(opened.elapsed()),
+                second = Box::pin(self.open_separate(target, limit)) => second,
+            };
+            match second {
+                Ok(Some(_)) => {}
+                Err(Fault { outcome: Outcome::Inconclusive(_), .. }) => return Held::Expired,
+                Ok(None) | Err(_) => {
+                    let end = timeout(TOGETHER, connection.end()).await;
+                    return end.map_or(Held::Useless, |()| Held::Cut(opened.elapsed()));
+                }
+            }
+        }
+        connection.end().await;
+        Held::Cut(opened.elapsed())
+    }
+
+    /// Sends the check's request on a new connection. Returns the connection if the response is the
+    /// expected one and the target keeps the connection open.
+    async fn open_separate(
+        &self,
+        target: &Target,
+        within: Duration,
+    ) -> Result<Option<Answered>, Fault> {
+        let mut trace = self.trace(target, within);
+        let deadline = trace.deadline();
+        let opening = async {
+            let endpoint = &target.endpoint;
+            Ok(if let Kind::Grpc(probe) = &target.probe.0 {
+                grpc::open_idle(probe, endpoint, &mut trace).await?.map(Answered::Grpc)
+            } else if let Some(probe) = target.over_http() {
+                http::open_idle(probe, endpoint, &mut trace).await?.map(Answered::Http)
+            } else {
+                None
+            })
+        };
+        let opened = timeout_at(deadline, opening).await;
+        opened.unwrap_or_else(|_| Err(trace.expired()))
+    }
+
+    async fn keep_silent(&self, target: &Target, within: Duration) -> Held {
+        // Boxed for the same reason.
+        let Some(stream) = Box::pin(self.open_silent(target, within)).await else {
             return Held::Cut(Duration::ZERO);
         };
         let opened = Instant::now();
@@ -90,50 +207,47 @@ impl Network {
         }
     }
 
-    async fn open_bare(
-        &self,
-        target: &Target,
-        destination: &Endpoint,
-        within: Duration,
-    ) -> Option<TcpStream> {
+    async fn open_silent(&self, target: &Target, within: Duration) -> Option<TcpStream> {
         let mut trace = self.trace(target, within);
         let deadline = trace.deadline();
         // Closed with a reset, so that nothing stays behind in the kernel.
         let options = Options { close: Close::Reset, acknowledge: Acknowledge::Late };
-        let opening = resolve::connect(destination, options, &mut trace);
+        let opening = resolve::connect(target.destination()?, options, &mut trace);
         timeout_at(deadline, opening).await.ok()?.ok()
     }
 }
 
-/// Waits until the target reports a change.
-async fn listen(target: &Target) -> Held {
-    tokio::select! {
-        () = target.woken() => Held::Told,
-        // The stream is gone, so something else has to be watched.
-        () = until_it_tells(target, false) => Held::Expired,
+impl Answered {
+    /// Waits until the target ends the connection, and replies to what its protocol requires until
+    /// then. Cancel safe.
+    async fn end(&mut self) {
+        poll_fn(|context| match self {
+            Self::Http(connection) => connection.poll_end(context),
+            Self::Grpc(connection) => connection.poll_end(context),
+        })
+        .await;
     }
 }
 
-/// Waits until there is a kept connection; forever if the check keeps none.
-async fn until_there(kept: Option<&http::Kept>) {
-    match kept {
-        Some(kept) => kept.until_it_is_there().await,
-        None => std::future::pending().await,
-    }
-}
-
-/// Waits until the target starts (`tells`) or stops reporting changes by itself.
-async fn until_it_tells(target: &Target, tells: bool) {
-    match target.grpc() {
-        Some(kept) => kept.until_it_tells(tells).await,
-        None => std::future::pending().await,
+/// Waits for the end of the connection that the probes keep.
+async fn watch_shared(target: &Target) -> Held {
+    match (target.kept(), target.grpc()) {
+        (Some(kept), _) => kept.until_its_end().await,
+        (_, Some(kept)) if kept.is_watched() => {
+            // The stream is gone, so something else has to be watched.
+            kept.until_it_tells(false).await;
+            Held::Expired
+        }
+        (_, Some(kept)) => Held::Cut(kept.until_its_end().await),
+        (None, None) => Held::Expired,
     }
 }
 
 /// The target sends too much unsolicited data.
 struct Talkative;
 
-/// Waits until the other side closes or resets the connection.
+/// Waits until the other side closes or resets the connection. Unsolicited data, such as a banner,
+/// is discarded.
 async fn until_its_end(stream: &TcpStream) -> Result<(), Talkative> {
     let mut said = 0;
     while stream.readable().await.is_ok() {
@@ -153,61 +267,4 @@ async fn until_its_end(stream: &TcpStream) -> Result<(), Talkative> {
 }
 
 #[cfg(test)]
-mod tests {
-    use tokio::io::AsyncWriteExt as _;
-
-    use super::*;
-    use crate::probe::{
-        Spec, tcp,
-        testing::{PATIENCE, Server, target},
-    };
-
-    const SHORT: Duration = Duration::from_millis(50);
-
-    async fn hold(endpoint: Endpoint, life: Duration) -> Held {
-        let target = target(&Spec::Tcp(tcp::Spec::default()), endpoint);
-        assert!(target.can_be_held());
-        Network::default().keep_watch(&target, PATIENCE, life).await
-    }
-
-    #[tokio::test]
-    async fn the_end_of_the_other_side_is_heard() {
-        let closing = Server::start(|stream| async move {
-            sleep(SHORT).await;
-            drop(stream);
-        });
-        let Held::Cut(lived) = hold(closing.await.endpoint(), PATIENCE).await else {
-            panic!("not cut")
-        };
-        assert!(lived + Duration::from_millis(5) >= SHORT && lived < PATIENCE, "{lived:?}");
-    }
-
-    #[tokio::test]
-    async fn a_banner_is_no_end_and_a_flood_is_of_no_use() {
-        let greeting = Server::start(|mut stream| async move {
-            stream.write_all(b"220 ready\r\n").await.unwrap();
-            std::future::pending::<()>().await;
-        });
-        assert_eq!(hold(greeting.await.endpoint(), SHORT).await, Held::Expired);
-        let flooding = Server::start(|mut stream| async move {
-            while stream.write_all(&[b'x'; 4096]).await.is_ok() {}
-        });
-        assert_eq!(hold(flooding.await.endpoint(), PATIENCE).await, Held::Useless);
-    }
-
-    #[tokio::test]
-    async fn where_nobody_listens_it_is_cut_at_once() {
-        let server = Server::start(|stream| async move { drop(stream) }).await;
-        let endpoint = server.endpoint();
-        drop(server);
-        // The listener closes with its task, a moment later.
-        let mut held = Held::Expired;
-        for _ in 0..100 {
-            held = hold(endpoint.clone(), SHORT).await;
-            if held == Held::Cut(Duration::ZERO) {
-                break;
-            }
-        }
-        assert_eq!(held, Held::Cut(Duration::ZERO));
-    }
-}
+mod tests;

@@ -60,6 +60,7 @@ pub(super) use self::{
     exchange::{Reader, Received},
     guard::{Allowance, Guarded},
     kept::{Idle, Kept},
+    session::{Connection, open_idle},
     traceparent::Ids,
 };
 use super::{

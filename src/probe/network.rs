@@ -10,6 +10,7 @@ use super::{
     exec,
     fault::Fault,
     grpc,
+    hold::Trial,
     plain::{Heir, MOST_SPARES, ReuseSockets},
     resolve::Gate,
     trace::Trace,
@@ -165,6 +166,10 @@ impl Prober for Network {
     }
 
     async fn hold(&self, target: &Target, within: Duration, life: Duration) -> Held {
-        self.keep_watch(target, within, life).await
+        self.keep_watch(target, (within, life), Trial::Passed).await
+    }
+
+    async fn hold_on_trial(&self, target: &Target, within: Duration, life: Duration) -> Held {
+        self.keep_watch(target, (within, life), Trial::Due).await
     }
 }

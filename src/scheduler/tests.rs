@@ -68,6 +68,9 @@ struct Scripted {
     timeouts: Arc<Mutex<Vec<Duration>>>,
 }
 
+/// The life of a connection that the target does not keep open after its response.
+const NOT_KEPT: Duration = Duration::from_nanos(1);
+
 /// Counts a connection that is let go.
 struct Let(Arc<AtomicUsize>);
 
@@ -89,6 +92,9 @@ impl Prober for Scripted {
         self.held.fetch_add(1, Relaxed);
         let _guard = Let(Arc::clone(&self.held));
         let lives = (self.lives)(port, number);
+        if lives == NOT_KEPT {
+            return Held::Expired;
+        }
         sleep(lives.min(life)).await;
         if lives < life { Held::Cut(lives) } else { Held::Expired }
     }

@@ -1,33 +1,48 @@
 //! Tripwires: idle connections to targets, whose end hints at a problem.
 //!
 //! When a process dies, its sockets are closed immediately, long before its next probe. So a
-//! connection is held to each healthy target, up to a limit, and the target is probed when it
-//! closes the connection. This is only a hint; what counts is the result of the probe. Two kinds of
-//! servers must not suffer from this, nor be probed needlessly:
+//! connection is held to healthy targets, up to a limit, and the target is probed when it closes the
+//! connection. This is only a hint; what counts is the result of the probe. By default, only a
+//! connection that has completed a request is held ([`Holding`]); a silent one must be asked for.
 //!
 //! - Servers that close idle connections. If the target is healthy after a cut, the cut was
 //!   harmless. After two harmless cuts at the same age, the server's idle timeout is known:
 //!   connections are renewed before it ends or, if that would be too often, not opened for an hour.
 //!   After irregular cuts, the wait before the next connection doubles each time.
-//! - Servers that handle one connection at a time, and are blocked by ours. If a probe times out
-//!   while a connection is held, the connection is closed before the failure is confirmed. If the
-//!   target then responds, this counts against the connection. After the second time, without a
-//!   successful probe beside a held connection in between, the target gets no more connections.
+//! - Servers that do not keep a connection open after a request are tried again ever more rarely.
+//! - Servers that suffer from a separate connection. By default, a target gets no more once a probe
+//!   fails, or two in a row are slow, while one is held. If the check asks for a tripwire, that takes
+//!   more evidence: twice, a probe times out while a connection is held and the target responds once
+//!   it is closed, without a successful probe beside a held connection in between.
 
-use std::{collections::HashMap, time::Duration};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
-use tokio::task::{AbortHandle, JoinSet};
+use tokio::{
+    task::{AbortHandle, JoinSet},
+    time::Instant,
+};
 
 use super::plan::{Micros, micros};
 use crate::{
     metrics::Daemon,
     model::{Outcome, Reason, Status, Tripwire},
-    probe::{Held, Prober},
+    probe::{Held, Holding, Prober},
     registry::Check,
 };
 
 /// The longest time for which a connection is held, or not opened again.
 const HOUR: Duration = Duration::from_secs(3600);
+
+/// How long a separate connection that has completed a request is held, unless the interval is more
+/// than twice as long. Below the usual idle timeouts of web servers and load balancers (60 to 75 s):
+/// a cut costs a probe from the budget that confirms failures.
+const RENEWAL: Duration = Duration::from_secs(50);
+
+/// A probe is slow if it takes this much longer than twice the last one without a connection.
+const NOISE: Duration = Duration::from_millis(100);
+
+/// How many probes in a row may be slow while a connection is held, before the target gets no more.
+const MAX_SLOW: u8 = 2;
 
 /// How often a target may respond only after its connection was closed, before it gets no more.
 const MAX_BLAMED: u8 = 2;
@@ -43,6 +58,14 @@ struct Record {
     patience: Option<Duration>,
     /// How often in a row the target responded only after its connection was closed.
     blamed: u8,
+    /// How often in a row the target did not keep a connection open.
+    declined: u8,
+    /// Whether a probe has succeeded while a connection was held.
+    is_proven: bool,
+    /// How long the last probe took while no connection was held.
+    unhindered: Duration,
+    /// Consecutive probes that were slow while a connection was held.
+    slow: u8,
     /// No connection is opened before this time.
     not_before: Micros,
 }
@@ -54,7 +77,7 @@ impl Record {
         let tolerance = Duration::from_secs(1).max(self.lived / 10);
         let is_regular = self.innocent > 1 && self.lived.abs_diff(lived) <= tolerance;
         self.lived = lived;
-        self.patience = is_regular.then_some(lived * 4 / 5).filter(|life| *life >= interval);
+        self.patience = is_regular.then_some(lived * 4 / 5).filter(|life| *life >= interval / 2);
         self.not_before = match (self.innocent, self.patience) {
             (1, _) | (_, Some(_)) => now,
             (_, None) if is_regular => now + micros(HOUR),
@@ -64,9 +87,27 @@ impl Record {
 
     /// Records that a connection was held for as long as intended.
     fn outlived(&mut self) {
+        self.declined = 0;
         if self.patience.is_none() {
-            *self = Self { blamed: self.blamed, ..Self::default() };
+            (self.innocent, self.lived, self.not_before) = Default::default();
         }
+    }
+
+    /// Records that the target did not keep a connection open. It may only be shutting down.
+    fn decline(&mut self, now: Micros, interval: Duration) {
+        self.declined = self.declined.saturating_add(1);
+        self.not_before = now + micros(HOUR.min(interval * 4_u32.pow(self.declined.min(8).into())));
+    }
+
+    /// Records a probe during which a connection was held. Returns whether the target tolerates it.
+    fn tolerates(&mut self, outcome: Outcome, took: Duration) -> bool {
+        let is_slow = took > self.unhindered * 2 + NOISE;
+        self.slow = if is_slow { self.slow.saturating_add(1) } else { 0 };
+        outcome == Outcome::Success && self.slow < MAX_SLOW
+    }
+
+    fn give_up(&mut self) {
+        self.blamed = MAX_BLAMED;
     }
 
     fn allows(&self, now: Micros) -> bool {
@@ -91,6 +132,7 @@ enum State {
 struct Wire {
     /// Distinguishes this connection from others of the same row.
     number: u64,
+    holding: Holding,
     state: State,
     record: Record,
 }
@@ -101,6 +143,8 @@ pub(super) struct End {
     row: u32,
     number: u64,
     how: Held,
+    /// Whether the target did not keep a separate connection open; then the check's interval.
+    declined: Option<Duration>,
 }
 
 /// What to do after the end of a connection.
@@ -122,17 +166,83 @@ pub(super) struct Wires {
     metrics: Daemon,
 }
 
-/// Whether a check should have a connection at all.
-pub(super) fn is_wanted(check: &Check) -> bool {
-    if check.target.is_listened_to() {
-        return true;
-    }
-    let wanted = match check.definition.schedule.pace.tripwire {
-        Tripwire::On => true,
-        Tripwire::Auto => check.definition.thresholds.failures_before_critical() > 1,
-        Tripwire::Off => false,
+/// The connection that a check should have now, if any.
+fn wanted(check: &Check) -> Option<Holding> {
+    let target = &check.target;
+    let is_harmless = |holding: &Holding| match holding {
+        Holding::Shared => true,
+        Holding::Separate => !target.has_side_effects(),
+        Holding::Silent => false,
     };
-    wanted && check.target.can_be_held()
+    match check.definition.schedule.pace.tripwire {
+        _ if target.is_listened_to() => Some(Holding::Shared),
+        Tripwire::On => target.holding(),
+        Tripwire::Auto if check.definition.thresholds.failures_before_critical() > 1 => {
+            target.holding().filter(is_harmless)
+        }
+        Tripwire::Auto | Tripwire::Off => None,
+    }
+}
+
+impl Wire {
+    /// Processes the result of a probe.
+    fn judged(
+        &mut self,
+        check: &Check,
+        (outcome, took, status): (Outcome, Duration, Status),
+        now: Micros,
+        metrics: &Daemon,
+    ) {
+        let (schedule, record) = (&check.definition.schedule, &mut self.record);
+        // A shared connection cannot hinder the probes, which use it.
+        let is_extra = self.holding != Holding::Shared;
+        let is_default = schedule.pace.tripwire != Tripwire::On;
+        self.state = match (std::mem::replace(&mut self.state, State::Loose), outcome) {
+            (state, Outcome::Inconclusive(_)) => state,
+            (state @ State::Armed(_), _) if check.target.is_listened_to() => state,
+            (State::Tripped(lived), Outcome::Success | Outcome::Warning(_)) => {
+                record.cut(lived, now, schedule.interval);
+                metrics.tripwire_cut("well");
+                State::Loose
+            }
+            (State::Tripped(_), Outcome::Failure(_)) => {
+                record.innocent = 0;
+                metrics.tripwire_cut("failed");
+                State::Loose
+            }
+            (State::Suspected, Outcome::Success | Outcome::Warning(_)) => {
+                record.blamed += 1;
+                State::Loose
+            }
+            (State::Suspected, Outcome::Failure(_)) if status != Status::Critical => {
+                State::Suspected
+            }
+            // A task that has finished holds nothing: the target has died during the probe.
+            (State::Armed(task), _)
+                if is_extra
+                    && is_default
+                    && !task.is_finished()
+                    && !record.tolerates(outcome, took) =>
+            {
+                task.abort();
+                record.give_up();
+                State::Loose
+            }
+            (State::Armed(task), Outcome::Failure(reason)) => {
+                task.abort();
+                let is_timeout = matches!(reason, Reason::TimeoutResponse | Reason::TimeoutConnect);
+                if is_extra && is_timeout { State::Suspected } else { State::Loose }
+            }
+            (State::Armed(task), Outcome::Success | Outcome::Warning(_)) => {
+                // The target responds while the connection is held, so earlier timeouts had another
+                // cause.
+                record.blamed = 0;
+                record.is_proven = true;
+                State::Armed(task)
+            }
+            (State::Suspected | State::Loose, _) => State::Loose,
+        };
+    }
 }
 
 impl Wires {
@@ -154,12 +264,16 @@ impl Wires {
     }
 
     /// Processes the end of a connection. Returns what to do, if the connection still matters.
-    pub(super) fn ended(&mut self, end: &End) -> Option<Then> {
+    pub(super) fn ended(&mut self, end: &End, now: Micros) -> Option<Then> {
         let wire = self.rows.get_mut(&end.row)?;
         if wire.number != end.number || !matches!(wire.state, State::Armed(_)) {
             return None;
         }
         wire.state = State::Loose;
+        if let Some(interval) = end.declined {
+            wire.record.decline(now, interval);
+            return None;
+        }
         match end.how {
             Held::Cut(lived) => {
                 wire.state = State::Tripped(lived);
@@ -171,78 +285,70 @@ impl Wires {
                 Some(Then::Renew(end.row))
             }
             Held::Useless => {
-                wire.record.blamed = MAX_BLAMED;
+                wire.record.give_up();
                 None
             }
         }
     }
 
-    /// Processes the result of a row's probe. Returns whether to open a connection now.
-    pub(super) fn judged(
+    /// Processes the result of a row's probe, and opens a connection if that is due.
+    pub(super) fn judged<P: Prober>(
         &mut self,
-        row: u32,
-        check: &Check,
-        (outcome, status): (Outcome, Status),
+        (row, check): (u32, &Arc<Check>),
+        (outcome, took, status): (Outcome, Duration, Status),
         now: Micros,
-    ) -> bool {
-        // A target that reports its changes also reports its recovery.
-        let is_well = outcome == Outcome::Success && status == Status::Passing
-            || check.target.is_listened_to();
-        let Some(wire) = self.rows.get_mut(&row) else {
-            return is_well && is_wanted(check);
-        };
-        let state = std::mem::replace(&mut wire.state, State::Loose);
-        match (state, outcome) {
-            (state, Outcome::Inconclusive(_)) => wire.state = state,
-            (state @ State::Armed(_), _) if check.target.is_listened_to() => wire.state = state,
-            (State::Tripped(lived), Outcome::Success | Outcome::Warning(_)) => {
-                wire.record.cut(lived, now, check.definition.schedule.interval);
-                self.metrics.tripwire_cut("well");
+        prober: &P,
+    ) {
+        let is_listened_to = check.target.is_listened_to();
+        if let Some(wire) = self.rows.get_mut(&row) {
+            wire.judged(check, (outcome, took, status), now, &self.metrics);
+            let is_allowed = is_listened_to || wire.record.allows(now);
+            if !(is_allowed && matches!(wire.state, State::Loose)) {
+                return;
             }
-            (State::Tripped(_), Outcome::Failure(_)) => {
-                wire.record.innocent = 0;
-                self.metrics.tripwire_cut("failed");
-            }
-            (State::Suspected, Outcome::Success | Outcome::Warning(_)) => {
-                wire.record.blamed += 1;
-            }
-            (State::Suspected, Outcome::Failure(_)) if status != Status::Critical => {
-                wire.state = State::Suspected;
-            }
-            (State::Armed(task), Outcome::Failure(reason)) => {
-                task.abort();
-                if matches!(reason, Reason::TimeoutResponse | Reason::TimeoutConnect) {
-                    wire.state = State::Suspected;
-                }
-            }
-            (State::Armed(task), Outcome::Success | Outcome::Warning(_)) => {
-                // The target responds while the connection is held, so earlier timeouts had another
-                // cause.
-                wire.record.blamed = 0;
-                wire.state = State::Armed(task);
-            }
-            (State::Suspected | State::Loose, _) => {}
         }
-        is_well && matches!(wire.state, State::Loose) && wire.record.allows(now)
+        // A target that reports its changes also reports its recovery.
+        if (outcome == Outcome::Success && status == Status::Passing || is_listened_to)
+            && let Some(record) = self.open(row, check, prober)
+        {
+            record.unhindered = took;
+        }
     }
 
-    /// Opens a connection for a row, unless the limit is reached.
-    pub(super) fn arm<P: Prober>(&mut self, row: u32, check: &std::sync::Arc<Check>, prober: &P) {
+    /// Opens another connection for a row whose last one has expired.
+    pub(super) fn renew<P: Prober>(&mut self, row: u32, check: &Arc<Check>, prober: &P) {
+        self.open(row, check, prober);
+    }
+
+    /// Opens a connection for a row, if it should have one and the limit is not reached.
+    fn open<P: Prober>(&mut self, row: u32, check: &Arc<Check>, prober: &P) -> Option<&mut Record> {
         if self.tasks.len() >= self.limit {
-            return;
+            return None;
         }
+        let holding = wanted(check)?;
         self.last += 1;
         let number = self.last;
         let record = self.rows.get(&row).map(|wire| wire.record).unwrap_or_default();
-        let life = record.patience.unwrap_or(HOUR);
-        let (prober, check) = (prober.clone(), std::sync::Arc::clone(check));
-        let task = self.tasks.spawn(async move {
-            let within = check.definition.schedule.timeout;
-            let how = prober.hold(&check.target, within, life).await;
-            End { row, number, how }
+        let interval = check.definition.schedule.interval;
+        let life = record.patience.unwrap_or(match holding {
+            Holding::Separate => (interval / 2).clamp(RENEWAL, HOUR),
+            Holding::Shared | Holding::Silent => HOUR,
         });
-        self.rows.insert(row, Wire { number, state: State::Armed(task), record });
+        let (prober, check, is_proven) = (prober.clone(), Arc::clone(check), record.is_proven);
+        let task = self.tasks.spawn(async move {
+            let (within, began) = (check.definition.schedule.timeout, Instant::now());
+            let how = if is_proven {
+                prober.hold(&check.target, within, life).await
+            } else {
+                prober.hold_on_trial(&check.target, within, life).await
+            };
+            let is_early = how == Held::Expired && began.elapsed() < life;
+            let declined = (is_early && holding == Holding::Separate).then_some(interval);
+            End { row, number, how, declined }
+        });
         self.count();
+        let wire = Wire { number, holding, state: State::Armed(task), record };
+        Some(&mut self.rows.entry(row).insert_entry(wire).into_mut().record)
     }
 
     /// Closes a row's connection, and forgets what is known about its target.
@@ -293,6 +399,18 @@ mod tests {
         record.cut(seconds(5), 0, TEN);
         assert!(!record.allows(micros(HOUR) - 1));
         assert!(record.allows(micros(HOUR)));
+    }
+
+    #[test]
+    fn a_target_that_keeps_no_connection_is_tried_ever_more_rarely() {
+        let mut record = Record::default();
+        let waits = [(); 6].map(|()| {
+            record.decline(0, TEN);
+            record.not_before / 1_000_000
+        });
+        assert_eq!(waits, [40, 160, 640, 2560, 3600, 3600]);
+        record.outlived();
+        assert_eq!(record, Record::default());
     }
 
     #[test]

@@ -13,7 +13,7 @@ use crate::{
         tree::Node,
     },
     judge::Thresholds,
-    model::Schedule,
+    model::{Schedule, Tripwire},
     probe::Spec,
 };
 
@@ -49,6 +49,7 @@ pub(in crate::config) fn settings(
     thresholds: &Thresholds,
 ) {
     warn_of_timeout(reader, node, spec, schedule);
+    warn_of_tripwire(reader, node, spec, schedule);
     let slow = if spec.changes_slowly() { Duration::MAX } else { SLOW };
     let interval = schedule.interval;
     warn_of_failures(reader, node, interval, thresholds.failures_before_critical(), slow);
@@ -95,6 +96,21 @@ fn warn_of_timeout(reader: &mut Reader<'_>, node: &Node, spec: &Spec, schedule: 
                 .at(place, label)
                 .help("a full handshake takes two to three round trips and a signature"),
         );
+    }
+}
+
+fn warn_of_tripwire(reader: &mut Reader<'_>, node: &Node, spec: &Spec, schedule: &Schedule) {
+    let protocol = spec.protocol();
+    if schedule.pace.tripwire == Tripwire::On
+        && protocol.is_held_silently()
+        && let Some(place) = place(reader, node, &["tripwire"])
+    {
+        let message = format!("a tripwire on `{}` can harm the server", protocol.as_str());
+        reader.report(Problem::warning(message).at(place, "holds a silent connection open").help(
+            "it occupies a worker of a server such as gunicorn, delays a graceful stop, and makes \
+             MySQL and MariaDB block this host; set `tripwire: false` unless the server tolerates \
+             idle clients",
+        ));
     }
 }
 

@@ -1,14 +1,20 @@
 //! A connection that carries one call at a time: as much of HTTP/2 as a unary call needs.
 //!
-//! The connection is driven by whoever waits for a response, and by nobody between two probes:
-//! pings and settings that arrive in the meantime are answered with the next call. The number of
-//! frames and bytes that one call accepts from a target is limited, so that any kind of flood ends.
+//! The connection is driven by whoever waits for a response, and between two calls by whoever waits
+//! for its end. The number of frames and bytes that are accepted from a target during a call, and
+//! between two calls, is limited, so that any kind of flood ends.
 
-use std::{net::SocketAddr, sync::Arc};
+use std::{
+    io,
+    net::SocketAddr,
+    pin::{Pin, pin},
+    sync::Arc,
+    task::{Context, Poll, Waker},
+};
 
 use futures_util::FutureExt;
 use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
+    io::{AsyncReadExt, AsyncWrite, AsyncWriteExt},
     net::TcpStream,
     time::Instant,
 };
@@ -56,7 +62,7 @@ type Stream = Either<TcpStream, Box<TlsStream<TcpStream>>>;
 
 /// An open connection.
 #[derive(Debug)]
-pub(super) struct Connection {
+pub(in crate::probe) struct Connection {
     stream: Stream,
     peer: Option<SocketAddr>,
     certificate: Option<Arc<Certificate>>,
@@ -64,6 +70,8 @@ pub(super) struct Connection {
     state: State,
     /// What was read beyond the last response.
     rest: Vec<u8>,
+    /// Number of frames received since the last response.
+    idle_frames: usize,
 }
 
 /// The HTTP/2 state of a connection.
@@ -116,6 +124,7 @@ impl Connection {
             fit_until: trace.fit_until(),
             state: State::default(),
             rest: Vec::new(),
+            idle_frames: 0,
         })
     }
 
@@ -126,6 +135,7 @@ impl Connection {
         endpoint: &Endpoint,
         trace: &mut Trace,
     ) -> Result<Reply, Fault> {
+        self.idle_frames = 0;
         trace.peer = self.peer;
         trace.enter(Phase::Exchange);
         trace.buffer.clear();
@@ -164,7 +174,7 @@ impl Connection {
     /// old.
     pub(super) fn is_fit(&mut self, probe: &Probe) -> bool {
         Instant::now() < self.fit_until
-            && self.catch_up().is_ok()
+            && self.poll_end(&mut Context::from_waker(Waker::noop())).is_pending()
             && self.state.has_room(probe.request.size())
     }
 
@@ -173,22 +183,49 @@ impl Connection {
         self.certificate.clone()
     }
 
+    /// Drives the idle connection: acknowledges the target's pings and settings. Ready once it can no
+    /// longer be used, which includes `GOAWAY`: a server that stops gracefully waits for its clients
+    /// to close.
+    pub(in crate::probe) fn poll_end(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        let is_open = self.catch_up(context).is_ok();
+        if is_open && self.reply(context).is_ok() && !self.state.is_ending {
+            Poll::Pending
+        } else {
+            Poll::Ready(())
+        }
+    }
+
     /// Processes what the target has sent since the last call.
-    fn catch_up(&mut self) -> Result<(), Fault> {
-        let mut frames = 0;
+    fn catch_up(&mut self, context: &mut Context<'_>) -> Result<(), Fault> {
         let mut none = Answer::after(self.state.stream());
         loop {
-            let (used, _) = self.state.take_all(&self.rest, &mut none, &mut frames)?;
+            let (used, _) = self.state.take_all(&self.rest, &mut none, &mut self.idle_frames)?;
             self.rest.drain(..used);
             if self.rest.len() > MAX_BYTES {
                 return Err(protocol("too much unsolicited data"));
             }
-            match self.stream.read_buf(&mut self.rest).now_or_never() {
-                None => return Ok(()),
-                Some(Ok(1..)) => {}
-                Some(Ok(0)) => return Err(closed(&[])),
-                Some(Err(error)) => return Err(Fault::exchange(&error)),
+            match pin!(self.stream.read_buf(&mut self.rest)).poll(context) {
+                Poll::Pending => return Ok(()),
+                Poll::Ready(Ok(1..)) => {}
+                Poll::Ready(Ok(0)) => return Err(closed(&[])),
+                Poll::Ready(Err(error)) => return Err(Fault::exchange(&error)),
             }
+        }
+    }
+
+    /// Sends as much of what is owed as the socket takes.
+    fn reply(&mut self, context: &mut Context<'_>) -> io::Result<()> {
+        let Self { stream, state: State { owed, .. }, .. } = self;
+        while !owed.is_empty() {
+            match Pin::new(&mut *stream).poll_write(context, owed)? {
+                Poll::Pending => break,
+                Poll::Ready(0) => return Err(io::ErrorKind::WriteZero.into()),
+                Poll::Ready(sent) => drop(owed.drain(..sent)),
+            }
+        }
+        match Pin::new(stream).poll_flush(context) {
+            Poll::Ready(flushed) => flushed,
+            Poll::Pending => Ok(()),
         }
     }
 }

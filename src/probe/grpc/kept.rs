@@ -3,11 +3,22 @@
 //! A kept connection holds a file descriptor for as long as its target exists, so their number has
 //! its own limit. If there is no free slot, each probe opens and closes a connection of its own,
 //! which costs more but gives the same result.
+//!
+//! Like any gRPC channel, a kept connection stays responsive while it is idle: a small task replies
+//! to the target's pings, and closes the connection when the target sends `GOAWAY`. Otherwise a
+//! graceful stop of the target would wait for the next probe.
 
-use std::sync::{
-    Arc, Mutex, PoisonError,
-    atomic::{AtomicUsize, Ordering},
+use std::{
+    future::poll_fn,
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicUsize, Ordering},
+    },
+    task::{Context, Poll, Waker},
+    time::Duration,
 };
+
+use tokio::{task::AbortHandle, time::Instant};
 
 use super::{call::Connection, channel::Channel, watch::Watch};
 
@@ -31,11 +42,24 @@ pub(super) enum Held {
 }
 
 /// The kept connection of one target.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(in crate::probe) struct Kept {
-    held: Mutex<Option<Held>>,
+    slot: Arc<Mutex<Slot>>,
     /// What the target reports by itself, if it is watched.
     watch: Option<Arc<Watch>>,
+}
+
+#[derive(Debug, Default)]
+struct Slot {
+    /// The idle connection, and since when it is idle.
+    held: Option<(Held, Instant)>,
+    /// After how much idle time the target ended the last connection, until that is reported or
+    /// there is a new one.
+    cut: Option<Duration>,
+    /// Who is waiting for that.
+    watcher: Option<Waker>,
+    /// The task that drives idle connections, and its waker once it has run.
+    driver: Option<(AbortHandle, Option<Waker>)>,
 }
 
 impl Places {
@@ -61,11 +85,16 @@ impl Drop for Place {
 impl Kept {
     /// No connection yet, for a target that may be watched between probes.
     pub(in crate::probe) fn of(watches: bool) -> Self {
-        Self { watch: watches.then(Arc::default), ..Self::default() }
+        Self { slot: Arc::default(), watch: watches.then(Arc::default) }
     }
 
     pub(super) fn watch(&self) -> Option<&Arc<Watch>> {
         self.watch.as_ref()
+    }
+
+    /// Whether the check asks the target to report changes.
+    pub(in crate::probe) const fn is_watched(&self) -> bool {
+        self.watch.is_some()
     }
 
     /// Whether the target is watched and, as far as is known, reports changes.
@@ -90,11 +119,83 @@ impl Kept {
         }
     }
 
+    /// Whether there is an idle connection.
+    pub(in crate::probe) fn is_there(&self) -> bool {
+        lock(&self.slot).held.is_some()
+    }
+
+    /// Waits until the target ends an idle connection; returns for how long that was idle. Not for
+    /// targets that are watched. Cancel safe.
+    pub(in crate::probe) async fn until_its_end(&self) -> Duration {
+        poll_fn(|context| {
+            let mut slot = lock(&self.slot);
+            slot.watcher = Some(context.waker().clone());
+            slot.cut.take().map_or(Poll::Pending, Poll::Ready)
+        })
+        .await
+    }
+
     pub(super) fn take(&self) -> Option<Held> {
-        self.held.lock().unwrap_or_else(PoisonError::into_inner).take()
+        lock(&self.slot).held.take().map(|(held, _)| held)
     }
 
     pub(super) fn put(&self, held: Held) {
-        *self.held.lock().unwrap_or_else(PoisonError::into_inner) = Some(held);
+        let mut slot = lock(&self.slot);
+        let needs_driver = matches!(held, Held::Connection(_));
+        slot.held = Some((held, Instant::now()));
+        slot.cut = None;
+        match &slot.driver {
+            // The probe has displaced the task's waker. Registering it here saves waking the task.
+            Some((_, Some(waker))) => {
+                let waker = waker.clone();
+                slot.drive(&mut Context::from_waker(&waker));
+            }
+            None if needs_driver => slot.driver = Some((drive(Arc::clone(&self.slot)), None)),
+            Some((_, None)) | None => {}
+        }
     }
+}
+
+impl Drop for Kept {
+    fn drop(&mut self) {
+        let Slot { driver, .. } = std::mem::take(&mut *lock(&self.slot));
+        if let Some((task, _)) = driver {
+            task.abort();
+        }
+    }
+}
+
+impl Slot {
+    /// Lets the idle connection process what has arrived, and closes it if it has ended.
+    fn drive(&mut self, context: &mut Context<'_>) {
+        if let Some((Held::Connection(held), since)) = &mut self.held
+            && held.0.poll_end(context).is_ready()
+        {
+            self.cut = Some(since.elapsed());
+            self.held = None;
+            if let Some(watcher) = self.watcher.take() {
+                watcher.wake();
+            }
+        }
+    }
+}
+
+fn lock(slot: &Mutex<Slot>) -> MutexGuard<'_, Slot> {
+    slot.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the task belongs to its target, which aborts it; it has no result"
+)]
+fn drive(slot: Arc<Mutex<Slot>>) -> AbortHandle {
+    let task = tokio::spawn(poll_fn(move |context| {
+        let mut slot = lock(&slot);
+        if let Some((_, waker)) = &mut slot.driver {
+            *waker = Some(context.waker().clone());
+        }
+        slot.drive(context);
+        Poll::<()>::Pending
+    }));
+    task.abort_handle()
 }

@@ -1,6 +1,7 @@
 //! gRPC probes against servers that serve, do not, vanish and come back.
 
 mod hostile;
+mod idle;
 mod watch;
 
 use std::{

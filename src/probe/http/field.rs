@@ -94,6 +94,11 @@ impl Method {
         self.0.as_str()
     }
 
+    /// Whether it is read-only (RFC 9110, 9.2.1).
+    pub(in crate::probe) fn is_safe(&self) -> bool {
+        self.0.is_safe()
+    }
+
     pub(super) fn is_head(&self) -> bool {
         self.0 == http::Method::HEAD
     }

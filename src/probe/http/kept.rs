@@ -23,8 +23,8 @@ pub(in crate::probe) struct Kept(Mutex<Slot>);
 #[derive(Debug, Default)]
 struct Slot {
     state: State,
-    /// Who is waiting, and for what.
-    watcher: Option<(Event, Waker)>,
+    /// Who is waiting for the connection's end.
+    watcher: Option<Waker>,
 }
 
 /// A connection between two probes.
@@ -34,15 +34,6 @@ pub(in crate::probe) enum Idle {
     Session(Box<Connection>),
     /// Used by plain probes.
     Plain(Box<Line>),
-}
-
-/// What is waited for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Event {
-    /// There is a connection.
-    Start,
-    /// The connection can no longer be used, or is gone.
-    End,
 }
 
 #[derive(Debug, Default)]
@@ -91,18 +82,6 @@ impl Kept {
         poll_fn(|context| self.lock().poll_end(context)).await
     }
 
-    /// Waits until there is an idle connection.
-    pub(in crate::probe) async fn until_it_is_there(&self) {
-        poll_fn(|context| {
-            let mut slot = self.lock();
-            match slot.state {
-                State::None | State::Taken => slot.wait(Event::Start, context),
-                State::Idle(..) => Poll::Ready(()),
-            }
-        })
-        .await;
-    }
-
     fn lock(&self) -> MutexGuard<'_, Slot> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -111,20 +90,15 @@ impl Kept {
 impl Slot {
     fn turn(&mut self, state: State) {
         self.state = state;
-        let Some((event, waker)) = self.watcher.take() else { return };
+        let Some(waker) = self.watcher.take() else { return };
         // Do not wake a task that waits for the end just to look at the same connection again.
-        if let (Event::End, State::Idle(Idle::Plain(line), ..)) = (event, &self.state)
+        if let State::Idle(Idle::Plain(line), ..) = &self.state
             && line.poll_end(&Context::from_waker(&waker)).is_pending()
         {
-            self.watcher = Some((event, waker));
+            self.watcher = Some(waker);
         } else {
             waker.wake();
         }
-    }
-
-    fn wait<T>(&mut self, event: Event, context: &Context<'_>) -> Poll<T> {
-        self.watcher = Some((event, context.waker().clone()));
-        Poll::Pending
     }
 
     fn poll_end(&mut self, context: &mut Context<'_>) -> Poll<Held> {
@@ -139,7 +113,8 @@ impl Slot {
                 }
             }
         }
-        self.wait(Event::End, context)
+        self.watcher = Some(context.waker().clone());
+        Poll::Pending
     }
 }
 

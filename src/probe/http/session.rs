@@ -35,10 +35,12 @@ use super::{
     head::Terms,
     kept::{Idle, Kept},
     request::{Place, Request},
+    verdict,
 };
 use crate::{
     model::{Certificate, Phase, Reason},
     probe::{
+        endpoint::Endpoint,
         fault::Fault,
         grpc::Places,
         resolve::{self, Acknowledge, Close},
@@ -141,6 +143,30 @@ pub(super) async fn ask_kept(
     Ok(received)
 }
 
+/// Makes the check's request on a new connection, without asking the target to close it. Returns the
+/// connection if the target keeps it open, after the expected response or a redirect that probes
+/// follow.
+pub(in crate::probe) async fn open_idle(
+    probe: &Probe,
+    instance: &Endpoint,
+    trace: &mut Trace,
+) -> Result<Option<Box<Connection>>, Fault> {
+    let spec = &probe.spec;
+    super::announce(spec, instance, trace)?;
+    let request = Request { after: After::Keep, ..spec.request(probe.credentials.as_ref()) };
+    let endpoint = spec.endpoint(instance);
+    let route = Route { endpoint, scheme: probe.scheme, origin: Origin::Own, body: probe.body() };
+    let outgoing = Outgoing { request, route, rendering: Rendering::Made };
+    let mut connection = Box::new(Connection::open(probe, outgoing, trace).await?);
+    let received = connection.exchange(probe, outgoing, trace).await?;
+    let is_expected = probe.follows(&received) || verdict::judge(spec, &received, trace).is_ok();
+    if is_expected && received.is_reusable {
+        return Ok(Some(connection));
+    }
+    connection.close();
+    Ok(None)
+}
+
 impl Connection {
     async fn open(probe: &Probe, outgoing: Outgoing<'_>, trace: &mut Trace) -> Result<Self, Fault> {
         let route = outgoing.route;
@@ -214,7 +240,7 @@ impl Connection {
 
     /// Ready once the idle connection can no longer be used, usually because it has ended;
     /// registers the waker otherwise.
-    pub(super) fn poll_end(&mut self, context: &mut Context<'_>) -> Poll<()> {
+    pub(in crate::probe) fn poll_end(&mut self, context: &mut Context<'_>) -> Poll<()> {
         match &mut self.speech {
             Speech::Http1(stream) => {
                 let mut byte = [0];

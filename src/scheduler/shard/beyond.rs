@@ -14,7 +14,7 @@ use crate::{
         plan::Micros,
         rhythm::Ended,
         row::Row,
-        tripwire::{End, Then, is_wanted},
+        tripwire::{End, Then},
     },
 };
 
@@ -124,8 +124,9 @@ impl<P: Prober> Shard<P> {
         let extra = row.rhythm.after(&ended, rules);
         // A probe that started before a connection was cut says nothing about the cut.
         let is_older = row.extra.is_some_and(|(due, why)| due <= now && why == Extra::Tripwire);
-        if !is_older && self.wires.judged(index, &check, (outcome, status), now) {
-            self.wires.arm(index, &check, &self.partners.prober);
+        if !is_older {
+            let result = (outcome, took, status);
+            self.wires.judged((index, &check), result, now, &self.partners.prober);
         }
         let row = self.rows.get(index);
         if let Some(extra) = extra {
@@ -147,7 +148,7 @@ impl<P: Prober> Shard<P> {
     /// Handles the end of a tripwire, whether cut by the target or expired.
     pub(super) fn hear(&mut self, end: &End) {
         let now = self.now();
-        match self.wires.ended(end) {
+        match self.wires.ended(end, now) {
             Some(Then::Ask(index)) => {
                 let row = self.rows.wake(index);
                 let Some(check) = &row.check else { return };
@@ -161,9 +162,8 @@ impl<P: Prober> Shard<P> {
                 let row = self.rows.get(index);
                 if let Some(check) = row.check.clone()
                     && row.machine.status() == Status::Passing
-                    && is_wanted(&check)
                 {
-                    self.wires.arm(index, &check, &self.partners.prober);
+                    self.wires.renew(index, &check, &self.partners.prober);
                 }
             }
             None => {}

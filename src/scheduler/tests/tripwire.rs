@@ -4,6 +4,7 @@ use super::*;
 use crate::{
     doubt::Seen,
     model::{Extra, Tripwire},
+    probe::{h2ping, http, tcp},
 };
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -11,6 +12,35 @@ const MINUTE: Duration = Duration::from_secs(60);
 fn watched(interval: Duration) -> Schedule {
     let timeout = Duration::from_secs(2);
     Schedule { pace: Pace::default(), timeout, ..schedule(interval) }
+}
+
+/// A check of this kind.
+fn checking(spec: &Spec, port: u16, schedule: Schedule) -> Registration {
+    let mut registration = super::registration(port, schedule);
+    let definition = Arc::get_mut(&mut registration.checks[0].definition).unwrap();
+    definition.probe = Arc::new(Probe::prepare(spec).unwrap());
+    registration
+}
+
+/// An HTTP check.
+fn registration(port: u16, schedule: Schedule) -> Registration {
+    checking(&Spec::Http(http::Spec::default()), port, schedule)
+}
+
+/// A TCP check that asks for a tripwire.
+fn silent(port: u16, schedule: Schedule) -> Registration {
+    let pace = Pace { tripwire: Tripwire::On, ..schedule.pace };
+    super::registration(port, Schedule { pace, ..schedule })
+}
+
+/// A target that behaves so while a connection is held, and is well otherwise.
+fn hindered(act: fn() -> Act) -> Rig {
+    let held = Arc::new(std::sync::OnceLock::<Arc<AtomicUsize>>::new());
+    let counter = Arc::clone(&held);
+    let is_held = move || counter.get().is_some_and(|held| held.load(Relaxed) > 0);
+    let rig = Rig::new(SETTINGS, move |_, _| if is_held() { act() } else { OK });
+    held.set(Arc::clone(&rig.prober.held)).unwrap();
+    rig
 }
 
 /// The same for ever.
@@ -32,7 +62,7 @@ async fn a_process_that_dies_is_noticed_within_a_second_at_any_interval() {
     assert_eq!(rig.told()[1..], ["web-1:up passing to critical (status)"]);
     assert_eq!(rig.metrics.extra(Extra::Tripwire).get(), 1);
     assert_eq!(rig.metrics.extra(Extra::Confirm).get(), 2);
-    assert_eq!(rig.holds(1).len(), 1, "what is dead is not held");
+    assert!(rig.holds(1).iter().all(|opened| *opened < death), "what is dead is not held");
     let detected = rig.metrics.detection.with_label_values(&["observed"]);
     assert_eq!(detected.get_sample_count(), 1);
     assert!(detected.get_sample_sum() < 1.0, "counted from the death: {detected:?}");
@@ -81,7 +111,7 @@ async fn a_cut_during_a_probe_is_followed_by_another_probe() {
 #[tokio::test(start_paused = true)]
 async fn a_server_that_closes_idle_connections_is_asked_twice_for_nothing() {
     let rig = Rig::with_lives(SETTINGS, |_, _| OK, always(MINUTE));
-    rig.registry.replace(vec![registration(1, watched(TEN))]).await;
+    rig.registry.replace(vec![silent(1, watched(TEN))]).await;
     sleep(MINUTE * 600).await;
     assert_eq!(rig.metrics.extra(Extra::Tripwire).get(), 2);
     // From then on renewed at four fifths of its patience.
@@ -103,13 +133,8 @@ async fn a_server_of_little_patience_is_left_alone() {
 
 #[tokio::test(start_paused = true)]
 async fn a_server_of_one_connection_at_a_time_is_let_go_and_never_found_ill() {
-    let told = Arc::new(std::sync::OnceLock::<Arc<AtomicUsize>>::new());
-    let counter = Arc::clone(&told);
-    let busy = move || counter.get().is_some_and(|held| held.load(Relaxed) > 0);
-    let script = move |_, _| if busy() { Act::Hangs } else { OK };
-    let rig = Rig::new(SETTINGS, script);
-    told.set(Arc::clone(&rig.prober.held)).unwrap();
-    rig.registry.replace(vec![registration(1, watched(TEN))]).await;
+    let rig = hindered(|| Act::Hangs);
+    rig.registry.replace(vec![silent(1, watched(TEN))]).await;
     sleep(MINUTE * 60).await;
     assert_eq!(rig.told(), ["web-1:up unknown to passing (ok)"]);
     assert_eq!(rig.holds(1).len(), 2);
@@ -138,7 +163,7 @@ async fn nothing_is_held_where_one_failure_decides_or_where_it_is_not_wanted() {
         ])
         .await;
     sleep(TEN * 10).await;
-    assert_eq!([1, 2, 3].map(|port| rig.holds(port).len()), [0, 1, 0]);
+    assert_eq!([1, 2, 3].map(|port| rig.holds(port).is_empty()), [true, false, true]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -159,11 +184,86 @@ async fn no_more_are_held_than_allowed_and_what_is_gone_makes_room() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn answers_lost_now_and_then_do_not_end_the_watch_over_a_target() {
+async fn answers_lost_now_and_then_do_not_end_a_tripwire_that_was_asked_for() {
     let rig = Rig::new(SETTINGS, |_, n| if n % 20 == 0 { Act::Hangs } else { OK });
-    rig.registry.replace(vec![registration(1, watched(TEN))]).await;
+    rig.registry.replace(vec![silent(1, watched(TEN))]).await;
     sleep(MINUTE * 60).await;
     let check = &rig.registry.instance("web-1").unwrap().checks[0];
     assert!(check.slot.read().failures > 10);
     assert_eq!(rig.prober.held.load(Relaxed), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn by_default_no_connection_is_silent_and_no_request_with_side_effects_is_added() {
+    let post = http::Spec { method: "POST".parse().unwrap(), ..http::Spec::default() };
+    let specs =
+        [Spec::Tcp(tcp::Spec::default()), Spec::H2ping(h2ping::Spec::default()), Spec::Http(post)];
+    for spec in specs {
+        let rig = Rig::new(SETTINGS, |_, _| OK);
+        let pace = Pace { tripwire: Tripwire::On, ..Pace::default() };
+        let asked_for = Schedule { pace, ..watched(TEN) };
+        let checks = vec![checking(&spec, 1, watched(TEN)), checking(&spec, 2, asked_for)];
+        rig.registry.replace(checks).await;
+        sleep(TEN * 4).await;
+        assert_eq!([1, 2].map(|port| rig.holds(port).len()), [0, 1], "{spec:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn by_default_a_target_that_fails_or_slows_down_is_let_go_for_good() {
+    const QUICK: Duration = Duration::from_millis(1);
+    let acts: [fn() -> Act; 4] = [
+        || Act::Hangs,
+        || FAILS,
+        || Act::Finds(QUICK, Outcome::Warning(Reason::Status)),
+        || Act::Finds(QUICK * 150, Outcome::Success),
+    ];
+    for (number, act) in acts.into_iter().enumerate() {
+        let rig = hindered(act);
+        rig.registry.replace(vec![registration(1, watched(TEN))]).await;
+        sleep(MINUTE * 600).await;
+        assert_eq!((rig.holds(1).len(), rig.prober.held.load(Relaxed)), (1, 0), "{number}");
+        assert!(rig.told().iter().all(|told| !told.contains("critical")), "{number}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_slow_probe_now_and_then_does_not_end_the_tripwire() {
+    let slow = || Act::Finds(Duration::from_secs(1), Outcome::Success);
+    let rig = Rig::new(SETTINGS, move |_, n| if n % 2 == 0 { slow() } else { OK });
+    rig.registry.replace(vec![registration(1, watched(TEN))]).await;
+    sleep(MINUTE * 60).await;
+    assert_eq!(rig.prober.held.load(Relaxed), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_target_that_was_killed_gets_a_connection_again() {
+    let death = Instant::now() + Duration::from_secs(125);
+    let is_dead = move || (death..death + MINUTE).contains(&Instant::now());
+    let lives = move |_, _| death.checked_duration_since(Instant::now()).unwrap_or(Duration::MAX);
+    let rig = Rig::with_lives(SETTINGS, move |_, _| if is_dead() { FAILS } else { OK }, lives);
+    rig.registry.replace(vec![registration(1, watched(TEN))]).await;
+    sleep(MINUTE * 5).await;
+    assert_eq!((rig.told().len(), rig.prober.held.load(Relaxed)), (3, 1));
+}
+
+/// nginx closes an idle connection after 75 s, or 65 s with its example configuration.
+#[tokio::test(start_paused = true)]
+async fn a_connection_is_renewed_before_a_usual_web_server_closes_it() {
+    let rig = Rig::with_lives(SETTINGS, |_, _| OK, always(Duration::from_secs(65)));
+    rig.registry.replace(vec![registration(1, watched(MINUTE))]).await;
+    sleep(MINUTE * 60).await;
+    assert_eq!(rig.metrics.extra(Extra::Tripwire).get(), 0);
+    let renewal = Duration::from_secs(50);
+    assert_eq!(gaps(&rig.holds(1)), (renewal, renewal));
+    assert_eq!(rig.prober.held.load(Relaxed), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_server_without_keep_alive_costs_no_probes_and_few_requests() {
+    let rig = Rig::with_lives(SETTINGS, |_, _| OK, always(NOT_KEPT));
+    rig.registry.replace(vec![registration(1, watched(TEN))]).await;
+    sleep(MINUTE * 60).await;
+    assert_eq!(rig.metrics.extra(Extra::Tripwire).get(), 0);
+    assert_eq!(rig.holds(1).len(), 5);
 }

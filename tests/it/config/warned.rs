@@ -88,6 +88,32 @@ fn one_failure_that_decides() {
 }
 
 #[test]
+fn a_tripwire_that_is_a_silent_connection() {
+    check(
+        "{ tcp: {}, tripwire: true }",
+        &expect![[r#"
+        warning: a tripwire on `tcp` can harm the server
+         --> rollcall.yaml:5:26
+          |
+        5 |   - { tcp: {}, tripwire: true }
+          |                          ^^^^ holds a silent connection open
+          |
+          = help: it occupies a worker of a server such as gunicorn, delays a graceful stop, and makes MySQL and MariaDB block this host; set `tripwire: false` unless the server tolerates idle clients
+
+        warning: 0 errors, 1 warning
+    "#]],
+    );
+    for harmless in ["http: {}, tripwire: true", "grpc: {}, tripwire: true", "tcp: {}"] {
+        check(&format!("{{ {harmless} }}"), &expect![[""]]);
+    }
+    for silent in ["tcp", "h2ping"] {
+        let check = format!(r#"{{"{silent}": "h:1", "interval": "15s", "Tripwire": true}}"#);
+        let said = said_of_consul(&check);
+        assert!(said.contains(&format!("a tripwire on `{silent}` can harm the server")), "{said}");
+    }
+}
+
+#[test]
 fn a_failure_or_recovery_noticed_too_late() {
     check(
         "{ tcp: {}, interval: 2m }",

@@ -135,7 +135,7 @@ either_way! {
     the_kept_connection_is_the_tripwire_and_no_other_is_made
     nothing_is_sent_over_a_kept_connection_that_is_held
     a_probe_may_use_the_connection_that_is_held
-    where_none_can_be_kept_a_bare_connection_is_held_until_one_is
+    where_none_is_kept_nothing_is_held_until_one_is
 }
 
 fn http(json: Value, endpoint: Endpoint) -> Arc<Target> {
@@ -476,7 +476,7 @@ async fn a_probe_may_use_the_connection_that_is_held(asker: Asker) {
     assert_eq!(server.connections(), 1);
 }
 
-async fn where_none_can_be_kept_a_bare_connection_is_held_until_one_is(asker: Asker) {
+async fn where_none_is_kept_nothing_is_held_until_one_is(asker: Asker) {
     let closing = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\nok";
     let server = scripted(move |number, mut stream| async move {
         read_request(&mut stream).await;
@@ -487,18 +487,13 @@ async fn where_none_can_be_kept_a_bare_connection_is_held_until_one_is(asker: As
     .await;
     let target = http(json!({ "keep_alive": true }), server.endpoint());
     asker.ask(&target).await;
-    let held = asker.hold(&target, testing::PATIENCE);
-    let asks = async {
-        while server.connections() < 2 {
-            tokio::time::sleep(Duration::from_millis(1)).await;
-        }
-        asker.ask(&target).await;
-    };
-    let (held, ()) = tokio::join!(held, asks);
-    assert_eq!(held, Held::Expired, "to be held anew, as the one that is kept");
-    assert_eq!(server.connections(), 3);
+    assert_eq!(target.holding(), None);
+    assert_eq!(asker.hold(&target, testing::PATIENCE).await, Held::Expired);
+    assert_eq!(server.connections(), 1);
+    asker.ask(&target).await;
+    assert_eq!(target.holding(), Some(crate::probe::Holding::Shared));
     assert_eq!(asker.hold(&target, SHORT / 2).await, Held::Expired);
-    assert_eq!(server.connections(), 3);
+    assert_eq!(server.connections(), 2);
 }
 
 /// That it is, and that the other half is enough, needs a firewall that forgets.
