@@ -67,25 +67,7 @@ impl Clients {
             "the stage lacks {}; tests/run.sh installs what it needs and runs it",
             missing.join(", ")
         );
-        let target = Path::new(env!("CARGO_TARGET_TMPDIR"));
-        let own = target.with_file_name("live-clients");
-        Self {
-            folder: empty_folder("clients"),
-            installed: env::var_os("LIVE_CLIENTS").map_or(own, PathBuf::from),
-            python: own_python(),
-        }
-    }
-
-    /// Why there is no such client; nothing if there is.
-    fn lacks(&self, client: Client) -> Option<String> {
-        let client = client?;
-        let file = |end: &str| self.installed.join(format!("{client}.{end}"));
-        let reason = fs::read_to_string(file("missing"));
-        assert!(
-            reason.is_ok() || file("ready").exists(),
-            "nobody tried to get the client {client}; tests/run.sh does"
-        );
-        reason.ok().map(|reason| reason.trim().to_owned())
+        Self { folder: empty_folder("clients"), installed: installed(), python: own_python() }
     }
 
     /// A daemon that knows nothing yet.
@@ -127,6 +109,23 @@ impl Clients {
     }
 }
 
+/// Where `clients/install.sh` has put what it got; `LIVE_CLIENTS` names another folder.
+pub(crate) fn installed() -> PathBuf {
+    let own = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("live-clients");
+    env::var_os("LIVE_CLIENTS").map_or(own, PathBuf::from)
+}
+
+/// Why `clients/install.sh` could not get a program; nothing if it did.
+pub(crate) fn lacks(name: &str) -> Option<String> {
+    let file = |end: &str| installed().join(format!("{name}.{end}"));
+    let reason = fs::read_to_string(file("missing"));
+    assert!(
+        reason.is_ok() || file("ready").exists(),
+        "nobody tried to get {name}; tests/run.sh does"
+    );
+    reason.ok().map(|reason| reason.trim().to_owned())
+}
+
 fn tells_of_failure(line: &str) -> bool {
     ["FAIL", "ERROR", "XPASS", "panic:", "Error:"].iter().any(|word| line.contains(word))
 }
@@ -143,7 +142,7 @@ fn clients_of_consul_work_as_they_are() {
     let clients = Clients::find();
     let mut proofs = Proofs::new();
     for (statement, client, step) in STATEMENTS {
-        match clients.lacks(*client) {
+        match client.and_then(lacks) {
             Some(reason) => proofs.skip(statement, &reason),
             None => proofs.add(statement, || step(&clients)),
         }

@@ -3,7 +3,7 @@
 //!
 //! A second stage, [`clients`], has Consul clients that others wrote talk to the daemon; a third,
 //! [`cluster`], probes an etcd cluster whose members fail; a fourth, [`backend`], compares the
-//! daemon's store with etcd.
+//! daemon's store with etcd; a fifth, [`harmless`], probes servers that an idle connection can hurt.
 //!
 //! Everything is started once and the statements are proved in order, each with a line of output.
 //! One that fails does not keep the next from being tried. Nothing listens but on loopback, on
@@ -24,6 +24,7 @@ mod clients;
 mod cluster;
 mod daemon;
 mod dashboards;
+mod harmless;
 mod http;
 mod monitoring;
 mod naming;
