@@ -38,6 +38,7 @@ install_packages() (
             case $package in
                 nginx-light) unit=nginx ;;
                 etcd-server) unit=etcd ;;
+                mariadb-server) unit=mariadb ;;
                 *) unit=$package ;;
             esac
             as_root systemctl disable -q "$unit" 2>/dev/null || true

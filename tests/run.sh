@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs all tests, and installs what they need before: on a machine with a Rust toolchain and
-# access to Debian's packages, PyPI and crates.io (for the clients of Consul also to npm and Go's
-# module proxy: what cannot be had is skipped, and said), this is the only command. Runs from anywhere,
+# access to Debian's packages, PyPI and crates.io (for the clients of Consul also to npm, conda-forge
+# and Go's module proxy: what cannot be had is skipped, and said), this is the only command. Runs from anywhere,
 # as often as you like; what is installed already is left alone. Stops at the first failure.
 #
 #   tests/run.sh            everything
@@ -34,6 +34,9 @@ cc libc6-dev
 nginx nginx-light
 redis-server redis-server
 etcd etcd-server
+gunicorn gunicorn
+mariadbd mariadb-server
+mariadb mariadb-client
 prometheus prometheus
 promtool prometheus
 prometheus-alertmanager prometheus-alertmanager
@@ -102,7 +105,7 @@ alerts/check.sh
 heading "dashboards"
 python3 dashboards/check.py
 
-heading "live stage (nginx, Redis, etcd, gRPC, Prometheus, Alertmanager, blackbox exporter)"
+heading "live stage (nginx, Redis, etcd, gRPC, gunicorn, MariaDB, Prometheus, Alertmanager, blackbox exporter)"
 RUST_BACKTRACE=0 cargo test "${features[@]}" --test live the_daemon -- --nocapture
 
 heading "clients of Consul (py-consul, Node.js, Go, Prometheus' discovery, curl)"
