@@ -35,7 +35,7 @@ const PROGRAMS: &[&str] = &[
     "setpriv",
 ];
 
-/// After this many seconds, gunicorn kills a worker that waits for a silent client, and MariaDB
+/// After this many seconds, gunicorn kills a worker that waits for a silent client, and the database
 /// counts the client as an error.
 const SILENCE: u64 = 5;
 
@@ -215,7 +215,7 @@ fn mariadb_data(folder: &Path) -> PathBuf {
     folder.join("mariadb")
 }
 
-/// Runs a statement over MariaDB's Unix socket.
+/// Runs a statement over the Unix socket of the database.
 fn sql(folder: &Path, statement: &str) -> Result<String, String> {
     let mut client = Command::new("mariadb");
     client.args(["--no-defaults", "--socket=socket", "--user=root", "--skip-column-names"]);
