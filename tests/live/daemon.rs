@@ -157,10 +157,12 @@ pub(crate) fn rollcall() -> Command {
     Command::new(env!("CARGO_BIN_EXE_rollcall"))
 }
 
-/// The settings of the stage's daemon.
+/// The settings of the stage's daemon. Without backoff, so that critical checks are probed each second
+/// however long the stage takes.
 pub(crate) fn settings() -> String {
     format!(
-        "check_defaults: {{ interval: 1s, timeout: 800ms, failures_before_critical: {FAILURES} }}"
+        "check_defaults: {{ interval: 1s, timeout: 800ms, failures_before_critical: {FAILURES}, \
+         max_backoff: 1 }}"
     )
 }
 
