@@ -23,6 +23,14 @@
 //! The modules below are listed by layer: each uses only those above it.
 
 #![cfg_attr(
+    feature = "kubernetes",
+    allow(
+        clippy::cognitive_complexity,
+        reason = "kube turns on a feature of `tracing` with which each line logged counts many \
+                  times; tests/run.sh also lints without it"
+    )
+)]
+#![cfg_attr(
     not(feature = "kubernetes"),
     allow(
         dead_code,

@@ -95,7 +95,7 @@ families! {
     KUBERNETES_INVALID_ANNOTATIONS = "rollcall_kubernetes_invalid_annotations" Gauge Target ["target_namespace", "target_kind", "target_name"]
         "Annotations of an object that are ignored because they are invalid; absent if it has none.";
     READINESS_GATE_PODS = "rollcall_readiness_gate_pods" Gauge Process ["state"]
-        "Pods of this node with the readiness gate: ready, unready, or critical but kept as the last ready pod of their workload (last_ready).";
+        "Pods of this node with the readiness gate: ready, unready, or critical but kept as the last ready pod of their workload.";
     READINESS_GATE_UPDATES = "rollcall_readiness_gate_updates_total" Counter Process ["result"]
         "Attempts to change the readiness gate of a pod, by result.";
 }

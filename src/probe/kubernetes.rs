@@ -63,7 +63,8 @@ impl Action {
     pub(crate) fn prepare(&self, destination: Destination) -> Result<Probe, String> {
         let spec = match self {
             Self::Http(request) => Spec::Http(request.spec().map_err(|error| error.to_string())?),
-            Self::Tcp => Spec::Tcp(tcp::Spec { close: Close::Fin, ..tcp::Spec::default() }),
+            // Closed with a reset, which servers that count aborted handshakes do not see.
+            Self::Tcp => Spec::Tcp(tcp::Spec::default()),
             Self::Grpc { service } => Spec::Grpc(grpc::Spec {
                 service: service.clone(),
                 keep_alive: false,

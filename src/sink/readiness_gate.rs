@@ -40,6 +40,9 @@ const RETRY_MILLIS: std::ops::Range<u64> = 5_000..15_000;
 /// Maximum length of a condition's message in characters.
 const MAX_MESSAGE: usize = 256;
 
+/// Writes to a pod that are remembered until the watch shows them, which it may never do.
+const MAX_ECHOES: usize = 16;
+
 /// The readiness gates of one node.
 pub(crate) struct ReadinessGate<P> {
     pub(crate) pods: P,
@@ -58,7 +61,32 @@ struct Progress {
     observed: Option<Condition>,
     /// The same, or what has been written since.
     current: Option<Condition>,
+    /// What has been written and not come back through the watch yet, oldest first.
+    echoes: Vec<Condition>,
     retry_at: Option<Instant>,
+}
+
+impl Progress {
+    /// Takes what the watch shows. The late echo of an earlier write must not undo a later one.
+    fn observe(&mut self, condition: Option<Condition>) {
+        if std::mem::replace(&mut self.observed, condition) == condition {
+            return;
+        }
+        if let Some(at) = self.echoes.iter().position(|echo| Some(*echo) == condition) {
+            self.echoes.drain(..=at);
+        } else {
+            self.echoes.clear();
+            self.current = condition;
+        }
+    }
+
+    fn wrote(&mut self, condition: Condition) {
+        self.current = Some(condition);
+        if self.echoes.len() == MAX_ECHOES {
+            self.echoes.remove(0);
+        }
+        self.echoes.push(condition);
+    }
 }
 
 impl<P: Pods> ReadinessGate<P> {
@@ -87,9 +115,7 @@ impl<P: Pods> ReadinessGate<P> {
 
     /// Brings one pod's condition in line. Returns whether nothing is left to do or to wait for.
     async fn reconcile(&self, pod: &Gated, progress: &mut Progress) -> bool {
-        if progress.observed != pod.condition {
-            (progress.observed, progress.current) = (pod.condition, pod.condition);
-        }
+        progress.observe(pod.condition);
         let (wanted, message) = match &pod.checks {
             Checks::Pending => return true,
             Checks::None => (Condition::NoChecks, "rollcall has no check for this pod".to_owned()),
@@ -171,7 +197,7 @@ impl<P: Pods> ReadinessGate<P> {
     ) -> Result<(), Error> {
         let is_transition = progress.current.map(Condition::is_true) != Some(condition.is_true());
         self.pods.set_condition(pod, condition, message, is_transition).await?;
-        progress.current = Some(condition);
+        progress.wrote(condition);
         self.metrics.gate_updates.with_label_values(&["success"]).inc();
         let (namespace, reason) = (&pod.namespace, condition.reason());
         info!(namespace, pod = pod.name, ready = condition.is_true(), reason, "Readiness gate set");

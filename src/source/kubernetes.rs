@@ -24,7 +24,8 @@ pub(crate) mod gate;
 mod pod;
 #[cfg(feature = "kubernetes")]
 mod service;
-#[cfg(all(test, feature = "kubernetes"))]
+#[cfg(test)]
+#[cfg(feature = "kubernetes")]
 mod tests;
 #[cfg(feature = "kubernetes")]
 mod watch;

@@ -94,11 +94,11 @@ mod tests {
         let local = discovered(SourceId(""), "local", "").registration;
         let mut remote = discovered(SourceId(""), "remote", "").registration;
         remote.instance.endpoint.host = "db.example".parse().unwrap();
-        let all = [local.clone(), remote];
+        let all = [local, remote];
         let sharding =
             |own: &str| Sharding { own: own.into(), members: vec!["a".into()], replicas: 1 };
         assert_eq!(share(&all, Some(&sharding("a"))), all);
-        assert_eq!(share(&all, Some(&sharding("b"))), [local.clone()]);
-        assert_eq!(share(&all, None), [local]);
+        assert_eq!(share(&all, Some(&sharding("b"))), all[..1]);
+        assert_eq!(share(&all, None), all[..1]);
     }
 }

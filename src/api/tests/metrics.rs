@@ -441,7 +441,7 @@ async fn what_a_source_has_found_carries_its_namespace_in_every_series() {
     let pod = discovered(SourceId("pods"), "a", "1").registration;
     rig.view.registry.graces().set(&pod.instance.id, &[("tcp".parse().unwrap(), Grace::PodReady)]);
     rig.view.agent.configure(vec![pod]).await;
-    rig.observe("a", Outcome::Failure(crate::model::Reason::TimeoutConnect), Answer::None);
+    rig.observe("a", Outcome::Failure(Reason::TimeoutConnect), Answer::None);
     let text = rig.get("/metrics").await.body;
     let of_service: Vec<_> = text.lines().filter(|line| line.contains("web.shop")).collect();
     assert!(of_service.len() > 20);

@@ -212,3 +212,21 @@ async fn of_pods_that_fail_together_exactly_one_stays() {
         assert!(cluster.conditions.lock().unwrap().contains(&Some(Condition::LastReadyPod)));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn late_echoes_change_nothing_but_a_foreign_write_is_undone() {
+    use Condition::{Critical, Passing, Withdrawing};
+    let cluster = Cluster::of(2, Some(Passing));
+    let (gate, mut progress) = (gate(&cluster), Progress::default());
+    publish(&gate, 0, Some(Health::Critical)).await;
+    let steps: [(Condition, &[Condition]); 4] = [
+        (Passing, &[Withdrawing, Critical]),
+        (Withdrawing, &[]),
+        (Critical, &[]),
+        (Passing, &[Withdrawing, Critical]),
+    ];
+    for (seen, writes) in steps {
+        gate.reconcile(&Gated { condition: Some(seen), ..cluster.gated(0) }, &mut progress).await;
+        assert_eq!(cluster.take_writes(), writes, "{seen:?}");
+    }
+}

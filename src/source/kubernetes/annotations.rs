@@ -18,7 +18,7 @@ use crate::{
 
 const PREFIX: &str = "rollcall.dev/";
 
-/// How blackbox_exporter's users mark Services and Ingresses.
+/// How users of Prometheus' blackbox exporter mark Services and Ingresses.
 const PROMETHEUS_PROBE: &str = "prometheus.io/probe";
 
 /// Maximum number of checks that the annotations of one object define, and that a Service or an

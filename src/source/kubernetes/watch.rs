@@ -3,7 +3,9 @@
 //! A list replaces the last one only when it is complete, so neither a lost connection nor a list
 //! that breaks off looks like a deletion.
 
-use std::{collections::BTreeMap, fmt::Debug, pin::pin, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap, error::Error as _, fmt::Debug, pin::pin, sync::Arc, time::Duration,
+};
 
 use futures_util::{Stream, StreamExt as _};
 use kube::{
@@ -50,6 +52,16 @@ impl<T> Cache<T> {
     }
 }
 
+/// An error with its innermost cause, which kube's own messages leave out.
+fn describe(error: &watcher::Error) -> String {
+    let causes = std::iter::successors(error.source(), |cause| (*cause).source());
+    let (text, cause) = (error.to_string(), causes.last().map(ToString::to_string));
+    match cause {
+        Some(cause) if !text.contains(&cause) => format!("{text}: {cause}"),
+        Some(_) | None => text,
+    }
+}
+
 /// Keeps a cache up to date.
 pub(super) struct Watch<'a, T, F> {
     pub(super) source: SourceId,
@@ -82,7 +94,7 @@ impl<T: PartialEq, F> Watch<'_, T, F> {
                 up.set(0);
                 failures.inc();
                 self.cache.send_modify(|cache| cache.has_failed = true);
-                let error = error.as_ref().map(ToString::to_string);
+                let error = error.as_ref().map(describe);
                 warn!(source, error, "Cannot follow Kubernetes; going on with the last list");
             }
             sleep(backoff.next().unwrap_or(Duration::from_secs(WATCH_SECONDS.into()))).await;
@@ -125,7 +137,9 @@ impl<T: PartialEq, F> Watch<'_, T, F> {
                     }
                     up.set(1);
                 }
-                Ok(Some(Ok(Event::Apply(object)))) => self.set(key(&object), summary(&object)),
+                Ok(Some(Ok(Event::Apply(object)))) => {
+                    self.set(key(&object), summary(&object).as_ref())
+                }
                 Ok(Some(Ok(Event::Delete(object)))) => self.set(key(&object), None),
             }
             if listing.is_none() {
@@ -138,14 +152,14 @@ impl<T: PartialEq, F> Watch<'_, T, F> {
     }
 
     /// Wakes readers only if the summary differs: most changes of an object do not matter here.
-    fn set(&self, key: String, summary: Option<Arc<T>>) {
+    fn set(&self, key: String, summary: Option<&Arc<T>>) {
         self.cache.send_if_modified(|cache| {
             let Some(objects) = &mut cache.objects else { return false };
-            let before = match &summary {
+            let before = match summary {
                 Some(summary) => objects.insert(key, Arc::clone(summary)),
                 None => objects.remove(&key),
             };
-            before != summary
+            before.as_ref() != summary
         });
     }
 }
