@@ -58,3 +58,6 @@ pub mod config;
 pub mod daemon;
 
 pub mod cli;
+
+#[cfg(test)]
+mod testing;

@@ -15,6 +15,9 @@ venv=target/live-venv
 clients=target/live-clients
 began=$SECONDS
 
+# What could not be tested here; told at the end.
+untested=()
+
 # One set of features for every cargo command, so that nothing is compiled twice.
 features=(--locked --all-features)
 
@@ -46,6 +49,8 @@ node nodejs
 npm npm
 go golang-go
 setpriv util-linux
+unshare util-linux
+ip iproute2
 strace strace
 valgrind valgrind
 mkfs.ext4 e2fsprogs
@@ -87,7 +92,14 @@ heading "documentation"
 RUSTDOCFLAGS='-D warnings' cargo doc "${features[@]}" --no-deps
 
 heading "unit and integration tests"
-cargo test "${features[@]}" --lib --bins --test it
+tests=(cargo test "${features[@]}" --lib --bins --test it)
+"${tests[@]}" --no-run
+if tests/netns.sh true; then
+    tests/netns.sh --strict "${tests[@]}" --offline
+else
+    untested+=("whatever needs a network namespace: this machine allows none")
+    "${tests[@]}"
+fi
 
 heading "planted bugs still apply"
 tests/mutants.sh --check
@@ -131,6 +143,10 @@ tests/cost.sh "${optimised[0]}"
 # A client that could not be had is told once more at the end.
 for missing in "$clients"/*.missing; do
     [[ ! -e $missing ]] || heading "NOT TESTED: client $(basename "$missing" .missing): $(<"$missing")"
+done
+
+for what in "${untested[@]}"; do
+    heading "NOT TESTED: $what"
 done
 
 heading "all tests passed"

@@ -80,6 +80,7 @@ impl Responder {
             None,
         )?;
         net::sockopt::set_socket_reuseaddr(&listener, true)?;
+        socket2::SockRef::from(&listener).bind_device(Some(b"lo"))?;
         net::bind(&listener, &std::net::SocketAddr::from(([0, 0, 0, 0], PORT)))?;
         net::listen(&listener, 65_535)?;
         let port = std::net::SocketAddr::try_from(net::getsockname(&listener)?)?.port();

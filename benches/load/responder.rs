@@ -50,6 +50,7 @@ impl Responder {
     pub(crate) fn start() -> Result<Self, Failure> {
         let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
         let socket = TcpSocket::new_v4()?;
+        socket.bind_device(Some(b"lo"))?;
         socket.bind((Ipv4Addr::UNSPECIFIED, 0).into())?;
         let listener = {
             let _inside = runtime.enter();

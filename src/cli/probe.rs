@@ -301,6 +301,9 @@ mod tests {
 
     #[tokio::test]
     async fn an_operator_may_probe_what_the_daemon_may_not() {
+        if !crate::testing::in_own_network() {
+            return;
+        }
         let (url, _tasks) = scripted("HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n").await;
         let (exit, text) = ran(&[&url.replace("127.0.0.1", "0.0.0.0")]).await;
         assert_eq!(exit, Exit::Ok, "{text}");

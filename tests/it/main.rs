@@ -15,4 +15,6 @@ mod registry;
 #[cfg(target_os = "linux")]
 mod sockets;
 mod support;
+#[path = "../../src/testing.rs"]
+mod testing;
 mod tidy;

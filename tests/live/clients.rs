@@ -140,6 +140,10 @@ pub(crate) fn alone() -> MutexGuard<'static, ()> {
 #[test]
 fn clients_of_consul_work_as_they_are() {
     let _alone = alone();
+    // The clients' own tests register checks of whatever addresses they like.
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let clients = Clients::find();
     let mut proofs = Proofs::new();
     for (statement, client, step) in STATEMENTS {

@@ -34,6 +34,8 @@ mod rig;
 mod sink;
 mod stage;
 mod targets;
+#[path = "../../src/testing.rs"]
+mod testing;
 
 use rig::Proofs;
 use stage::Stage;

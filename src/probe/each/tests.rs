@@ -185,6 +185,9 @@ async fn ask_many(count: usize) -> (Observation, usize) {
 
 #[tokio::test]
 async fn all_addresses_are_asked_or_none() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let (seen, taken) = ask_many(MAX_ASKED).await;
     assert_eq!((verdict(&seen).as_str(), taken), ("success 200", MAX_ASKED), "{seen:?}");
     let (seen, taken) = ask_many(MAX_ASKED + 1).await;
@@ -236,6 +239,9 @@ async fn an_address_that_is_silent_does_not_take_the_time_of_the_others() {
 
 #[tokio::test]
 async fn every_probe_type_asks_every_address() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let silent = Server::start(|mut stream| async move { hold(&mut stream).await }).await;
     let all = [
         Spec::Http(http::Spec::default()),

@@ -141,6 +141,9 @@ async fn the_others_are_asked_also_when_the_one_that_lists_them_is_down() {
 
 #[tokio::test]
 async fn a_member_that_advertises_its_own_machine_is_asked_where_it_is() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let members = cluster().await;
     let port = |n: usize| members[n].server.address.port();
     members[0].change(|says| {

@@ -72,17 +72,16 @@ async fn what_is_too_large_for_the_path_is_told() {
 
 #[tokio::test]
 async fn silence_is_a_failure_before_the_time_is_up() {
-    // Reserved addresses, where nobody is; without a way to anywhere that is told at once.
-    let network = Network::new(egress::Policy::unrestricted());
-    let target = icmp(json!({ "count": 2, "interval": "1ms" }), "240.0.0.1");
-    let found = network.probe(&target, Duration::from_millis(100)).await;
+    if !crate::testing::in_own_network() {
+        return;
+    }
+    // This setting belongs to the namespace.
+    std::fs::write("/proc/sys/net/ipv4/icmp_echo_ignore_all", "1").unwrap();
+    let target = icmp(json!({ "count": 2, "interval": "1ms" }), "127.0.0.1");
+    let found = Network::default().probe(&target, Duration::from_millis(100)).await;
     assert!(found.duration < Duration::from_millis(100) + SLACK, "{found:?}");
     if may_ping(&found) {
-        let verdict = verdict(&found);
-        assert!(
-            ["failure timeout_response", "failure unreachable"].contains(&&*verdict),
-            "{found:?}"
-        );
+        assert_eq!(verdict(&found), "failure timeout_response", "{found:?}");
     }
 }
 

@@ -236,6 +236,9 @@ async fn what_is_not_plain_is_given_back() {
 
 #[tokio::test]
 async fn what_cannot_begin_has_ended_at_once() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let mut plain = plain();
     let metadata = Endpoint::new("169.254.169.254".parse().unwrap(), 80);
     assert!(plain.start(Named("denied", http(json!({}), metadata)), PATIENCE).is_ok());
@@ -284,6 +287,9 @@ async fn a_panic_ends_its_own_probe_alone() {
 #[cfg(target_os = "linux")]
 #[tokio::test]
 async fn what_is_not_there_at_once_is_waited_for() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let policy = egress::Policy::new(&spec(json!({ "allow": ["0.0.0.0/8"] })));
     let mut plain = Network::new(policy).plain().unwrap().unwrap();
     let server = Server::answering(OK).await;

@@ -78,6 +78,9 @@ async fn a_name_that_does_not_exist_is_a_dns_failure() {
 
 #[tokio::test]
 async fn a_connection_comes_from_the_address_that_is_asked_for() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let endpoint =
         Endpoint::new("127.0.0.1".parse().unwrap(), listener.local_addr().unwrap().port());

@@ -1,4 +1,7 @@
 //! Spellings of addresses, all the way to the socket.
+//!
+//! If the policy failed, these tests would contact what they name. Those that name more than loopback
+//! therefore run in a network namespace of their own.
 
 use std::{net::Ipv4Addr, sync::Arc, time::Duration};
 
@@ -8,7 +11,7 @@ use super::*;
 use crate::{
     model::Observation,
     probe::{
-        Endpoint, Network, Probe, Prober, Spec, Target, grpc, http, parse_url, tcp,
+        Endpoint, Host, Network, Probe, Prober, Spec, Target, grpc, http, parse_url, tcp,
         testing::{PATIENCE, Server, dns::Resolver, spec, target, target_dialing, verdict},
     },
 };
@@ -189,8 +192,27 @@ async fn by_redirect(policy: &Policy, location: &str) -> (String, String) {
     (verdict(&seen), seen.detail.unwrap_or_default().into())
 }
 
+/// Opens no socket, so it also runs where there are no namespaces.
+#[test]
+fn every_spelling_is_read_as_an_address_that_is_denied() {
+    let made: Vec<_> = KINDS.into_iter().flat_map(spellings).collect();
+    let mut read = 0;
+    for host in DENIED.iter().copied().chain(made.iter().map(String::as_str)) {
+        let by_url = parse_url(&format!("http://{host}/")).ok().map(|(_, endpoint)| endpoint.host);
+        for parsed in host.parse::<Host>().into_iter().chain(by_url) {
+            let Host::Ip(ip) = parsed else { panic!("{host} is taken for a name") };
+            assert!(Policy::default().vet(ip).is_err(), "{host}");
+            read += 1;
+        }
+    }
+    assert!(read >= 240, "{read}");
+}
+
 #[tokio::test]
 async fn no_spelling_leads_to_what_is_denied_from_the_start() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let made: Vec<_> = KINDS.into_iter().flat_map(spellings).collect();
     assert!(DENIED.len() + made.len() >= 240);
     let policy = Policy::default();
@@ -207,6 +229,9 @@ async fn no_spelling_leads_to_what_is_denied_from_the_start() {
 
 #[tokio::test]
 async fn no_spelling_leads_to_a_listener_that_is_denied() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let tripwire = Server::answering("HTTP/1.1 200 OK\r\n\r\n").await;
     let port = tripwire.address.port();
     let reaching = ["0.0.0.0", "[::ffff:0.0.0.0]", "[::]", "0"];
@@ -227,6 +252,9 @@ async fn no_spelling_leads_to_a_listener_that_is_denied() {
 
 #[tokio::test]
 async fn a_redirect_to_a_denied_address_contacts_nobody() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let tripwire = Server::answering("HTTP/1.1 200 OK\r\n\r\n").await;
     let port = tripwire.address.port();
     // Redirects start at 127.0.0.1, and all of the network but that is denied.
@@ -261,6 +289,9 @@ async fn a_name_is_judged_by_what_it_resolves_to() {
 
 #[tokio::test]
 async fn no_answer_of_a_resolver_leads_to_what_is_denied() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let tripwire = Server::answering("HTTP/1.1 200 OK\r\n\r\n").await;
     let kinds = KINDS.into_iter().chain([Ipv4Addr::LOCALHOST, Ipv4Addr::UNSPECIFIED]);
     let made = kinds.flat_map(|ip| [vec![ip.to_string()], spellings(ip)].concat());

@@ -76,6 +76,9 @@ async fn the_address_that_was_judged_is_the_one_that_is_used() {
 
 #[tokio::test]
 async fn of_many_addresses_those_that_are_denied_are_left_out() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let (server, tripwire) = open_and_denied().await;
     let port = server.address.port();
     let all: &[&[&str]] = &[
@@ -353,6 +356,9 @@ async fn only_what_our_address_can_reach_is_asked_for() {
 
 #[tokio::test]
 async fn a_datagram_goes_to_an_address_that_this_host_has_a_way_to() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     // The kernel refuses broadcasts at once.
     let resolver = Resolver::knowing(&["255.255.255.255", "127.0.0.1"]).await;
     let endpoint = Endpoint::new("dns.example".parse().unwrap(), resolver.address.port());
