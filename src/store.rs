@@ -24,6 +24,7 @@ use std::{
 use tokio::sync::{broadcast, oneshot, watch};
 
 mod counts;
+mod delay;
 mod history;
 mod journal;
 pub mod kv;
@@ -53,7 +54,7 @@ pub use self::{
     topic::{Listener, Topic},
     tx::Tx,
 };
-use crate::clock;
+use crate::clock::Anchor;
 
 /// The lowest index of a new store, as in Consul.
 const FIRST_INDEX: Index = 10;
@@ -238,6 +239,7 @@ impl Store {
     ) -> Result<(Arc<Self>, Keeper), OpenError> {
         // Some clients treat very small indexes as if there were none.
         tables.index = tables.index.max(FIRST_INDEX);
+        tables.resume_delays(Anchor::read());
         let store = Arc::new(Self::of(tables, true));
         store.counts.log_is(log.bytes_since_snapshot());
         let (queue, weak) = (Arc::clone(&store.queue), Arc::downgrade(&store));
@@ -307,7 +309,7 @@ impl Store {
         change: impl FnOnce(&mut Tx<'_>) -> Result<T, E>,
     ) -> Result<(T, Outcome), (E, Seen)> {
         let mut tables = self.tables.write().unwrap_or_else(PoisonError::into_inner);
-        let mut tx = Tx::new(&mut tables, clock::now());
+        let mut tx = Tx::new(&mut tables, Anchor::read());
         match change(&mut tx) {
             #[cfg(test)]
             Ok(_) if self.is_failing.load(std::sync::atomic::Ordering::Relaxed) => {

@@ -27,6 +27,10 @@ const ALIASES: &[(&str, &str)] = &[
     ("DeregisterCriticalServiceAfterDuration", "DeregisterCriticalServiceAfter"),
 ];
 
+/// `serde_json::Value` would parse the value of this key as JSON of its own, with a new allowance of
+/// depth each time.
+const RESERVED: &str = "$serde_json::private::RawValue";
+
 /// A body that cannot be decoded.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DecodeError {
@@ -119,6 +123,9 @@ impl<'de> Deserializer<'de> for De<'_> {
             Node::Fraction(value) => visitor.visit_f64(*value),
             Node::Text(text) => visitor.visit_str(text),
             Node::List(items) => visitor.visit_seq(Items { all: items.iter(), next: 0 }),
+            Node::Object(members) if members.iter().any(|(key, _)| key == RESERVED) => {
+                Err(DecodeError::custom(format_args!("the key {RESERVED:?} is reserved")))
+            }
             Node::Object(members) => visitor.visit_map(Entries::of_map(members)),
         }
     }

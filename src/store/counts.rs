@@ -29,7 +29,7 @@ pub struct Totals {
     pub changes: u64,
     /// Successful commits, each with one sync.
     pub commits: Commits,
-    /// Commits that failed.
+    /// Commits that failed, and checks between commits that did not find the files.
     pub failures: u64,
     /// Snapshots written.
     pub snapshots: u64,

@@ -13,7 +13,7 @@ use std::{
 };
 
 use tokio::{sync::oneshot, time::Instant};
-use tracing::{debug, error};
+use tracing::{debug, error, info, warn};
 
 use super::{
     Delta, Store, Unwritten,
@@ -43,6 +43,9 @@ const GATHER: Duration = Duration::from_micros(500);
 
 /// Most bytes of the encoding buffer that are kept for the next change.
 const MAX_ROOM: usize = 1 << 20;
+
+/// How often the thread looks whether its files are still there while nothing is written.
+const IDLE: Duration = Duration::from_secs(5);
 
 /// A change waiting to be written.
 #[derive(Debug)]
@@ -125,7 +128,8 @@ impl Queue {
         self.lock().fill(batch);
     }
 
-    /// Waits for changes and takes them. Returns `false` if there will be no more.
+    /// Waits for changes and takes them; none if [`IDLE`] passes first. Returns `false` if there will
+    /// be no more.
     fn wait(&self, into: &mut Vec<Entry>) -> bool {
         let mut waiting = self.lock();
         loop {
@@ -137,7 +141,14 @@ impl Queue {
                 return false;
             }
             waiting.is_idle = true;
-            waiting = self.called.wait(waiting).unwrap_or_else(PoisonError::into_inner);
+            let woken = self.called.wait_timeout(waiting, IDLE);
+            let (guard, timeout) = woken.unwrap_or_else(PoisonError::into_inner);
+            waiting = guard;
+            if timeout.timed_out() {
+                waiting.is_idle = false;
+                waiting.fill(into);
+                return true;
+            }
         }
     }
 
@@ -151,7 +162,12 @@ pub(super) fn run((store, queue): (&Weak<Store>, &Queue), mut log: Log, least: u
     let mut snapshot: Option<Snapshot> = None;
     let mut snapshot_after = least;
     let mut batch = Batch::default();
+    let mut is_in_place = true;
     while queue.wait(&mut batch.entries) {
+        if batch.entries.is_empty() {
+            is_in_place = look_for_files(store, &log, is_in_place);
+            continue;
+        }
         if !batch.gather.is_zero() && batch.entries.len() < BATCH {
             thread::sleep(batch.gather);
             queue.fill(&mut batch.entries);
@@ -187,6 +203,34 @@ pub(super) fn run((store, queue): (&Weak<Store>, &Queue), mut log: Log, least: u
     if let Some(snapshot) = snapshot {
         // A failure has been logged already.
         drop(snapshot.join());
+    }
+    close(log);
+}
+
+/// Whether the files of the log are in place. Logs it when that changes, and counts a failure every
+/// time they are not, which raises the alert.
+fn look_for_files(store: &Weak<Store>, log: &Log, were_in_place: bool) -> bool {
+    let Err(error) = log.ensure_in_place() else {
+        if !were_in_place {
+            info!("The registry's files are back");
+        }
+        return true;
+    };
+    if let Some(store) = store.upgrade() {
+        store.counts.failed();
+    }
+    if were_in_place {
+        error!(error = with_causes(&error), "The registry's files are gone");
+    }
+    false
+}
+
+fn close(log: Log) {
+    if let Err(error) = log.close() {
+        warn!(
+            error = with_causes(&error),
+            "Cannot record the shutdown; the next start may not notice if the log has lost changes"
+        );
     }
 }
 

@@ -10,7 +10,8 @@
 //!   damage; wrong data is never returned. Some damage cannot be told from an unfinished write,
 //!   though: a file cut off, or zeroed, exactly from the end of a batch on; zeros in place of the
 //!   very last bytes; and, if the last batch contains a whole sector of zeros, any damage to that
-//!   batch.
+//!   batch. Such damage is recognised only in batches from before the log was last closed.
+//! - Nothing is committed to files that have been removed, moved or replaced since they were opened.
 //! - A segment is filled with zeros after the committed part. Most syncs then only write data,
 //!   without allocating blocks or changing the file size, which saves a third of their time on
 //!   ext4.
@@ -22,7 +23,7 @@
 use std::{
     fs::{self, DirBuilder, File},
     io,
-    os::unix::fs::DirBuilderExt as _,
+    os::unix::fs::{DirBuilderExt as _, MetadataExt as _},
     path::{Path, PathBuf},
     sync::{
         Arc,
@@ -30,6 +31,7 @@ use std::{
     },
 };
 
+mod closed;
 mod disk;
 mod frame;
 mod replay;
@@ -183,6 +185,30 @@ impl Directory {
             Err(fs::TryLockError::Error(source)) => Err(Error::io("lock", path)(source)),
         }
     }
+
+    /// Fails unless its path still leads to it.
+    fn ensure_in_place(&self) -> Result<(), Error> {
+        ensure_in_place(&self.path, Some(&self.handle), 0)
+    }
+}
+
+/// Fails unless a path leads to a file with at least so many bytes: to the open one, if given.
+fn ensure_in_place(path: &Path, open: Option<&File>, length: u64) -> Result<(), Error> {
+    const GONE: &str = "it was removed, moved, replaced or cut short while rollcall was running, \
+        and no change can be stored; move it back, or stop rollcall and restore the data directory \
+        from a backup (a restart forgets whatever is not on disk, so first save what you need \
+        through the API)";
+    let identity = |file: &fs::Metadata| (file.dev(), file.ino());
+    let compare = || -> io::Result<()> {
+        let open = open.map(File::metadata).transpose()?;
+        let is_same = |found: &fs::Metadata| open.iter().all(|it| identity(it) == identity(found));
+        match fs::metadata(path) {
+            Ok(found) if is_same(&found) && found.len() >= length => Ok(()),
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+            Ok(_) | Err(_) => Err(io::Error::new(io::ErrorKind::NotFound, GONE)),
+        }
+    };
+    compare().map_err(|source| Error::io("find", path)(source))
 }
 
 /// A log open for writing.
@@ -263,9 +289,26 @@ impl Log {
         if self.frame.is_empty() {
             return Ok(());
         }
-        let written = self.write();
+        let written = self.ensure_in_place().and_then(|()| self.write());
         self.frame.clear();
         written
+    }
+
+    /// Fails if the next start would not find the last segment. Writes to an open file succeed even
+    /// after it has been deleted.
+    pub(in crate::store) fn ensure_in_place(&self) -> Result<(), Error> {
+        let segment = ensure_in_place(&self.path(), self.file.as_ref(), self.length);
+        if segment.is_err() || self.file.is_none() {
+            self.directory.ensure_in_place()?;
+        }
+        segment
+    }
+
+    /// Closes the log and records how far it reaches, so that opening it fails if it has lost any of
+    /// its batches.
+    pub(in crate::store) fn close(self) -> Result<(), Error> {
+        self.directory.ensure_in_place()?;
+        closed::write(&self.directory, self.header.sequence, self.length, self.number)
     }
 
     fn write(&mut self) -> Result<(), Error> {
@@ -346,6 +389,7 @@ impl Log {
     /// writer before starting the next.
     pub fn begin_snapshot(&mut self) -> Result<SnapshotWriter, Error> {
         self.commit()?;
+        self.ensure_in_place()?;
         if self.file.is_none() || self.length > HEADER {
             self.start_segment()?;
         }

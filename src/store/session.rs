@@ -5,13 +5,10 @@ use std::{sync::Arc, time::Duration};
 use arcstr::ArcStr;
 
 use super::{
-    row::{Behavior, Health, Key, Note, Pair, Session},
+    row::{Behavior, Health, Key, Pair, Session},
     tx::Tx,
 };
-use crate::{clock::Timestamp, duration::Period};
-
-/// The kind of notes that hold the time until which a key cannot be acquired.
-const DELAY: &str = "delay/";
+use crate::duration::Period;
 
 /// The longest lock delay, as in Consul. Longer ones are reduced to it.
 pub const MAX_DELAY: Duration = Duration::from_secs(60);
@@ -87,11 +84,9 @@ impl Tx<'_> {
     pub fn end_session(&mut self, session: &Session) {
         let held: Vec<Arc<Pair>> = self.held_by(&session.id).cloned().collect();
         let delay = Duration::from_nanos(session.lock_delay).min(MAX_DELAY);
-        let until = self.now().after(delay).millis();
         for pair in held {
             if !delay.is_zero() {
-                let name = format!("{DELAY}{}", pair.key).into();
-                self.put(Note { name, text: until.to_string().into(), ..Note::default() });
+                self.delay(&pair.key, delay);
             }
             match session.behavior {
                 Behavior::Release => {
@@ -103,32 +98,4 @@ impl Tx<'_> {
         }
         self.delete(Key::Session(session.id.clone()));
     }
-
-    /// The time until which a key cannot be acquired, if a lock delay is in effect.
-    pub fn delayed_until(&self, key: &str) -> Option<Timestamp> {
-        let until = until(self.note(&format!("{DELAY}{key}"))?);
-        let latest = latest(self.now());
-        (until > self.now() && until <= latest).then_some(until)
-    }
-
-    /// Removes lock delays that have passed.
-    pub fn sweep_delays(&mut self) {
-        let now = self.now();
-        let latest = latest(now);
-        let passed = self.notes(DELAY).filter(|note| until(note) <= now || until(note) > latest);
-        let passed: Vec<_> = passed.map(|note| note.name.clone()).collect();
-        for name in passed {
-            self.delete(Key::Note(name));
-        }
-    }
-}
-
-/// A lock delay that ends later than this was made before the clock was set back by minutes or more, and
-/// is over. Smaller steps only prolong it.
-fn latest(now: Timestamp) -> Timestamp {
-    now.after(2 * MAX_DELAY)
-}
-
-fn until(note: &Note) -> Timestamp {
-    Timestamp::from_millis(note.text.parse().unwrap_or(0))
 }

@@ -71,6 +71,7 @@ pub struct Tables {
     pub(super) index: Index,
     /// How often changes have been rolled back.
     pub(super) reverts: u64,
+    pub(super) delays: super::delay::Deadlines,
     nodes: BTreeMap<ArcStr, NodeEntry>,
     instances: Instances,
     groups: BTreeMap<ArcStr, Group>,

@@ -3,6 +3,7 @@
 mod counts;
 mod durable;
 mod kv;
+mod loss;
 mod packed;
 mod session;
 mod stamps;

@@ -2,19 +2,22 @@
 
 use std::{mem, ops::Deref, sync::Arc};
 
+use tokio::time::Instant;
+
 use super::{
     Delta,
+    delay::Deadlines,
     row::{Health, Index, Key, Row, Session, Stamp},
     tables::{Change, CheckRef, Tables, Trace},
     topic::Topic,
 };
-use crate::clock::Timestamp;
+use crate::clock::{Anchor, Timestamp};
 
 /// A transaction in progress. Reads see what it has written so far.
 #[derive(Debug)]
 pub struct Tx<'a> {
     tables: &'a mut Tables,
-    now: Timestamp,
+    now: Anchor,
     changes: Vec<Change>,
     trace: Trace,
 }
@@ -35,7 +38,7 @@ impl Deref for Tx<'_> {
 }
 
 impl<'a> Tx<'a> {
-    pub(super) fn new(tables: &'a mut Tables, now: Timestamp) -> Self {
+    pub(super) fn new(tables: &'a mut Tables, now: Anchor) -> Self {
         let trace = Trace::of(tables);
         Self { tables, now, changes: Vec::new(), trace }
     }
@@ -47,7 +50,16 @@ impl<'a> Tx<'a> {
 
     /// The time of the transaction.
     pub const fn now(&self) -> Timestamp {
-        self.now
+        self.now.wall()
+    }
+
+    /// The time of the transaction by the monotonic clock.
+    pub(super) const fn instant(&self) -> Instant {
+        self.now.instant()
+    }
+
+    pub(super) const fn deadlines(&mut self) -> &mut Deadlines {
+        &mut self.tables.delays
     }
 
     /// Writes a row, replacing the one with the same key. If they differ only in their stamps,

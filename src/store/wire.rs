@@ -11,6 +11,8 @@ use super::{
     tables::{Change, Mark},
 };
 
+pub(super) mod verbatim;
+
 /// One step of a change. Borrows its contents when writing.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Step<R = Row, K = Key, M = Mark> {
@@ -90,7 +92,13 @@ fn write<'a>(bytes: &mut Vec<u8>, steps: impl Iterator<Item = Lent<'a>>) {
 pub(super) fn decode(bytes: &[u8]) -> serde_json::Result<Vec<Step>> {
     // Checked once as a whole, rather than each string by itself.
     let text = str::from_utf8(bytes).map_err(serde::de::Error::custom)?;
-    serde_json::from_str(text)
+    let mut reader = serde_json::Deserializer::from_str(text);
+    // Requests and files are limited in depth where they come in. A row wraps their JSON in further
+    // levels, so the same limit here would refuse what a write has accepted.
+    reader.disable_recursion_limit();
+    let steps = Vec::deserialize(&mut reader)?;
+    reader.end()?;
+    Ok(steps)
 }
 
 /// Bytes as base64.

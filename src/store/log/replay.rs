@@ -12,7 +12,7 @@ use std::{
 use tracing::error;
 
 use super::{
-    Directory, Entry, Error,
+    Directory, Entry, Error, closed,
     frame::{Fault, Reader},
     segment::{self, Found, HEADER, Header, Kind, Listed},
     snapshot,
@@ -49,6 +49,7 @@ struct Plan {
 /// Replays the log in a directory and prepares it for writing.
 pub(super) fn replay(directory: &Directory, replay: Replay<'_>) -> Result<Tail, Error> {
     let Some(plan) = plan(directory)? else {
+        closed::ensure_reached(directory, 0)?;
         remove_unfinished(directory)?;
         return Ok(Tail {
             header: FIRST,
@@ -72,6 +73,7 @@ pub(super) fn replay(directory: &Directory, replay: Replay<'_>) -> Result<Tail, 
         replayed += read.end - HEADER;
     }
     let Some(last) = plan.segments.last() else { return Err(missing(directory, 1)) };
+    closed::ensure_reached(directory, read.number)?;
     let file = repair(directory, last, &read)?;
     remove_unfinished(directory)?;
     Ok(Tail {

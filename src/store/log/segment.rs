@@ -32,6 +32,8 @@ pub(super) enum Kind {
     Segment,
     /// A complete state.
     Snapshot,
+    /// How far the log reached when it was last closed. There is only one.
+    Closed,
 }
 
 impl Kind {
@@ -39,6 +41,7 @@ impl Kind {
         match self {
             Self::Segment => b"rollcseg",
             Self::Snapshot => b"rollcsnp",
+            Self::Closed => b"rollccls",
         }
     }
 
@@ -46,12 +49,16 @@ impl Kind {
         match self {
             Self::Segment => "segment-",
             Self::Snapshot => "snapshot-",
+            Self::Closed => "closed",
         }
     }
 
     /// The name of the file with this sequence number.
     pub(super) fn name(self, sequence: u64) -> String {
-        format!("{}{sequence:020}", self.prefix())
+        match self {
+            Self::Segment | Self::Snapshot => format!("{}{sequence:020}", self.prefix()),
+            Self::Closed => self.prefix().to_owned(),
+        }
     }
 
     fn sequence(self, name: &str) -> Option<u64> {
@@ -88,7 +95,7 @@ impl Header {
         bytes
     }
 
-    fn decode(kind: Kind, path: &Path, bytes: &[u8]) -> Result<Self, Error> {
+    pub(super) fn decode(kind: Kind, path: &Path, bytes: &[u8]) -> Result<Self, Error> {
         let damaged = |what| Err(Error::Damaged { path: path.to_owned(), offset: 0, what });
         if !bytes.starts_with(kind.magic()) || bytes.len() <= CHECKED {
             return damaged("the header is not that of a rollcall file");
@@ -194,8 +201,8 @@ pub(super) fn find(directory: &Path, kind: Kind) -> Result<Vec<Listed>, Error> {
     Ok(list(directory, kind)?.into_iter().map(read).collect())
 }
 
-/// Creates a segment durably. A file with the same name is replaced; it never held an acknowledged
-/// batch.
+/// Creates a file with this header durably. A file with the same name is replaced; it never held an
+/// acknowledged batch.
 pub(super) fn create(directory: &Directory, header: &Header) -> Result<File, Error> {
     let name = header.kind.name(header.sequence);
     let unfinished = directory.path.join(format!("{name}{UNFINISHED}"));

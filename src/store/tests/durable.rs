@@ -90,7 +90,7 @@ fn pair(key: &str, value: &str) -> Pair {
     Pair { key: key.into(), value: value.as_bytes().into(), ..Pair::default() }
 }
 
-async fn set(store: &Store, key: &str, value: &str) -> Result<(), Unwritten> {
+pub(super) async fn set(store: &Store, key: &str, value: &str) -> Result<(), Unwritten> {
     let written = store.write(|tx| {
         tx.put(pair(key, value));
         Ok(())
@@ -98,7 +98,7 @@ async fn set(store: &Store, key: &str, value: &str) -> Result<(), Unwritten> {
     written.await
 }
 
-fn value(store: &Store, key: &str) -> Option<String> {
+pub(super) fn value(store: &Store, key: &str) -> Option<String> {
     let tables = store.read();
     tables.pair(key).map(|pair| String::from_utf8_lossy(&pair.value).into_owned())
 }

@@ -12,7 +12,7 @@ use tokio::runtime::Runtime;
 
 use super::durable::{Shaky, leave, open};
 use crate::{
-    clock::Timestamp,
+    clock::Anchor,
     store::{
         Key, Tables, Topic, Tx, Unwritten,
         kv::{Entry, InvalidSession},
@@ -218,7 +218,7 @@ proptest! {
     #[test]
     fn the_store_does_as_the_model_does(ops in vec(op(), 1..40)) {
         let mut tables = Tables::default();
-        let now = Timestamp::from_seconds(100);
+        let now = Anchor::read();
         let mut tx = Tx::new(&mut tables, now);
         tx.put(Node { name: "n".into(), ..Node::default() });
         tx.finish();
@@ -282,11 +282,11 @@ proptest! {
 #[test]
 fn of_a_long_key_only_its_deletion_is_remembered() {
     let mut tables = Tables::default();
-    let mut tx = Tx::new(&mut tables, Timestamp::from_seconds(0));
+    let mut tx = Tx::new(&mut tables, Anchor::read());
     let key: ArcStr = "x".repeat(2000).into();
     tx.set(Entry { key: key.clone(), value: Arc::new([1]), flags: 0 });
     tx.finish();
-    let mut tx = Tx::new(&mut tables, Timestamp::from_seconds(0));
+    let mut tx = Tx::new(&mut tables, Anchor::read());
     tx.delete(Key::Pair(key.clone()));
     tx.finish();
     assert_eq!(tables.index_of(&[Topic::Pair(key)]), 2);

@@ -1,9 +1,14 @@
 //! Sessions and the locks that hang on them, at moments the tests choose.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, LazyLock},
+    time::Duration,
+};
+
+use tokio::time::Instant;
 
 use crate::{
-    clock::Timestamp,
+    clock::{Anchor, Timestamp},
     store::{
         Key, Tables, Tx,
         kv::Entry,
@@ -14,7 +19,9 @@ use crate::{
 
 /// Makes a change at a second of the epoch.
 fn at<T>(tables: &mut Tables, second: i64, change: impl FnOnce(&mut Tx<'_>) -> T) -> T {
-    let mut tx = Tx::new(tables, Timestamp::from_seconds(second));
+    static EPOCH: LazyLock<Instant> = LazyLock::new(Instant::now);
+    let instant = *EPOCH + Duration::from_secs(second.try_into().unwrap());
+    let mut tx = Tx::new(tables, Anchor::new(instant, Timestamp::from_seconds(second)));
     let value = change(&mut tx);
     tx.finish();
     value
@@ -163,21 +170,4 @@ fn a_session_ends_with_what_it_is_bound_to_in_the_same_change() {
             assert_eq!(left, expected);
         }
     }
-}
-
-#[test]
-fn a_clock_that_is_set_back_prolongs_no_delay() {
-    let mut tables = with_node();
-    at(&mut tables, 10_000, |tx| {
-        tx.create_session(session("a", Duration::from_secs(15))).unwrap();
-        tx.create_session(session("b", Duration::ZERO)).unwrap();
-        assert_eq!(tx.acquire(entry("k"), "a"), Ok(true));
-        tx.destroy_session("a");
-    });
-    assert_eq!(at(&mut tables, 9990, |tx| tx.acquire(entry("k"), "b")), Ok(false));
-    assert_eq!(at(&mut tables, 6400, |tx| tx.acquire(entry("k"), "b")), Ok(true));
-    at(&mut tables, 6400, |tx| {
-        tx.sweep_delays();
-    });
-    assert_eq!(tables.notes("").count(), 0);
 }
