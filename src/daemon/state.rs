@@ -50,7 +50,18 @@ fn pause_after(results: usize, last: Duration) -> Duration {
 /// Otherwise it is needed only when checks are scheduled, and would delay the start.
 pub(super) async fn needed_at_once(store: &Store, directory: &Path) -> Result<Snapshot, Fault> {
     let is_empty = store.read().nodes().next().is_none();
-    if is_empty { load(directory).await } else { Ok(Snapshot::default()) }
+    if !is_empty {
+        return Ok(Snapshot::default());
+    }
+    if Snapshot::exists(directory) {
+        warn!(
+            data_dir = %directory.display(),
+            "The registry is empty, although this data directory has been used before: \
+             registrations, keys and sessions are lost; if that is not intended, stop rollcall and \
+             restore the directory from a backup"
+        );
+    }
+    load(directory).await
 }
 
 /// Loads the saved state from a data directory. Damaged state must not keep the daemon from

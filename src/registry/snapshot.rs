@@ -159,15 +159,22 @@ impl Snapshot {
         for (key, known) in checks {
             let hash = key.stable_hash();
             let is_complete = self.is_complete || self.complete.contains(&hash);
+            // A check in maintenance has had that status since the maintenance began, whatever
+            // results were lost. Only this source knows when that was.
+            let keeps_since = !is_complete && self.maintenance.of(&key.instance) == Maintenance::On;
             let Some(known) = known else {
-                let saved = self.checks.remove(&key);
-                // Results that say nothing about the target are no state, but explain why.
-                if let Some(facts) = saved.filter(|facts| is_complete && !facts.is_judged()) {
-                    *self.checks.entry(hash) = facts;
+                match self.checks.remove(&key).filter(|facts| !facts.is_judged()) {
+                    // Results that say nothing about the target are no state, but explain why.
+                    Some(facts) if is_complete => *self.checks.entry(hash) = facts,
+                    Some(facts) if keeps_since => self.checks.entry(hash).changed = facts.changed,
+                    Some(_) | None => {}
                 }
                 continue;
             };
-            adapt(self.checks.entry(hash), known, is_complete);
+            let facts = self.checks.entry(hash);
+            let since = facts.changed.filter(|_| keeps_since);
+            adapt(facts, known, is_complete);
+            facts.changed = since.or(facts.changed);
         }
     }
 
@@ -230,6 +237,11 @@ impl Snapshot {
                 Err(Error::Damaged { path, aside, source })
             }
         }
+    }
+
+    /// Whether a state has been saved in a data directory.
+    pub(crate) fn exists(directory: &Path) -> bool {
+        directory.join(FILE).exists()
     }
 
     /// Fails if the state in a data directory cannot be opened. That there is none is fine.
@@ -344,4 +356,35 @@ pub(super) fn save(
     file.sync_all().map_err(failed("sync"))?;
     fs::rename(&beside, &path).map_err(failed("rename"))?;
     fs::File::open(directory).and_then(|dir| dir.sync_all()).map_err(failed("sync"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reboot_does_not_change_since_when_a_check_is_in_maintenance() {
+        let key = CheckKey { instance: "web-1".parse().unwrap(), check: "http".parse().unwrap() };
+        let [began, judged] = [100, 200].map(|second| Some(Timestamp::from_seconds(second)));
+        let published = Known {
+            verdict: Verdict::Critical,
+            since: judged,
+            streak: None,
+            output: None,
+            is_reported: false,
+            is_held: false,
+        };
+        for (is_out, known, since) in [
+            (true, None, began),
+            (true, Some(published.clone()), began),
+            (false, None, None),
+            (false, Some(published), judged),
+        ] {
+            let mut saved = Snapshot { is_complete: false, ..Snapshot::default() };
+            saved.maintenance.set(&key.instance, is_out.then(|| "disk".into()));
+            saved.checks.entry(key.stable_hash()).changed = began;
+            saved.correct([(key.clone(), known)]);
+            assert_eq!(saved.checks.entry(key.stable_hash()).changed, since, "{is_out}");
+        }
+    }
 }
