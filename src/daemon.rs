@@ -38,6 +38,7 @@ mod systemd;
 use self::core::{Core, Ordered};
 pub use reload::Reloader;
 use signal::Stop;
+pub(crate) use signal::hang_up;
 use state::Saver;
 use stops::Stops;
 
@@ -138,7 +139,7 @@ impl Daemon {
         Ok(Self {
             data: DataDir::open(&config.data_dir)?,
             stop: Stop::listen().map_err(BindError::Signals)?,
-            hang_up: signal::hang_up().map_err(BindError::Signals)?,
+            hang_up: hang_up().map_err(BindError::Signals)?,
             http: listen("the HTTP API", config.listen.http).await?,
             grpc: listen("gRPC", config.listen.grpc).await?,
             dns: dns::Sockets::bind(config.listen.dns).await?,

@@ -2,7 +2,8 @@
 //!
 //! Lines go to standard error through a bounded queue and a dedicated thread, so logging never
 //! blocks; when the queue is full, lines are dropped. The filter can be changed while the daemon
-//! runs. Panics are logged like any other event. The log can also be streamed ([`Streams`]).
+//! runs; no filter hides a panic or the error that stops the daemon.
+//! The log can also be streamed ([`Streams`]).
 
 use std::{
     io,
@@ -17,7 +18,7 @@ use tracing::error;
 use tracing_appender::non_blocking::{NonBlocking, NonBlockingBuilder, WorkerGuard};
 use tracing_subscriber::{
     EnvFilter, Layer, Registry,
-    filter::ParseError,
+    filter::{FilterExt as _, LevelFilter, ParseError, filter_fn},
     fmt::MakeWriter,
     layer::SubscriberExt as _,
     reload,
@@ -36,8 +37,9 @@ pub use stream::{Form, Listener, Streams};
 pub struct Config {
     /// The format of the lines: `auto` writes text to a terminal and JSON anywhere else.
     pub format: Format,
-    /// What is logged: a level (`error`, `warn`, `info`, `debug`, `trace`) or a list of
-    /// `module=level`, as in tracing's `EnvFilter`.
+    /// What is logged: a level (`off`, `error`, `warn` or `warning`, `info`, `debug`, `trace`) or a
+    /// list of `module=level`, as in tracing's `EnvFilter`. Modules that a list does not cover log
+    /// errors. An error that stops the daemon is always logged.
     pub filter: String,
 }
 
@@ -84,6 +86,9 @@ pub enum Error {
 /// Maximum number of lines waiting to be written; further ones are dropped.
 const QUEUE: usize = 10_000;
 
+/// The name of events that no filter hides: `error!(name: FATAL, ...)`.
+pub(crate) const FATAL: &str = "fatal";
+
 /// Changes the log's filter at runtime, and gives access to its streams.
 #[derive(Debug, Clone)]
 pub struct Handle {
@@ -99,7 +104,18 @@ pub struct Flush {
 
 /// Checks a filter without setting anything up.
 pub fn parse_filter(filter: &str) -> Result<EnvFilter, Error> {
-    EnvFilter::try_new(filter).map_err(|source| Error::Filter { filter: filter.to_owned(), source })
+    read_filter(filter).map_err(|source| Error::Filter { filter: filter.to_owned(), source })
+}
+
+/// Reads a filter. `EnvFilter` takes any unknown word for the name of a module, and logs nothing of
+/// other modules; here they log errors unless the filter says otherwise, and `warning` is a level.
+pub(crate) fn read_filter(filter: &str) -> Result<EnvFilter, ParseError> {
+    let directives = filter.split(',').map(str::trim).map(|directive| {
+        let (scope, level) = directive.split_at(directive.rfind('=').map_or(0, |at| at + 1));
+        let level = if level.eq_ignore_ascii_case("warning") { "warn" } else { level };
+        format!(",{scope}{level}")
+    });
+    EnvFilter::try_new(format!("error{}", directives.collect::<String>()))
 }
 
 /// Sets up the log of this process. Lines are written as long as the returned [`Flush`] is held.
@@ -111,8 +127,9 @@ pub fn init(config: &Config) -> Result<(Handle, Flush), Error> {
         .thread_name("log")
         .finish(io::stderr());
     let streams = Streams::default();
+    let fatal = filter_fn(|event| event.name() == FATAL).with_max_level_hint(LevelFilter::ERROR);
     let layers = vec![
-        written(config.format, writer).with_filter(filter).boxed(),
+        written(config.format, writer).with_filter(filter.or(fatal)).boxed(),
         streams.layer(Form::Text),
         streams.layer(Form::Json),
     ];
@@ -122,7 +139,7 @@ pub fn init(config: &Config) -> Result<(Handle, Flush), Error> {
         let payload = panic.payload();
         let said = payload.downcast_ref::<String>().map(String::as_str);
         let said = said.or_else(|| payload.downcast_ref::<&str>().copied());
-        error!(place, said, "Panic");
+        error!(name: FATAL, place, said, "Panic");
     }));
     Ok((Handle { filter: handle, streams }, Flush { _worker: worker }))
 }
@@ -190,5 +207,21 @@ mod tests {
         assert!(parse_filter("info,rollcall::probe=debug").is_ok());
         let error = parse_filter("rollcall=loud").unwrap_err();
         assert_eq!(error.to_string(), "invalid log filter \"rollcall=loud\"");
+    }
+
+    #[test]
+    fn warning_is_a_level_and_errors_are_logged_unless_they_are_turned_off() {
+        for (filter, meant) in [
+            ("warning", "warn"),
+            ("WARNING", "warn"),
+            ("info, rollcall::probe=Warning", "rollcall::probe=warn,info"),
+            ("warning=debug", "warning=debug,error"),
+            ("rollcall::probe=debug", "rollcall::probe=debug,error"),
+            ("verbose", "verbose=trace,error"),
+            ("", "error"),
+            ("off", "off"),
+        ] {
+            assert_eq!(parse_filter(filter).unwrap().to_string(), meant, "{filter}");
+        }
     }
 }

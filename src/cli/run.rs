@@ -4,12 +4,13 @@ use std::{io, io::IsTerminal as _, net::SocketAddr, path::PathBuf};
 
 use anyhow::Context as _;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use tokio::signal::unix::Signal;
 use tracing::{error, warn};
 
 use crate::{
     api::Binding,
     config::{self, Config, Loaded, Overrides},
-    daemon::{Daemon, Reloader, Stopped},
+    daemon::{self, BindError, Daemon, Reloader, Stopped},
     telemetry,
 };
 
@@ -72,6 +73,16 @@ impl Args {
 
 /// Runs the daemon until it is stopped or fails.
 pub(super) fn run(args: Args) -> anyhow::Result<Exit> {
+    clear_ambient_capabilities();
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(API_THREADS)
+        .thread_name("api")
+        .event_interval(TASKS_AT_ONCE)
+        .enable_all()
+        .build()
+        .context("cannot start the runtime")?;
+    // Before the configuration and the registry are read, which can take seconds.
+    let hang_up = runtime.block_on(async { daemon::hang_up() }).map_err(BindError::Signals)?;
     let (path, overrides) = args.into_parts();
     let Loaded { config, warnings } = match config::load(path.as_deref(), &overrides) {
         Ok(loaded) => loaded,
@@ -89,22 +100,15 @@ pub(super) fn run(args: Args) -> anyhow::Result<Exit> {
     // They hold the text of the configuration.
     drop(warnings);
     raise_open_files_limit();
-    clear_ambient_capabilities();
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(API_THREADS)
-        .thread_name("api")
-        .event_interval(TASKS_AT_ONCE)
-        .enable_all()
-        .build()
-        .context("cannot start the runtime")?;
-    let stopped = runtime.block_on(serve(config, Reloader::new(path, overrides, Some(log))));
+    let reloader = Reloader::new(path, overrides, Some(log));
+    let stopped = runtime.block_on(serve(config, reloader, hang_up));
     // Tasks still running at this point were told to stop but did not.
     runtime.shutdown_background();
     let exit = match stopped {
         Ok(Stopped::InOrder) => Exit::Ok,
         Ok(Stopped::AtOnce) => Exit::Interrupted,
         Err(error) => {
-            error!(error = format!("{error:#}"), "Stopped because of an error");
+            error!(name: telemetry::FATAL, error = format!("{error:#}"), "Stopped because of an error");
             Exit::Failure
         }
     };
@@ -130,6 +134,6 @@ fn raise_open_files_limit() {
     }
 }
 
-async fn serve(config: Config, reloader: Reloader) -> anyhow::Result<Stopped> {
-    Ok(Daemon::bind(config, reloader).await?.run().await?)
+async fn serve(config: Config, reloader: Reloader, hang_up: Signal) -> anyhow::Result<Stopped> {
+    Ok(Daemon::bind(config, reloader).await?.reloading_on(hang_up).run().await?)
 }

@@ -50,7 +50,7 @@ pub(super) fn file(reader: &mut Reader<'_>, root: &Node, file: &File, overrides:
         );
     }
     let filter = overrides.log_filter.as_ref().unwrap_or(&file.log.filter);
-    if let Err(error) = tracing_subscriber::EnvFilter::builder().parse(filter) {
+    if let Err(error) = crate::telemetry::read_filter(filter) {
         let problem = Problem::error(format!("invalid log filter: {error}"))
             .help("use a level such as `info`, or a filter such as `rollcall=debug,info`");
         setting("log", "filter", overrides.log_filter.is_some()).blame(

@@ -4,6 +4,8 @@ use std::io;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
+use super::Daemon;
+
 /// The signals that stop the daemon.
 #[derive(Debug)]
 pub(super) struct Stop {
@@ -29,7 +31,15 @@ impl Stop {
     }
 }
 
-/// Listens for the signal to reload.
-pub(super) fn hang_up() -> io::Result<Signal> {
+/// Listens for the signal to reload, whose default action is to kill the process.
+pub(crate) fn hang_up() -> io::Result<Signal> {
     signal(SignalKind::hangup())
+}
+
+impl Daemon {
+    /// Uses a listener from before the configuration was read. If it has received a signal since,
+    /// the configuration may have changed, and is reloaded once the daemon has started.
+    pub(crate) fn reloading_on(self, hang_up: Signal) -> Self {
+        Self { hang_up, ..self }
+    }
 }
