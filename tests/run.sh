@@ -71,6 +71,7 @@ install_all() {
         "$venv/bin/python" -m pip install -q 'grpcio>=1.60' 'grpcio-health-checking>=1.60'
     fi
     tests/live/clients/install.sh "$clients" "$venv/bin/python"
+    tests/lint.sh --install
     for component in rustfmt clippy; do
         cargo "${component/rustfmt/fmt}" --version >/dev/null 2>&1 || rustup component add "$component"
     done
@@ -88,6 +89,9 @@ cargo fmt --all -- --check
 heading "lints"
 cargo clippy "${features[@]}" --all-targets -- -D warnings
 
+heading "lints of scripts (shellcheck, ruff, mypy)"
+tests/lint.sh
+
 heading "documentation"
 RUSTDOCFLAGS='-D warnings' cargo doc "${features[@]}" --no-deps
 
@@ -99,6 +103,16 @@ if tests/netns.sh true; then
 else
     untested+=("whatever needs a network namespace: this machine allows none")
     "${tests[@]}"
+fi
+
+heading "what earlier releases offered and stored"
+if [[ -d ../shared ]]; then
+    compat=(env ROLLCALL_BIN="$PWD/target/debug/rollcall" PYTHONDONTWRITEBYTECODE=1 python3)
+    "${compat[@]}" ../shared/compat/check-fixture.py
+    "${compat[@]}" ../shared/compat/surface.py --check
+else
+    echo "skipped: there is no ../shared"
+    untested+=("compatibility with earlier releases: there is no ../shared")
 fi
 
 heading "planted bugs still apply"

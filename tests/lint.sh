@@ -1,0 +1,100 @@
+#!/usr/bin/env bash
+# Checks shell files with shellcheck, Python files with ruff, and Python files that are not tests
+# with mypy. Installs the three if they are missing. Runs from anywhere.
+#
+#   tests/lint.sh            every file that is not exempt
+#   tests/lint.sh --install  only install what is needed
+set -euo pipefail
+export LC_ALL=C
+
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+
+# Files that are older than these checks. Any other file is covered without being listed.
+exempt=(
+    .ci/run
+    alerts/check.sh
+    benches/run.sh
+    dashboards/check.py
+    deploy/demo/run.sh
+    tests/cost.sh
+    tests/debian.sh
+    tests/image.sh
+    tests/live/clients/consul
+    tests/live/clients/install.sh
+    tests/live/clients/pyconsul/conftest.py
+    tests/live/clients/pyconsul/round.py
+    tests/live/health.py
+    tests/mutants.sh
+    tests/powercut.sh
+    tests/run.sh
+    tests/unit.sh
+)
+
+venv=target/lint-venv
+tools=(ruff==0.17.8 mypy==2.5.0)
+
+# shellcheck source=tests/debian.sh
+source tests/debian.sh
+
+install_all() {
+    local packages=()
+    command -v shellcheck >/dev/null || packages+=(shellcheck)
+    python3 -c 'import ensurepip, venv' 2>/dev/null || packages+=(python3-venv)
+    if ((${#packages[@]})); then
+        install_packages "${packages[@]}"
+    fi
+    if [[ $(cat "$venv/installed" 2>/dev/null) != "${tools[*]}" ]]; then
+        rm -rf "$venv"
+        python3 -m venv "$venv"
+        "$venv/bin/python" -m pip install -q "${tools[@]}"
+        echo "${tools[*]}" >"$venv/installed"
+    fi
+}
+
+# Prints `shell`, `python` or nothing, by a file's extension or else its first line.
+language_of() {
+    local first=
+    case ${1##*/} in
+        *.sh | *.bash) echo shell ;;
+        *.py) echo python ;;
+        *.*) ;;
+        *)
+            read -r first <"$1" || true
+            if [[ $first =~ ^#!.*[/\ ](ba|da)?sh(\ |$) ]]; then
+                echo shell
+            elif [[ $first =~ ^#!.*python ]]; then
+                echo python
+            fi
+            ;;
+    esac
+}
+
+install_all
+[[ ${1-} != --install ]] || exit 0
+
+shell=() python=() typed=()
+while IFS= read -r -d '' file; do
+    [[ " ${exempt[*]} " != *" $file "* ]] || continue
+    case $(language_of "$file") in
+        shell) shell+=("$file") ;;
+        python)
+            python+=("$file")
+            [[ /$file == */tests/* || /$file == */test_* ]] || typed+=("$file")
+            ;;
+    esac
+done < <(find . \( -name .git -o -name node_modules -o -path ./target -o -path ./rollcall-data \) \
+    -prune -o -type f ! -name '*.rs' -printf '%P\0' | sort -z)
+
+status=0
+if ((${#shell[@]})); then
+    shellcheck --external-sources "${shell[@]}" || status=1
+fi
+if ((${#python[@]})); then
+    "$venv/bin/ruff" check --quiet --no-cache "${python[@]}" || status=1
+fi
+# One at a time: scripts in different folders may have the same name.
+for file in "${typed[@]}"; do
+    "$venv/bin/mypy" --strict --no-error-summary --cache-dir target/mypy "$file" || status=1
+done
+echo "shellcheck: ${#shell[@]} files, ruff: ${#python[@]}, mypy: ${#typed[@]}"
+exit "$status"
