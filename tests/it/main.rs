@@ -8,6 +8,8 @@ mod daemon;
 mod dial;
 mod dns;
 mod doubt;
+mod durable;
+mod example;
 mod explain;
 mod hostile;
 mod lock;
