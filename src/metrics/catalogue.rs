@@ -198,7 +198,7 @@ families! {
     REGISTRY_COMMIT_DURATION = "rollcall_registry_commit_duration_seconds" Histogram Process []
         "Time to commit a batch of registry changes to disk with one write and one sync.";
     REGISTRY_COMMIT_FAILURES = "rollcall_registry_commit_failures_total" Counter Process []
-        "Commits of registry changes that failed. The changes were rolled back and the clients received an error.";
+        "Commits of registry changes that failed. The changes were rolled back and the clients received an error. Also grows while the files of the registry are missing.";
     REGISTRY_LOG_BYTES = "rollcall_registry_log_bytes" Gauge Process []
         "Size of the log written since the last snapshot, which a restart has to replay; updated on every commit.";
     REGISTRY_SNAPSHOTS = "rollcall_registry_snapshots_total" Counter Process ["result"]
