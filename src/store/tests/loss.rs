@@ -222,7 +222,10 @@ fn begin_delay(tx: &mut Tx<'_>) {
 /// The whole seconds until the key can be acquired.
 async fn seconds_until_free(store: &Store) -> u64 {
     for second in 0..=600 {
-        write(store, |tx| tx.sweep_delays()).await;
+        write(store, |tx| {
+            tx.sweep_delays();
+        })
+        .await;
         if write(store, |tx| acquire(tx, "next")).await {
             return second;
         }
