@@ -77,3 +77,6 @@ pub mod config;
 pub mod daemon;
 
 pub mod cli;
+
+#[cfg(test)]
+mod testing;

@@ -15,6 +15,9 @@ venv=target/live-venv
 clients=target/live-clients
 began=$SECONDS
 
+# What could not be tested here; told at the end.
+untested=()
+
 # One set of features for every cargo command, so that nothing is compiled twice.
 features=(--locked --all-features)
 
@@ -49,6 +52,8 @@ node nodejs
 npm npm
 go golang-go
 setpriv util-linux
+unshare util-linux
+ip iproute2
 strace strace
 valgrind valgrind
 mkfs.ext4 e2fsprogs
@@ -69,6 +74,7 @@ install_all() {
         "$venv/bin/python" -m pip install -q 'grpcio>=1.60' 'grpcio-health-checking>=1.60'
     fi
     tests/live/clients/install.sh "$clients" "$venv/bin/python"
+    tests/lint.sh --install
     for component in rustfmt clippy; do
         cargo "${component/rustfmt/fmt}" --version >/dev/null 2>&1 || rustup component add "$component"
     done
@@ -86,11 +92,31 @@ cargo fmt --all -- --check
 heading "lints"
 cargo clippy "${features[@]}" --all-targets -- -D warnings
 
+heading "lints of scripts (shellcheck, ruff, mypy)"
+tests/lint.sh
+
 heading "documentation"
 RUSTDOCFLAGS='-D warnings' cargo doc "${features[@]}" --no-deps
 
 heading "unit and integration tests"
-cargo test "${features[@]}" --lib --bins --test it
+tests=(cargo test "${features[@]}" --lib --bins --test it)
+"${tests[@]}" --no-run
+if tests/netns.sh true; then
+    tests/netns.sh --strict "${tests[@]}" --offline
+else
+    untested+=("whatever needs a network namespace: this machine allows none")
+    "${tests[@]}"
+fi
+
+heading "what earlier releases offered and stored"
+if [[ -d ../shared ]]; then
+    compat=(env ROLLCALL_BIN="$PWD/target/debug/rollcall" PYTHONDONTWRITEBYTECODE=1 python3)
+    "${compat[@]}" ../shared/compat/check-fixture.py
+    "${compat[@]}" ../shared/compat/surface.py --check
+else
+    echo "skipped: there is no ../shared"
+    untested+=("compatibility with earlier releases: there is no ../shared")
+fi
 
 heading "planted bugs still apply"
 tests/mutants.sh --check
@@ -134,6 +160,10 @@ tests/cost.sh "${optimised[0]}"
 # A client that could not be had is told once more at the end.
 for missing in "$clients"/*.missing; do
     [[ ! -e $missing ]] || heading "NOT TESTED: client $(basename "$missing" .missing): $(<"$missing")"
+done
+
+for what in "${untested[@]}"; do
+    heading "NOT TESTED: $what"
 done
 
 heading "all tests passed"

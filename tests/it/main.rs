@@ -8,6 +8,8 @@ mod daemon;
 mod dial;
 mod dns;
 mod doubt;
+mod durable;
+mod example;
 mod explain;
 mod exposed;
 mod hostile;
@@ -16,4 +18,6 @@ mod registry;
 #[cfg(target_os = "linux")]
 mod sockets;
 mod support;
+#[path = "../../src/testing.rs"]
+mod testing;
 mod tidy;

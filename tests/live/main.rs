@@ -35,6 +35,8 @@ mod rig;
 mod sink;
 mod stage;
 mod targets;
+#[path = "../../src/testing.rs"]
+mod testing;
 
 use rig::Proofs;
 use stage::Stage;
