@@ -47,7 +47,7 @@ impl Fault {
     /// The kernel reports this if its own routing table has no route to the address (on Linux,
     /// `ENETUNREACH` from `ip_route_connect`: the default route is gone, or there is no IPv6 here),
     /// which says nothing about the target. Errors from routers arrive later, as errors of the
-    /// socket. A route explicitly marked unreachable (`EHOSTUNREACH`) means that the network is
+    /// socket. A route or a firewall that explicitly rejects the address is how a host says that it is
     /// gone, and counts against the target.
     pub(super) fn at_once(error: &io::Error) -> Self {
         let is = |errno: Errno| error.raw_os_error() == Some(errno.raw_os_error());
@@ -55,7 +55,7 @@ impl Fault {
             let detail = format!("this host has no route to the address: {error}");
             return Self::inconclusive(Reason::Unreachable, detail);
         }
-        Self::io(error, Reason::TimeoutConnect)
+        Self::rejected(error).unwrap_or_else(|| Self::io(error, Reason::TimeoutConnect))
     }
 
     /// An I/O error before the connection was established.
@@ -74,7 +74,21 @@ impl Fault {
         if is_told_by_icmp(error) {
             return Self::new(Reason::Unreachable, error.to_string());
         }
-        Self::io(error, timeout)
+        Self::rejected(error).unwrap_or_else(|| Self::io(error, timeout))
+    }
+
+    /// The failure, if the error is how Linux reports that this host rejects packets to an address:
+    /// a `blackhole` route (as Calico has for deleted pods), a `prohibit` route, or a packet filter
+    /// (as kube-proxy has for a Service without endpoints).
+    fn rejected(error: &io::Error) -> Option<Self> {
+        const CAUSES: [(Errno, &str); 3] = [
+            (Errno::INVAL, "the address has a blackhole route, or none from this source address"),
+            (Errno::ACCESS, "a route or a policy of this host prohibits the address"),
+            (Errno::PERM, "a firewall of this host rejects the address"),
+        ];
+        let errno = Errno::from_io_error(error)?;
+        let (_, cause) = CAUSES.iter().find(|(known, _)| *known == errno)?;
+        Some(Self::new(Reason::Unreachable, format!("{cause}: {error}")))
     }
 
     fn io(error: &io::Error, timeout: Reason) -> Self {
@@ -101,7 +115,7 @@ enum Blame {
 }
 
 /// Attributes an I/O error. Anything not known to come from the target or the network is local:
-/// running out of descriptors, ports or permissions here must not count against a target.
+/// running out of descriptors or ports here must not count against a target.
 fn blame(error: &io::Error) -> Blame {
     const REASONS: &[(Errno, Reason)] = &[
         (Errno::CONNREFUSED, Reason::ConnectionRefused),
@@ -227,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_short_or_forbidden_here_is_not_held_against_the_target() {
+    fn what_is_short_here_is_not_held_against_the_target() {
         let of = |errno: Errno| io::Error::from_raw_os_error(errno.raw_os_error());
         let ours = Outcome::Inconclusive(Reason::Internal);
         for errno in [
@@ -237,10 +251,7 @@ mod tests {
             Errno::NOMEM,
             Errno::ADDRNOTAVAIL,
             Errno::ADDRINUSE,
-            Errno::ACCESS,
-            Errno::PERM,
             Errno::AFNOSUPPORT,
-            Errno::INVAL,
         ] {
             assert_eq!(Fault::local(&of(errno)).outcome, ours, "{errno:?}");
             assert_eq!(Fault::at_once(&of(errno)).outcome, ours, "{errno:?}");
@@ -268,15 +279,25 @@ mod tests {
         let of = |errno: Errno| io::Error::from_raw_os_error(errno.raw_os_error());
         let ours = Outcome::Inconclusive(Reason::Internal);
         let there = Outcome::Failure(Reason::Unreachable);
-        for errno in [Errno::ACCESS, Errno::NOPROTOOPT, Errno::PROTO, Errno::OPNOTSUPP] {
+        for errno in [Errno::NOPROTOOPT, Errno::PROTO, Errno::OPNOTSUPP] {
             assert_eq!(Fault::connect(&of(errno)).outcome, there, "{errno:?}");
             assert_eq!(Fault::exchange(&of(errno)).outcome, there, "{errno:?}");
             // The target has not been contacted yet.
             assert_eq!(Fault::at_once(&of(errno)).outcome, ours, "{errno:?}");
             assert_eq!(Fault::local(&of(errno)).outcome, ours, "{errno:?}");
         }
-        // Rejected by our own firewall.
-        assert_eq!(Fault::exchange(&of(Errno::PERM)).outcome, ours);
+    }
+
+    #[test]
+    fn an_address_that_this_host_rejects_is_unreachable() {
+        for errno in [Errno::INVAL, Errno::ACCESS, Errno::PERM] {
+            let error = io::Error::from(errno);
+            for fault in [Fault::at_once(&error), Fault::connect(&error), Fault::exchange(&error)] {
+                assert_eq!(fault.outcome, Outcome::Failure(Reason::Unreachable), "{fault:?}");
+            }
+            // No address is involved when a socket is created.
+            assert_eq!(Fault::local(&error).outcome, Outcome::Inconclusive(Reason::Internal));
+        }
     }
 
     #[test]

@@ -13,6 +13,8 @@ mod hostile;
 mod lock;
 mod registry;
 #[cfg(target_os = "linux")]
+mod rejected;
+#[cfg(target_os = "linux")]
 mod sockets;
 mod support;
 mod tidy;
