@@ -11,6 +11,7 @@
 //!
 //! The caller enforces the deadline of the probe.
 
+mod late;
 mod names;
 mod stub;
 mod system;
@@ -127,6 +128,8 @@ pub(super) async fn first(endpoint: &Endpoint, trace: &mut Trace) -> Result<Sock
             Ok(()) if is_only => return Ok(address),
             Ok(()) => match reach(address, trace) {
                 Ok(()) => return Ok(address),
+                // A family without a route must not hide that the other one is rejected.
+                Err(Fault { outcome: Outcome::Inconclusive(_), .. }) if unreachable.is_some() => {}
                 Err(fault) => unreachable = Some(fault),
             },
         }

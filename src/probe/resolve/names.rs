@@ -5,6 +5,9 @@
 //! target, and affects many targets at once. In that case the last known addresses are used for up
 //! to ten more minutes; after that, probes are inconclusive.
 //!
+//! An answer that arrives after its probe has stopped waiting is kept for the next probe
+//! ([`super::late`]), however long the check's interval is.
+//!
 //! Names are looked up by the system's resolver ([`super::system`]), or by the check's own resolver
 //! if it has one ([`super::stub`]).
 //!
@@ -14,15 +17,15 @@
 use std::{
     collections::HashMap,
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
-    pin::pin,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
 use arcstr::ArcStr;
+use futures_util::future::BoxFuture;
 use tokio::time::{Instant, timeout_at};
 
-use super::{stub, system::System};
+use super::{late::Late, stub, system::System};
 use crate::{
     model::Reason,
     probe::{
@@ -35,6 +38,10 @@ use crate::{
 /// for most outages of a resolver, and short compared with the time for which a released address
 /// usually stays unused.
 const GOOD_FOR: Duration = Duration::from_secs(600);
+
+/// How long an answer that came too late is kept if no probe has used it yet: enough for a daily
+/// check.
+const UNUSED_FOR: Duration = Duration::from_secs(2 * 86_400);
 
 /// Maximum number of names whose last known addresses are kept: about 3 MB with a few addresses
 /// each. Further names have nothing to fall back on.
@@ -96,20 +103,59 @@ pub(super) enum Miss {
 pub(in crate::probe) struct Names {
     system: System,
     good: Arc<Mutex<Good>>,
+    late: Late<Question>,
 }
 
 /// The last known addresses of names.
 #[derive(Debug, Default)]
 struct Good {
-    kept: HashMap<Question, (Vec<IpAddr>, Instant)>,
+    kept: HashMap<Question, Kept>,
     swept: Option<Instant>,
+}
+
+/// The last answer to a question.
+#[derive(Debug)]
+struct Kept {
+    /// The addresses, or why there certainly are none.
+    answer: Result<Vec<IpAddr>, Miss>,
+    since: Instant,
+    /// Whether it came too late for its probe, and no other has used it.
+    is_unused: bool,
+}
+
+/// A lookup that continues in the background if it is dropped before its end.
+struct Lookup<'a> {
+    names: &'a Names,
+    question: &'a Question,
+    rest: Option<BoxFuture<'static, Result<Found, Miss>>>,
+}
+
+impl Lookup<'_> {
+    /// Waits for the answer. Can be cancelled and called again.
+    async fn answer(&mut self) -> Result<Found, Miss> {
+        let start = || Box::pin(look_up(self.names.system.clone(), self.question.clone())) as _;
+        let answer = self.rest.get_or_insert_with(start).await;
+        self.rest = None;
+        answer
+    }
+}
+
+impl Drop for Lookup<'_> {
+    fn drop(&mut self) {
+        let Some(rest) = self.rest.take() else { return };
+        let (good, question) = (Arc::clone(&self.names.good), self.question.clone());
+        self.names.late.finish(self.question, async move {
+            let answer = rest.await;
+            lock(&good).remember_late(&question, answer);
+        });
+    }
 }
 
 impl Names {
     /// The counterpart for checks registered through the API: shares the known addresses, but does
     /// its own lookups.
     pub(in crate::probe) fn for_api(&self) -> Self {
-        Self { system: self.system.for_api(), good: Arc::clone(&self.good) }
+        Self { system: self.system.for_api(), good: Arc::clone(&self.good), late: Late::default() }
     }
 
     /// The addresses of a name that a check may use, in the order to try them. Falls back to the
@@ -139,22 +185,22 @@ impl Names {
 
     /// The resolver's answer, or the last known addresses if it cannot answer.
     async fn ask(&self, question: &Question, deadline: Instant) -> Result<Vec<IpAddr>, Miss> {
-        let mut lookup = pin!(self.look_up(question));
+        let mut lookup = Lookup { names: self, question, rest: None };
         let now = Instant::now();
         let half = now + deadline.saturating_duration_since(now) / 2;
-        let found = match timeout_at(half, &mut lookup).await {
+        let found = match timeout_at(half, lookup.answer()).await {
             Ok(found) => found,
             Err(_elapsed) => match self.recall(question) {
-                Some(good) => return Ok(good),
-                None => lookup.await,
+                Some(known) => return known,
+                None => lookup.answer().await,
             },
         };
         match found {
             Ok(found) => {
-                self.remember(question, &found);
+                self.good().remember(question, &found, false);
                 Ok(found.ips)
             }
-            Err(Miss::Unknown(said)) => self.recall(question).ok_or(Miss::Unknown(said)),
+            Err(Miss::Unknown(said)) => self.recall(question).unwrap_or(Err(Miss::Unknown(said))),
             Err(Miss::Absent(said)) => {
                 self.good().kept.remove(question);
                 Err(Miss::Absent(said))
@@ -162,26 +208,32 @@ impl Names {
         }
     }
 
-    async fn look_up(
-        &self,
-        Question { name, resolver, family, extent }: &Question,
-    ) -> Result<Found, Miss> {
-        if let Some(at) = resolver {
-            return stub::ask(*at, name, *family, *extent).await;
-        }
-        let ips = match extent {
-            Extent::Some => self.system.find(name).await?,
-            Extent::All => self.system.find_all(name).await?,
-        };
-        Ok(Found { ips, is_whole: true })
+    /// The last answer, if it is still usable.
+    fn recall(&self, question: &Question) -> Option<Result<Vec<IpAddr>, Miss>> {
+        let mut good = self.good();
+        let kept = good.kept.get_mut(question).filter(|kept| kept.is_usable())?;
+        kept.is_unused = false;
+        Some(kept.answer.clone())
     }
 
-    fn remember(&self, question: &Question, found: &Found) {
+    fn good(&self) -> MutexGuard<'_, Good> {
+        lock(&self.good)
+    }
+}
+
+impl Kept {
+    fn is_usable(&self) -> bool {
+        self.since.elapsed() <= if self.is_unused { UNUSED_FOR } else { GOOD_FOR }
+    }
+}
+
+impl Good {
+    fn remember(&mut self, question: &Question, found: &Found, is_unused: bool) {
         // An incomplete answer does not replace known addresses that are still usable.
-        if !found.is_whole && self.recall(question).is_some() {
+        let is_recent = |kept: &Kept| kept.answer.is_ok() && kept.since.elapsed() <= GOOD_FOR;
+        if !found.is_whole && self.kept.get(question).is_some_and(is_recent) {
             return;
         }
-        let now = Instant::now();
         // Per family, keep as many addresses as can be used, plus one to show that there are more:
         // a name may have a thousand.
         let mut room = [dial::MAX_ASKED + 1; 2];
@@ -191,31 +243,49 @@ impl Names {
             *left = left.saturating_sub(1);
             has_room
         };
-        let found: Vec<_> = found.ips.iter().filter(has_room).copied().collect();
-        let good = &mut *self.good();
-        if let Some(kept) = good.kept.get_mut(question) {
-            kept.0 = found;
-            kept.1 = now;
+        self.keep(question, Ok(found.ips.iter().filter(has_room).copied().collect()), is_unused);
+    }
+
+    /// Keeps an answer that no probe waited for.
+    fn remember_late(&mut self, question: &Question, answer: Result<Found, Miss>) {
+        match answer {
+            Ok(found) => self.remember(question, &found, true),
+            Err(absent @ Miss::Absent(_)) => self.keep(question, Err(absent), true),
+            Err(Miss::Unknown(_)) => {}
+        }
+    }
+
+    fn keep(&mut self, question: &Question, answer: Result<Vec<IpAddr>, Miss>, is_unused: bool) {
+        let now = Instant::now();
+        let new = Kept { answer, since: now, is_unused };
+        if let Some(kept) = self.kept.get_mut(question) {
+            *kept = new;
             return;
         }
-        if good.kept.len() >= MAX_KEPT && good.swept.is_none_or(|last| now - last >= SWEEP) {
-            good.swept = Some(now);
-            good.kept.retain(|_, (_, since)| now - *since <= GOOD_FOR);
+        if self.kept.len() >= MAX_KEPT && self.swept.is_none_or(|last| now - last >= SWEEP) {
+            self.swept = Some(now);
+            self.kept.retain(|_, kept| kept.since.elapsed() <= GOOD_FOR);
         }
-        if good.kept.len() < MAX_KEPT {
-            good.kept.insert(question.clone(), (found, now));
+        if self.kept.len() < MAX_KEPT {
+            self.kept.insert(question.clone(), new);
         }
     }
+}
 
-    fn recall(&self, question: &Question) -> Option<Vec<IpAddr>> {
-        let good = self.good();
-        let (found, since) = good.kept.get(question)?;
-        (since.elapsed() <= GOOD_FOR).then(|| found.clone())
-    }
+fn lock(good: &Mutex<Good>) -> MutexGuard<'_, Good> {
+    good.lock().unwrap_or_else(PoisonError::into_inner)
+}
 
-    fn good(&self) -> std::sync::MutexGuard<'_, Good> {
-        self.good.lock().unwrap_or_else(PoisonError::into_inner)
+async fn look_up(system: System, question: Question) -> Result<Found, Miss> {
+    let Question { name, resolver, family, extent } = question;
+    if let Some(at) = resolver {
+        return stub::ask(at, &name, family, extent).await;
     }
+    let ips = match extent {
+        Extent::Some => system.find(&name).await?,
+        Extent::All => system.find_all(&name).await?,
+    };
+    Ok(Found { ips, is_whole: true })
 }
 
 /// The answer for names that are never looked up.
@@ -241,6 +311,39 @@ mod tests {
         Found { ips: ips.to_vec(), is_whole: true }
     }
 
+    /// One probe's attempt to resolve `shop`, whose lookup takes five seconds and ends like this.
+    async fn slowly(names: &Names, answer: Result<Found, Miss>) {
+        let rest = Box::pin(async {
+            tokio::time::sleep(Duration::from_secs(5)).await;
+            answer
+        });
+        let mut lookup = Lookup { names, question: &question("shop"), rest: Some(rest) };
+        timeout_at(Instant::now() + Duration::from_secs(2), lookup.answer()).await.unwrap_err();
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_late_answer_is_kept_for_the_next_probe_of_an_hourly_check() {
+        let (names, shop) = (Names::default(), question("shop"));
+        let (ip, hour) = (IpAddr::from(Ipv4Addr::LOCALHOST), Duration::from_secs(3600));
+        slowly(&names, Ok(whole(&[ip]))).await;
+        assert_eq!(names.recall(&shop), None);
+        tokio::time::sleep(hour).await;
+        assert_eq!(names.recall(&shop), Some(Ok(vec![ip])));
+        slowly(&names, Err(Miss::Unknown("no server answers".into()))).await;
+        tokio::time::sleep(hour).await;
+        assert_eq!(names.recall(&shop), None, "it has been used, and is too old");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_late_answer_that_the_name_is_gone_replaces_its_addresses() {
+        let (names, shop) = (Names::default(), question("shop"));
+        names.good().remember(&shop, &whole(&[Ipv4Addr::LOCALHOST.into()]), false);
+        let gone = Miss::Absent("no such name".into());
+        slowly(&names, Err(gone.clone())).await;
+        tokio::time::sleep(Duration::from_secs(8)).await;
+        assert_eq!(names.recall(&shop), Some(Err(gone)));
+    }
+
     #[test]
     fn names_of_the_standard_are_not_looked_up() {
         let both = [IpAddr::from(Ipv4Addr::LOCALHOST), Ipv6Addr::LOCALHOST.into()];
@@ -259,14 +362,14 @@ mod tests {
     async fn what_was_good_last_serves_for_ten_minutes() {
         let names = Names::default();
         let (shop, ip) = (question("shop"), IpAddr::from(Ipv4Addr::LOCALHOST));
-        names.remember(&shop, &whole(&[ip]));
+        names.good().remember(&shop, &whole(&[ip]), false);
         tokio::time::advance(GOOD_FOR).await;
-        assert_eq!(names.recall(&shop), Some(vec![ip]));
+        assert_eq!(names.recall(&shop), Some(Ok(vec![ip])));
         assert_eq!(names.recall(&question("other")), None);
         tokio::time::advance(Duration::from_secs(1)).await;
         assert_eq!(names.recall(&shop), None);
-        names.remember(&shop, &whole(&[ip]));
-        assert_eq!(names.recall(&shop), Some(vec![ip]));
+        names.good().remember(&shop, &whole(&[ip]), false);
+        assert_eq!(names.recall(&shop), Some(Ok(vec![ip])));
     }
 
     #[tokio::test(start_paused = true)]
@@ -274,15 +377,15 @@ mod tests {
         let names = Names::default();
         let ip = IpAddr::from(Ipv4Addr::LOCALHOST);
         for n in 0..=MAX_KEPT {
-            names.remember(&question(&n.to_string()), &whole(&vec![ip; 1000]));
+            names.good().remember(&question(&n.to_string()), &whole(&vec![ip; 1000]), false);
         }
         assert_eq!(names.good().kept.len(), MAX_KEPT);
         assert_eq!(names.recall(&question(&MAX_KEPT.to_string())), None);
-        assert_eq!(names.recall(&question("0")).unwrap().len(), dial::MAX_ASKED + 1);
+        assert_eq!(names.recall(&question("0")).unwrap().unwrap().len(), dial::MAX_ASKED + 1);
         tokio::time::advance(GOOD_FOR + SWEEP).await;
-        names.remember(&question("new"), &whole(&[ip]));
+        names.good().remember(&question("new"), &whole(&[ip]), false);
         assert_eq!(names.good().kept.len(), 1);
-        assert_eq!(names.recall(&question("new")), Some(vec![ip]));
+        assert_eq!(names.recall(&question("new")), Some(Ok(vec![ip])));
     }
 
     #[tokio::test(start_paused = true)]
@@ -290,11 +393,11 @@ mod tests {
         let names = Names::default();
         let (shop, ips) = (question("shop"), [1, 2].map(|n| IpAddr::from([10, 0, 0, n])));
         let part = Found { ips: vec![ips[0]], is_whole: false };
-        names.remember(&shop, &whole(&ips));
-        names.remember(&shop, &part);
-        assert_eq!(names.recall(&shop), Some(ips.to_vec()));
+        names.good().remember(&shop, &whole(&ips), false);
+        names.good().remember(&shop, &part, false);
+        assert_eq!(names.recall(&shop), Some(Ok(ips.to_vec())));
         tokio::time::advance(GOOD_FOR + Duration::from_secs(1)).await;
-        names.remember(&shop, &part);
-        assert_eq!(names.recall(&shop), Some(part.ips));
+        names.good().remember(&shop, &part, false);
+        assert_eq!(names.recall(&shop), Some(Ok(part.ips)));
     }
 }

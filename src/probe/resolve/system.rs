@@ -38,7 +38,7 @@ type Found = Result<Vec<IpAddr>, Miss>;
 type UnderWay = Mutex<HashMap<ArcStr, watch::Receiver<Option<Found>>>>;
 
 /// Resolves names with the system's resolver.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct System {
     under_way: Arc<UnderWay>,
     places: Arc<Semaphore>,

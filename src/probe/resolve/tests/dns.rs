@@ -363,3 +363,25 @@ async fn a_datagram_goes_to_an_address_that_this_host_has_a_way_to() {
     assert_eq!(verdict(&seen), "success", "{seen:?}");
     assert_eq!(seen.peer, Some(resolver.address));
 }
+
+#[tokio::test]
+async fn a_name_that_is_resolved_after_the_timeout_is_used_by_the_next_probe() {
+    let server = Server::answering("HTTP/1.1 200 OK\r\n\r\n").await;
+    // It answers only the first repetition of the two questions, which comes after 400 ms.
+    let resolver = Resolver::start(|question, _, n| match n {
+        2 | 3 => vec![addresses(question, ["127.0.0.1"].into_iter()).to_vec().unwrap()],
+        _ => Vec::new(),
+    })
+    .await;
+    let (target, network) = (shop(resolver.address, server.address.port()), network());
+    let seen = network.probe(&target, Duration::from_millis(200)).await;
+    assert_eq!(verdict(&seen), "inconclusive dns");
+    let repeated = async {
+        while resolver.asked() < 4 {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::time::timeout(PATIENCE, repeated).await.unwrap();
+    let seen = network.probe(&target, Duration::from_secs(2)).await;
+    assert_eq!(verdict(&seen), "success 200", "{seen:?}");
+}
