@@ -92,7 +92,7 @@ pub struct Check {
     /// Number of failures in a row before the status becomes critical. A higher number tolerates
     /// more lost probes but detects failures later. Default: 3.
     pub failures_before_critical: Option<NonZeroU32>,
-    /// Maximum number of extra probes that confirm the first failure of a healthy check. They
+    /// Maximum number of extra probes that confirm the first failure of a healthy or new check. They
     /// follow at short intervals instead of waiting for the next scheduled run, and count like any
     /// other probe. Over time there is at most one extra probe per interval. 0 to 10; with 0, the
     /// check waits for its next run. Default: 3.

@@ -23,7 +23,7 @@ pub struct Schedule {
 /// How a check's schedule reacts to its own results.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Pace {
-    /// The maximum number of extra probes that confirm the first failure of a healthy check. With
+    /// The maximum number of extra probes that confirm the first failure of a healthy or new check. With
     /// zero, the check waits for its next run.
     pub confirm_probes: u8,
     /// The time over which the confirming probes are spread.

@@ -1,8 +1,8 @@
 //! How a check's results affect its schedule: extra probes outside the grid, and runs that are left
 //! out. Pure.
 //!
-//! - When a passing check fails, it is probed again a few times in quick succession. A dead target
-//!   is thus detected within about a second of the first failure instead of several intervals
+//! - When a passing or new check fails, it is probed again a few times in quick succession. A dead
+//!   target is thus detected within about a second of the first failure instead of several intervals
 //!   later, and a lost packet is forgiven just as quickly.
 //! - A target that has been critical for long is probed less and less often.
 //! - A target may say when it wants to be probed again. This is respected, within limits.
@@ -33,6 +33,10 @@ const LEAST_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The shortest delay that a target can request before the next probe.
 const SOONEST: Duration = Duration::from_millis(100);
+
+/// When a check without a status is probed again if its name was not resolved in time. With two name
+/// servers down, the system's resolver has the answer of the third after ten seconds.
+const RESOLVED_AFTER: Duration = Duration::from_secs(15);
 
 /// What is remembered of a check's results, besides its status.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -99,10 +103,20 @@ impl Rhythm {
         let confirmation = confirmation(ended, &schedule.pace, thresholds);
         let (start, why) = match wish {
             Some(wish) => return self.heed(wish, ended, (schedule, confirmation.is_some())),
-            None => confirmation?,
+            None => confirmation.or_else(|| self.retry(ended, &schedule.pace))?,
         };
         let is_worth_it = start + spacing(&schedule.pace) <= ended.next;
         (is_worth_it && self.spend(start, schedule)).then_some((start, why))
+    }
+
+    /// When to probe a check that has no status because its name was not resolved in time. Only with
+    /// a full budget, so that enough is left to confirm a failure.
+    fn retry(&self, ended: &Ended<'_>, pace: &Pace) -> Option<(Micros, Extra)> {
+        let is_due = ended.outcome == Outcome::Inconclusive(Reason::Dns)
+            && ended.machine.status() == Status::Unknown
+            && pace.confirm_probes > 0
+            && self.whole <= ended.now;
+        is_due.then(|| (ended.now + micros(RESOLVED_AFTER), Extra::New))
     }
 
     /// Handles a target's request for the time of the next probe. If that is later than the next
@@ -251,12 +265,12 @@ fn confirmation(
     is_due.then(|| (ended.now.max(ended.started + spacing(pace)), Extra::Confirm))
 }
 
-/// Whether the last failure is to be confirmed: only if the check was healthy and this failure alone
-/// does not decide.
+/// Whether the last failure is to be confirmed: only if the check was healthy or is new, and this
+/// failure alone does not decide.
 fn is_unconfirmed(machine: &Machine, pace: &Pace, thresholds: &Thresholds) -> bool {
     let failures = machine.streak().since_gap().failures();
     failures > 0
-        && matches!(machine.status(), Status::Passing | Status::Warning)
+        && matches!(machine.status(), Status::Unknown | Status::Passing | Status::Warning)
         && failures <= u32::from(pace.confirm_probes)
         && failures < thresholds.failures_before_critical()
 }

@@ -40,6 +40,30 @@ async fn a_failure_is_confirmed_within_a_second() {
     assert!(after > TEN * 89 / 100 && after < TEN * 111 / 100, "{after:?}");
 }
 
+#[tokio::test(start_paused = true)]
+async fn the_first_failure_of_a_new_hourly_check_is_confirmed_within_a_second() {
+    let rig = Rig::new(SETTINGS, |_, _| FAILS);
+    rig.registry.replace(vec![registration(1, lively(TEN * 360))]).await;
+    sleep(TEN + Duration::from_secs(1)).await;
+    assert_eq!(millis(&rig.starts(1)), [334, 334]);
+    assert_eq!(rig.told(), ["web-1:up unknown to critical (status)"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_hourly_check_whose_name_was_not_resolved_in_time_is_probed_once_more() {
+    let unresolved = || after(0, Outcome::Inconclusive(Reason::Dns));
+    let rig =
+        Rig::new(SETTINGS, move |port, n| if port == 2 || n == 1 { unresolved() } else { OK });
+    let hourly = |port| registration(port, lively(TEN * 360));
+    rig.registry.replace(vec![hourly(1), hourly(2)]).await;
+    sleep(TEN * 6).await;
+    assert_eq!(rig.told(), ["web-1:up unknown to passing (ok)"]);
+    for port in [1, 2] {
+        let gaps: Vec<_> = millis(&rig.starts(port)).iter().map(|gap| gap / 1000).collect();
+        assert_eq!(gaps, [15], "{port}");
+    }
+}
+
 /// The same check, of an instance that is registered again with another tag.
 fn again(schedule: Schedule) -> Registration {
     let mut again = registration(1, schedule);
