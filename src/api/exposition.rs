@@ -52,7 +52,7 @@ enum Section {
 const SECTIONS: &[Section] = &[
     Section::Target(&catalogue::PROBES, |seen| Some(Value::Count(seen.conclusive))),
     Section::Target(&catalogue::PROBE_FAILURES, |seen| Some(Value::Count(seen.failures))),
-    Section::Target(&catalogue::TARGET_HEALTHY, |seen| match seen.status {
+    Section::Target(&catalogue::TARGET_HEALTHY, |seen| match seen.current_status? {
         Status::Passing | Status::Warning => Some(Value::Count(1)),
         Status::Critical => Some(Value::Count(0)),
         Status::Unknown | Status::Maintenance => None,

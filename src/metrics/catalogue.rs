@@ -99,7 +99,7 @@ families! {
     PROBE_GRPC_RESPONSES = "rollcall_probe_grpc_responses_total" Counter Check ["check", "service_name", "protocol", "serving_status"]
         "Responses to gRPC probes, by serving status.";
     TARGET_HEALTHY = "rollcall_target_healthy" Gauge Target ["check", "service_name", "protocol", "target"]
-        "1 if the observed status is passing or warning, 0 if it is critical; absent while it is unknown or the target is in maintenance.";
+        "1 if the observed status is passing or warning, 0 if it is critical; absent while it is unknown, while the target is in maintenance, and instead of 1 while the last result is stale.";
     TARGET_LAST_DURATION = "rollcall_target_last_probe_duration_seconds" Gauge Target ["check", "service_name", "protocol", "target"]
         "Duration of the last probe.";
     TARGET_LAST_PROBE = "rollcall_target_last_probe_timestamp_seconds" Gauge Target ["check", "service_name", "protocol", "target"]
@@ -117,7 +117,7 @@ families! {
     TARGET_INFO = "rollcall_target_info" Gauge Target ["check", "service_name", "protocol", "target", "address"]
         "Always 1; the labels carry the address and the configured metadata of the target.";
     TARGETS = "rollcall_targets" Gauge Check ["check", "service_name", "protocol", "state"]
-        "Targets of a check, by observed status.";
+        "Targets of a check, by observed status. Passing and warning ones whose last result is stale count as stale instead.";
     CHECK_INTERVAL = "rollcall_check_interval_seconds" Gauge Check ["check", "service_name", "protocol"]
         "Configured interval.";
     CHECK_TIMEOUT = "rollcall_check_timeout_seconds" Gauge Check ["check", "service_name", "protocol"]

@@ -13,8 +13,8 @@ use crate::{
     registry::{Check, Class},
 };
 
-/// A state of [`crate::metrics::catalogue::TARGETS`], for checks whose evidence is too old. No
-/// check has it in this version.
+/// A state of [`crate::metrics::catalogue::TARGETS`], for passing and warning checks whose last
+/// result is too old.
 const STALE: &str = "stale";
 
 /// A class of checks with the settings of its definitions. These may differ within a class if
@@ -32,6 +32,7 @@ pub(super) struct Row {
     timeout: Duration,
     slo: f64,
     states: [u64; Status::COUNT],
+    stale: u64,
 }
 
 impl Row {
@@ -45,6 +46,7 @@ impl Row {
             timeout: Duration::ZERO,
             slo: 0.0,
             states: [0; Status::COUNT],
+            stale: 0,
         }
     }
 
@@ -53,7 +55,10 @@ impl Row {
         self.interval = self.interval.max(definition.schedule.interval);
         self.timeout = self.timeout.max(definition.schedule.timeout);
         self.slo = self.slo.max(definition.slo_objective);
-        self.states[check.slot.status().index()] += 1;
+        match check.slot.current_status() {
+            Some(status) => self.states[status.index()] += 1,
+            None => self.stale += 1,
+        }
     }
 
     fn name(&self) -> (&ServiceName, &CheckId, Protocol) {
@@ -143,7 +148,7 @@ pub(super) fn targets(out: &mut Out, row: &Row) {
     for (status, count) in Status::ALL.iter().zip(row.states) {
         out.sample(row, ("state", status.as_str()), Value::Count(count));
     }
-    out.sample(row, ("state", STALE), Value::Count(0));
+    out.sample(row, ("state", STALE), Value::Count(row.stale));
 }
 
 pub(super) fn interval(out: &mut Out, row: &Row) {

@@ -193,6 +193,40 @@ async fn what_is_not_known_is_absent() {
 }
 
 #[tokio::test]
+async fn a_stale_target_is_not_healthy_until_its_next_result_and_a_critical_one_stays_so() {
+    use crate::judge::{Machine, Maintenance, Streak, Verdict};
+    let rig = busy().await;
+    let check = rig.check("web-1");
+    let shown = async || {
+        let text = rig.get("/metrics").await.body;
+        let healthy = lines(&text, "rollcall_target_healthy");
+        let healthy = healthy.iter().find(|line| line.contains("\"web-1\""));
+        let count = |state: &str| -> u32 {
+            let label = format!("state=\"{state}\"}} ");
+            let states = lines(&text, "rollcall_targets");
+            states.iter().filter_map(|line| line.split_once(&label)?.1.parse::<u32>().ok()).sum()
+        };
+        (healthy.and_then(|line| line.chars().last()), count("stale"), count("passing"))
+    };
+    let judge = |verdict| {
+        check.slot.judged(&Machine::restore(verdict, Streak::NONE, Maintenance::Off));
+    };
+    let record = |outcome| {
+        check.slot.record(&Observation::new(crate::clock::now(), Duration::ZERO, outcome), 0)
+    };
+    judge(Verdict::Passing);
+    let (_, _, passing) = shown().await;
+    check.slot.grow_stale();
+    record(Outcome::Inconclusive(Reason::Dns));
+    assert_eq!(shown().await, (None, 1, passing - 1));
+    record(Outcome::Success);
+    assert_eq!(shown().await, (Some('1'), 0, passing));
+    judge(Verdict::Critical);
+    check.slot.grow_stale();
+    assert_eq!(shown().await, (Some('0'), 0, passing - 1));
+}
+
+#[tokio::test]
 async fn a_target_in_maintenance_is_neither_well_nor_ill() {
     let mut rig = busy().await;
     rig.view.registry.maintain("web-1", Some("test".into())).await.unwrap();

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use super::{Rare, Slot, moment};
+use super::{Rare, Slot, State, moment};
 use crate::{clock::Timestamp, model::Status};
 
 /// The exported values of a target at one moment.
@@ -27,9 +27,24 @@ pub struct Glance {
     pub consecutive_failures: u32,
     /// The status.
     pub status: Status,
+    /// See [`Slot::current_status`].
+    pub(crate) current_status: Option<Status>,
+}
+
+impl State {
+    fn current_status(&self) -> Option<Status> {
+        let is_healthy = matches!(self.status, Status::Passing | Status::Warning);
+        (!(is_healthy && self.stale)).then_some(self.status)
+    }
 }
 
 impl Slot {
+    /// The status for metrics; `None` if it is healthy, but by a result that is stale. A critical
+    /// status stays, so that no alert ends for lack of results.
+    pub(crate) fn current_status(&self) -> Option<Status> {
+        self.state().current_status()
+    }
+
     /// Records that the target gave a sign of life without being probed: it closed an idle
     /// connection or reported its state.
     pub fn hinted(&self, at: Timestamp) {
@@ -63,6 +78,7 @@ impl Slot {
             changes: state.changes,
             consecutive_failures: state.streak.min(0).unsigned_abs(),
             status: state.status,
+            current_status: state.current_status(),
         }
     }
 }
