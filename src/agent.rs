@@ -54,6 +54,7 @@ mod said;
 mod sidecar;
 mod silence;
 mod stale;
+pub(crate) mod survey;
 pub mod sweep;
 #[cfg(test)]
 mod tests;

@@ -433,6 +433,11 @@ impl Probe {
         }
     }
 
+    /// Whether a success may mean no more than that nothing came back.
+    pub(crate) fn passes_in_silence(&self) -> bool {
+        matches!(&self.0, Kind::Udp(probe) if probe.spec().passes_in_silence())
+    }
+
     /// Why this host cannot run the probe, if that is known beforehand.
     pub fn obstacle(&self) -> Option<String> {
         matches!(self.0, Kind::Icmp(_)).then(icmp::obstacle)?

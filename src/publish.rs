@@ -29,12 +29,14 @@ use crate::{
 
 pub mod damping;
 pub mod guard;
+pub(crate) mod survey;
 #[cfg(test)]
 mod tests;
 
 use arcstr::ArcStr;
 use damping::{Damper, Mark};
 use guard::{Guard, Limit, Release, Ruling};
+use survey::{Context, Path, Survey};
 
 /// The groups that an instance belongs to.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -227,11 +229,24 @@ impl Board {
         self.damper.begin(now);
     }
 
-    /// Decides what to publish for a check. `crowd` is only called when the numbers matter.
+    /// Decides what to publish for a check. `crowd` is only called when the numbers matter. Nothing
+    /// is known about the results of other checks, and a failure is taken to be current.
     pub fn decide(
         &mut self,
         now: Duration,
         sight: &Sight<'_>,
+        crowd: impl FnOnce() -> Crowd,
+    ) -> Decision {
+        let failed_at = (sight.evidence != Evidence::Nothing).then_some(now);
+        let context = Context { path: Path::Network, failed_at, survey: &Survey::default };
+        self.decide_in(now, (sight, context), crowd)
+    }
+
+    /// Like [`Board::decide`], with what is known about the results of other checks.
+    pub(crate) fn decide_in(
+        &mut self,
+        now: Duration,
+        (sight, context): (&Sight<'_>, Context<'_>),
         crowd: impl FnOnce() -> Crowd,
     ) -> Decision {
         let mut told = Vec::new();
@@ -245,7 +260,7 @@ impl Board {
             None => {}
         }
         let held = if is_critical {
-            self.fail(now, sight, crowd, &mut told)
+            self.fail(now, (sight, context), crowd, &mut told)
         } else {
             self.recover(now, sight, crowd, &mut told)
         };
@@ -256,7 +271,7 @@ impl Board {
     fn fail(
         &mut self,
         now: Duration,
-        sight: &Sight<'_>,
+        (sight, context): (&Sight<'_>, Context<'_>),
         crowd: impl FnOnce() -> Crowd,
         told: &mut Vec<(Publication, String)>,
     ) -> Option<Brake> {
@@ -267,7 +282,7 @@ impl Board {
             self.guard.forget(sight.key);
             return None;
         }
-        match self.guard.rule(now, sight, crowd) {
+        match self.guard.rule(now, (sight, context), crowd) {
             Ruling::Pass(release) => {
                 let release = release.map(|release| (Publication::Released, release_text(release)));
                 told.extend(release);
@@ -337,6 +352,12 @@ impl Board {
         self.guard.holds().keys().chain(self.damper.flapping()).cloned().collect()
     }
 
+    /// At most `most` held checks to probe now, because only their next result is missing for a
+    /// decision. A check is not named again while the daemon keeps hearing from other instances.
+    pub(crate) fn overdue(&mut self, now: Duration, most: usize) -> Vec<CheckKey> {
+        self.guard.overdue(now, most)
+    }
+
     /// Whether nothing is held back, and nothing is flapping or has been lately.
     pub fn is_idle(&self) -> bool {
         self.guard.holds().is_empty() && self.damper.is_empty()
@@ -399,10 +420,10 @@ impl Board {
 
 fn release_text(release: Release) -> String {
     match release {
-        Release::Confirmed => "it keeps failing while the anchors respond",
+        Release::Confirmed => "it keeps failing while the anchors or other instances respond",
         Release::Answered => "it keeps reporting that it is unhealthy",
         Release::Bound => "the maximum hold time has passed",
-        Release::Room => "the limit is no longer reached, and the daemon trusts itself",
+        Release::Room => "it keeps failing, and no limit applies to it any more",
         Release::Free => "the guard no longer applies to it",
     }
     .to_owned()

@@ -1,6 +1,7 @@
 //! Feeds the board that decides what consumers see, and reports its decisions.
 
 use std::{
+    cell::RefCell,
     collections::HashMap,
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
@@ -16,6 +17,7 @@ use super::{
     Agent,
     census::{Census, zone},
     key, rows,
+    survey::{self, Surveyor},
 };
 use crate::{
     clock::{self, Timestamp},
@@ -26,8 +28,10 @@ use crate::{
     metrics::Facts,
     model::{Cause, CheckKey, InstanceId, Outcome, Publication, Reason, Status, Transition},
     probe::{Protocol, Pushed},
-    publish::{Board, Brake, Decision, Evidence, Held, Place, Sight, damping, guard},
-    registry,
+    publish::{
+        Board, Brake, Decision, Evidence, Held, Place, Sight, damping, guard, survey::Context,
+    },
+    registry::{self, Registry},
     store::{CheckRef, Tables, row::Check},
 };
 
@@ -45,10 +49,14 @@ pub(super) struct Brakes {
 /// The board's time at the start. Changes from before the start have times too, up to this long ago.
 const PAST: Duration = Duration::from_secs(86_400);
 
+/// The most held checks that are probed ahead of their schedule in one review.
+const MAX_OVERDUE: usize = 100;
+
 #[derive(Debug)]
 pub(super) struct State {
     board: Board,
     census: Census,
+    surveyor: RefCell<Surveyor>,
 }
 
 /// A decision of the board, to be reported once it has been written.
@@ -88,7 +96,11 @@ impl Default for Brakes {
     fn default() -> Self {
         let board = Board::new(guard::Config::default(), damping::Config::default());
         Self {
-            state: Mutex::new(State { board, census: Census::default() }),
+            state: Mutex::new(State {
+                board,
+                census: Census::default(),
+                surveyor: RefCell::default(),
+            }),
             doubt: Doubt::default(),
             hears_locally: AtomicBool::new(false),
             began: Instant::now(),
@@ -107,7 +119,14 @@ impl Brakes {
 
     /// Starts a round of decisions.
     pub(super) fn begin(&self) {
-        self.lock().board.begin(self.now(), self.doubt.confidence());
+        let mut state = self.lock();
+        state.board.begin(self.now(), self.doubt.confidence());
+        state.surveyor.get_mut().begin();
+    }
+
+    /// Held checks to probe now, because only their next result is missing for a decision.
+    pub(super) fn overdue(&self) -> Vec<CheckKey> {
+        self.lock().board.overdue(self.now(), MAX_OVERDUE)
     }
 
     /// The checks whose decisions have to be reviewed as time passes.
@@ -185,7 +204,7 @@ impl Brakes {
     /// Decides what is published for a check, given its current row.
     pub(super) fn decide(
         &self,
-        tables: &Tables,
+        (tables, registry): (&Tables, &Registry),
         (check, facts): (&registry::Check, &Facts),
         row: &Check,
         told: &mut Vec<Told>,
@@ -201,9 +220,15 @@ impl Brakes {
             is_out: is_out(tables, row),
         };
         let mut state = self.lock();
-        let State { board, census } = &mut *state;
+        let State { board, census, surveyor } = &mut *state;
         let crowd = || census.crowd(&place, tables, &row.node);
-        let decision = board.decide(self.now(), &sight, crowd);
+        let now = self.now();
+        let context = Context {
+            path: survey::path(check),
+            failed_at: survey::failed_at(now, check, facts),
+            survey: &|| surveyor.borrow_mut().survey(now, registry),
+        };
+        let decision = board.decide_in(now, (&sight, context), crowd);
         let limit = board.limit(&check.key());
         told.extend(decision.told.iter().map(|(what, detail)| Told {
             transition: Transition {

@@ -63,6 +63,7 @@ impl Agent {
                 // Comes before new changes, which may arrive without pause, so that no hold exceeds
                 // its limit.
                 _ = reconsider.tick(), if !self.brakes.is_idle() => {
+                    self.probe_overdue().await;
                     (Vec::new(), self.pending(), false)
                 }
                 () = news.wait() => (Vec::new(), Vec::new(), false),
@@ -83,6 +84,13 @@ impl Agent {
                 // New changes have to wait too, since writing them would fail as well.
                 drop(timeout(RETRY, stop.cancelled()).await);
             }
+        }
+    }
+
+    /// Probes the held checks whose next result is long in coming.
+    async fn probe_overdue(&self) {
+        for key in self.brakes.overdue() {
+            self.registry.recheck(&key).await;
         }
     }
 
@@ -191,7 +199,7 @@ impl Agent {
             self.brakes.forget(&check.key());
             return None;
         }
-        let decision = self.brakes.decide(tx, (check, &facts), &held, told);
+        let decision = self.brakes.decide((tx, &self.registry), (check, &facts), &held, told);
         let status = rows::health(decision.status)?;
         let is_said = said.is_some();
         let mut output = worded(said, &facts, &held.output, decision.held);

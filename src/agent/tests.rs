@@ -32,6 +32,7 @@ mod heartbeat;
 mod registration;
 mod restart;
 mod resuming;
+mod witness;
 
 /// Ages as of a moment of the wall clock.
 fn as_of(now: Timestamp) -> Ages {
@@ -46,7 +47,7 @@ struct Rig {
     events: Log,
     metrics: Daemon,
     monitor: Monitor,
-    _orders: mpsc::Receiver<Vec<Order>>,
+    orders: mpsc::Receiver<Vec<Order>>,
     stop: CancellationToken,
     tasks: Tasks,
 }
@@ -87,7 +88,7 @@ impl Rig {
         tasks.spawn("heartbeats", engine.run(told, heard, stop.clone()));
         tasks.spawn("uptime", Arc::clone(&agent).keep_uptime(stop.clone()));
         agent.start(Ipv4Addr::LOCALHOST.into()).await.unwrap();
-        Self { agent, store, registry, events, metrics, monitor, _orders: orders, stop, tasks }
+        Self { agent, store, registry, events, metrics, monitor, orders, stop, tasks }
     }
 
     /// Has whatever is critical published at once.

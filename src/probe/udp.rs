@@ -86,6 +86,10 @@ impl Spec {
         Ok((Self::default(), url::endpoint(url)?))
     }
 
+    pub(super) fn passes_in_silence(&self) -> bool {
+        !self.require_answer && !self.looks_at_answer()
+    }
+
     fn looks_at_answer(&self) -> bool {
         self.expect.is_some() || self.expect_matches.is_some()
     }

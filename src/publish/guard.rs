@@ -1,17 +1,19 @@
 //! The guard against mass removal.
 //!
-//! The worst failure is not a missed outage, but a healthy fleet published as dead because the
-//! observer's own network is down. Therefore only a limited number of instances may be published as
-//! critical at once. Failures beyond that are held: the previous status stays published until the
-//! failure is confirmed in another way, or until a time limit in any case. The limits apply to the
-//! instances published as critical within the window. While anything is held, these instances
-//! continue to count after the window has passed; otherwise a lasting failure would empty a service
-//! window by window.
+//! A healthy fleet must not be published as dead because the daemon's own network is down, and a real
+//! outage must not be hidden. So a failure is held only while there is reason to think that the fault
+//! is the daemon's: many instances fail together, or nothing answers any more. Then only a limited
+//! number of them is published as critical, and the rest keep their previous status until the failure
+//! is confirmed in another way, or until a time limit in any case.
+//!
+//! The limits apply to the instances that were published as critical within the window and have not
+//! recovered. While anything is held, these instances continue to count after the window has passed;
+//! otherwise a lasting failure would empty a service window by window.
 
 use std::{
-    cell::LazyCell,
     collections::{BTreeMap, HashMap, hash_map::Entry},
     fmt,
+    num::NonZeroU32,
     time::Duration,
 };
 
@@ -19,7 +21,7 @@ use arcstr::ArcStr;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::{Crowd, Evidence, Place, Sight};
+use super::{Crowd, Evidence, Place, Sight, survey::Context};
 use crate::{
     doubt::Confidence,
     duration::Period,
@@ -27,12 +29,19 @@ use crate::{
     share::Share,
 };
 
+mod hold;
 mod spread;
+mod trust;
 
+use hold::Hold;
 use spread::Spread;
+use trust::Trust;
 
 /// Services and zones with fewer instances have no limit of their own.
 const SMALLEST_CROWD: usize = 3;
+
+/// The default of [`Config::min_failures`].
+const MIN_FAILURES: NonZeroU32 = NonZeroU32::new(5).expect("not zero");
 
 /// Limits how many instances may be published as critical at once, so that a failure of this daemon
 /// or its network does not take healthy instances out of service. Metrics and alerts are not
@@ -44,6 +53,9 @@ pub struct Config {
     pub enabled: bool,
     /// The period within which failures count as simultaneous.
     pub window: Period,
+    /// Fewer instances than this that fail together are never held, unless nothing at all answers
+    /// any more and at least three addresses are concerned.
+    pub min_failures: NonZeroU32,
     /// The maximum share of all instances that may be published as critical at once. One instance
     /// is always allowed.
     pub max_share: Share,
@@ -51,13 +63,12 @@ pub struct Config {
     /// Applies to services and zones with at least three instances. An instance's zone is the value
     /// of `zone` or `availability_zone` in its metadata.
     pub max_service_share: Share,
-    /// How long a held failure must persist before it is published, provided that one of two
-    /// conditions holds during that time. Either most of the configured anchors
-    /// (`self_health.anchors`) answer; or the target itself responds with an error (it refuses or
-    /// resets connections, or gives an unexpected response) while the daemon does not doubt itself.
-    /// The second condition does not apply while more than half of all instances fail, at least five and
-    /// across several services, because something between the daemon and the targets may be responding in
-    /// their place.
+    /// How long a held failure must persist before it is published, provided that one of three
+    /// conditions holds during that time: other instances keep answering; most of the anchors
+    /// (`self_health.anchors`) answer; or the target itself refuses connections or responds with an
+    /// error while the daemon does not doubt itself. Refusals do not count while more than half of
+    /// all instances fail, at least five, in several services and on at least three addresses,
+    /// because a firewall may be refusing in their place.
     pub release_after: Period,
     /// The maximum time that a persistent failure is held; after that it is published in any case.
     /// The time starts over whenever the daemon has doubted itself, because its observations until
@@ -72,6 +83,7 @@ impl Default for Config {
         Self {
             enabled: true,
             window: Period::from_secs(60),
+            min_failures: MIN_FAILURES,
             max_share: Share::percent(15),
             max_service_share: Share::percent(50),
             release_after: Period::from_secs(30),
@@ -98,29 +110,19 @@ closed_set! {
 closed_set! {
     /// Why a failure is no longer held although it persists.
     Release {
-        /// The anchors are reachable, which confirms the failure.
+        /// The anchors or other instances answer, which confirms the failure.
         Confirmed = "confirmed",
         /// The target itself responds with an error.
         Answered = "answered",
         /// The maximum time is over.
         Bound = "bound",
-        /// The daemon has not doubted itself for a while, and the limits leave room.
+        /// No limit applies to it any more.
         Room = "room",
         /// Publishing it affects no consumer, or the guard does not apply: the instance is already
         /// published as critical, its client reported the failure, or the guard was turned off for
         /// it.
         Free = "free",
     }
-}
-
-/// A failure that is not published yet.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Hold {
-    service: Option<ServiceName>,
-    pub(super) limit: Limit,
-    pub(super) since: Duration,
-    /// Since when the target itself has been responding with an error.
-    answers_since: Option<Duration>,
 }
 
 /// The guard's decision about a failure.
@@ -143,8 +145,8 @@ struct Out {
     since: Duration,
     place: Place,
     weight: usize,
-    /// The instance has recovered, and counts only until the window has passed.
-    is_back: bool,
+    /// The instance has been removed, and counts only until the window has passed.
+    is_gone: bool,
     /// The number of its checks that are healthy but kept critical.
     damped: usize,
 }
@@ -155,14 +157,6 @@ struct Tally {
     all: usize,
     services: HashMap<ServiceName, usize>,
     zones: HashMap<ArcStr, usize>,
-}
-
-/// Since when the daemon has not doubted itself, and since when its observations are confirmed.
-#[derive(Debug)]
-struct Trust {
-    confidence: Confidence,
-    clear_since: Option<Duration>,
-    confirmed_since: Option<Duration>,
 }
 
 #[derive(Debug)]
@@ -183,11 +177,7 @@ impl Guard {
     pub(super) fn new(config: Config) -> Self {
         Self {
             config,
-            trust: Trust {
-                confidence: Confidence::Clear,
-                clear_since: Some(Duration::ZERO),
-                confirmed_since: None,
-            },
+            trust: Trust::default(),
             outs: HashMap::new(),
             tally: Tally::default(),
             holds: BTreeMap::new(),
@@ -209,7 +199,7 @@ impl Guard {
             if self.is_exempt(&place) {
                 continue;
             }
-            let out = Out { since: now, place, weight: 1, is_back: false, damped: 0 };
+            let out = Out { since: now, place, weight: 1, is_gone: false, damped: 0 };
             if let Entry::Vacant(entry) = self.outs.entry(instance) {
                 self.tally.change(entry.insert(out), |count| *count += 1);
             }
@@ -228,7 +218,7 @@ impl Guard {
         self.outs.retain(|_, out| {
             let counts = now.saturating_sub(out.since) < window
                 || out.damped > 0
-                || (is_holding && !out.is_back);
+                || (is_holding && !out.is_gone);
             if !counts {
                 tally.change(out, |count| *count -= out.weight);
             }
@@ -236,7 +226,7 @@ impl Guard {
         });
         if !self.holds.is_empty() {
             let held = self.holds.iter().map(|(key, hold)| (&key.instance, hold.service.as_ref()));
-            let out = self.outs.iter().filter(|(_, out)| !out.is_back);
+            let out = self.outs.iter().filter(|(_, out)| !out.is_gone);
             let out = out.map(|(instance, out)| (instance, out.place.service.as_ref()));
             self.spread.count(now, held.chain(out));
         }
@@ -250,37 +240,50 @@ impl Guard {
     pub(super) fn rule(
         &mut self,
         now: Duration,
-        sight: &Sight<'_>,
+        (sight, context): (&Sight<'_>, Context<'_>),
         crowd: impl FnOnce() -> Crowd,
     ) -> Ruling {
         if self.lets_by(sight) {
             return Ruling::Pass(self.drop_hold(sight.key, Release::Free));
         }
-        // An instance that is already published as critical needs no additional room. If it had
-        // recovered, this is a new failure, for which its previous place is still available.
-        if let Some(out) = self.outs.get_mut(&sight.key.instance).filter(|out| !out.is_back) {
+        // An instance that is already published as critical needs no additional room.
+        if let Some(out) = self.outs.get_mut(&sight.key.instance).filter(|out| !out.is_gone) {
             out.since = now;
             return Ruling::Pass(self.drop_hold(sight.key, Release::Free));
         }
-        let Some(hold) = self.holds.get_mut(sight.key) else {
-            let is_doubted = self.trust.confidence == Confidence::Doubtful
-                && sight.evidence == Evidence::Silence;
-            return self.admit(now, sight, crowd, is_doubted.then_some(Limit::Doubt));
+        let crowd = crowd();
+        let limit = self.limit(sight, context, &crowd);
+        let Some(mut hold) = self.holds.remove(sight.key) else {
+            let Some(limit) = limit else {
+                self.count(now, sight, &crowd);
+                return Ruling::Pass(None);
+            };
+            let mut hold = Hold::new(now, sight.place.service.clone(), limit);
+            hold.note(now, sight.evidence);
+            self.holds.insert(sight.key.clone(), hold);
+            return Ruling::Hold { limit, is_new: true };
         };
+        let survey = (context.survey)();
+        hold.hear(now, survey.response(context.path), context.failed_at);
         hold.note(now, sight.evidence);
-        let (hold, crowd) = (hold.clone(), LazyCell::new(crowd));
-        if let Some(release) = self.due(now, &hold, || *crowd) {
-            self.holds.remove(sight.key);
+        hold.note_spread(now, self.spread.is_wide(&crowd) && survey.spans_addresses());
+        let fits = hold.fits(now, limit, context.failed_at).then_some(Release::Room);
+        if let Some(release) = self.due(now, &hold, context.failed_at).or(fits) {
             self.count(now, sight, &crowd);
             return Ruling::Pass(Some(release));
         }
+        let limit = hold.limit;
+        self.holds.insert(sight.key.clone(), hold);
+        Ruling::Hold { limit, is_new: false }
+    }
+
+    /// At most `most` held checks to probe now, because only their next result is missing for a
+    /// decision.
+    pub(super) fn overdue(&mut self, now: Duration, most: usize) -> Vec<CheckKey> {
         let after = self.config.release_after.get();
-        // A target that has started to recover is not published as critical at this point.
-        if sight.evidence == Evidence::Nothing || !self.trust.clear_for(now, hold.since, after) {
-            return Ruling::Hold { limit: hold.limit, is_new: false };
-        }
-        // Instances that have recovered and no longer count may have made room for it.
-        self.admit(now, sight, || *crowd, None)
+        let holds = self.holds.iter_mut();
+        let asking = holds.filter_map(|(key, hold)| hold.asks_for_probe(now, after).then_some(key));
+        asking.take(most).cloned().collect()
     }
 
     /// Whether the guard does not apply to a failure.
@@ -299,26 +302,26 @@ impl Guard {
         place.service.as_ref().is_some_and(is_named)
     }
 
-    /// Publishes a failure if no limit applies; otherwise holds it.
-    fn admit(
-        &mut self,
-        now: Duration,
-        sight: &Sight<'_>,
-        crowd: impl FnOnce() -> Crowd,
-        limit: Option<Limit>,
-    ) -> Ruling {
-        let crowd = crowd();
-        if let Some(limit) = limit.or_else(|| self.exceeded(sight, &crowd)) {
-            let service = sight.place.service.clone();
-            let fresh = Hold { service, limit, since: now, answers_since: None };
-            let is_new = !self.holds.contains_key(sight.key);
-            let held = self.holds.entry(sight.key.clone()).or_insert(fresh);
-            held.limit = limit;
-            held.note(now, sight.evidence);
-            return Ruling::Hold { limit, is_new };
-        }
-        self.count(now, sight, &crowd);
-        Ruling::Pass(self.drop_hold(sight.key, Release::Room))
+    /// The reason to hold a failure, if there is one.
+    fn limit(&self, sight: &Sight<'_>, context: Context<'_>, crowd: &Crowd) -> Option<Limit> {
+        let is_silent = sight.evidence == Evidence::Silence;
+        let is_doubted = is_silent && self.trust.confidence == Confidence::Doubtful;
+        let limit = is_doubted.then_some(Limit::Doubt).or_else(|| self.exceeded(sight, crowd))?;
+        (self.are_many(sight, crowd) || (context.survey)().is_cut_off()).then_some(limit)
+    }
+
+    /// Whether at least `min_failures` instances fail together, this one included.
+    fn are_many(&self, sight: &Sight<'_>, crowd: &Crowd) -> bool {
+        let least = usize::try_from(self.config.min_failures.get()).unwrap_or(usize::MAX);
+        let own = &sight.key.instance;
+        // The checks of an instance are adjacent.
+        let mut previous = None;
+        let held = self.holds.keys().map(|key| &key.instance);
+        let held =
+            held.filter(|id| previous.replace(*id) != Some(*id) && !self.outs.contains_key(*id));
+        let out = self.outs.iter().filter(|(id, out)| out.damped == 0 && *id != own);
+        let others = held.filter(|id| *id != own).map(|_| 1).chain(out.map(|(_, out)| out.weight));
+        weight(sight.place, crowd) + others.take(least).sum::<usize>() >= least
     }
 
     /// The limit that publishing this failure would exceed, if any.
@@ -347,12 +350,14 @@ impl Guard {
         self.config.max_share.of(crowd.all).max(1)
     }
 
-    fn due(&self, now: Duration, hold: &Hold, crowd: impl FnOnce() -> Crowd) -> Option<Release> {
+    /// Why a held failure is to be published beyond the limits, if it is.
+    fn due(&self, now: Duration, hold: &Hold, failed_at: Option<Duration>) -> Option<Release> {
         let after = self.config.release_after.get();
         let answers = |since| self.trust.clear_for(now, since, after);
-        if self.trust.confirmed_for(now, hold.since, after) {
+        let is_own = hold.wide_at.is_none_or(|wide| failed_at.is_some_and(|failed| failed > wide));
+        if self.trust.confirmed_for(now, hold.since, after) || hold.is_witnessed(now, after) {
             Some(Release::Confirmed)
-        } else if hold.answers_since.is_some_and(answers) && !self.spread.is_wide(&crowd()) {
+        } else if hold.answers_since.is_some_and(answers) && is_own {
             Some(Release::Answered)
         } else if self.trust.clear_for(now, hold.since, self.config.hold_at_most.get()) {
             Some(Release::Bound)
@@ -367,11 +372,11 @@ impl Guard {
         hold.since.max(trusted) + self.config.hold_at_most.get()
     }
 
-    /// Lets removed instances count only until the window has passed, like recovered ones.
+    /// Lets removed instances count only until the window has passed.
     pub(super) fn bury(&mut self, is_gone: impl Fn(&InstanceId) -> bool) {
-        let outs = self.outs.iter_mut().filter(|(id, out)| !out.is_back && is_gone(id));
+        let outs = self.outs.iter_mut().filter(|(id, out)| !out.is_gone && is_gone(id));
         for (_, out) in outs {
-            out.is_back = true;
+            out.is_gone = true;
             out.damped = 0;
         }
     }
@@ -381,7 +386,7 @@ impl Guard {
             since: now,
             place: sight.place.clone(),
             weight: weight(sight.place, crowd),
-            is_back: false,
+            is_gone: false,
             damped: 0,
         };
         self.tally.change(&out, |count| *count += out.weight);
@@ -390,14 +395,14 @@ impl Guard {
         }
     }
 
-    /// Ends the hold on a recovered check. Its instance counts as recovered too, unless something
+    /// Ends the hold on a recovered check. Its instance stops counting, unless something
     /// else keeps it published as critical.
     pub(super) fn recovered(&mut self, sight: &Sight<'_>) {
         self.holds.remove(sight.key);
         if !sight.is_out
-            && let Some(out) = self.outs.get_mut(&sight.key.instance)
+            && let Some(out) = self.outs.remove(&sight.key.instance)
         {
-            out.is_back = true;
+            self.tally.change(&out, |count| *count -= out.weight);
         }
     }
 
@@ -446,15 +451,6 @@ fn weight(place: &Place, crowd: &Crowd) -> usize {
     if place.service.is_some() { 1 } else { crowd.all }
 }
 
-impl Hold {
-    fn note(&mut self, now: Duration, evidence: Evidence) {
-        self.answers_since = match evidence {
-            Evidence::Silence | Evidence::Nothing => None,
-            Evidence::Answer | Evidence::Word => self.answers_since.or(Some(now)),
-        };
-    }
-}
-
 impl Tally {
     fn change(&mut self, out: &Out, by: impl Fn(&mut usize)) {
         by(&mut self.all);
@@ -472,23 +468,5 @@ impl Tally {
                 self.zones.remove(zone);
             }
         }
-    }
-}
-
-impl Trust {
-    fn update(&mut self, now: Duration, confidence: Confidence) {
-        self.confidence = confidence;
-        let since =
-            |is_so, before: Option<Duration>| if is_so { before.or(Some(now)) } else { None };
-        self.clear_since = since(confidence != Confidence::Doubtful, self.clear_since);
-        self.confirmed_since = since(confidence == Confidence::Confirmed, self.confirmed_since);
-    }
-
-    fn clear_for(&self, now: Duration, begin: Duration, time: Duration) -> bool {
-        self.clear_since.is_some_and(|since| now.saturating_sub(since.max(begin)) >= time)
-    }
-
-    fn confirmed_for(&self, now: Duration, begin: Duration, time: Duration) -> bool {
-        self.confirmed_since.is_some_and(|since| now.saturating_sub(since.max(begin)) >= time)
     }
 }

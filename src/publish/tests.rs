@@ -6,6 +6,7 @@ use super::*;
 use crate::share::Share;
 
 mod beginning;
+mod few;
 mod room;
 mod wide;
 mod world;
@@ -30,6 +31,10 @@ struct Bench {
     confidence: Confidence,
     checks: BTreeMap<CheckKey, One>,
     told: Vec<String>,
+    /// When the healthy instances last answered; `None` if they do so all the time.
+    answered: Option<Duration>,
+    /// When the critical instances last failed; `None` if they do so all the time.
+    failed: Option<Duration>,
 }
 
 fn key(instance: &str) -> CheckKey {
@@ -44,6 +49,8 @@ impl Bench {
             confidence: Confidence::Clear,
             checks: BTreeMap::new(),
             told: Vec::new(),
+            answered: None,
+            failed: None,
         }
     }
 
@@ -81,6 +88,20 @@ impl Bench {
         }
     }
 
+    /// Each instance has an address of its own, and one that fails with an answer refuses.
+    fn survey(&self) -> Survey {
+        let mut survey = Survey::default();
+        for one in self.checks.values() {
+            if one.observed == Verdict::Critical {
+                survey.failing_addresses += 1;
+                survey.has_refusals |= one.evidence == Evidence::Answer;
+            } else {
+                survey.add_response(Path::Network, self.answered.unwrap_or(self.now));
+            }
+        }
+        survey
+    }
+
     /// What is observed of a check changes.
     fn see(&mut self, instance: &str, observed: Verdict, evidence: Evidence) {
         let one = self.checks.get_mut(&key(instance)).unwrap();
@@ -103,8 +124,11 @@ impl Bench {
             is_out: false,
         };
         self.board.begin(self.now, self.confidence);
-        let mut board = std::mem::replace(&mut self.board, guarded().board);
-        let decision = board.decide(self.now, &sight, || self.crowd(&one.place));
+        let mut board = std::mem::replace(&mut self.board, strict().board);
+        let failed_at =
+            (one.evidence != Evidence::Nothing).then(|| self.failed.unwrap_or(self.now));
+        let context = Context { path: Path::Network, failed_at, survey: &|| self.survey() };
+        let decision = board.decide_in(self.now, (&sight, context), || self.crowd(&one.place));
         self.board = board;
         self.told.extend(decision.told.iter().map(|(what, _)| format!("{} {what}", key.instance)));
         let one = self.checks.get_mut(key).unwrap();
@@ -150,6 +174,17 @@ fn guarded() -> Bench {
     Bench::new(guard::Config::default(), damping::Config::default())
 }
 
+/// Shows the limits with few instances: they apply from the first failure on, and the healthy
+/// instances were probed long ago.
+fn strict() -> Bench {
+    strict_with(guard::Config::default())
+}
+
+fn strict_with(config: guard::Config) -> Bench {
+    let config = guard::Config { min_failures: std::num::NonZeroU32::MIN, ..config };
+    Bench { answered: Some(Duration::ZERO), ..Bench::new(config, damping::Config::default()) }
+}
+
 /// Six changes at once, of which the last is a recovery.
 fn flap(bench: &mut Bench, instance: &str) {
     for _ in 0..3 {
@@ -160,7 +195,7 @@ fn flap(bench: &mut Bench, instance: &str) {
 
 #[test]
 fn one_failure_is_published_at_once_and_so_is_its_end() {
-    let mut bench = guarded().with("web", 3);
+    let mut bench = strict().with("web", 3);
     bench.fail(&["web-0"], Evidence::Silence);
     assert_eq!(bench.out(), "web-0");
     bench.pass(&["web-0"]);
@@ -169,21 +204,21 @@ fn one_failure_is_published_at_once_and_so_is_its_end() {
 
 #[test]
 fn of_all_instances_no_more_than_their_share_goes_out_and_one_always_may() {
-    let mut bench = guarded().with("a", 10).with("b", 10);
+    let mut bench = strict().with("a", 10).with("b", 10);
     bench.fail(&["a-0", "b-0", "a-1", "b-1"], Evidence::Silence);
     assert_eq!((bench.out(), bench.said()), ("a-0 a-1 b-0".to_owned(), "b-1 held".to_owned()));
-    let mut few = guarded().with("a", 2);
+    let mut few = strict().with("a", 2);
     few.fail(&["a-0", "a-1"], Evidence::Silence);
     assert_eq!(few.out(), "a-0");
 }
 
 #[test]
 fn of_a_service_or_zone_of_three_no_more_than_half_goes_out() {
-    let mut bench = guarded().with("big", 40).with("web", 3).with("db", 2);
+    let mut bench = strict().with("big", 40).with("web", 3).with("db", 2);
     bench.fail(&["web-0", "web-1", "web-2", "db-0", "db-1"], Evidence::Silence);
     assert_eq!(bench.out(), "db-0 db-1 web-0");
     assert_eq!(bench.board.limit(&key("web-1")), Some(Limit::Service));
-    let mut bench = guarded().with("big", 40);
+    let mut bench = strict().with("big", 40);
     for (service, instance) in [("a", "a-0"), ("b", "b-0"), ("c", "c-0"), ("d", "d-0")] {
         bench.add(instance, Some(service), Some("z1"));
     }
@@ -194,22 +229,22 @@ fn of_a_service_or_zone_of_three_no_more_than_half_goes_out() {
 
 #[test]
 fn what_a_client_says_is_never_held_and_exempt_services_neither() {
-    let mut bench = guarded().with("web", 3);
+    let mut bench = strict().with("web", 3);
     bench.fail(&["web-0", "web-1", "web-2"], Evidence::Word);
     assert_eq!(bench.out(), "web-0 web-1 web-2");
     let exempt = guard::Config { exempt_services: vec!["web".into()], ..Default::default() };
-    let mut bench = Bench::new(exempt, damping::Config::default()).with("web", 3).with("db", 3);
+    let mut bench = strict_with(exempt).with("web", 3).with("db", 3);
     bench.fail(&["web-0", "web-1", "web-2", "db-0", "db-1"], Evidence::Silence);
     assert_eq!(bench.out(), "db-0 web-0 web-1 web-2");
 }
 
 #[test]
 fn a_check_of_the_node_takes_all_out_and_is_held_unless_there_is_one() {
-    let mut bench = guarded().with("web", 3);
+    let mut bench = strict().with("web", 3);
     bench.add("_node", None, None);
     bench.fail(&["_node"], Evidence::Silence);
     assert_eq!(bench.out(), "");
-    let mut bench = guarded().with("web", 1);
+    let mut bench = strict().with("web", 1);
     bench.add("_node", None, None);
     bench.fail(&["_node"], Evidence::Silence);
     assert_eq!(bench.out(), "_node");
@@ -217,7 +252,7 @@ fn a_check_of_the_node_takes_all_out_and_is_held_unless_there_is_one() {
 
 #[test]
 fn what_answers_is_let_go_after_a_while_and_silence_is_not() {
-    let mut bench = guarded().with("web", 3);
+    let mut bench = strict().with("web", 3);
     bench.fail(&["web-0", "web-1"], Evidence::Answer);
     bench.fail(&["web-2"], Evidence::Silence);
     bench.wait(29);
@@ -234,7 +269,7 @@ fn what_answers_is_let_go_after_a_while_and_silence_is_not() {
 
 #[test]
 fn an_answer_counts_from_when_it_began_and_as_long_as_there_is_no_doubt() {
-    let mut bench = guarded().with("web", 3);
+    let mut bench = strict().with("web", 3);
     bench.fail(&["web-0", "web-1"], Evidence::Silence);
     bench.wait(20);
     bench.fail(&["web-1"], Evidence::Answer);
@@ -251,7 +286,7 @@ fn an_answer_counts_from_when_it_began_and_as_long_as_there_is_no_doubt() {
 
 #[test]
 fn what_is_well_outside_confirms_whatever_kind_of_failure() {
-    let mut bench = guarded().with("web", 3);
+    let mut bench = strict().with("web", 3);
     bench.confidence = Confidence::Confirmed;
     bench.wait(100);
     bench.fail(&["web-0", "web-1"], Evidence::Silence);
@@ -263,7 +298,7 @@ fn what_is_well_outside_confirms_whatever_kind_of_failure() {
 
 #[test]
 fn a_doubtful_daemon_takes_nothing_out_for_silence_until_it_trusts_itself() {
-    let mut bench = guarded().with("web", 10);
+    let mut bench = strict().with("web", 10);
     bench.confidence = Confidence::Doubtful;
     bench.wait(1);
     bench.fail(&["web-0", "web-1"], Evidence::Silence);
@@ -274,7 +309,7 @@ fn a_doubtful_daemon_takes_nothing_out_for_silence_until_it_trusts_itself() {
     bench.wait(60);
     assert_eq!(bench.out(), "");
     bench.confidence = Confidence::Clear;
-    bench.wait(31);
+    bench.wait(1);
     assert_eq!(bench.out(), "web-0", "no more than there is room for");
     assert_eq!(bench.board.limit(&key("web-1")), Some(Limit::All));
 }
@@ -282,7 +317,7 @@ fn a_doubtful_daemon_takes_nothing_out_for_silence_until_it_trusts_itself() {
 /// Failures seen in the moment before the daemon knows that its network is gone.
 #[test]
 fn the_bound_of_a_hold_does_not_pass_while_the_daemon_doubts_itself() {
-    let mut bench = guarded().with("web", 10);
+    let mut bench = strict().with("web", 10);
     bench.fail(&["web-0", "web-1"], Evidence::Silence);
     assert_eq!(bench.out(), "web-0");
     bench.confidence = Confidence::Doubtful;
@@ -299,7 +334,7 @@ fn the_bound_of_a_hold_does_not_pass_while_the_daemon_doubts_itself() {
 
 #[test]
 fn instances_that_are_gone_take_no_place_when_the_window_has_passed() {
-    let mut bench = guarded().with("web", 10);
+    let mut bench = strict().with("web", 10);
     bench.fail(&["web-0", "web-1"], Evidence::Silence);
     assert_eq!((bench.out(), bench.board.is_guarding()), ("web-0".into(), true));
     bench.wait(300);
@@ -311,24 +346,25 @@ fn instances_that_are_gone_take_no_place_when_the_window_has_passed() {
 
 #[test]
 fn while_something_is_held_time_alone_makes_no_room() {
-    let mut bench = guarded().with("web", 10);
+    let mut bench = strict().with("web", 10);
     bench.fail(&["web-0", "web-1"], Evidence::Silence);
     bench.wait(300);
     bench.fail(&["web-2"], Evidence::Silence);
     assert_eq!(bench.out(), "web-0");
-    // One that has come back makes room when the window has passed, for what is held first.
+    // One that has come back makes room for what is held first.
     bench.pass(&["web-0"]);
-    bench.wait(60);
+    bench.wait(1);
     bench.fail(&["web-3"], Evidence::Silence);
     assert_eq!(bench.out(), "web-1");
 }
 
 #[test]
 fn who_begins_to_be_well_again_is_not_taken_out_on_the_way_there() {
-    let mut bench = guarded().with("web", 4);
+    let mut bench = strict().with("web", 4);
     bench.fail(&["web-0", "web-1"], Evidence::Silence);
     bench.see("web-0", Verdict::Passing, Evidence::Answer);
     // One success of the three that it takes, and no failure since.
+    bench.see("web-1", Verdict::Critical, Evidence::Nothing);
     for _ in 0..20 {
         bench.wait(5);
         bench.see("web-1", Verdict::Critical, Evidence::Nothing);
@@ -340,12 +376,10 @@ fn who_begins_to_be_well_again_is_not_taken_out_on_the_way_there() {
 
 #[test]
 fn what_is_back_leaves_its_place_to_what_is_held() {
-    let mut bench = guarded().with("web", 4);
+    let mut bench = strict().with("web", 4);
     bench.fail(&["web-0", "web-1", "web-2"], Evidence::Silence);
     assert_eq!((bench.out().as_str(), bench.said().as_str()), ("web-0", "web-1 held, web-2 held"));
     bench.pass(&["web-0"]);
-    bench.wait(59);
-    assert_eq!(bench.out(), "", "it counts as long as the window");
     bench.wait(1);
     assert_eq!((bench.out().as_str(), bench.said().as_str()), ("web-1", "web-1 released"));
     bench.wait(500);
@@ -353,8 +387,18 @@ fn what_is_back_leaves_its_place_to_what_is_held() {
 }
 
 #[test]
+fn what_is_back_leaves_its_place_to_the_next_failure_at_once() {
+    let mut bench = strict().with("web", 1).with("db", 2);
+    bench.fail(&["web-0"], Evidence::Answer);
+    bench.wait(1);
+    bench.pass(&["web-0"]);
+    bench.fail(&["db-0"], Evidence::Answer);
+    assert_eq!((bench.out().as_str(), bench.said().as_str()), ("db-0", ""));
+}
+
+#[test]
 fn what_recovers_leaves_the_hold_in_silence() {
-    let mut bench = guarded().with("web", 3);
+    let mut bench = strict().with("web", 3);
     bench.fail(&["web-0", "web-1"], Evidence::Silence);
     assert_eq!(bench.said(), "web-1 held");
     bench.pass(&["web-1"]);
@@ -367,7 +411,7 @@ fn what_recovers_leaves_the_hold_in_silence() {
 
 #[test]
 fn a_guard_that_is_turned_off_lets_go_at_once() {
-    let mut bench = guarded().with("web", 3);
+    let mut bench = strict().with("web", 3);
     bench.fail(&["web-0", "web-1"], Evidence::Silence);
     let off = guard::Config { enabled: false, ..Default::default() };
     bench.board.configure(off, damping::Config::default());
@@ -377,7 +421,7 @@ fn a_guard_that_is_turned_off_lets_go_at_once() {
 
 #[test]
 fn the_same_asked_twice_is_answered_the_same() {
-    let mut bench = guarded().with("web", 3);
+    let mut bench = strict().with("web", 3);
     bench.fail(&["web-0"], Evidence::Silence);
     // It could not be written.
     bench.checks.get_mut(&key("web-0")).unwrap().published = Verdict::Passing;
@@ -387,7 +431,7 @@ fn the_same_asked_twice_is_answered_the_same() {
 
 #[test]
 fn what_comes_and_goes_stays_critical_until_it_has_settled() {
-    let mut bench = guarded().with("web", 4);
+    let mut bench = strict().with("web", 4);
     flap(&mut bench, "web-0");
     assert_eq!(bench.out(), "web-0");
     assert_eq!(bench.said(), "web-0 flapping, web-0 damped");
@@ -401,7 +445,7 @@ fn what_comes_and_goes_stays_critical_until_it_has_settled() {
 
 #[test]
 fn however_much_it_flapped_it_is_held_no_longer_than_the_bound() {
-    let mut bench = guarded().with("web", 4);
+    let mut bench = strict().with("web", 4);
     for _ in 0..50 {
         flap(&mut bench, "web-0");
     }
@@ -416,7 +460,7 @@ fn however_much_it_flapped_it_is_held_no_longer_than_the_bound() {
 
 #[test]
 fn a_lasting_outage_is_not_hidden_however_much_it_flapped() {
-    let mut bench = guarded().with("web", 4);
+    let mut bench = strict().with("web", 4);
     flap(&mut bench, "web-0");
     bench.fail(&["web-0"], Evidence::Silence);
     bench.wait(1000);
@@ -428,7 +472,7 @@ fn a_lasting_outage_is_not_hidden_however_much_it_flapped() {
 
 #[test]
 fn a_deployment_and_an_occasional_failure_are_no_flapping() {
-    let mut bench = guarded().with("web", 4);
+    let mut bench = strict().with("web", 4);
     for _ in 0..50 {
         bench.fail(&["web-0"], Evidence::Answer);
         bench.wait(10);
@@ -440,7 +484,7 @@ fn a_deployment_and_an_occasional_failure_are_no_flapping() {
 
 #[test]
 fn the_last_of_a_service_is_never_kept_out_nor_more_than_half_of_it() {
-    let mut bench = guarded().with("lone", 1).with("web", 3).with("big", 40);
+    let mut bench = strict().with("lone", 1).with("web", 3).with("big", 40);
     flap(&mut bench, "lone-0");
     for instance in ["web-0", "web-1", "web-2"] {
         flap(&mut bench, instance);
@@ -455,7 +499,7 @@ fn the_last_of_a_service_is_never_kept_out_nor_more_than_half_of_it() {
 
 #[test]
 fn what_a_client_says_is_not_damped() {
-    let mut bench = guarded().with("web", 4);
+    let mut bench = strict().with("web", 4);
     for _ in 0..10 {
         bench.see("web-0", Verdict::Critical, Evidence::Word);
         bench.see("web-0", Verdict::Passing, Evidence::Word);
@@ -466,7 +510,7 @@ fn what_a_client_says_is_not_damped() {
 
 #[test]
 fn what_has_not_changed_for_long_is_forgotten() {
-    let mut bench = guarded().with("web", 4);
+    let mut bench = strict().with("web", 4);
     flap(&mut bench, "web-0");
     bench.wait(3600);
     assert!(bench.board.is_idle());
@@ -475,7 +519,7 @@ fn what_has_not_changed_for_long_is_forgotten() {
 
 #[test]
 fn a_check_that_is_gone_leaves_nothing_behind() {
-    let mut bench = guarded().with("web", 4);
+    let mut bench = strict().with("web", 4);
     flap(&mut bench, "web-0");
     bench.fail(&["web-1", "web-2"], Evidence::Silence);
     for instance in ["web-0", "web-1", "web-2"] {

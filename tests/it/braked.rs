@@ -25,8 +25,8 @@ fn reasons(daemon: &Rollcall, reason: &str) -> usize {
 #[test]
 fn when_all_targets_die_consumers_find_what_the_guard_leaves_them_until_it_is_confirmed() {
     let folder = tempfile::tempdir().unwrap();
-    let webs = [Web::start(), Web::start(), Web::start(), Web::start()];
-    let names = ["web-1", "web-2", "web-3", "web-4"];
+    let names = ["web-1", "web-2", "web-3", "web-4", "web-5", "web-6", "web-7"];
+    let webs = names.map(|_| Web::start());
     let targets: Vec<(&str, SocketAddr)> =
         names.iter().zip(&webs).map(|(name, web)| (*name, web.address)).collect();
     // Longer than the test waits: only a change of the configuration ends it.
@@ -34,12 +34,12 @@ fn when_all_targets_die_consumers_find_what_the_guard_leaves_them_until_it_is_co
     let config = write_config(folder.path(), &targets, &guard("9m"));
     let daemon = Rollcall::start(folder.path(), Some(&config));
     let passing = "/v1/health/service/web?passing";
-    wait_for("all are passing", || count(&daemon, passing) == 4);
+    wait_for("all are passing", || count(&daemon, passing) == 7);
 
     for web in &webs {
         web.answers(500);
     }
-    wait_for("all are observed to be critical", || observed(&daemon) == 4);
+    wait_for("all are observed to be critical", || observed(&daemon) == 7);
     wait_for("three are held", || reasons(&daemon, "held") == 3);
     assert_eq!(count(&daemon, passing), 3);
     let serving =
@@ -48,7 +48,7 @@ fn when_all_targets_die_consumers_find_what_the_guard_leaves_them_until_it_is_co
     assert_eq!(daemon.metric("rollcall_guard_active"), Some(1.0));
     assert_eq!(daemon.metric("rollcall_published_held{by=\"guard\"}"), Some(3.0));
     let critical = "rollcall_targets{check=\"http\",service_name=\"web\",protocol=\"http\",state=\"critical\"}";
-    assert_eq!(daemon.metric(critical), Some(4.0));
+    assert_eq!(daemon.metric(critical), Some(7.0));
     let rows = daemon.json("/v1/health/checks/web");
     let held: Vec<&Value> =
         rows.as_array().unwrap().iter().filter(|row| row["Status"] == "passing").collect();
@@ -73,7 +73,7 @@ fn when_all_targets_die_consumers_find_what_the_guard_leaves_them_until_it_is_co
     daemon.signal("KILL");
     let _ = daemon.ended();
     let daemon = Rollcall::start(folder.path(), Some(&config));
-    assert_eq!((observed(&daemon), count(&daemon, passing)), (4, 3));
+    assert_eq!((observed(&daemon), count(&daemon, passing)), (7, 3));
     for web in &webs {
         web.takes(Duration::ZERO);
     }
@@ -88,5 +88,22 @@ fn when_all_targets_die_consumers_find_what_the_guard_leaves_them_until_it_is_co
     for web in &webs {
         web.answers(200);
     }
-    wait_for("all are back", || count(&daemon, passing) == 4);
+    wait_for("all are back", || count(&daemon, passing) == 7);
+}
+
+#[test]
+fn four_that_go_silent_beside_one_that_answers_are_published_at_once() {
+    let folder = tempfile::tempdir().unwrap();
+    let names = ["web-1", "web-2", "web-3", "web-4", "web-5"];
+    let webs = names.map(|_| Web::start());
+    let targets: Vec<_> = names.iter().zip(&webs).map(|(name, web)| (*name, web.address)).collect();
+    let config = write_config(folder.path(), &targets, "");
+    let daemon = Rollcall::start(folder.path(), Some(&config));
+    let passing = "/v1/health/service/web?passing";
+    wait_for("all are passing", || count(&daemon, passing) == 5);
+    for web in &webs[..4] {
+        web.takes(Duration::from_secs(600));
+    }
+    wait_for("one is left", || count(&daemon, passing) == 1);
+    assert_eq!(reasons(&daemon, "held"), 0);
 }

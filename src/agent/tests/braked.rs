@@ -6,14 +6,17 @@ use crate::{
     doubt::{Confidence, Doubt},
     event::Event,
     model::Publication,
-    publish::{Brake, guard::Limit},
+    publish::{
+        Brake, damping,
+        guard::{self, Limit},
+    },
 };
 
 const SILENT: Outcome = Outcome::Failure(Reason::TimeoutConnect);
 
 /// Instances of a service with a check by TCP each, all passing, and a publisher that runs.
 async fn passing(service: &str, count: usize) -> Rig {
-    let mut rig = Rig::new().await;
+    let mut rig = Rig::new().await.strict();
     let registration = |n| configured::registration(service, &format!("{service}-{n}"), &["port"]);
     rig.agent.configure((0..count).map(registration).collect()).await;
     for n in 0..count {
@@ -28,7 +31,17 @@ fn of(instance: &str) -> CheckKey {
     CheckKey { instance: instance.parse().unwrap(), check: "port".parse().unwrap() }
 }
 
+/// Settings that apply the limits from the first failure on, so that few instances show them.
+fn strict() -> guard::Config {
+    guard::Config { min_failures: NonZeroU32::MIN, ..guard::Config::default() }
+}
+
 impl Rig {
+    fn strict(self) -> Self {
+        self.agent.brake_by(strict(), damping::Config::default());
+        self
+    }
+
     async fn fail(&self, instances: &[&str], outcome: Outcome) {
         for instance in instances {
             self.observe(instance, "port", &[outcome]).await;
@@ -111,7 +124,7 @@ async fn a_restart_makes_no_mass_removal_of_what_was_held() {
     let rig = passing("web", 4).await;
     rig.fail(&["web-0", "web-1", "web-2", "web-3"], SILENT).await;
     assert_eq!(rig.out(), "web-0");
-    let rig = rig.restarted().await;
+    let rig = rig.restarted().await.strict();
     let registration = |n| configured::registration("web", &format!("web-{n}"), &["port"]);
     rig.agent.configure((0..4).map(registration).collect()).await;
     assert_eq!(rig.out(), "web-0");
@@ -127,7 +140,7 @@ async fn what_has_gone_out_just_before_a_restart_counts_for_a_window() {
     let rig = passing("web", 4).await;
     rig.fail(&["web-0"], SILENT).await;
     assert_eq!(rig.out(), "web-0");
-    let rig = rig.restarted().await;
+    let rig = rig.restarted().await.strict();
     let registration = |n| configured::registration("web", &format!("web-{n}"), &["port"]);
     rig.agent.configure((0..4).map(registration).collect()).await;
     rig.fail(&["web-1"], SILENT).await;
@@ -140,7 +153,7 @@ async fn maintenance_before_a_restart_takes_no_room() {
     let rig = passing("web", 4).await;
     rig.agent.maintain("web-0", Some("new disk".into())).await.unwrap();
     assert_eq!(rig.out(), "web-0");
-    let rig = rig.restarted().await;
+    let rig = rig.restarted().await.strict();
     let registration = |n| configured::registration("web", &format!("web-{n}"), &["port"]);
     rig.agent.configure((0..4).map(registration).collect()).await;
     rig.fail(&["web-1"], SILENT).await;
@@ -155,7 +168,7 @@ async fn what_went_out_long_before_a_restart_takes_no_room() {
     let row = rig.row("web-0:port");
     let since = row.since - 61_000;
     rig.store.write(|tx| Ok::<_, Unwritten>(tx.put(Check { since, ..row }))).await.unwrap();
-    let rig = rig.restarted().await;
+    let rig = rig.restarted().await.strict();
     let registration = |n| configured::registration("web", &format!("web-{n}"), &["port"]);
     rig.agent.configure((0..4).map(registration).collect()).await;
     rig.fail(&["web-1"], SILENT).await;
@@ -165,7 +178,7 @@ async fn what_went_out_long_before_a_restart_takes_no_room() {
 
 #[tokio::test(start_paused = true)]
 async fn what_is_held_stays_so_when_it_is_registered_again_as_a_ttl_check() {
-    let rig = Rig::new().await;
+    let rig = Rig::new().await.strict();
     let put = async |n: u8, check: Value| {
         let mut web = json!({"ID": format!("web-{n}"), "Name": "web", "Check": check});
         web["Check"]["Name"] = "port".into();
@@ -188,7 +201,7 @@ async fn what_is_held_stays_so_when_it_is_registered_again_as_a_ttl_check() {
 
 #[tokio::test(start_paused = true)]
 async fn heartbeats_that_all_stop_are_held_and_what_clients_say_is_not() {
-    let rig = Rig::new().await;
+    let rig = Rig::new().await.strict();
     for n in 0..4 {
         let check = json!({"TTL": "10s", "Status": "passing"});
         let id = format!("web-{n}");
@@ -210,7 +223,7 @@ async fn heartbeats_that_all_stop_are_held_and_what_clients_say_is_not() {
 
 #[tokio::test(start_paused = true)]
 async fn heartbeats_from_this_host_that_all_stop_are_missed_at_once() {
-    let rig = Rig::new().await;
+    let rig = Rig::new().await.strict();
     rig.agent.hears_locally(true);
     for n in 0..4 {
         let check = json!({"TTL": "10s", "Status": "passing"});
@@ -364,6 +377,7 @@ async fn a_daemon_in_doubt_takes_nobody_out_for_silence() {
         (metrics.clone(), events.clone()),
     );
     let agent = Arc::new(agent.trusting(doubt.clone()));
+    agent.brake_by(strict(), damping::Config::default());
     agent.start(Ipv4Addr::LOCALHOST.into()).await.unwrap();
     agent.resume().await;
     agent.configure(vec![configured::registration("web", "web-0", &["port"])]).await;
@@ -382,7 +396,7 @@ async fn a_daemon_in_doubt_takes_nobody_out_for_silence() {
 
 #[tokio::test(start_paused = true)]
 async fn what_became_of_a_publication_is_kept_over_restarts() {
-    let mut rig = Rig::new().await;
+    let mut rig = Rig::new().await.strict();
     let keeping = Arc::clone(&rig.agent).keep_history(0, 100, rig.stop.clone());
     rig.tasks.spawn("history", keeping);
     for what in Publication::ALL {

@@ -1,5 +1,5 @@
 //! Measures how widespread failures are. Something between this daemon and all targets, such as a
-//! local proxy or a firewall, may respond in place of the targets. In that case a response says
+//! firewall, may refuse connections in place of the targets. In that case a refusal says
 //! nothing about the target.
 
 use std::time::Duration;

@@ -5,7 +5,10 @@ use proptest::prelude::*;
 
 use super::*;
 
-const INSTANCES: usize = 24;
+const INSTANCES: usize = 34;
+
+/// So many failures are never held while anything answers.
+const FEW: usize = 4;
 const SERVICES: [&str; 4] = ["a", "a", "b", "c"];
 
 /// What happens in a second.
@@ -38,7 +41,7 @@ fn world() -> Bench {
     let mut bench = guarded();
     for n in 0..INSTANCES {
         let service = SERVICES[n % SERVICES.len()];
-        bench.add(&name(n), Some(service), Some(if n < 6 { "z1" } else { "z2" }));
+        bench.add(&name(n), Some(service), Some(if n < 8 { "z1" } else { "z2" }));
     }
     bench
 }
@@ -59,6 +62,8 @@ struct Checker {
     seen: BTreeMap<CheckKey, Seen>,
     /// Since when the daemon trusts itself.
     trusted_since: Option<Duration>,
+    /// Since when somebody has been well at every look.
+    heard_since: Option<Duration>,
 }
 
 impl Checker {
@@ -66,6 +71,8 @@ impl Checker {
         let now = bench.now;
         let is_trusted = bench.confidence != Confidence::Doubtful;
         self.trusted_since = is_trusted.then(|| self.trusted_since.unwrap_or(now));
+        let failing = bench.checks.values().filter(|one| one.observed == Verdict::Critical).count();
+        self.heard_since = (failing < INSTANCES).then(|| self.heard_since.unwrap_or(now));
         for (key, one) in &bench.checks {
             let seen = self.seen.entry(key.clone()).or_default();
             let (is_critical, is_out) =
@@ -77,6 +84,8 @@ impl Checker {
             if is_out && !seen.was_out {
                 seen.went_out = (!seen.was_held).then_some(now);
             }
+            // What has recovered does not count.
+            seen.went_out = seen.went_out.filter(|_| is_critical);
             seen.was_out = is_out;
             seen.was_held = one.held == Some(Brake::Guard);
             // A status is held as it was or published as it is, and what is held says so.
@@ -88,13 +97,16 @@ impl Checker {
             // Since when it has been critical while the daemon trusted itself.
             let known = seen.critical_since.zip(self.trusted_since).map(|(a, b)| a.max(b));
             assert!(is_out || lasting(known) < bound, "{key} never published");
+            assert!(!seen.was_held || failing > FEW, "{key} is held as one of {failing}");
+            let witnessed = seen.critical_since.zip(self.heard_since).map(|(a, b)| a.max(b));
+            assert!(is_out || lasting(witnessed) <= SECOND * 30, "{key} is held, others answer");
             let bound = Duration::from_secs(301);
             assert!(!is_out || lasting(seen.well_since) < bound, "{key} never taken back");
         }
         self.caps(bench);
     }
 
-    /// So many went out within a window without having been held before, in all and of each crowd.
+    /// So many went out within a window without having been held before and still fail, in all and of each crowd.
     fn caps(&self, bench: &Bench) {
         let went = |of: &dyn Fn(&Place) -> bool| {
             let window = Duration::from_secs(60);
@@ -170,7 +182,8 @@ proptest! {
         episodes in prop::collection::vec((1_u64..200, 1_u64..200), 1..5),
         share_lost in 1..=INSTANCES,
     ) {
-        let mut bench = world();
+        // The others are not probed meanwhile.
+        let mut bench = Bench { answered: Some(Duration::ZERO), ..world() };
         for (lost, back) in episodes {
             (0..share_lost).for_each(|n| turn(&mut bench, n, false, false));
             for _ in 0..lost {
@@ -187,18 +200,20 @@ proptest! {
         }
     }
 
-    /// S9: a daemon that doubts itself takes out nothing that only keeps silent.
+    /// S9: a daemon that doubts itself takes out only the few that are never held, as long as
+    /// nobody answers.
     #[test]
-    fn a_doubtful_daemon_takes_nothing_out_for_silence(
+    fn a_doubtful_daemon_takes_only_a_few_out_for_silence(
         turns in prop::collection::vec((0..INSTANCES, any::<bool>()), 1..80),
     ) {
-        let mut bench = world();
+        let mut bench = Bench { answered: Some(Duration::ZERO), ..world() };
         bench.confidence = Confidence::Doubtful;
         bench.wait(1);
         for (n, up) in turns {
             turn(&mut bench, n, up, up);
             bench.wait(1);
-            prop_assert_eq!(bench.out(), "");
+            let out = bench.checks.values().filter(|one| one.published == Verdict::Critical);
+            prop_assert!(out.filter(|one| one.held.is_none()).count() <= FEW);
         }
     }
 }

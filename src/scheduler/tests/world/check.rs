@@ -45,8 +45,11 @@ const PROMISES: &[(&str, Promise)] = &[
     ("every hold ends", published::holds_end),
     ("S4: no more than the share goes out within a window", published::caps_hold),
     ("S4: our own blindness never takes out more than the share", published::blindness_is_capped),
-    ("S9: in doubt nothing is taken out for silence", published::doubt_takes_nothing_out),
+    ("S9: in doubt only a few are taken out for silence", published::doubt_takes_few_out),
     ("nothing is held for nothing", published::nothing_is_held_for_nothing),
+    ("few failures are not held while anything answers", published::few_are_not_held),
+    ("holds end soon while others answer", published::answers_end_holds),
+    ("room is given only to who still fails", published::room_needs_a_failure),
 ];
 
 /// Checks all of them. Says which was broken first.

@@ -1,17 +1,18 @@
 //! What consumers are told: the board, shown what the agent shows it.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{cell::RefCell, collections::BTreeMap, sync::Arc, time::Duration};
 
 use super::{
     history::Told,
     plan::{Figures, Ms, Subject, World},
 };
 use crate::{
+    agent::survey::{self, Surveyor},
     doubt::Confidence,
     duration::Period,
     judge::Verdict,
     model::{CheckKey, Outcome},
-    publish::{Board, Crowd, Evidence, Place, Sight, damping, guard},
+    publish::{Board, Crowd, Evidence, Place, Sight, damping, guard, survey::Context},
     registry::Registry,
     share::Share,
 };
@@ -32,6 +33,7 @@ fn period(millis: Ms) -> Period {
 fn board(figures: &Figures) -> Board {
     let guard = guard::Config {
         window: period(figures.window),
+        min_failures: u32::try_from(figures.min_failures).unwrap().try_into().unwrap(),
         max_share: Share::percent(figures.share),
         release_after: period(figures.release_after),
         hold_at_most: period(figures.hold_at_most),
@@ -78,6 +80,7 @@ impl Publisher {
     ) {
         let time = Duration::from_millis(now);
         self.board.begin(time, confidence);
+        let surveyor = RefCell::new(Surveyor::default());
         // Hash sets have no order of their own.
         keys.sort_unstable();
         keys.dedup();
@@ -103,7 +106,12 @@ impl Publisher {
                 is_out: self.is_out(subject),
             };
             let crowd = self.crowd(subject);
-            let decision = self.board.decide(time, &sight, || crowd);
+            let context = Context {
+                path: survey::path(&check),
+                failed_at: survey::failed_at(time, &check, &facts),
+                survey: &|| surveyor.borrow_mut().survey(time, registry),
+            };
+            let decision = self.board.decide_in(time, (&sight, context), || crowd);
             self.published.insert(subject.port, decision.status);
             let (observed, published, held) = (facts.verdict, decision.status, decision.held);
             self.told.push(Told { at: now, port: subject.port, observed, published, held });

@@ -160,6 +160,7 @@ pub(super) struct Blindness {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Figures {
     pub(super) share: u8,
+    pub(super) min_failures: usize,
     pub(super) window: Ms,
     pub(super) release_after: Ms,
     pub(super) hold_at_most: Ms,
@@ -225,6 +226,13 @@ impl World {
             one.fixed_delay = dice.one_in(4);
             one.jitter *= u64::from(!one.fixed_delay);
         }
+        let mut dice = Dice::new(seed ^ 0x0066_6577);
+        // In worlds this small, the default leaves little to the limits.
+        world.figures.min_failures = dice.pick(&[1, 1, 3, 5, 5]);
+        if kind == Kind::Dead && dice.one_in(2) {
+            let last = world.subjects.last_mut().expect("five at least");
+            last.phases = vec![(0, dice.pick(&[State::Refuses, State::Errors, State::Hangs]))];
+        }
         let mut dice = Dice::new(seed ^ 0x6a75_6d70);
         world.jumps = jumps(&mut dice, length);
         world.reloads = reloads(&mut dice, &world);
@@ -254,6 +262,7 @@ fn figures(dice: &mut Dice) -> Figures {
     let half_life = dice.between(30, 60) * 1000;
     Figures {
         share: u8::try_from(dice.between(10, 30)).unwrap(),
+        min_failures: 5,
         window: dice.between(20, 60) * 1000,
         release_after: dice.between(10, 30) * 1000,
         hold_at_most: dice.between(90, 200) * 1000,

@@ -151,9 +151,9 @@ fn deadline(subject: &Subject, before: &[(Ms, State)], from: Ms, status: Status)
     let is_rested = before.last().is_some_and(|(since, state)| {
         *state == State::Well && from - since > (confirms + 2) * subject.interval + 2000
     });
-    let is_fast = matches!(status, Status::Passing | Status::Warning)
+    let is_new = before.is_empty();
+    let is_fast = (is_new || (matches!(status, Status::Passing | Status::Warning) && is_rested))
         && confirms + 1 >= u64::from(subject.critical)
-        && is_rested
         && subject.patience.is_none()
         && !subject.serves_one;
     if is_fast {

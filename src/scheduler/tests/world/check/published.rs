@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Finding, History, Kind, Ms, World, broken};
 use crate::{
     judge::Verdict,
+    model::{Outcome, Reason},
     publish::Brake,
     scheduler::tests::world::{
         history::Told,
@@ -99,9 +100,12 @@ pub(super) fn holds_end(world: &World, history: &History) -> Finding {
 #[derive(Default)]
 struct Outs {
     checks: BTreeMap<usize, BTreeSet<u16>>,
-    /// When an instance went out without having been held.
+    /// When an instance went out without having been held, if it has not recovered since.
     went: BTreeMap<usize, Ms>,
     held: BTreeSet<u16>,
+    /// The checks that are observed to be critical.
+    failing: BTreeSet<u16>,
+    was_damped: bool,
 }
 
 impl Outs {
@@ -122,6 +126,15 @@ impl Outs {
                 self.went.insert(instance, told.at);
             }
         }
+        if checks.is_empty() || told.held == Some(Brake::Damping) {
+            self.went.remove(&instance);
+        }
+        self.was_damped |= told.held == Some(Brake::Damping);
+        if is_critical(told.observed) {
+            self.failing.insert(told.port);
+        } else {
+            self.failing.remove(&told.port);
+        }
         if told.held == Some(Brake::Guard) {
             self.held.insert(told.port);
         } else {
@@ -136,6 +149,11 @@ impl Outs {
     fn recent(&self, now: Ms, window: Ms, of: impl Fn(usize) -> bool) -> usize {
         self.went.iter().filter(|(id, at)| of(**id) && now - **at < window).count()
     }
+}
+
+/// So many failures are published whatever the limits.
+const fn few(world: &World) -> usize {
+    world.figures.min_failures - 1
 }
 
 /// The crowds an instance belongs to, and how many of each may be out at once.
@@ -163,7 +181,7 @@ pub(super) fn caps_hold(world: &World, history: &History) -> Finding {
         for (name, most, members) in &crowds {
             let window = world.figures.window;
             let recent = outs.recent(told.at, window, |id| members.contains(&id));
-            if recent > *most {
+            if recent > few(world).max(*most) {
                 let how = format!("{recent} of {name} went out within {window} ms, not {most}");
                 return broken(subject_of(world, told), told.at, how);
             }
@@ -181,7 +199,9 @@ pub(super) fn blindness_is_capped(world: &World, history: &History) -> Finding {
         outs.take(world, told);
         for (name, most, members) in &crowds {
             let out = outs.out(|id| members.contains(&id));
-            if out > *most {
+            // The few do not wait until damping has given way.
+            let beside_damped = if outs.was_damped { most + few(world) } else { 0 };
+            if out > few(world).max(*most).max(beside_damped) {
                 let how = format!("{out} of {name} are out, not {most}");
                 return broken(subject_of(world, told), told.at, how);
             }
@@ -190,18 +210,21 @@ pub(super) fn blindness_is_capped(world: &World, history: &History) -> Finding {
     Ok(())
 }
 
-pub(super) fn doubt_takes_nothing_out(world: &World, history: &History) -> Finding {
+pub(super) fn doubt_takes_few_out(world: &World, history: &History) -> Finding {
     if world.kind != Kind::Blind {
         return Ok(());
     }
     for blind in world.blind.iter().filter(|blind| blind.loss != Loss::Unknown) {
         let mut looked = history.reviews.iter().filter(|at| (blind.from..blind.until).contains(at));
         let Some(first) = looked.next().copied() else { continue };
-        let mut was: BTreeMap<u16, bool> = BTreeMap::new();
+        let (mut outs, mut taken) = (Outs::default(), BTreeSet::new());
         for told in &history.told {
-            let out = is_critical(told.published);
-            let went = out && !was.insert(told.port, out).unwrap_or(false);
-            if went && told.at > first && told.at < blind.until {
+            let before = outs.out(|_| true);
+            outs.take(world, told);
+            if outs.out(|_| true) > before && told.at > first && told.at < blind.until {
+                taken.insert(subject_of(world, told).instance);
+            }
+            if taken.len() > few(world) {
                 return broken(subject_of(world, told), told.at, format!("{told:?} in {blind:?}"));
             }
         }
@@ -218,19 +241,16 @@ pub(super) fn nothing_is_held_for_nothing(world: &World, history: &History) -> F
         let instance = subject_of(world, told).instance;
         let is_quiet = last_held.is_none_or(|at| at + 2000 < told.at);
         if is_new && is_quiet && super::is_untroubled(world, told.at, told.at) {
-            // Who was out at any time lately may count, also when it is back or was held.
+            // Who went out lately counts, also when it was held, but not when it is back.
             let counts = |id: &&usize| {
-                history.told.iter().any(|one| {
-                    subject_of(world, one).instance == **id
-                        && **id != instance
-                        && is_critical(one.published)
-                        && one.at <= told.at
-                        && one.at + world.figures.window + 2000 > told.at
-                }) || outs.checks.get(id).is_some_and(|checks| {
-                    checks
-                        .iter()
-                        .any(|port| world.subjects[usize::from(*port) - 1].instance != instance)
-                })
+                **id != instance
+                    && outs.out(|out| out == **id) > 0
+                    && history.told.iter().any(|one| {
+                        subject_of(world, one).instance == **id
+                            && is_critical(one.published)
+                            && one.at <= told.at
+                            && one.at + world.figures.window + 2000 > told.at
+                    })
             };
             let room = crowds
                 .iter()
@@ -244,6 +264,92 @@ pub(super) fn nothing_is_held_for_nothing(world: &World, history: &History) -> F
             last_held = Some(told.at);
         }
         outs.take(world, told);
+    }
+    Ok(())
+}
+
+/// Whether the last result of a check that was there at a moment came from its target.
+fn answers(history: &History, port: u16, at: Ms) -> bool {
+    let last = history.given.iter().rfind(|given| given.port == port && given.ended <= at);
+    let Some(last) = last.filter(|last| last.ended < at) else { return false };
+    let noted = history.noted.iter().find(|one| one.port == port && one.began == last.began);
+    noted.is_some_and(|noted| {
+        !matches!(
+            noted.outcome,
+            Outcome::Inconclusive(_) | Outcome::Failure(Reason::TimeoutResponse)
+        )
+    })
+}
+
+pub(super) fn few_are_not_held(world: &World, history: &History) -> Finding {
+    let mut outs = Outs::default();
+    for told in &history.told {
+        let is_new = told.held == Some(Brake::Guard) && !outs.held.contains(&told.port);
+        outs.take(world, told);
+        if !is_new {
+            continue;
+        }
+        let failing = world.instances(|one| outs.failing.contains(&one.port));
+        let is_heard = || world.subjects.iter().any(|one| answers(history, one.port, told.at));
+        if failing <= few(world) && is_heard() {
+            let how = format!("{told:?} as one of {failing}");
+            return broken(subject_of(world, told), told.at, how);
+        }
+    }
+    Ok(())
+}
+
+/// The longest time from one result of a check to the next, if every `stretch`-th run takes place.
+const fn gap(subject: &Subject, stretch: u64) -> Ms {
+    subject.interval * stretch + subject.sway() + 2 * subject.timeout
+}
+
+/// A dead target is held for `release_after`, or as long as it takes until another has answered, it
+/// has failed, and another has answered again.
+pub(super) fn answers_end_holds(world: &World, history: &History) -> Finding {
+    const REVIEWS: Ms = 4000;
+    let well = world.subjects.iter().filter(|one| one.is_always_well());
+    let Some(answer) = well.map(|one| gap(one, 1)).min() else { return Ok(()) };
+    let mut held = BTreeMap::new();
+    for told in &history.told {
+        if told.held != Some(Brake::Guard) {
+            held.remove(&told.port);
+            continue;
+        }
+        let (subject, since) = (subject_of(world, told), *held.entry(told.port).or_insert(told.at));
+        let proof = 2 * answer + gap(subject, subject.max_backoff.into());
+        let is_dead = subject.state(since).is_dead()
+            && subject.phases.iter().all(|(from, _)| !(since..=told.at).contains(from));
+        if told.at - since > world.figures.release_after.max(proof) + REVIEWS
+            && is_dead
+            && super::is_untroubled(world, since, told.at)
+        {
+            return broken(subject, told.at, format!("{told:?} since {since}"));
+        }
+    }
+    Ok(())
+}
+
+/// When our network is back, no instance goes out in the place of one that has recovered.
+pub(super) fn room_needs_a_failure(world: &World, history: &History) -> Finding {
+    if world.kind != Kind::Blind || world.has_anchors {
+        return Ok(());
+    }
+    let (mut outs, mut held_since) = (Outs::default(), BTreeMap::new());
+    for told in &history.told {
+        let (subject, before) = (subject_of(world, told), outs.out(|_| true));
+        let was_held = outs.held.contains(&told.port);
+        outs.take(world, told);
+        if !was_held {
+            held_since.insert(told.port, told.at);
+            continue;
+        }
+        // A probe that began in blindness has ended and been reviewed by then.
+        let is_over = world.is_calm(told.at.saturating_sub(subject.interval + 2000), told.at);
+        let is_bound = held_since[&told.port] + world.figures.hold_at_most <= told.at;
+        if outs.out(|_| true) > before && is_over && !is_bound && !subject.serves_one {
+            return broken(subject, told.at, format!("{told:?}"));
+        }
     }
     Ok(())
 }
