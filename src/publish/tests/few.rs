@@ -48,7 +48,9 @@ fn few_are_held_if_nothing_answers_on_three_addresses() {
         for one in bench.checks.values_mut() {
             (one.observed, one.evidence) = (Verdict::Critical, evidence);
         }
-        keys.iter().for_each(|key| bench.decide(key));
+        for key in &keys {
+            bench.decide(key);
+        }
         bench.wait(599);
         assert_eq!(outs(&bench), expected, "{count} {evidence}");
         bench.wait(1);
@@ -133,7 +135,9 @@ fn when_the_network_returns_nobody_is_taken_out_before_its_next_probe() {
     for evidence in [Evidence::Silence, Evidence::Answer] {
         let mut bench = guarded().with("web", 4).with("db", 4);
         let keys: Vec<_> = bench.checks.keys().cloned().collect();
-        keys.iter().for_each(|key| bench.see(key.instance.as_str(), Verdict::Critical, evidence));
+        for key in &keys {
+            bench.see(key.instance.as_str(), Verdict::Critical, evidence);
+        }
         bench.wait(100);
         bench.failed = Some(bench.now + SECOND / 2);
         bench.pass(&["db-0", "db-1", "db-2", "db-3"]);
