@@ -56,6 +56,7 @@ mod sidecar;
 mod silence;
 mod sources;
 mod stale;
+pub(crate) mod survey;
 pub mod sweep;
 #[cfg(test)]
 mod tests;

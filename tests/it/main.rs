@@ -16,6 +16,8 @@ mod hostile;
 mod lock;
 mod registry;
 #[cfg(target_os = "linux")]
+mod rejected;
+#[cfg(target_os = "linux")]
 mod sockets;
 mod support;
 #[path = "../../src/testing.rs"]
