@@ -372,8 +372,12 @@ struct Globs<'a> {
 }
 
 /// Applies the command line's settings to the file's.
-fn mean(file: File, overrides: &Overrides, registrations: Vec<Registration>) -> Config {
+fn mean(mut file: File, overrides: &Overrides, registrations: Vec<Registration>) -> Config {
     let over = overrides.clone();
+    if file.kubernetes.enabled {
+        // Nobody consumes their status, and a node that is cut off must not hold back a pod's.
+        file.guard.exempt_services.push(kubernetes::PEERS.to_owned());
+    }
     Config {
         node_name: over.node_name.or(file.node_name).unwrap_or_else(host_name),
         data_dir: over.data_dir.unwrap_or(file.data_dir),

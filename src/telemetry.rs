@@ -115,7 +115,9 @@ pub(crate) fn read_filter(filter: &str) -> Result<EnvFilter, ParseError> {
         let level = if level.eq_ignore_ascii_case("warning") { "warn" } else { level };
         format!(",{scope}{level}")
     });
-    EnvFilter::try_new(format!("error{}", directives.collect::<String>()))
+    // kube logs each request that fails, which its callers report with more context.
+    let kube = if filter.contains("kube_") { "" } else { ",kube_client=off,kube_runtime=off" };
+    EnvFilter::try_new(format!("error{kube}{}", directives.collect::<String>()))
 }
 
 /// Sets up the log of this process. Lines are written as long as the returned [`Flush`] is held.
@@ -221,7 +223,12 @@ mod tests {
             ("", "error"),
             ("off", "off"),
         ] {
-            assert_eq!(parse_filter(filter).unwrap().to_string(), meant, "{filter}");
+            let read = parse_filter(filter).unwrap().to_string();
+            assert_eq!(read.replace("kube_runtime=off,kube_client=off,", ""), meant, "{filter}");
         }
+        assert_eq!(
+            parse_filter("kube_client=debug").unwrap().to_string(),
+            "kube_client=debug,error"
+        );
     }
 }

@@ -6,6 +6,7 @@
 
 mod config;
 
+pub(crate) use config::PEERS;
 pub use config::{Config, Pods};
 
 #[cfg(feature = "kubernetes")]

@@ -10,7 +10,7 @@ use kube::ResourceExt as _;
 use super::{
     annotations::Tuning,
     check::{self, Draft, Timing},
-    config::AGENTS,
+    config::{AGENTS, PEERS},
     gate,
 };
 use crate::{
@@ -22,9 +22,6 @@ use crate::{
     registry::discovered::{KIND, PEER_NODE, SOURCE_NODE, UID},
     source::{Discovered, sharding::Sharding},
 };
-
-/// The service of the other agents. The shipped rules know it by this name.
-const PEERS: &str = "rollcall-peers";
 
 /// An agent probes at most this many times as many peers as it should, if some are not ready.
 const MAX_PEERS_FACTOR: usize = 4;

@@ -12,6 +12,9 @@ pub(super) const SERVICES: SourceId = SourceId("kubernetes-services");
 pub(super) const INGRESSES: SourceId = SourceId("kubernetes-ingresses");
 pub(super) const AGENTS: SourceId = SourceId("kubernetes-agents");
 
+/// The service of the other agents. The shipped rules know it by this name.
+pub(crate) const PEERS: &str = "rollcall-peers";
+
 /// What the daemon probes as the agent of a Kubernetes node, which `node_name` must name. See
 /// [Kubernetes](kubernetes.md).
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
