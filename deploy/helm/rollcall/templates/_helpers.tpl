@@ -1,0 +1,50 @@
+{{- define "rollcall.fullname" -}}
+{{- $name := ternary .Release.Name (printf "%s-rollcall" .Release.Name) (contains "rollcall" .Release.Name) -}}
+{{- .Values.fullnameOverride | default $name | trunc 63 | trimSuffix "-" -}}
+{{- end }}
+
+{{- define "rollcall.selectorLabels" -}}
+app.kubernetes.io/name: rollcall
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{/* The same labels, in kubectl's syntax. */}}
+{{- define "rollcall.selector" -}}
+app.kubernetes.io/name=rollcall,app.kubernetes.io/instance={{ .Release.Name }}
+{{- end }}
+
+{{- define "rollcall.labels" -}}
+{{ include "rollcall.selectorLabels" . }}
+app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+app.kubernetes.io/managed-by: {{ .Release.Service }}
+helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
+{{- end }}
+
+{{/* The configuration file: .Values.config, and the settings that other objects depend on. */}}
+{{- define "rollcall.config" -}}
+{{- $config := deepCopy (.Values.config | default dict) -}}
+{{- $listen := $config.listen | default dict -}}
+{{- $kubernetes := $config.kubernetes | default dict -}}
+{{- if hasKey $listen "metrics" -}}
+  {{- fail "config.listen.metrics is set by the chart; use metrics.port" -}}
+{{- end -}}
+{{- if hasKey $kubernetes "readiness_gate" -}}
+  {{- fail "config.kubernetes.readiness_gate is set by the chart; use readinessGate.enabled, which also grants the permission" -}}
+{{- end -}}
+{{- range $key := list "enabled" "agent_selector" -}}
+  {{- if hasKey $kubernetes $key -}}
+    {{- fail (printf "config.kubernetes.%s is set by the chart; remove it" $key) -}}
+  {{- end -}}
+{{- end -}}
+{{- $_ := set $listen "metrics" (printf "[::]:%d" (int .Values.metrics.port)) -}}
+{{- if and .Values.hostNetwork (not $listen.grpc) -}}
+  {{- /* Any free port, so as not to take one that a program on the node needs. */ -}}
+  {{- $_ := set $listen "grpc" "127.0.0.1:0" -}}
+{{- end -}}
+{{- $_ := set $kubernetes "enabled" true -}}
+{{- $_ := set $kubernetes "agent_selector" (include "rollcall.selector" .) -}}
+{{- $_ := set $kubernetes "readiness_gate" .Values.readinessGate.enabled -}}
+{{- $_ := set $config "listen" $listen -}}
+{{- $_ := set $config "kubernetes" $kubernetes -}}
+{{- toYaml $config -}}
+{{- end }}

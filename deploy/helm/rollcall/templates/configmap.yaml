@@ -1,0 +1,10 @@
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ include "rollcall.fullname" . }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels:
+    {{- include "rollcall.labels" . | nindent 4 }}
+data:
+  rollcall.yml: |
+    {{- include "rollcall.config" . | nindent 4 }}

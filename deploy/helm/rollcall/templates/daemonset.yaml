@@ -1,0 +1,134 @@
+{{- $name := include "rollcall.fullname" . -}}
+{{- $config := include "rollcall.config" . | fromYaml -}}
+{{- $labels := deepCopy (.Values.podLabels | default dict) -}}
+{{- $annotations := deepCopy (.Values.podAnnotations | default dict) -}}
+{{- if and .Values.metrics.annotations (not .Values.podMonitor.enabled) -}}
+  {{- /* The usual job for annotated pods copies their labels, so this one names the job. */ -}}
+  {{- $labels = merge $labels (dict "job" "rollcall") -}}
+  {{- $annotations = merge $annotations (dict "prometheus.io/scrape" "true" "prometheus.io/port" (toString (int .Values.metrics.port))) -}}
+{{- end -}}
+apiVersion: apps/v1
+kind: DaemonSet
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels:
+    {{- include "rollcall.labels" . | nindent 4 }}
+spec:
+  selector:
+    matchLabels:
+      {{- include "rollcall.selectorLabels" . | nindent 6 }}
+  minReadySeconds: {{ .Values.minReadySeconds }}
+  updateStrategy:
+    {{- if eq .Values.updateStrategy.type "OnDelete" }}
+    type: OnDelete
+    {{- else }}
+    {{- toYaml .Values.updateStrategy | nindent 4 }}
+    {{- end }}
+  template:
+    metadata:
+      labels:
+        {{- merge (include "rollcall.selectorLabels" . | fromYaml) $labels | toYaml | nindent 8 }}
+      {{- with $annotations }}
+      annotations:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+    spec:
+      serviceAccountName: {{ $name }}
+      enableServiceLinks: false
+      terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
+      {{- if .Values.hostNetwork }}
+      hostNetwork: true
+      dnsPolicy: ClusterFirstWithHostNet
+      {{- end }}
+      {{- range $key := list "priorityClassName" "imagePullSecrets" "nodeSelector" "affinity" "tolerations" }}
+      {{- with get $.Values $key }}
+      {{- dict $key . | toYaml | nindent 6 }}
+      {{- end }}
+      {{- end }}
+      securityContext:
+        {{- toYaml .Values.podSecurityContext | nindent 8 }}
+      containers:
+        - name: rollcall
+          {{- $tag := .Values.image.tag | default .Chart.AppVersion }}
+          image: "{{ .Values.image.repository }}:{{ kindIs "string" $tag | ternary $tag (int64 $tag) }}"
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          command: [/rollcall]
+          args:
+            - run
+            - --config=/etc/rollcall/rollcall.yml
+            - --data-dir=/data
+            - --node-name=$(NODE_NAME)
+          env:
+            - name: NODE_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: spec.nodeName
+            {{- with $config.listen.http }}
+            # For `kubectl exec … /rollcall ls`.
+            - name: ROLLCALL_HTTP_ADDR
+              value: {{ quote . }}
+            {{- end }}
+            {{- with .Values.extraEnv }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          ports:
+            - name: metrics
+              containerPort: {{ .Values.metrics.port }}
+          # Neither probe fails while the API server is away, so its outage restarts no agent.
+          readinessProbe:
+            httpGet:
+              path: /-/ready
+              port: metrics
+            periodSeconds: 5
+            timeoutSeconds: 3
+          livenessProbe:
+            httpGet:
+              path: /-/healthy
+              port: metrics
+            timeoutSeconds: 5
+            failureThreshold: 6
+          resources:
+            {{- toYaml .Values.resources | nindent 12 }}
+          securityContext:
+            {{- toYaml .Values.securityContext | nindent 12 }}
+          terminationMessagePolicy: FallbackToLogsOnError
+          # Without subPath, which would hide changes from the agent.
+          volumeMounts:
+            - name: config
+              mountPath: /etc/rollcall
+              readOnly: true
+            - name: data
+              mountPath: /data
+            {{- range $index, $secret := .Values.secrets }}
+            - name: secret-{{ $index }}
+              mountPath: /secrets/{{ $secret }}
+              readOnly: true
+            {{- end }}
+            {{- range $index, $configMap := .Values.configMaps }}
+            - name: configmap-{{ $index }}
+              mountPath: /configmaps/{{ $configMap }}
+              readOnly: true
+            {{- end }}
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+      volumes:
+        - name: config
+          configMap:
+            name: {{ $name }}
+        - name: data
+          emptyDir: {}
+        {{- range $index, $secret := .Values.secrets }}
+        - name: secret-{{ $index }}
+          secret:
+            secretName: {{ quote $secret }}
+        {{- end }}
+        {{- range $index, $configMap := .Values.configMaps }}
+        - name: configmap-{{ $index }}
+          configMap:
+            name: {{ quote $configMap }}
+        {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}

@@ -1,0 +1,20 @@
+{{- if .Values.dashboards.enabled }}
+{{- range $path, $_ := .Files.Glob "files/dashboards/*.json" }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ include "rollcall.fullname" $ }}-dashboard-{{ base $path | trimPrefix "rollcall-" | trimSuffix ".json" }}
+  namespace: {{ $.Values.dashboards.namespace | default $.Release.Namespace | quote }}
+  labels:
+    {{- merge (dict) ($.Values.dashboards.labels | default dict) (include "rollcall.labels" $ | fromYaml) | toYaml | nindent 4 }}
+  {{- with $.Values.dashboards.annotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+data:
+  {{ base $path }}: {{ $.Files.Get $path | mustFromJson | toRawJson | quote }}
+{{- else }}
+{{- fail "files/dashboards has no dashboards; it must be a symbolic link to the project's dashboards/" }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,112 @@
+# docs/kubernetes.md explains these values; values.schema.json checks them.
+
+image:
+  # There is no published image. Build the Dockerfile and push it to a registry of yours.
+  repository: rollcall
+  # Empty: the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# The agents' configuration file; docs/configuration.md has every key. Agents load a change by
+# themselves. Write "off" in quotes, because Helm reads it as false otherwise.
+# The chart sets listen.metrics and kubernetes.{enabled,agent_selector,readiness_gate}.
+config:
+  listen:
+    dns: "off"
+  kubernetes:
+    # all, annotated (only pods with rollcall.dev/probe: "true") or "off".
+    pods: all
+    # Whether to probe annotated Services and Ingresses. False also drops the permission to list them.
+    services: true
+    ingresses: true
+
+# Names of Secrets and ConfigMaps in the release's namespace, for `bearer_file`, `ca_file`,
+# `service_files` and the like. Each key appears as /secrets/NAME/KEY or /configmaps/NAME/KEY.
+secrets: []
+configMaps: []
+
+readinessGate:
+  # Lets agents set the condition rollcall.dev/ready of pods that declare it as a readiness gate.
+  # An admission policy limits each agent to that condition on its own node. Needs Kubernetes 1.30.
+  enabled: false
+
+# Probe from the node's network, as kubelet does, where NetworkPolicies keep other pods out. The
+# namespace must allow `privileged` pods, and the agent's API is then on the node's loopback.
+hostNetwork: false
+
+metrics:
+  # Serves only /metrics, /-/healthy and /-/ready. Agents also probe each other here.
+  port: 9850
+  # Adds prometheus.io/* annotations and the label `job: rollcall` to the pods, for a Prometheus
+  # without the operator. Ignored with podMonitor.enabled, so that nothing is scraped twice.
+  annotations: true
+
+# For the Prometheus Operator. kube-prometheus-stack needs `labels: {release: ITS-RELEASE}` on both.
+podMonitor:
+  enabled: false
+  labels: {}
+  interval: 15s
+  # Appended to the chart's own, which set `job` and `node`.
+  relabelings: []
+  metricRelabelings: []
+prometheusRule:
+  enabled: false
+  labels: {}
+
+# One ConfigMap for each dashboard, for the sidecar of Grafana's chart.
+dashboards:
+  enabled: false
+  # Empty: the release's namespace.
+  namespace: ""
+  labels:
+    grafana_dashboard: "1"
+  annotations: {}
+
+# No CPU limit: a throttled agent would measure its own delays.
+resources:
+  requests:
+    cpu: 50m
+    memory: 64Mi
+  limits:
+    memory: 256Mi
+
+# A node without an agent has no pod probed, so every taint is tolerated.
+tolerations:
+  - operator: Exists
+nodeSelector:
+  kubernetes.io/os: linux
+affinity: {}
+# system-node-critical gets an agent onto a full node. Some clusters reserve it for kube-system.
+priorityClassName: ""
+
+# No surge: two agents on one node would report its pods twice.
+updateStrategy:
+  type: RollingUpdate
+  rollingUpdate:
+    maxUnavailable: 10%
+    maxSurge: 0
+# A version that crashes soon after its start stops the rollout.
+minReadySeconds: 5
+# Must exceed config.grace_period, 10s by default.
+terminationGracePeriodSeconds: 20
+
+# Pod Security `restricted`. The user is the image's, 65532.
+podSecurityContext:
+  runAsNonRoot: true
+  seccompProfile:
+    type: RuntimeDefault
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: [ALL]
+
+podLabels: {}
+podAnnotations: {}
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
+
+# The name of all objects. Empty: the release's name, with -rollcall unless it contains that.
+fullnameOverride: ""

@@ -1,0 +1,31 @@
+#!/usr/bin/env bash
+# Writes the manifests of this directory from the Helm chart with its default values. Needs helm.
+#
+#   deploy/kubernetes/generate.sh           write them
+#   deploy/kubernetes/generate.sh --check   only show what differs, and fail if anything does
+set -euo pipefail
+
+cd "$(dirname "${BASH_SOURCE[0]}")"
+[[ $# == 0 || $* == --check ]] || { echo "usage: $0 [--check]" >&2; exit 2; }
+work=$(mktemp -d)
+trap 'rm -r "$work"' EXIT
+
+helm template rollcall ../helm/rollcall --namespace rollcall --output-dir "$work" >"$work/log" 2>&1 ||
+    { cat "$work/log" >&2; exit 1; }
+
+status=0
+for rendered in "$work"/rollcall/templates/*.yaml; do
+    file=${rendered##*/}
+    {
+        echo "# Generated from deploy/helm/rollcall by generate.sh."
+        sed -E '1d; /^# Source: |^$|^ *(helm.sh\/chart|app.kubernetes.io\/managed-by): /d' "$rendered"
+    } >"$work/$file"
+    if (($#)); then
+        diff -u "$file" "$work/$file" || status=1
+    else
+        cp "$work/$file" "$file"
+    fi
+    grep -qx "  - $file" kustomization.yaml || { echo "kustomization.yaml lacks $file" >&2; status=1; }
+done
+((status == 0)) || echo "deploy/kubernetes differs from the chart; run deploy/kubernetes/generate.sh" >&2
+exit "$status"

@@ -1,0 +1,15 @@
+# rollcall with the chart's defaults: kubectl apply -k deploy/kubernetes
+#
+# There is no published image. Put the name of yours below, or in a kustomization that has this
+# directory among its resources. docs/kubernetes.md says how to build one.
+apiVersion: kustomize.config.k8s.io/v1beta1
+kind: Kustomization
+namespace: rollcall
+resources:
+  - namespace.yaml
+  - rbac.yaml
+  - configmap.yaml
+  - daemonset.yaml
+images:
+  - name: rollcall
+    newName: rollcall

@@ -1,0 +1,49 @@
+# Generated from deploy/helm/rollcall by generate.sh.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: rollcall
+  namespace: "rollcall"
+  labels:
+    app.kubernetes.io/name: rollcall
+    app.kubernetes.io/instance: "rollcall"
+    app.kubernetes.io/version: "0.1.0"
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: rollcall
+  labels:
+    app.kubernetes.io/name: rollcall
+    app.kubernetes.io/instance: "rollcall"
+    app.kubernetes.io/version: "0.1.0"
+rules:
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [list, watch]
+  - apiGroups: [""]
+    resources: [services]
+    verbs: [list, watch]
+  - apiGroups: [networking.k8s.io]
+    resources: [ingresses]
+    verbs: [list, watch]
+  - apiGroups: [events.k8s.io]
+    resources: [events]
+    verbs: [create]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: rollcall
+  labels:
+    app.kubernetes.io/name: rollcall
+    app.kubernetes.io/instance: "rollcall"
+    app.kubernetes.io/version: "0.1.0"
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: rollcall
+subjects:
+  - kind: ServiceAccount
+    name: rollcall
+    namespace: "rollcall"
