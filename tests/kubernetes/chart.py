@@ -1,0 +1,162 @@
+"""What the chart and the manifests contain, and whether the API server accepts it."""
+
+import json
+import os
+from pathlib import Path
+
+import yaml
+from lab import (
+    CHART,
+    IMAGE,
+    ROOT,
+    WORK,
+    agents,
+    attempt,
+    await_rollout,
+    expect,
+    helm,
+    rendered,
+    run,
+    write_yaml,
+)
+
+EVERYTHING = {
+    "readinessGate": {"enabled": True},
+    "podMonitor": {"enabled": True, "labels": {"release": "monitoring"}},
+    "prometheusRule": {"enabled": True, "labels": {"release": "monitoring"}},
+    "dashboards": {"enabled": True},
+    "secrets": ["token"],
+    "configMaps": ["services"],
+    "priorityClassName": "system-node-critical",
+}
+
+
+def only(kind, objects):
+    (found,) = [each for each in objects if each["kind"] == kind]
+    return found
+
+
+def permissions(**values):
+    rules = only("ClusterRole", rendered(**values))["rules"]
+    return {
+        f"{verb} {resource}"
+        for rule in rules
+        for resource in rule["resources"]
+        for verb in rule["verbs"]
+    }
+
+
+def manifests_in_step():
+    """the chart passes helm lint, and deploy/kubernetes is in step with it"""
+    run("helm", "lint", "--strict", CHART)
+    run(ROOT / "deploy/kubernetes/generate.sh", "--check")
+
+
+def least_permissions():
+    """the agents get no permission that their settings do not need"""
+    always = {"list pods", "watch pods", "create events"}
+    default = always | {
+        "list services",
+        "watch services",
+        "list ingresses",
+        "watch ingresses",
+    }
+    expect("by default", permissions(), default)
+    expect(
+        "with the gate",
+        permissions(readinessGate={"enabled": True}),
+        default | {"patch pods/status"},
+    )
+    expect(
+        "pods only",
+        permissions(config={"kubernetes": {"services": False, "ingresses": False}}),
+        always,
+    )
+
+
+def bad_values():
+    """bad values are refused by name"""
+    for value, named in {
+        "image.pullPolicy=Sometimes": "pullPolicy",
+        "hostnetwork=true": "hostnetwork",
+        "config.kubernetes.pods=false": "pods",
+        "config.kubernetes.readiness_gate=true": "readinessGate.enabled",
+        "config.listen.metrics=0.0.0.0:1": "metrics.port",
+    }.items():
+        done = attempt("helm", "template", CHART, "--set", value)
+        expect(
+            f"--set {value}: {done.stderr}",
+            done.returncode != 0 and named in done.stderr,
+        )
+
+
+def rules_and_dashboards():
+    """the chart's rules and dashboards are those of alerts/ and dashboards/"""
+    objects = rendered(**EVERYTHING)
+    files = sorted(ROOT.glob("alerts/rollcall*.yml"))
+    groups = [
+        group for file in files for group in yaml.safe_load(file.read_text())["groups"]
+    ]
+    expect(
+        "the rules are the same",
+        only("PrometheusRule", objects)["spec"]["groups"] == groups,
+    )
+
+    maps = [
+        each["data"]
+        for each in objects
+        if "grafana_dashboard" in each["metadata"]["labels"]
+    ]
+    found = {name: json.loads(text) for data in maps for name, text in data.items()}
+    shipped = {
+        file.name: json.loads(file.read_text())
+        for file in ROOT.glob("dashboards/*.json")
+    }
+    del shipped["rollcall-blackbox.json"]
+    expect("the dashboards", sorted(found), sorted(shipped))
+    expect("the dashboards are the same", found == shipped)
+
+
+def operator_objects():
+    """the API server accepts the PodMonitor and the PrometheusRule"""
+    crds = os.environ["PROMETHEUS_OPERATOR_CRDS"]
+    if not crds:
+        return "PROMETHEUS_OPERATOR_CRDS names no directory"
+    run("kubectl", "apply", "--server-side", "--filename", Path(crds))
+    run(
+        "kubectl",
+        "wait",
+        "--for=condition=Established",
+        "--all",
+        "customresourcedefinitions",
+    )
+    manifest = helm("template", fullnameOverride="everything", **EVERYTHING)
+    said = run(
+        "kubectl",
+        "create",
+        "--dry-run=server",
+        "--validate=strict",
+        "--filename=-",
+        stdin=manifest,
+    )
+    for kind in "podmonitor", "prometheusrule":
+        expect(said, f"{kind}.monitoring.coreos.com/everything created" in said)
+    return None
+
+
+def kustomization():
+    """kubectl apply -k starts an agent on every node, in a namespace of the user's choice"""
+    overlay = {
+        "namespace": "plain",
+        "resources": [os.path.relpath(ROOT / "deploy/kubernetes", WORK / "overlay")],
+        "images": [
+            {"name": "rollcall", "newName": IMAGE["repository"], "newTag": IMAGE["tag"]}
+        ],
+    }
+    directory = write_yaml("overlay/kustomization.yaml", overlay).parent
+    run("kubectl", "apply", "--kustomize", directory)
+    try:
+        await_rollout("daemonset", "plain", "rollcall")
+        expect("agents", len(agents("plain")), 3)
+    finally:
+        run("kubectl", "delete", "--wait=false", "--kustomize", directory)

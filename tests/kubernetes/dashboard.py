@@ -1,0 +1,63 @@
+"""The Kubernetes dashboard, as the chart installs it, against the stage's Prometheus."""
+
+import json
+import math
+import re
+import time
+
+from lab import api, expect, path
+from monitoring import ask, labels
+
+
+def every_panel_has_data(began):
+    """every variable and panel of the Kubernetes dashboard has data"""
+    stored = api("GET", path("configmaps", "rollcall", "rollcall-dashboard-kubernetes"))
+    dashboard = json.loads(stored["data"]["rollcall-kubernetes.json"])
+    variables = [
+        each for each in dashboard["templating"]["list"] if each["type"] == "query"
+    ]
+    values = {each["name"]: each["allValue"] for each in variables} | {
+        "__rate_interval": "15s"
+    }
+
+    def filled(expression):
+        return re.sub(r"\$([a-z_]+)", lambda found: values[found[1]], expression)
+
+    def numbers(expression):
+        # A panel that falls back to zero must have had data of its own during the stage.
+        expression = filled(expression).strip().removesuffix("or vector(0)")
+        answer = ask(
+            "query_range", query=expression, start=began, end=time.time(), step=2
+        )["result"]
+        return [
+            value
+            for series in answer
+            for _, value in series["values"]
+            if math.isfinite(float(value))
+        ]
+
+    for variable in variables:
+        selector, label = re.fullmatch(
+            r"label_values\((.*), (\w+)\)", variable["query"]["query"]
+        ).groups()
+        expect(
+            f"the variable {variable['name']} has choices",
+            any(labels(filled(selector), label)),
+        )
+
+    panels = [
+        panel
+        for outer in dashboard["panels"]
+        for panel in [outer, *outer.get("panels", [])]
+    ]
+    queries = [
+        (panel["title"], target["expr"])
+        for panel in panels
+        for target in panel.get("targets", [])
+    ]
+    expect("the dashboard has queries", bool(queries))
+    expect(
+        "panels without data",
+        [title for title, expression in queries if not numbers(expression)],
+        [],
+    )

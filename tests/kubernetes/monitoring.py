@@ -1,0 +1,175 @@
+"""Prometheus and Alertmanager with the shipped rules and routing, and the receivers of alerts."""
+
+import json
+import threading
+import time
+from contextlib import contextmanager
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from urllib.parse import urlencode
+
+import yaml
+from lab import (
+    PROMETHEUS,
+    ROOT,
+    RUN,
+    WORK,
+    background,
+    expect,
+    fetch,
+    rendered,
+    status_of,
+    until,
+    write_yaml,
+)
+
+URL = "http://127.0.0.1:9090"
+ALERTMANAGER = "127.0.0.1:9093"
+# Where the receivers of alerts/alertmanager.yml point.
+RECEIVERS = ("127.0.0.1", 9099)
+
+# The usual job for pods with prometheus.io annotations, which knows nothing of rollcall.
+ANNOTATED_PODS = """
+job_name: kubernetes-pods
+relabel_configs:
+  - {action: keep, source_labels: [__meta_kubernetes_pod_annotation_prometheus_io_scrape], regex: "true"}
+  - {action: drop, source_labels: [__meta_kubernetes_pod_phase], regex: Pending|Succeeded|Failed}
+  - source_labels: [__meta_kubernetes_pod_ip, __meta_kubernetes_pod_annotation_prometheus_io_port]
+    separator: ":"
+    target_label: __address__
+  - {action: labelmap, regex: __meta_kubernetes_pod_label_(.+)}
+  - {source_labels: [__meta_kubernetes_namespace], target_label: namespace}
+  - {source_labels: [__meta_kubernetes_pod_name], target_label: pod}
+  - {source_labels: [__meta_kubernetes_pod_node_name], target_label: node}
+"""
+
+# The receiver and the labels of every firing alert that Alertmanager has sent.
+notifications = []
+
+
+class Receiver(BaseHTTPRequestHandler):
+    def do_POST(self):
+        message = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        firing = [
+            alert["labels"]
+            for alert in message["alerts"]
+            if alert["status"] == "firing"
+        ]
+        notifications.extend(
+            {"receiver": message["receiver"], **alert} for alert in firing
+        )
+        self.send_response(200)
+        self.end_headers()
+
+    def log_message(self, *_):
+        pass
+
+
+def write_rules():
+    """The chart's rules, less `keep_firing_for`, which this Prometheus predates."""
+    (found,) = [
+        each
+        for each in rendered(prometheusRule={"enabled": True})
+        if each["kind"] == "PrometheusRule"
+    ]
+    for group in found["spec"]["groups"]:
+        for rule in group["rules"]:
+            rule.pop("keep_firing_for", None)
+    return write_yaml("rules.yml", found["spec"])
+
+
+@contextmanager
+def running():
+    discovery = {
+        "role": "pod",
+        "kubeconfig_file": str(RUN / "pki/admin.conf"),
+        "namespaces": {"names": ["rollcall"]},
+    }
+    config = {
+        "global": {"scrape_interval": "2s", "evaluation_interval": "3s"},
+        "rule_files": [str(write_rules())],
+        "alerting": {
+            "alertmanagers": [{"static_configs": [{"targets": [ALERTMANAGER]}]}]
+        },
+        "scrape_configs": [
+            yaml.safe_load(ANNOTATED_PODS) | {"kubernetes_sd_configs": [discovery]}
+        ],
+    }
+    prometheus = [
+        PROMETHEUS,
+        f"--config.file={write_yaml('prometheus.yml', config)}",
+        f"--storage.tsdb.path={WORK}/prometheus",
+        f"--web.listen-address={URL.removeprefix('http://')}",
+    ]
+    alertmanager = [
+        "prometheus-alertmanager",
+        f"--config.file={ROOT}/alerts/alertmanager.yml",
+        f"--storage.path={WORK}/alertmanager",
+        f"--web.listen-address={ALERTMANAGER}",
+        "--cluster.listen-address=",
+    ]
+    with (
+        ThreadingHTTPServer(RECEIVERS, Receiver) as receivers,
+        background("prometheus", *prometheus),
+        background("alertmanager", *alertmanager),
+    ):
+        threading.Thread(target=receivers.serve_forever, daemon=True).start()
+        until("Prometheus", lambda: status_of(f"{URL}/-/ready"), 200)
+        until("Alertmanager", lambda: status_of(f"http://{ALERTMANAGER}/-/ready"), 200)
+        yield
+        receivers.shutdown()
+
+
+def ask(route, **parameters):
+    status, text = fetch(f"{URL}/api/v1/{route}?{urlencode(parameters)}")
+    expect(f"Prometheus, {parameters}: {text[:300]}", status, 200)
+    return json.loads(text)["data"]
+
+
+def query(expression):
+    return ask("query", query=expression)["result"]
+
+
+def total(expression):
+    """The sum over all series, or None if there is none."""
+    values = [float(series["value"][1]) for series in query(expression)]
+    return sum(values) if values else None
+
+
+def labels(expression, *names):
+    """One label of each series, or a tuple of several; sorted."""
+    rows = sorted(
+        tuple(series["metric"].get(name, "") for name in names)
+        for series in query(expression)
+    )
+    return [row[0] for row in rows] if len(names) == 1 else rows
+
+
+def health(target):
+    """The value of every series of the target's health."""
+    return [
+        int(series["value"][1])
+        for series in query(f'rollcall_target_healthy{{target="{target}"}}')
+    ]
+
+
+def alerts_since(began, matchers):
+    """The names of the alerts that were pending or firing at any time since."""
+    seconds = int(time.time() - began) + 1
+    return labels(
+        f"count by (alertname) (count_over_time(ALERTS{{{matchers}}}[{seconds}s]))",
+        "alertname",
+    )
+
+
+def notified(**wanted):
+    return [each for each in notifications if wanted.items() <= each.items()]
+
+
+def inhibited(**wanted):
+    status, text = fetch(f"http://{ALERTMANAGER}/api/v2/alerts")
+    expect("Alertmanager's alerts", status, 200)
+    return [
+        each
+        for each in json.loads(text)
+        if wanted.items() <= each["labels"].items() and each["status"]["inhibitedBy"]
+    ]

@@ -1,0 +1,61 @@
+"""Changes to the configuration and to a mounted Secret reach running agents."""
+
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+from lab import ADDRESS, agents, api, expect, helm, path, until
+from monitoring import health
+from shared import one_prober
+
+
+class WantsToken(BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.send_response(
+            200 if self.headers["Authorization"] == "Bearer second" else 401
+        )
+        self.end_headers()
+
+    def log_message(self, *_):
+        pass
+
+
+def create_secret():
+    api(
+        "POST",
+        path("secrets", "rollcall"),
+        {"metadata": {"name": "vault"}, "stringData": {"token": "first"}},
+    )
+
+
+def containers():
+    return {
+        node: pod["status"]["containerStatuses"][0]["containerID"]
+        for node, pod in agents().items()
+    }
+
+
+def changed_files(values):
+    """a changed ConfigMap and a changed Secret take effect without a restart"""
+    before = containers()
+    with ThreadingHTTPServer((ADDRESS, 0), WantsToken) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        http = {"auth": {"bearer_file": "/secrets/vault/token"}, "close": "fin"}
+        service = {
+            "name": "vault",
+            "instances": [
+                {"id": "vault-1", "address": ADDRESS, "port": server.server_port}
+            ],
+            "checks": [{"http": http, "interval": "2s", "max_backoff": 1}],
+        }
+        helm("upgrade", **values, config={"services": [service]})
+        until("the new service, with the wrong token", lambda: health("vault-1"), [0])
+        api(
+            "PATCH",
+            path("secrets", "rollcall", "vault"),
+            {"stringData": {"token": "second"}},
+        )
+        one_prober("vault-1")
+        helm("upgrade", **values)
+        until("the service, once it is removed", lambda: health("vault-1"), [])
+        server.shutdown()
+    expect("the agents' containers", containers(), before)

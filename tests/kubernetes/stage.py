@@ -1,0 +1,145 @@
+"""The order of the scenarios. Run by run.sh; those of one step run at the same time."""
+
+import sys
+import time
+import traceback
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+
+import chart
+import dashboard
+import gate
+import monitoring
+import outages
+import pods
+import reloading
+import shared
+from lab import (
+    WORK,
+    Failure,
+    agents,
+    await_rollout,
+    create_namespace,
+    expect,
+    helm,
+    until,
+)
+from workloads import create_deployment, create_service
+
+BEGAN = time.time()
+VALUES = {
+    "readinessGate": {"enabled": True},
+    "dashboards": {"enabled": True},
+    "secrets": ["vault"],
+    "affinity": shared.AFFINITY,
+}
+verdicts = []
+
+
+def play(scenario):
+    """Runs a scenario and prints its verdict. One that cannot run here returns the reason."""
+    title = getattr(scenario, "func", scenario).__doc__
+    try:
+        reason = scenario()
+        verdict, detail = ("skip", f": NOT TESTED: {reason}") if reason else ("ok", "")
+    except Failure as failure:
+        verdict, detail = "FAIL", f"\n              {failure}"
+    except Exception:  # noqa: BLE001 - the other scenarios go on
+        verdict, detail = "FAIL", f"\n{traceback.format_exc()}"
+    verdicts.append(verdict)
+    print(f"[{time.time() - BEGAN:3.0f} s] {verdict:4}  {title}{detail}\n", end="")
+    return verdict != "FAIL"
+
+
+def step(*scenarios):
+    with ThreadPoolExecutor(len(scenarios)) as pool:
+        return all(list(pool.map(play, scenarios)))
+
+
+def install():
+    """helm install with no values but the image, under Pod Security `restricted`"""
+    helm("install")
+    await_rollout("daemonset", "rollcall", "rollcall")
+    expect("agents", len(agents()), 3)
+
+
+def upgrade():
+    """helm upgrade replaces the agents one by one, and no alert fires"""
+    began, old = time.time(), {pod["metadata"]["uid"] for pod in agents().values()}
+    reloading.create_secret()
+    helm("upgrade", **VALUES)
+    await_rollout("daemonset", "rollcall", "rollcall")
+    expect(
+        "old agents", old & {pod["metadata"]["uid"] for pod in agents().values()}, set()
+    )
+    until(
+        "gauges of the gate",
+        lambda: len(monitoring.query('rollcall_readiness_gate_pods{state="ready"}')),
+        3,
+    )
+    expect(
+        "alerts",
+        monitoring.alerts_since(
+            began, 'alertstate="firing",alertname!="RollcallWatchdog"'
+        ),
+        [],
+    )
+
+
+def scenarios():
+    create_namespace("rollcall", **{"pod-security.kubernetes.io/enforce": "restricted"})
+    create_namespace("shop")
+    create_namespace("gated")
+    create_deployment("shop", "web", 3)
+    create_deployment("shop", "cart", 3)
+    create_deployment("shop", "api", 1, nodeName="node1")
+    create_service("shop", "api", {"probe": "true", "interval": "2s"})
+
+    step(chart.kustomization, chart.operator_objects, pods.host_network_agent)
+    if not step(install):
+        return
+    step(
+        pods.found_without_configuration,
+        pods.command_line,
+        pods.metrics_port,
+        shared.ingress,
+        chart.manifests_in_step,
+        chart.least_permissions,
+    )
+    if not step(upgrade):
+        return
+    step(shared.service_moves, chart.bad_values, chart.rules_and_dashboards)
+
+    # These wait for alerts, while the others go on.
+    with ThreadPoolExecutor() as pool:
+        pool.submit(step, outages.broken_pod, outages.cut_off_node)
+        step(
+            pods.rolling_update,
+            pods.bad_annotation,
+            pods.only_kubelet_reaches,
+            pods.killed_container,
+            pods.recreated_pod,
+            pods.host_network_pod,
+            pods.left_alone,
+            gate.out_and_back,
+            gate.last_ready_pod,
+            gate.admission_policy,
+            partial(reloading.changed_files, VALUES),
+        )
+        step(outages.api_outage)
+    step(partial(dashboard.every_panel_has_data, BEGAN), outages.lost_node)
+    step(outages.nothing_else)
+
+
+def main():
+    with monitoring.running():
+        scenarios()
+    print(
+        f"{verdicts.count('ok')} passed, {verdicts.count('FAIL')} failed, {verdicts.count('skip')} not tested"
+    )
+    if "FAIL" in verdicts:
+        sys.exit(f"the logs and Prometheus' data are in {WORK}")
+
+
+if __name__ == "__main__":
+    main()
