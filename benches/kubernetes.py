@@ -1,0 +1,486 @@
+"""What an agent costs, and how soon its readiness gate acts. Run by kubernetes.sh."""
+
+import argparse
+import ctypes
+import json
+import random
+import statistics
+import sys
+import time
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from functools import partial
+from pathlib import Path
+
+import lab
+import workloads
+import yaml
+from lab import RUN, WORK, Json, api, path, until
+
+PODS = 110
+PERIOD = 10
+THRESHOLD = 3
+WARM_UP = 30
+MEMORY_GOAL = 1.5
+
+# A node without a kubelet. Its pods are objects only, and one nginx answers at all their addresses.
+NODE = "objects"
+NETWORK = "10.244.200"
+ADDRESSES = [f"{NETWORK}.{number}" for number in range(1, PODS + 1)]
+WORKLOADS = [f"app-{index // 2}" for index in range(PODS)]
+
+# Each prober has a port of its own at the targets, by which nginx counts its probes.
+TARGET_PORTS = {"agent": 8081, "file": 8082, "blackbox": 8083}
+METRICS_PORTS = {"agent": 9850, "file": 8510, "blackbox": 9115}
+
+
+@dataclass
+class Cost:
+    resident_mib: float
+    anonymous_mib: float
+    millicores: float
+    probes_per_second: float
+
+
+def progress(text: str) -> None:
+    print(f"kubernetes: {text}", file=sys.stderr)
+
+
+def renew_node() -> None:
+    """Does what a kubelet does to keep its node ready."""
+    ready = {
+        "type": "Ready",
+        "status": "True",
+        "lastHeartbeatTime": f"{datetime.now(UTC):%FT%TZ}",
+    }
+    api(
+        "PATCH",
+        path("nodes", name=f"{NODE}/status"),
+        {"status": {"conditions": [ready]}},
+    )
+
+
+def wait(seconds: float) -> None:
+    end = time.monotonic() + seconds
+    while (left := end - time.monotonic()) > 0:
+        renew_node()
+        time.sleep(min(left, 10))
+
+
+def create_pod_objects() -> None:
+    lab.run("ip", "route", "add", "local", f"{NETWORK}.0/24", "dev", "lo")
+    api("POST", path("nodes"), {"metadata": {"name": NODE}})
+    renew_node()
+    lab.create_namespace("objects")
+    # The usual bulk of a pod, all of which the agent has to read.
+    container = workloads.container(
+        port=TARGET_PORTS["agent"],
+        readinessProbe=workloads.http_probe(PERIOD),
+        env=[{"name": f"SETTING_{number}", "value": "x" * 40} for number in range(20)],
+    )
+    for workload, replicas in Counter(WORKLOADS).items():
+        workloads.create_deployment(
+            "objects",
+            workload,
+            replicas,
+            nodeName=NODE,
+            containers=[container],
+            tolerations=[{"operator": "Exists"}],
+        )
+    until("pod objects", lambda: len(lab.items("pods", "objects")), PODS)
+    renew_node()
+
+    state = {"running": {"startedAt": f"{datetime.now(UTC):%FT%TZ}"}}
+    running = {
+        "name": "web",
+        "image": container["image"],
+        "ready": True,
+        "started": True,
+        "state": state,
+    }
+    conditions = [
+        {"type": kind, "status": "True"}
+        for kind in ("Initialized", "ContainersReady", "Ready")
+    ]
+    for pod, address in zip(lab.items("pods", "objects"), ADDRESSES, strict=True):
+        status = {
+            "phase": "Running",
+            "podIP": address,
+            "podIPs": [{"ip": address}],
+            "conditions": conditions,
+            "containerStatuses": [
+                running | {"containerID": f"containerd://{pod['metadata']['uid']}"}
+            ],
+        }
+        api(
+            "PATCH",
+            path("pods", "objects", f"{workloads.name_of(pod)}/status"),
+            {"status": status},
+        )
+
+
+def start_targets(stack: ExitStack) -> None:
+    listen = " ".join(f"listen {port};" for port in TARGET_PORTS.values())
+    temporary = " ".join(
+        f"{kind}_temp_path {WORK};"
+        for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
+    )
+    (WORK / "nginx.conf").write_text(f"""
+        daemon off; master_process off; user root; pid {WORK}/nginx.pid; error_log stderr;
+        events {{ worker_connections 1000; }}
+        http {{
+            {temporary}
+            log_format probes '$server_port $status';
+            access_log {WORK}/probes.log probes;
+            server {{ {listen} return 200 ok; }}
+        }}""")
+    stack.enter_context(lab.background("nginx", "nginx", "-c", WORK / "nginx.conf"))
+
+
+def start_probers(stack: ExitStack, binary: str) -> dict[str, int]:
+    """Starts the three probers as plain processes, and returns their PIDs."""
+    (WORK / "agent.yml").write_text(
+        api("GET", path("configmaps", "rollcall", "rollcall"))["data"]["rollcall.yml"]
+    )
+    kubeconfig = yaml.safe_load((RUN / "pki/admin.conf").read_text())
+    kubeconfig["users"][0]["user"] = {"token": lab.agent_token()}
+    kubeconfig["contexts"][0]["context"]["namespace"] = "rollcall"
+
+    services: dict[str, Json] = {}
+    check = {
+        "id": "web",
+        "http": {"path": "/healthz"},
+        "interval": f"{PERIOD}s",
+        "timeout": "2s",
+    }
+    for index, (workload, address) in enumerate(zip(WORKLOADS, ADDRESSES, strict=True)):
+        service = services.setdefault(
+            workload,
+            {"name": f"{workload}.objects", "checks": [check], "instances": []},
+        )
+        instance = {
+            "id": f"{workload}-5d8f7c9b6d-{index:05}.objects",
+            "address": address,
+        }
+        service["instances"].append(instance | {"port": TARGET_PORTS["file"]})
+    listen = {
+        "http": f"127.0.0.1:{METRICS_PORTS['file']}",
+        "grpc": "127.0.0.1:0",
+        "dns": "off",
+    }
+    lab.write_yaml("file.yml", {"listen": listen, "services": list(services.values())})
+    lab.write_yaml(
+        "blackbox.yml", {"modules": {"http_2xx": {"prober": "http", "timeout": "2s"}}}
+    )
+
+    commands: dict[str, list[object]] = {
+        name: [
+            binary,
+            "run",
+            "--config",
+            WORK / f"{name}.yml",
+            "--data-dir",
+            WORK / name,
+            "--node-name",
+            NODE,
+        ]
+        for name in ("agent", "file")
+    }
+    commands["blackbox"] = [
+        "prometheus-blackbox-exporter",
+        f"--config.file={WORK}/blackbox.yml",
+        f"--web.listen-address=127.0.0.1:{METRICS_PORTS['blackbox']}",
+    ]
+    file = str(lab.write_yaml("kubeconfig", kubeconfig))
+    pids = {
+        name: stack.enter_context(lab.background(name, *command, KUBECONFIG=file)).pid
+        for name, command in commands.items()
+    }
+    for name, port in METRICS_PORTS.items():
+        url = (
+            f"http://127.0.0.1:{port}/-/{'healthy' if name == 'blackbox' else 'ready'}"
+        )
+        until(f"{name} is up", partial(lab.status_of, url), 200)
+    return pids
+
+
+def start_prometheus(stack: ExitStack) -> None:
+    """Scrapes the two daemons, and makes blackbox_exporter probe."""
+    daemons = [f"127.0.0.1:{METRICS_PORTS[name]}" for name in ("agent", "file")]
+    urls = [
+        f"http://{address}:{TARGET_PORTS['blackbox']}/healthz" for address in ADDRESSES
+    ]
+    exporter = [f"127.0.0.1:{METRICS_PORTS['blackbox']}"]
+    jobs = [
+        {
+            "job_name": "rollcall",
+            "scrape_interval": "15s",
+            "static_configs": [{"targets": daemons}],
+        },
+        {
+            "job_name": "blackbox",
+            "scrape_interval": f"{PERIOD}s",
+            "metrics_path": "/probe",
+            "static_configs": [
+                {"targets": exporter, "labels": {"__param_target": u, "instance": u}}
+                for u in urls
+            ],
+        },
+    ]
+    config = lab.write_yaml("prometheus.yml", {"scrape_configs": jobs})
+    flags = [
+        f"--config.file={config}",
+        f"--storage.tsdb.path={WORK}/tsdb",
+        "--web.listen-address=127.0.0.1:9090",
+    ]
+    stack.enter_context(lab.background("prometheus", lab.PROMETHEUS, *flags))
+
+
+def cpu_seconds(pid: int) -> float:
+    clock = ctypes.c_int()
+    lab.expect(
+        "clock_getcpuclockid",
+        ctypes.CDLL(None).clock_getcpuclockid(pid, ctypes.byref(clock)),
+        0,
+    )
+    return time.clock_gettime(clock.value)
+
+
+def mebibytes(pid: int, field: str) -> float:
+    fields = dict(
+        line.split(":", 1)
+        for line in Path(f"/proc/{pid}/status").read_text().splitlines()
+    )
+    return int(fields[field].split()[0]) / 1024
+
+
+def probes() -> Counter[str]:
+    lines = Counter((WORK / "probes.log").read_text().splitlines())
+    return Counter({name: lines[f"{port} 200"] for name, port in TARGET_PORTS.items()})
+
+
+def requests() -> Counter[str]:
+    """The agent's requests so far, by verb. A watch is logged when it starts and again when it ends."""
+    events = [
+        json.loads(line)
+        for line in (RUN / "log/audit.log").read_text().split("\n")[:-1]
+    ]
+    own = [
+        event
+        for event in events
+        if event["user"]["username"] == "system:serviceaccount:rollcall:rollcall"
+    ]
+    return Counter({event["auditID"]: event["verb"] for event in own}.values())
+
+
+def measure_cost(
+    binary: str, seconds: int
+) -> tuple[dict[str, Cost], Counter[str], Counter[str]]:
+    """The cost of each prober, and the agent's requests at its start and in the steady state."""
+    lab.helm("install", "--create-namespace", nodeSelector={"kubernetes.io/os": "none"})
+    create_pod_objects()
+    with ExitStack() as stack:
+        start_targets(stack)
+        pids = start_probers(stack, binary)
+        start_prometheus(stack)
+        progress(f"probing {PODS} pods for {WARM_UP} + {seconds} s")
+        wait(WARM_UP)
+
+        at_start, probed, began = requests(), probes(), time.monotonic()
+        used = {name: cpu_seconds(pid) for name, pid in pids.items()}
+        wait(seconds)
+        used = {name: cpu_seconds(pid) - used[name] for name, pid in pids.items()}
+        elapsed, probed = time.monotonic() - began, probes() - probed
+
+        costs = {
+            name: Cost(
+                mebibytes(pid, "VmRSS"),
+                mebibytes(pid, "RssAnon"),
+                1000 * used[name] / elapsed,
+                probed[name] / elapsed,
+            )
+            for name, pid in pids.items()
+        }
+        for name, cost in costs.items():
+            lab.expect(
+                f"{name} probed all pods ({cost})",
+                cost.probes_per_second > 0.9 * PODS / PERIOD,
+            )
+        lab.expect("the audit log has the agent's watches", at_start["watch"] > 0)
+        return costs, at_start, requests() - at_start
+
+
+def time_removal(pod: Json) -> float:
+    """Makes the pod answer 404, and returns the seconds until its endpoint is not ready."""
+    app, name = pod["metadata"]["labels"]["app"], workloads.name_of(pod)
+    page = "deep" if app == "gate" else "healthz"
+    time.sleep(random.uniform(0, PERIOD))
+    lab.expect(f"{name} is an endpoint", name in workloads.endpoints("removal", app))
+    workloads.fail(pod, page)
+    began = time.monotonic()
+    while name in workloads.endpoints("removal", app):
+        lab.expect(
+            f"{name} is removed within two minutes", time.monotonic() - began < 120
+        )
+        time.sleep(0.05)
+    took = time.monotonic() - began
+    workloads.mend(pod, page)
+    until(f"{name} is back", lambda: name in workloads.endpoints("removal", app))
+    return took
+
+
+def measure_removal(rounds: int) -> dict[str, list[float]]:
+    """One pod fails at a time, a different one in each round, so that neither guard nor damping applies."""
+    api("DELETE", path("nodes", name=NODE))
+    lab.helm("upgrade", readinessGate={"enabled": True})
+    lab.await_rollout("daemonset", "rollcall", "rollcall")
+    lab.create_namespace("removal")
+
+    replicas = max(rounds, 2)
+    check = {
+        "interval": f"{PERIOD}s",
+        "timeout": "2s",
+        "failures-before-critical": str(THRESHOLD),
+    }
+    unprobed = [workloads.container(readinessProbe=None)]
+    probed = [
+        workloads.container(
+            readinessProbe=workloads.http_probe(PERIOD, failureThreshold=THRESHOLD)
+        )
+    ]
+    workloads.create_deployment(
+        "removal",
+        "gate",
+        replicas,
+        check | {"probe.http": ":http/deep"},
+        containers=unprobed,
+        readinessGates=workloads.GATE,
+    )
+    workloads.create_deployment(
+        "removal", "kubelet", replicas, {"probe": "false"}, containers=probed
+    )
+
+    def arm(app: str) -> list[float]:
+        workloads.create_service("removal", app)
+        pods = workloads.ready_pods("removal", app, replicas)
+        until(
+            f"the endpoints of {app}",
+            lambda: len(workloads.endpoints("removal", app)),
+            replicas,
+        )
+        return [time_removal(pod) for pod in pods[:rounds]]
+
+    progress(f"failing {rounds} pods for each of gate and kubelet")
+    with ThreadPoolExecutor() as pool:
+        return dict(
+            zip(("gate", "kubelet"), pool.map(arm, ("gate", "kubelet")), strict=True)
+        )
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("binary")
+    parser.add_argument(
+        "--seconds",
+        type=int,
+        default=120,
+        help="length of the steady state, at least 30",
+    )
+    parser.add_argument(
+        "--rounds", type=int, default=5, help="number of failures, 1 to 50"
+    )
+    arguments = parser.parse_args()
+    if arguments.seconds < 30 or not 1 <= arguments.rounds <= 50:
+        parser.error("--seconds is at least 30, and --rounds from 1 to 50")
+
+    costs, at_start, steady = measure_cost(arguments.binary, arguments.seconds)
+    removal = measure_removal(arguments.rounds)
+    agent, file, blackbox = costs["agent"], costs["file"], costs["blackbox"]
+
+    def verbs(counts: Counter[str]) -> str:
+        return (
+            ", ".join(f"{count} {verb}" for verb, count in sorted(counts.items()))
+            or "none"
+        )
+
+    def compare(
+        what: str, ours: float, peer: str, theirs: float, unit: str
+    ) -> list[str]:
+        return [
+            what,
+            f"{ours:.1f} {unit}",
+            f"{peer}: {theirs:.1f} {unit}",
+            f"{ours / theirs:.2f}",
+        ]
+
+    def spread(times: list[float]) -> str:
+        return (
+            f"{statistics.median(times):.1f} s ({min(times):.1f} to {max(times):.1f})"
+        )
+
+    rows = [
+        ["", "agent", "compared with", "ratio"],
+        ["---"] * 4,
+        compare(
+            f"resident memory, {PODS} pods",
+            agent.resident_mib,
+            "checks from a file",
+            file.resident_mib,
+            "MiB",
+        ),
+        compare(
+            "of that, anonymous",
+            agent.anonymous_mib,
+            "checks from a file",
+            file.anonymous_mib,
+            "MiB",
+        ),
+        compare(
+            "probe rate",
+            agent.probes_per_second,
+            "blackbox_exporter",
+            blackbox.probes_per_second,
+            "/s",
+        ),
+        compare(
+            "CPU",
+            agent.millicores,
+            "blackbox_exporter",
+            blackbox.millicores,
+            "millicores",
+        ),
+        compare(
+            "CPU", agent.millicores, "checks from a file", file.millicores, "millicores"
+        ),
+        ["API requests at the start", verbs(at_start), "", ""],
+        [
+            f"API requests in {arguments.seconds} s of steady state",
+            verbs(steady),
+            "",
+            "",
+        ],
+        [
+            f"from failure until the endpoint is gone (period {PERIOD} s, {THRESHOLD} failures), median of {arguments.rounds}",
+            spread(removal["gate"]),
+            f"kubelet: {spread(removal['kubelet'])}",
+            f"{statistics.median(removal['gate']) / statistics.median(removal['kubelet']):.2f}",
+        ],
+    ]
+    for row in rows:
+        print("|", " | ".join(row), "|")
+
+    goals = {
+        f"at most {MEMORY_GOAL} times the memory": agent.resident_mib
+        <= MEMORY_GOAL * file.resident_mib,
+        "no requests but watches": set(steady) <= {"watch"},
+    }
+    for goal, met in goals.items():
+        progress(f"{'met' if met else 'MISSED'}: {goal}")
+    return 0 if all(goals.values()) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())

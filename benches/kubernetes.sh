@@ -1,0 +1,27 @@
+#!/usr/bin/env bash
+# Measures an agent in a real cluster and prints a Markdown table: its memory, CPU time and API
+# requests with 110 pods, beside a daemon with as many checks from a file and blackbox_exporter;
+# and how soon a failed pod leaves its Service, beside kubelet's own probe. Takes about six minutes,
+# and needs what tests/kubernetes/cluster.sh needs. Fails if the agent misses a goal.
+#
+#   benches/kubernetes.sh BINARY [--seconds N] [--rounds N]
+set -euo pipefail
+export LC_ALL=C
+
+die() { echo "kubernetes: $*" >&2; exit 1; }
+
+[[ -f ${1:-} && -x $1 ]] || die "usage: $0 BINARY [--seconds N] [--rounds N]"
+binary=$(readlink -f "$1")
+shift
+
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+# shellcheck source=/dev/null
+source tests/kubernetes/setup.sh
+
+reason=$(obstacle)
+[[ -z $reason ]] || die "this machine cannot run the cluster: ${reason#cluster: }"
+install_tools >&2 <<'END'
+nginx nginx-light
+prometheus-blackbox-exporter prometheus-blackbox-exporter
+END
+in_cluster 1 "$binary" "$PWD/target/kubernetes/bench" benches/kubernetes.py "$binary" "$@"
