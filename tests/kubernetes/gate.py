@@ -1,9 +1,19 @@
 """The readiness gate, and the admission policy that confines it."""
 
-from lab import agent_token, agents, call, expect, path, throughout, until
+from lab import (
+    agent_token,
+    agents,
+    call,
+    create_namespace,
+    expect,
+    path,
+    throughout,
+    until,
+)
 from monitoring import total
 from workloads import (
     GATE,
+    container,
     create_deployment,
     create_pod,
     create_service,
@@ -18,36 +28,46 @@ from workloads import (
 DEEP = {"probe.http": ":http/deep", "interval": "1s"}
 
 
-def gated(name):
-    create_deployment("gated", name, 3, DEEP, readinessGates=GATE)
-    create_service("gated", name)
-    pods = ready_pods("gated", name, 3)
-    until("all pods are endpoints", lambda: len(endpoints("gated", name)), 3)
+def create_workloads():
+    """Their pods are not ready until the gate is turned on."""
+    unprobed = [container(readinessProbe=None)]
+    create_namespace("gated")
+    create_deployment("gated", "web", 3, DEEP, readinessGates=GATE, containers=unprobed)
+    create_service("gated", "web")
+    for name, node in ("own", "node1"), ("foreign", "node2"):
+        create_pod(
+            "gated", name, {"probe": "false"}, nodeName=node, containers=unprobed
+        )
+
+
+def all_in():
+    pods = ready_pods("gated", "web", 3)
+    until("endpoints", lambda: len(endpoints("gated", "web")), 3)
     return pods
 
 
 def out_and_back():
     """the gate takes a pod out of its EndpointSlice, and back"""
-    broken, *others = gated("one-fails")
+    broken, *others = all_in()
     fail(broken, "deep")
     until(
         "endpoints",
-        lambda: endpoints("gated", "one-fails"),
+        lambda: endpoints("gated", "web"),
         set(map(name_of, others)),
         90,
     )
     mend(broken, "deep")
-    until("endpoints", lambda: len(endpoints("gated", "one-fails")), 3)
+    until("endpoints", lambda: len(endpoints("gated", "web")), 3)
 
 
 def last_ready_pod():
     """when all replicas fail at once, the gate keeps one in"""
-    pods = gated("all-fail")
+    pods = all_in()
     for pod in pods:
         fail(pod, "deep")
 
     def remaining():
-        count = len(endpoints("gated", "all-fail"))
+        count = len(endpoints("gated", "web"))
         expect("an endpoint remains", count > 0)
         return count
 
@@ -66,9 +86,7 @@ def last_ready_pod():
 
 def admission_policy():
     """the admission policy leaves an agent only its own conditions, on its own node"""
-    for name, node in ("own", "node1"), ("foreign", "node2"):
-        create_pod("gated", name, {"probe": "false"}, nodeName=node)
-        ready_pods("gated", name)
+    ready_pods("gated", "own")
     bound = agent_token(agents()["node1"])
 
     def condition(kind):

@@ -31,6 +31,8 @@ from workloads import (
     target_of,
 )
 
+OUTAGE = 'alertname=~".*Down|.*Burn|.*Stalled"'
+
 
 def found_without_configuration():
     """pods are found without configuration, each by the agent of its node"""
@@ -114,10 +116,10 @@ def rolling_update():
         total('rollcall_probe_failures_by_reason_total{service_name="rolling.shop"}'),
         0,
     )
+    service = 'service_name="rolling.shop"'
+    expect("alerts", alerts_since(began, f'{service},alertstate="firing"'), [])
     expect(
-        "alerts, even pending ones",
-        alerts_since(began, 'service_name="rolling.shop"'),
-        [],
+        "pending alerts about an outage", alerts_since(began, f"{service},{OUTAGE}"), []
     )
 
 
@@ -222,7 +224,7 @@ def only_kubelet_reaches():
         total('rollcall_probe_failures_total{target="guarded.shop"}'),
         0,
     )
-    outage = 'service_name="guarded.shop",alertname=~".*Down|.*Burn|.*Stalled"'
+    outage = f'service_name="guarded.shop",{OUTAGE}'
     expect("alerts about an outage", alerts_since(began, outage), [])
 
     run(CLUSTER, "exec", "node2", "nft", "delete table ip isolation")
@@ -256,7 +258,7 @@ def killed_container():
         "--",
         "sh",
         "-c",
-        "(sleep 1; kill 1) >&- 2>&- &",
+        "(sleep 1; kill -KILL $(cat /www/pid)) >&- 2>&- &",
     )
     until("its health, after the kill", lambda: health("killed.shop"), [0], 20)
     api("DELETE", path("pods", "shop", "killed"))

@@ -4,7 +4,7 @@ import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 from lab import ADDRESS, agents, api, expect, helm, path, until
-from monitoring import health
+from monitoring import health, total
 from shared import one_prober
 
 
@@ -45,14 +45,30 @@ def changed_files(values):
             "instances": [
                 {"id": "vault-1", "address": ADDRESS, "port": server.server_port}
             ],
-            "checks": [{"http": http, "interval": "2s", "max_backoff": 1}],
+            "checks": [
+                {
+                    "http": http,
+                    "interval": "2s",
+                    "tripwire": False,
+                    "failures_before_critical": 1000,
+                }
+            ],
         }
         helm("upgrade", **values, config={"services": [service]})
-        until("the new service, with the wrong token", lambda: health("vault-1"), [0])
+        failures = 'rollcall_probe_failures_total{target="vault-1"}'
+        until(
+            "failures of the new service, with the wrong token", lambda: total(failures)
+        )
         api(
             "PATCH",
             path("secrets", "rollcall", "vault"),
             {"stringData": {"token": "second"}},
+        )
+        until(
+            "successes, with the right token",
+            lambda: total(
+                'rollcall_probe_http_responses_total{service_name="vault",code="200"}'
+            ),
         )
         one_prober("vault-1")
         helm("upgrade", **values)

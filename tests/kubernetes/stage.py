@@ -24,7 +24,7 @@ from lab import (
     helm,
     until,
 )
-from workloads import create_deployment, create_service
+from workloads import create_deployment, create_service, ready_pods
 
 BEGAN = time.time()
 VALUES = {
@@ -32,6 +32,8 @@ VALUES = {
     "dashboards": {"enabled": True},
     "secrets": ["vault"],
     "affinity": shared.AFFINITY,
+    # Three nodes share this machine's CPUs, and an agent that is starved abstains.
+    "resources": {"requests": {"cpu": "1"}},
 }
 verdicts = []
 
@@ -52,7 +54,8 @@ def play(scenario):
 
 
 def step(*scenarios):
-    with ThreadPoolExecutor(len(scenarios)) as pool:
+    """A few at a time: many pods that start at once starve the agents."""
+    with ThreadPoolExecutor(4) as pool:
         return all(list(pool.map(play, scenarios)))
 
 
@@ -89,7 +92,6 @@ def upgrade():
 def scenarios():
     create_namespace("rollcall", **{"pod-security.kubernetes.io/enforce": "restricted"})
     create_namespace("shop")
-    create_namespace("gated")
     create_deployment("shop", "web", 3)
     create_deployment("shop", "cart", 3)
     create_deployment("shop", "api", 1, nodeName="node1")
@@ -98,37 +100,41 @@ def scenarios():
     step(chart.kustomization, chart.operator_objects, pods.host_network_agent)
     if not step(install):
         return
+    step(pods.found_without_configuration, pods.command_line, pods.metrics_port)
     step(
-        pods.found_without_configuration,
-        pods.command_line,
-        pods.metrics_port,
+        pods.only_kubelet_reaches,
+        pods.rolling_update,
+        pods.recreated_pod,
+        pods.killed_container,
+        pods.bad_annotation,
+        pods.host_network_pod,
+        pods.left_alone,
         shared.ingress,
-        chart.manifests_in_step,
-        chart.least_permissions,
     )
+    gate.create_workloads()
     if not step(upgrade):
         return
-    step(shared.service_moves, chart.bad_values, chart.rules_and_dashboards)
+    step(shared.service_moves, chart.manifests_in_step, chart.least_permissions)
 
-    # These wait for alerts, while the others go on.
     with ThreadPoolExecutor() as pool:
-        pool.submit(step, outages.broken_pod, outages.cut_off_node)
-        step(
-            pods.rolling_update,
-            pods.bad_annotation,
-            pods.only_kubelet_reaches,
-            pods.killed_container,
-            pods.recreated_pod,
-            pods.host_network_pod,
-            pods.left_alone,
-            gate.out_and_back,
-            gate.last_ready_pod,
-            gate.admission_policy,
-            partial(reloading.changed_files, VALUES),
-        )
-        step(outages.api_outage)
-    step(partial(dashboard.every_panel_has_data, BEGAN), outages.lost_node)
-    step(outages.nothing_else)
+        pool.submit(step, partial(reloading.changed_files, VALUES))
+        step(gate.out_and_back, gate.admission_policy)
+        step(gate.last_ready_pod)
+
+    # One failing pod on each node, while the alerts take their time.
+    web, cart = ready_pods("shop", "web", 3), ready_pods("shop", "cart", 3)
+    step(
+        partial(outages.broken_pod, web[0]),
+        partial(outages.api_outage, cart[1]),
+        partial(outages.cut_off_node, cart[2]),
+    )
+    step(
+        outages.lost_node,
+        partial(dashboard.every_panel_has_data, BEGAN),
+        chart.bad_values,
+        chart.rules_and_dashboards,
+    )
+    step(partial(outages.nothing_else, web[0]))
 
 
 def main():

@@ -13,6 +13,7 @@ trap 'exit 0' TERM
 for page in index.html healthz deep; do echo ok >/www/$page; done
 sleep ${START:-0}
 httpd -f -p $PORT -h /www &
+echo $! >/www/pid
 wait $!
 """
 
