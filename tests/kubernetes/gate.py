@@ -71,16 +71,18 @@ def last_ready_pod():
         expect("an endpoint remains", count > 0)
         return count
 
-    until("endpoints", remaining, 1, 90)
-    throughout("endpoints", remaining, 1, 8)
-    until(
-        "pods kept as the last",
-        lambda: total('rollcall_readiness_gate_pods{state="last_ready"}'),
-        1,
-        10,
-    )
-    for pod in pods:
-        mend(pod, "deep")
+    try:
+        until("endpoints", remaining, 1, 90)
+        throughout("endpoints", remaining, 1, 8)
+        until(
+            "pods kept as the last",
+            lambda: total('rollcall_readiness_gate_pods{state="last_ready"}'),
+            1,
+            10,
+        )
+    finally:
+        for pod in pods:
+            mend(pod, "deep")
     until("endpoints", remaining, 3)
 
 
