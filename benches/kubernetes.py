@@ -133,6 +133,8 @@ def start_targets(stack: ExitStack) -> None:
         events {{ worker_connections 1000; }}
         http {{
             {temporary}
+            # Closing a tripwire would cause an extra probe, which blackbox_exporter does not make.
+            client_header_timeout 1d;
             log_format probes '$server_port $status';
             access_log {WORK}/probes.log probes;
             server {{ {listen} return 200 ok; }}
@@ -333,7 +335,7 @@ def time_removal(pod: Json) -> float:
 
 
 def measure_removal(rounds: int) -> dict[str, list[float]]:
-    """One pod fails at a time, a different one in each round, so that neither guard nor damping applies."""
+    """One pod fails at a time, a different one in each round, so that none flaps."""
     api("DELETE", path("nodes", name=NODE))
     lab.helm("upgrade", readinessGate={"enabled": True})
     lab.await_rollout("daemonset", "rollcall", "rollcall")
