@@ -128,6 +128,9 @@ if [[ ! -x ${optimised[0]} ]]; then
 fi
 tests/cost.sh "${optimised[0]}"
 
+heading "Kubernetes (the Helm chart on three nodes, Prometheus, Alertmanager)"
+tests/kubernetes/run.sh "${optimised[0]}"
+
 # A client that could not be had is told once more at the end.
 for missing in "$clients"/*.missing; do
     [[ ! -e $missing ]] || heading "NOT TESTED: client $(basename "$missing" .missing): $(<"$missing")"
