@@ -5,6 +5,7 @@
 # as often as you like; what is installed already is left alone. Stops at the first failure.
 #
 #   tests/run.sh            everything
+#   tests/run.sh quick      format, lints, unit and integration tests
 #   tests/run.sh --install  only install what is needed
 set -euo pipefail
 export LC_ALL=C
@@ -21,9 +22,28 @@ untested=()
 # One set of features for every cargo command, so that nothing is compiled twice.
 features=(--locked --all-features)
 
+# Begins a stage, and notes how long the one before has taken.
+stages=() stage='' stage_began=$SECONDS
 heading() {
+    [[ -z $stage ]] || stages+=("$(printf '%5d s  %s' $((SECONDS - stage_began)) "$stage")")
+    stage=$1 stage_began=$SECONDS
     printf '\n=== [%3d s] %s\n' $((SECONDS - began)) "$1"
 }
+
+finish() {
+    heading "time of each stage"
+    printf '%s\n' "${stages[@]}"
+    for what in "${untested[@]}"; do
+        heading "NOT TESTED: $what"
+    done
+    heading "$1"
+    exit 0
+}
+
+case ${1-} in
+    '' | quick | --install) ;;
+    *) echo "usage: $0 [quick | --install]" >&2 && exit 2 ;;
+esac
 
 # --- Installing ---------------------------------------------------------------------------
 
@@ -91,12 +111,10 @@ cargo fmt --all -- --check
 
 heading "lints"
 cargo clippy "${features[@]}" --all-targets -- -D warnings
+cargo clippy --locked --no-default-features -- -D warnings
 
 heading "lints of scripts (shellcheck, ruff, mypy)"
 tests/lint.sh
-
-heading "documentation"
-RUSTDOCFLAGS='-D warnings' cargo doc "${features[@]}" --no-deps
 
 heading "unit and integration tests"
 tests=(cargo test "${features[@]}" --lib --bins --test it)
@@ -107,6 +125,11 @@ else
     untested+=("whatever needs a network namespace: this machine allows none")
     "${tests[@]}"
 fi
+
+[[ ${1-} != quick ]] || finish "quick tests passed"
+
+heading "documentation"
+RUSTDOCFLAGS='-D warnings' cargo doc "${features[@]}" --no-deps
 
 heading "what earlier releases offered and stored"
 if [[ -d ../shared ]]; then
@@ -162,11 +185,7 @@ tests/kubernetes/run.sh "${optimised[0]}"
 
 # A client that could not be had is told once more at the end.
 for missing in "$clients"/*.missing; do
-    [[ ! -e $missing ]] || heading "NOT TESTED: client $(basename "$missing" .missing): $(<"$missing")"
+    [[ ! -e $missing ]] || untested+=("client $(basename "$missing" .missing): $(<"$missing")")
 done
 
-for what in "${untested[@]}"; do
-    heading "NOT TESTED: $what"
-done
-
-heading "all tests passed"
+finish "all tests passed"
