@@ -2,22 +2,26 @@
 
 use std::{net::SocketAddr, time::Duration};
 
+use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::support::{Rollcall, Web, wait_for, write_config};
+use crate::{
+    fixture::write_config,
+    support::{daemon::Daemon, responder::web::Web, wait::wait_for},
+};
 
-fn count(daemon: &Rollcall, path: &str) -> usize {
+fn count(daemon: &Daemon, path: &str) -> usize {
     daemon.json(path).as_array().unwrap().len()
 }
 
 /// How many checks the agent shows as critical: what is observed.
-fn observed(daemon: &Rollcall) -> usize {
+fn observed(daemon: &Daemon) -> usize {
     let checks = daemon.json("/v1/agent/checks");
     let checks = checks.as_object().unwrap().values();
     checks.filter(|check| check["Status"] == "critical").count()
 }
 
-fn reasons(daemon: &Rollcall, reason: &str) -> usize {
+fn reasons(daemon: &Daemon, reason: &str) -> usize {
     let events = daemon.json("/v1/rollcall/events");
     events.as_array().unwrap().iter().filter(|event| event["reason"] == reason).count()
 }
@@ -32,7 +36,7 @@ fn when_all_targets_die_consumers_find_what_the_guard_leaves_them_until_it_is_co
     // Longer than the test waits: only a change of the configuration ends it.
     let guard = |release| format!("guard: {{ release_after: {release}, hold_at_most: 10m }}\n");
     let config = write_config(folder.path(), &targets, &guard("9m"));
-    let daemon = Rollcall::start(folder.path(), Some(&config));
+    let daemon = Daemon::start(folder.path(), Some(&config));
     let passing = "/v1/health/service/web?passing";
     wait_for("all are passing", || count(&daemon, passing) == 7);
 
@@ -43,7 +47,7 @@ fn when_all_targets_die_consumers_find_what_the_guard_leaves_them_until_it_is_co
     wait_for("three are held", || reasons(&daemon, "held") == 3);
     assert_eq!(count(&daemon, passing), 3);
     let serving =
-        |name: &&&str| daemon.get(&format!("/v1/agent/health/service/id/{name}")).0 == 200;
+        |name: &&&str| daemon.get(&format!("/v1/agent/health/service/id/{name}")).status == 200;
     assert_eq!(names.iter().filter(serving).count(), 3, "load balancers are told the same");
     assert_eq!(daemon.metric("rollcall_guard_active"), Some(1.0));
     assert_eq!(daemon.metric("rollcall_published_held{by=\"guard\"}"), Some(3.0));
@@ -70,9 +74,9 @@ fn when_all_targets_die_consumers_find_what_the_guard_leaves_them_until_it_is_co
     for web in &webs {
         web.takes(Duration::from_secs(600));
     }
-    daemon.signal("KILL");
-    let _ = daemon.ended();
-    let daemon = Rollcall::start(folder.path(), Some(&config));
+    daemon.process.signal(Signal::KILL);
+    daemon.ended();
+    let daemon = Daemon::start(folder.path(), Some(&config));
     assert_eq!((observed(&daemon), count(&daemon, passing)), (7, 3));
     for web in &webs {
         web.takes(Duration::ZERO);
@@ -80,7 +84,7 @@ fn when_all_targets_die_consumers_find_what_the_guard_leaves_them_until_it_is_co
 
     // They answer that they are not well: that is no fault of ours.
     write_config(folder.path(), &targets, &guard("1s"));
-    daemon.signal("HUP");
+    daemon.process.signal(Signal::HUP);
     wait_for("all are published", || count(&daemon, passing) == 0);
     wait_for("three are released", || reasons(&daemon, "released") == 3);
     wait_for("the guard is done", || daemon.metric("rollcall_guard_active") == Some(0.0));
@@ -98,7 +102,7 @@ fn four_that_go_silent_beside_one_that_answers_are_published_at_once() {
     let webs = names.map(|_| Web::start());
     let targets: Vec<_> = names.iter().zip(&webs).map(|(name, web)| (*name, web.address)).collect();
     let config = write_config(folder.path(), &targets, "");
-    let daemon = Rollcall::start(folder.path(), Some(&config));
+    let daemon = Daemon::start(folder.path(), Some(&config));
     let passing = "/v1/health/service/web?passing";
     wait_for("all are passing", || count(&daemon, passing) == 5);
     for web in &webs[..4] {

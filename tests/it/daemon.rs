@@ -1,24 +1,40 @@
 //! The whole daemon: start, reload, restart, stop.
 
 use std::{
-    collections::BTreeSet, fs, net::TcpListener, path::Path, process::Command, time::Duration,
+    collections::{BTreeSet, HashMap},
+    fs,
+    net::{Ipv4Addr, TcpListener},
+    path::Path,
+    process::Command,
+    time::Duration,
 };
 
 use rollcall::metrics::catalogue;
+use rustix::process::Signal;
 
-use crate::support::{self, Rollcall, Web, program, wait_for, write_config};
+use crate::{
+    fixture::write_config,
+    support::{
+        daemon::{Addresses, Daemon, Exit, Launcher, Log, program, unused_address},
+        responder::{
+            BACKLOG, Idle, Responder, listen,
+            web::{Behaviour, Web},
+        },
+        wait::wait_for,
+    },
+};
 
 const CRITICAL: &str = "web-1 http passing critical status";
 
 #[test]
 fn without_a_configuration_it_starts_with_an_empty_registry_and_says_what_to_do() {
     let folder = tempfile::tempdir().unwrap();
-    let daemon = Rollcall::start(folder.path(), None);
-    wait_for("it says so", || daemon.log().contains("Started with an empty registry"));
-    assert!(daemon.log().contains("rollcall validate FILE"));
+    let daemon = Daemon::start(folder.path(), None);
+    wait_for("it says so", || daemon.process.log().contains("Started with an empty registry"));
+    assert!(daemon.process.log().contains("rollcall validate FILE"));
     assert!(folder.path().join("rollcall-data").is_dir());
     assert_eq!(daemon.json("/v1/agent/checks"), serde_json::json!({}));
-    assert_eq!(daemon.get("/-/healthy").0, 200);
+    assert_eq!(daemon.get("/-/healthy").status, 200);
 }
 
 #[test]
@@ -26,7 +42,7 @@ fn a_target_is_critical_after_exactly_the_threshold_and_passing_again() {
     let folder = tempfile::tempdir().unwrap();
     let web = Web::start();
     let config = write_config(folder.path(), &[("web-1", web.address)], "");
-    let daemon = Rollcall::start(folder.path(), Some(&config));
+    let daemon = Daemon::start(folder.path(), Some(&config));
     wait_for("it is passing", || daemon.transitions() == ["web-1 http unknown passing ok"]);
     web.answers(503);
     wait_for("it is critical", || daemon.transitions().last().is_some_and(|t| t == CRITICAL));
@@ -49,7 +65,7 @@ fn a_target_that_probes_may_not_go_to_is_critical_and_never_contacted() {
     // The address itself would be refused with the file; what a name leads to shows only later.
     let text = fs::read_to_string(&config).unwrap().replace("127.0.0.1,", "localhost,");
     fs::write(&config, text).unwrap();
-    let daemon = Rollcall::start(folder.path(), Some(&config));
+    let daemon = Daemon::start(folder.path(), Some(&config));
     wait_for("it is critical", || daemon.transitions() == ["web-1 http unknown critical denied"]);
     let accepted = tripwire.accept().map_err(|error| error.kind());
     assert_eq!(accepted.unwrap_err(), std::io::ErrorKind::WouldBlock);
@@ -57,7 +73,8 @@ fn a_target_that_probes_may_not_go_to_is_critical_and_never_contacted() {
     assert!(output.contains("`egress.deny` contains"), "{output}");
 
     fs::write(&config, fs::read_to_string(&config).unwrap().replace(deny, "")).unwrap();
-    let (status, report) = daemon.request("POST", "/-/reload");
+    let response = daemon.request("POST", "/-/reload");
+    let (status, report) = (response.status, response.text());
     assert_eq!(status, 200, "{report}");
     assert!(report.contains("restart rollcall to apply changes to: egress"), "{report}");
 }
@@ -81,7 +98,7 @@ services:
         pids.display()
     );
     fs::write(&config, text).unwrap();
-    let daemon = Rollcall::start(folder.path(), Some(&config));
+    let daemon = Daemon::start(folder.path(), Some(&config));
     let critical = "job-1 hangs unknown critical timeout_response".to_owned();
     wait_for("it is critical", || daemon.transitions().contains(&critical));
     wait_for("its output is shown", || {
@@ -99,8 +116,8 @@ services:
 
     let before = runs().len();
     wait_for("the next one runs", || runs().len() > before);
-    daemon.signal("TERM");
-    assert!(daemon.ended().0.success());
+    daemon.process.signal(Signal::TERM);
+    assert!(daemon.ended().status.success());
     for pid in runs().iter().flat_map(|run| run.split(' ')) {
         wait_for("all are dead", || !is_alive(pid));
     }
@@ -129,10 +146,8 @@ services:
   checks: [{ id: may, exec: { args: [grep, CapEff, /proc/self/status] }, interval: 1s, timeout: 900ms }]
 ";
     fs::write(&config, text).unwrap();
-    let mut command = privileged();
-    command.arg(env!("CARGO_BIN_EXE_rollcall"));
-    let daemon = Rollcall::start_by(command, folder.path(), Some(&config));
-    let own = fs::read_to_string(format!("/proc/{}/status", daemon.pid())).unwrap();
+    let daemon = Daemon::start_by(Launcher::through(privileged()), folder.path(), Some(&config));
+    let own = fs::read_to_string(format!("/proc/{}/status", daemon.process.pid())).unwrap();
     assert!(own.contains("CapEff:\t0000000000001000"), "{own}");
     let output = || daemon.json("/v1/agent/checks")["job-1:may"]["Output"].to_string();
     wait_for("it has run", || output().contains("CapEff"));
@@ -156,16 +171,16 @@ fn a_kill_loses_no_status_and_a_restart_tells_no_change() {
     let text =
         text.replace("200ms", "5s").replace("150ms", "2s").replace("critical: 3", "critical: 1");
     fs::write(&config, text).unwrap();
-    let daemon = Rollcall::start(folder.path(), Some(&config));
+    let daemon = Daemon::start(folder.path(), Some(&config));
     wait_for("it is critical", || daemon.transitions() == ["web-1 http unknown critical status"]);
     let state = folder.path().join("rollcall-data/state.json");
     wait_for("the state is saved", || {
         fs::read_to_string(&state).is_ok_and(|text| text.contains("critical"))
     });
-    daemon.signal("KILL");
+    daemon.process.signal(Signal::KILL);
     daemon.ended();
 
-    let daemon = Rollcall::start(folder.path(), Some(&config));
+    let daemon = Daemon::start(folder.path(), Some(&config));
     assert_eq!(daemon.json("/v1/agent/checks")["web-1:http"]["Status"], "critical");
     let before = "web-1 http unknown critical status";
     assert_eq!(daemon.transitions(), [before], "what was before, and nothing new");
@@ -173,10 +188,10 @@ fn a_kill_loses_no_status_and_a_restart_tells_no_change() {
     wait_for("it is out", || {
         daemon.transitions() == [before, "web-1 http critical maintenance operator"]
     });
-    daemon.signal("TERM");
-    assert_eq!(daemon.ended().0.code(), Some(0));
+    daemon.process.signal(Signal::TERM);
+    assert_eq!(daemon.ended().status.code(), Some(0));
 
-    let daemon = Rollcall::start(folder.path(), Some(&config));
+    let daemon = Daemon::start(folder.path(), Some(&config));
     let services = daemon.json("/v1/rollcall/services").to_string();
     assert!(services.contains("\"status\":\"maintenance\""), "maintenance lasts: {services}");
 }
@@ -187,22 +202,38 @@ fn a_kill_loses_no_count_of_failures() {
     let web = Web::start();
     web.answers(500);
     let config = write_config(folder.path(), &[("web-1", web.address)], "");
-    let failures = |daemon: &Rollcall| {
+    let failures = |daemon: &Daemon| {
         let services = daemon.json("/v1/rollcall/services");
         services[0]["instances"][0]["checks"][0]["consecutive_failures"].as_u64().unwrap()
     };
-    let daemon = Rollcall::start(folder.path(), Some(&config));
+    let daemon = Daemon::start(folder.path(), Some(&config));
     wait_for("it has failed often", || failures(&daemon) > 10);
     let before = failures(&daemon);
     wait_for("it has failed again", || failures(&daemon) > before);
-    daemon.signal("KILL");
+    daemon.process.signal(Signal::KILL);
     daemon.ended();
 
     // So that there are next to no results from now on.
     fs::write(&config, fs::read_to_string(&config).unwrap().replace("200ms", "1h")).unwrap();
-    let daemon = Rollcall::start(folder.path(), Some(&config));
+    let daemon = Daemon::start(folder.path(), Some(&config));
     let after = failures(&daemon);
     assert!((before..before + 5).contains(&after), "{before} before, {after} after");
+}
+
+/// An HTTP target on all loopback addresses that fails two requests of three to each.
+fn fail_two_of_three() -> Responder {
+    let listener = listen((Ipv4Addr::UNSPECIFIED, 0).into(), BACKLOG).unwrap();
+    let responder = Responder::start(vec![listener], Idle::Sleep, |_| {
+        let mut requests = HashMap::<_, usize>::new();
+        move |stream: tokio::net::TcpStream| {
+            let count = requests.entry(stream.local_addr().unwrap()).or_default();
+            *count += 1;
+            let status = if count.is_multiple_of(3) { 200 } else { 500 };
+            // Long enough for the prober to be killed meanwhile.
+            Behaviour::new(status, Duration::from_millis(50)).answer(stream)
+        }
+    });
+    responder.unwrap()
 }
 
 #[test]
@@ -211,18 +242,19 @@ fn no_check_goes_critical_because_a_kill_lost_results() {
         return;
     }
     let folder = tempfile::tempdir().unwrap();
-    let port = support::fail_two_of_three();
+    let flaky = fail_two_of_three();
+    let port = flaky.port();
     let ids: Vec<_> = (1..=50).map(|n| format!("web-{n}")).collect();
     let targets = ids.iter().zip(1..).map(|(id, n)| (&**id, ([127, 0, 0, n], port).into()));
     let config = write_config(folder.path(), &targets.collect::<Vec<_>>(), "");
     for life in 0..8 {
-        let daemon = Rollcall::start(folder.path(), Some(&config));
+        let daemon = Daemon::start(folder.path(), Some(&config));
         let (probes, many) = ("rollcall_scheduler_lag_seconds_count", f64::from(200 + 7 * life));
         wait_for("many probes", || daemon.metric(probes).is_some_and(|n| n > many));
         let mut transitions = daemon.transitions();
         transitions.retain(|line| line.contains(" critical "));
         assert_eq!(transitions, [""; 0], "in life {life}");
-        daemon.signal("KILL");
+        daemon.process.signal(Signal::KILL);
         daemon.ended();
     }
 }
@@ -239,7 +271,7 @@ services:
 ";
     fs::write(&config, text).unwrap();
     // Both grow with each probe.
-    let shown = |daemon: &Rollcall| {
+    let shown = |daemon: &Daemon| {
         let explained = daemon.json("/v1/rollcall/explain/clock-1:now");
         let observed = &explained[0]["observed"];
         let says = observed["detail"].as_str().unwrap_or_default().to_owned();
@@ -247,14 +279,14 @@ services:
     };
     let mut before = (String::new(), 0);
     for _ in 0..4 {
-        let daemon = Rollcall::start(folder.path(), Some(&config));
+        let daemon = Daemon::start(folder.path(), Some(&config));
         let after = shown(&daemon);
         assert!(after.0 >= before.0 && after.1 >= before.1, "{before:?} before, {after:?} after");
         wait_for("another result", || {
             before = shown(&daemon);
             before.0 > after.0
         });
-        daemon.signal("KILL");
+        daemon.process.signal(Signal::KILL);
         daemon.ended();
     }
 }
@@ -264,16 +296,17 @@ fn a_reload_takes_over_what_changed_and_a_bad_file_changes_nothing() {
     let folder = tempfile::tempdir().unwrap();
     let (one, two) = (Web::start(), Web::start());
     let config = write_config(folder.path(), &[("web-1", one.address)], "");
-    let daemon = Rollcall::start(folder.path(), Some(&config));
+    let daemon = Daemon::start(folder.path(), Some(&config));
     wait_for("web-1 is passing", || daemon.transitions() == ["web-1 http unknown passing ok"]);
 
     write_config(folder.path(), &[("web-1", one.address), ("web-2", two.address)], "");
-    daemon.signal("HUP");
+    daemon.process.signal(Signal::HUP);
     wait_for("web-2 is passing", || daemon.transitions().len() == 2);
     assert_eq!(daemon.transitions()[1], "web-2 http unknown passing ok");
 
     write_config(folder.path(), &[("web-2", two.address)], "colour: red\n");
-    let (status, problems) = daemon.request("POST", "/-/reload");
+    let response = daemon.request("POST", "/-/reload");
+    let (status, problems) = (response.status, response.text());
     assert_eq!(status, 500);
     assert!(problems.contains("unknown key `colour`"), "{problems}");
     assert!(problems.contains("rollcall.yml:7:1"), "{problems}");
@@ -281,12 +314,13 @@ fn a_reload_takes_over_what_changed_and_a_bad_file_changes_nothing() {
     assert_eq!(daemon.json("/v1/agent/services").as_object().unwrap().len(), 2);
 
     write_config(folder.path(), &[("web-2", two.address)], "grace_period: 1s\n");
-    let (status, report) = daemon.request("POST", "/-/reload");
+    let response = daemon.request("POST", "/-/reload");
+    let (status, report) = (response.status, response.text());
     assert_eq!(status, 200, "{report}");
     assert!(report.contains("instances registered: 0, deregistered: 1, changed: 0"), "{report}");
     assert!(report.contains("restart rollcall to apply changes to: grace_period"), "{report}");
     assert_eq!(daemon.metric("rollcall_config_last_reload_successful"), Some(1.0));
-    let (_, metrics) = daemon.get("/metrics");
+    let metrics = daemon.get("/metrics").text();
     assert!(!metrics.contains("web-1"), "series vanish with their instance");
 }
 
@@ -298,13 +332,13 @@ fn a_signal_stops_it_in_order_with_readiness_first() {
     let config = write_config(folder.path(), &[("web-1", web.address)], "");
     let text = fs::read_to_string(&config).unwrap();
     fs::write(&config, text.replace("150ms", "10s")).unwrap();
-    let daemon = Rollcall::start(folder.path(), Some(&config));
+    let daemon = Daemon::start(folder.path(), Some(&config));
     let flying = "rollcall_probes_in_flight{protocol=\"http\"}";
     wait_for("a probe is under way", || daemon.metric(flying) == Some(1.0));
-    daemon.signal("TERM");
-    wait_for("readiness says no", || daemon.get("/-/ready").0 == 503);
-    assert_eq!(daemon.get("/-/healthy").0, 200);
-    let (status, log) = daemon.ended();
+    daemon.process.signal(Signal::TERM);
+    wait_for("readiness says no", || daemon.get("/-/ready").status == 503);
+    assert_eq!(daemon.get("/-/healthy").status, 200);
+    let Exit { status, log } = daemon.ended();
     assert_eq!(status.code(), Some(0), "{log}");
     assert!(log.contains("\"to\":\"passing\""), "the probe under way finished: {log}");
     let state = fs::read_to_string(folder.path().join("rollcall-data/state.json")).unwrap();
@@ -319,13 +353,13 @@ fn a_second_signal_ends_it_at_once() {
     let config = write_config(folder.path(), &[("web-1", web.address)], "grace_period: 1h\n");
     let text = fs::read_to_string(&config).unwrap();
     fs::write(&config, text.replace("150ms", "1h")).unwrap();
-    let daemon = Rollcall::start(folder.path(), Some(&config));
+    let daemon = Daemon::start(folder.path(), Some(&config));
     let flying = "rollcall_probes_in_flight{protocol=\"http\"}";
     wait_for("a probe is under way", || daemon.metric(flying) == Some(1.0));
-    daemon.signal("INT");
-    wait_for("readiness says no", || daemon.get("/-/ready").0 == 503);
-    daemon.signal("INT");
-    assert_eq!(daemon.ended().0.code(), Some(130));
+    daemon.process.signal(Signal::INT);
+    wait_for("readiness says no", || daemon.get("/-/ready").status == 503);
+    daemon.process.signal(Signal::INT);
+    assert_eq!(daemon.ended().status.code(), Some(130));
 }
 
 #[test]
@@ -363,13 +397,13 @@ fn a_signal_is_obeyed_while_a_reload_hangs() {
     let folder = tempfile::tempdir().unwrap();
     let web = Web::start();
     let config = write_config(folder.path(), &[("web-1", web.address)], "");
-    let daemon = Rollcall::start(folder.path(), Some(&config));
+    let daemon = Daemon::start(folder.path(), Some(&config));
     fs::remove_file(&config).unwrap();
     assert!(Command::new("mkfifo").arg(&config).status().unwrap().success());
-    daemon.signal("HUP");
-    wait_for("it still answers", || daemon.get("/-/ready").0 == 200);
-    daemon.signal("TERM");
-    let (status, log) = daemon.ended();
+    daemon.process.signal(Signal::HUP);
+    wait_for("it still answers", || daemon.get("/-/ready").status == 200);
+    daemon.process.signal(Signal::TERM);
+    let Exit { status, log } = daemon.ended();
     assert_eq!(status.code(), Some(0), "{log}");
 }
 
@@ -381,21 +415,24 @@ fn a_log_that_nobody_reads_stops_nothing() {
     let ids: Vec<String> = (0..100).map(|n| format!("web-{n}")).collect();
     let targets: Vec<_> = ids.iter().map(|id| (id.as_str(), web.address)).collect();
     let config = write_config(folder.path(), &targets, "log: { filter: debug, format: json }\n");
-    let daemon = Rollcall::start_unread(folder.path(), &config);
-    let probed = |daemon: &Rollcall| {
+    // Nobody tells the ports of a daemon whose log is not read.
+    let [http, grpc, dns] = [(); 3].map(|()| unused_address().unwrap());
+    let launcher = Launcher::new().current_dir(folder.path()).config(&config).log(Log::Unread);
+    let daemon = launcher.listen(Addresses { http, grpc, dns: Some(dns) }).ready();
+    let probed = |daemon: &Daemon| {
         let series = "rollcall_probes_total{check=\"http\",service_name=\"web\",protocol=\"http\",target=\"web-7\"}";
         daemon.metric(series).unwrap_or(0.0)
     };
     // By then the lines of some ten thousand probes have long filled the pipe.
     wait_for("many probes are made", || probed(&daemon) > 30.0);
-    daemon.signal("TERM");
-    assert_eq!(daemon.ended().0.code(), Some(0));
+    daemon.process.signal(Signal::TERM);
+    assert_eq!(daemon.ended().status.code(), Some(0));
 }
 
 #[test]
 fn a_second_daemon_on_the_same_data_is_refused() {
     let folder = tempfile::tempdir().unwrap();
-    let _first = Rollcall::start(folder.path(), None);
+    let _first = Daemon::start(folder.path(), None);
     let output = program()
         .current_dir(folder.path())
         .args(["run", "--http", "127.0.0.1:0", "--grpc", "127.0.0.1:0", "--dns", "off"])
@@ -418,9 +455,9 @@ fn what_is_exported_is_what_is_documented() {
     let folder = tempfile::tempdir().unwrap();
     let web = Web::start();
     let config = write_config(folder.path(), &[("web-1", web.address)], "");
-    let daemon = Rollcall::start(folder.path(), Some(&config));
+    let daemon = Daemon::start(folder.path(), Some(&config));
     wait_for("it is passing", || daemon.transitions().len() == 1);
-    let (_, text) = daemon.get("/metrics");
+    let text = daemon.get("/metrics").text();
     let shown: BTreeSet<&str> =
         text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next()).collect();
     let documented: BTreeSet<&str> = catalogue::ALL.iter().map(|family| family.name).collect();

@@ -2,7 +2,10 @@
 
 use std::{net::TcpListener, process::Command};
 
-use super::support::Web;
+use crate::support::{
+    daemon::{BINARY, program},
+    responder::web::Web,
+};
 
 /// The verdict that `rollcall probe` prints, run by a command that ends in it.
 fn verdict(mut command: Command, url: &str) -> String {
@@ -13,7 +16,7 @@ fn verdict(mut command: Command, url: &str) -> String {
 }
 
 fn probe() -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_rollcall"));
+    let mut command = program();
     command.arg("probe");
     command
 }
@@ -35,7 +38,7 @@ fn proxies_of_the_environment_are_ignored() {
 fn a_host_without_a_route_says_nothing_of_its_targets() {
     let apart = |url: &str| {
         let mut command = Command::new("unshare");
-        command.args(["--user", "--map-root-user", "--net", env!("CARGO_BIN_EXE_rollcall")]);
+        command.args(["--user", "--map-root-user", "--net", BINARY]);
         command.arg("probe");
         verdict(command, url)
     };

@@ -11,7 +11,10 @@ use hickory_proto::{
     rr::{Name, RecordType},
 };
 
-use crate::support::{Rollcall, Web, wait_for, write_config};
+use crate::{
+    fixture::write_config,
+    support::{daemon::Daemon, responder::web::Web, wait::wait_for},
+};
 
 const PATIENCE: Duration = Duration::from_secs(10);
 
@@ -52,8 +55,8 @@ fn services_are_found_by_udp_and_tcp_while_they_are_well() {
     let web = Web::start();
     let targets = [("web-1", web.address), ("web-2", web.address)];
     let config = write_config(folder.path(), &targets, "dns: { service_ttl: { w*: 7s } }\n");
-    let daemon = Rollcall::start(folder.path(), Some(&config));
-    let ask = |kind| udp(daemon.dns, "Web.service.consul.", kind);
+    let daemon = Daemon::start(folder.path(), Some(&config));
+    let ask = |kind| udp(daemon.dns.unwrap(), "Web.service.consul.", kind);
     wait_for("both are passing", || ask(RecordType::SRV).answers.len() == 1);
 
     let answer = ask(RecordType::A);
@@ -63,7 +66,7 @@ fn services_are_found_by_udp_and_tcp_while_they_are_well() {
     let srv = data(&ask(RecordType::SRV));
     assert_eq!(srv, [format!("1 1 {} 7f000001.addr.dc1.consul.", web.address.port())]);
 
-    let mut stream = TcpStream::connect(daemon.dns).unwrap();
+    let mut stream = TcpStream::connect(daemon.dns.unwrap()).unwrap();
     stream.set_read_timeout(Some(PATIENCE)).unwrap();
     for _ in 0..2 {
         let answer = tcp(&mut stream, "_web._tcp.service.dc1.consul.", RecordType::SRV);

@@ -9,7 +9,9 @@ use std::{
     time::Duration,
 };
 
-use crate::support::{Rollcall, Web, wait_for};
+use rustix::process::Signal;
+
+use crate::support::{daemon::Daemon, responder::web::Web, wait::wait_for};
 
 /// Writes a configuration of so many instances, all at one address, of which every single failure
 /// is critical.
@@ -27,18 +29,18 @@ fn write_strict(folder: &Path, address: SocketAddr, instances: usize, more: &str
     path
 }
 
-fn critical(daemon: &Rollcall) -> Vec<String> {
+fn critical(daemon: &Daemon) -> Vec<String> {
     let mut lost = daemon.transitions();
     lost.retain(|line| line.contains("passing critical"));
     lost
 }
 
-fn all_pass(daemon: &Rollcall, instances: usize) {
+fn all_pass(daemon: &Daemon, instances: usize) {
     wait_for("all are passing", || daemon.transitions().len() == instances);
     assert_eq!(critical(daemon), [""; 0]);
 }
 
-fn stalled(daemon: &Rollcall) -> f64 {
+fn stalled(daemon: &Daemon) -> f64 {
     daemon.metric("rollcall_probe_failures_void_total{cause=\"stalled\"}").unwrap()
 }
 
@@ -47,16 +49,16 @@ fn a_daemon_that_was_stopped_takes_no_target_for_dead() {
     let folder = tempfile::tempdir().unwrap();
     let web = Web::start();
     let config = write_strict(folder.path(), web.address, 30, "");
-    let daemon = Rollcall::start(folder.path(), Some(&config));
+    let daemon = Daemon::start(folder.path(), Some(&config));
     all_pass(&daemon, 30);
     for _ in 0..2 {
         // What is asked now has no answer before the daemon is stopped, and none when it goes on.
         web.takes(Duration::from_secs(10));
         sleep(Duration::from_millis(300));
-        daemon.signal("STOP");
+        daemon.process.signal(Signal::STOP);
         web.takes(Duration::ZERO);
         sleep(Duration::from_secs(2));
-        daemon.signal("CONT");
+        daemon.process.signal(Signal::CONT);
         sleep(Duration::from_secs(1));
     }
     assert_eq!(critical(&daemon), [""; 0]);
@@ -73,10 +75,10 @@ fn a_daemon_out_of_descriptors_takes_no_target_for_dead() {
     let more = "scheduler: { max_in_flight: 1000, max_in_flight_per_host: 1000, \
                 reuse_sockets: never }\n";
     let config = write_strict(folder.path(), web.address, 300, more);
-    let daemon = Rollcall::start(folder.path(), Some(&config));
+    let daemon = Daemon::start(folder.path(), Some(&config));
     all_pass(&daemon, 300);
     // Not before: with so few it would not start.
-    daemon.limit_files(96);
+    daemon.process.limit_files(96);
     let series = "rollcall_probe_inconclusive_total{check=\"http\",service_name=\"web\",\
                   protocol=\"http\",reason=\"internal\"}";
     let inconclusive = || daemon.metric(series).unwrap_or_default();
@@ -100,7 +102,7 @@ fn a_daemon_without_its_anchors_abstains_and_with_them_it_does_not() {
         anchor.address
     );
     let config = write_strict(folder.path(), web.address, 5, &more);
-    let daemon = Rollcall::start(folder.path(), Some(&config));
+    let daemon = Daemon::start(folder.path(), Some(&config));
     let own = || daemon.json("/v1/rollcall/self");
     all_pass(&daemon, 5);
     wait_for("the anchor confirms it", || own()["confidence"] == "confirmed");
@@ -118,8 +120,8 @@ fn a_daemon_without_its_anchors_abstains_and_with_them_it_does_not() {
     );
     assert!(seen["symptoms"].as_array().unwrap().contains(&"all_anchors".into()), "{seen}");
     assert_eq!(daemon.metric("rollcall_abstaining"), Some(1.0));
-    assert!(daemon.log().contains("Abstaining"), "{}", daemon.log());
-    assert_eq!(daemon.get("/-/ready").0, 200);
+    assert!(daemon.process.log().contains("Abstaining"), "{}", daemon.process.log());
+    assert_eq!(daemon.get("/-/ready").status, 200);
 
     anchor.takes(Duration::ZERO);
     wait_for("it trusts itself again", || own()["abstaining"] == false);

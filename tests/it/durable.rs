@@ -5,18 +5,22 @@ use std::{
     io::Write as _,
     net::TcpListener,
     path::Path,
-    process::{Command, Stdio},
+    process::Command,
 };
 
+use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::support::{Killed, Rollcall, program, wait_for};
+use crate::support::{
+    daemon::{Daemon, Exit, Launcher, Log, program},
+    wait::wait_for,
+};
 
 const FREE_PORTS: [&str; 6] = ["--http", "127.0.0.1:0", "--grpc", "127.0.0.1:0", "--dns", "off"];
 
-fn stop(daemon: Rollcall) {
-    daemon.signal("TERM");
-    let (status, log) = daemon.ended();
+fn stop(daemon: Daemon) {
+    daemon.process.signal(Signal::TERM);
+    let Exit { status, log } = daemon.ended();
     assert_eq!(status.code(), Some(0), "{log}");
 }
 
@@ -31,28 +35,34 @@ fn failure(folder: &Path, args: &[&str]) -> String {
 #[test]
 fn the_deepest_json_that_is_accepted_is_there_after_a_restart() {
     let folder = tempfile::tempdir().unwrap();
-    let daemon = Rollcall::start(folder.path(), None);
+    let daemon = Daemon::start(folder.path(), None);
     let register = |config: Value| {
         let service = json!({ "Name": "deep", "Port": 1, "Proxy": { "Config": config } });
         daemon.send("PUT", "/v1/agent/service/register", &service.to_string())
     };
     let nested = |depth| json!({ "a": (0..depth).fold(json!(1), |inner, _| json!([inner])) });
-    assert_eq!((register(nested(124)).0, register(nested(125)).0), (200, 400));
+    assert_eq!((register(nested(124)).status, register(nested(125)).status), (200, 400));
     let key = "$serde_json::private::RawValue";
-    let (status, said) = register(json!({ "a": { key: json!({ key: 5 }).to_string() } }));
+    let response = register(json!({ "a": { key: json!({ key: 5 }).to_string() } }));
+    let (status, said) = (response.status, response.text());
     assert!(status == 400 && said.contains("is reserved"), "{status} {said}");
     let before = daemon.get("/v1/catalog/service/deep");
-    assert!(before.1.contains(&"[".repeat(124)), "{before:?}");
+    assert!(before.text().contains(&"[".repeat(124)), "{before:?}");
     stop(daemon);
-    assert_eq!(Rollcall::start(folder.path(), None).get("/v1/catalog/service/deep"), before);
+    let after = Daemon::start(folder.path(), None).get("/v1/catalog/service/deep");
+    assert_eq!((after.status, after.body), (before.status, before.body));
 }
 
 #[test]
 fn what_is_lost_after_a_graceful_shutdown_is_reported() {
     let folder = tempfile::tempdir().unwrap();
-    let daemon = Rollcall::start(folder.path(), None);
-    assert_eq!(daemon.send("PUT", "/v1/kv/key", "value").0, 200);
-    assert!(!daemon.log().contains("registry is empty, although"), "{}", daemon.log());
+    let daemon = Daemon::start(folder.path(), None);
+    assert_eq!(daemon.send("PUT", "/v1/kv/key", "value").status, 200);
+    assert!(
+        !daemon.process.log().contains("registry is empty, although"),
+        "{}",
+        daemon.process.log()
+    );
     stop(daemon);
     let registry = folder.path().join("rollcall-data/registry");
     let segment = registry.join("segment-00000000000000000001");
@@ -61,24 +71,25 @@ fn what_is_lost_after_a_graceful_shutdown_is_reported() {
     assert!(said.contains("has lost changes") && said.contains("from a backup"), "{said}");
 
     fs::remove_dir_all(registry).unwrap();
-    let daemon = Rollcall::start(folder.path(), None);
-    wait_for("it warns", || daemon.log().contains("registry is empty, although"));
+    let daemon = Daemon::start(folder.path(), None);
+    wait_for("it warns", || daemon.process.log().contains("registry is empty, although"));
 }
 
 #[test]
 fn a_data_directory_that_vanishes_is_reported_without_a_write() {
     let folder = tempfile::tempdir().unwrap();
-    let daemon = Rollcall::start(folder.path(), None);
+    let daemon = Daemon::start(folder.path(), None);
     let (data, away) = (folder.path().join("rollcall-data"), folder.path().join("away"));
     fs::rename(&data, &away).unwrap();
-    wait_for("it says so", || daemon.log().contains("The registry's files are gone"));
+    wait_for("it says so", || daemon.process.log().contains("The registry's files are gone"));
     assert!(daemon.metric("rollcall_registry_commit_failures_total") > Some(0.0));
-    let (status, said) = daemon.send("PUT", "/v1/kv/key", "value");
+    let response = daemon.send("PUT", "/v1/kv/key", "value");
+    let (status, said) = (response.status, response.text());
     assert!(status == 500 && said.contains("move it back"), "{status} {said}");
     fs::rename(&away, &data).unwrap();
-    assert_eq!(daemon.send("PUT", "/v1/kv/key", "value").0, 200);
+    assert_eq!(daemon.send("PUT", "/v1/kv/key", "value").status, 200);
     stop(daemon);
-    assert_eq!(Rollcall::start(folder.path(), None).get("/v1/kv/key?raw").1, "value");
+    assert_eq!(Daemon::start(folder.path(), None).get("/v1/kv/key?raw").text(), "value");
 }
 
 #[test]
@@ -87,22 +98,19 @@ fn a_sighup_while_the_configuration_is_read_reloads_after_the_start() {
     let [config, next, log] =
         ["rollcall.yml", "next.yml", "log"].map(|name| folder.path().join(name));
     assert!(Command::new("mkfifo").arg(&config).status().unwrap().success());
-    let mut command = program();
-    command.current_dir(folder.path()).args(["run", "--config", "rollcall.yml"]).args(FREE_PORTS);
-    let mut daemon =
-        Killed(command.stdout(Stdio::null()).stderr(File::create(&log).unwrap()).spawn().unwrap());
+    let launcher = Launcher::new().current_dir(folder.path()).config(Path::new("rollcall.yml"));
+    let mut daemon = launcher.args(FREE_PORTS).log(Log::File(log)).spawn().unwrap();
     // This returns once the daemon has opened the file.
     let mut pipe = File::options().write(true).open(&config).unwrap();
     fs::write(&next, "services: [{ name: web, instances: [{ address: 127.0.0.1, port: 1 }] }]")
         .unwrap();
     fs::rename(&next, &config).unwrap();
-    let pid = rustix::process::Pid::from_child(&daemon.0);
-    rustix::process::kill_process(pid, rustix::process::Signal::HUP).unwrap();
+    daemon.signal(Signal::HUP);
     pipe.write_all(b"services: []").unwrap();
     drop(pipe);
     wait_for("the new file is applied", || {
-        assert_eq!(daemon.0.try_wait().unwrap(), None);
-        fs::read_to_string(&log).unwrap().contains(r#""Configuration reloaded","registered":1"#)
+        daemon.check_running().unwrap();
+        daemon.log().contains(r#""Configuration reloaded","registered":1"#)
     });
 }
 

@@ -1,15 +1,11 @@
 //! The README's first screen: its commands work as typed, and print what it shows.
 
-use std::{
-    fs::{self, File},
-    os::unix::fs::symlink,
-    path::Path,
-};
+use std::{os::unix::fs::symlink, path::Path};
 
 use regex::Regex;
 
 use crate::{
-    support::{Killed, program, wait_for},
+    support::{daemon::program, process::Process, wait::wait_for},
     testing::in_own_network,
 };
 
@@ -50,15 +46,15 @@ fn the_example_does_what_the_readme_shows() {
     symlink(root.join("examples"), folder.path().join("examples")).unwrap();
     let log = folder.path().join("log");
     let mut command = program();
-    command.current_dir(folder.path()).args(arguments(run)).stderr(File::create(&log).unwrap());
-    let _daemon = Killed(command.spawn().unwrap());
+    command.current_dir(folder.path()).args(arguments(run));
+    let daemon = Process::spawn_logged("rollcall", &mut command, &log).unwrap();
     let mut table = String::new();
     wait_for("every check has a status", || {
         let output = program().env_remove("ROLLCALL_HTTP_ADDR").args(arguments(ls)).output();
         table = String::from_utf8(output.unwrap().stdout).unwrap();
         table.contains("passing") && !table.contains("unknown")
     });
-    let log = fs::read_to_string(log).unwrap();
+    let log = daemon.log();
     assert_eq!(steady(&table), steady(blocks("text").next().unwrap()), "{log}");
 
     let mut validate = program();

@@ -2,10 +2,17 @@
 
 use std::{fs, net::TcpListener};
 
-use crate::support::{Rollcall, Web, program, wait_for, write_config};
+use crate::{
+    fixture::write_config,
+    support::{
+        daemon::{Daemon, program},
+        responder::web::Web,
+        wait::wait_for,
+    },
+};
 
 /// Runs a command against a daemon: how it ended, and what it printed.
-fn ran(daemon: &Rollcall, arguments: &[&str]) -> (Option<i32>, String) {
+fn ran(daemon: &Daemon, arguments: &[&str]) -> (Option<i32>, String) {
     let address = daemon.http.to_string();
     let output = program().args(arguments).args(["--http-addr", &address]).output().unwrap();
     let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
@@ -17,7 +24,7 @@ fn a_failing_target_is_explained() {
     let folder = tempfile::tempdir().unwrap();
     let refuses = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     let config = write_config(folder.path(), &[("web-1", refuses)], "explain_attempts: 4\n");
-    let daemon = Rollcall::start(folder.path(), Some(&config));
+    let daemon = Daemon::start(folder.path(), Some(&config));
     let id = "/v1/rollcall/explain/web-1:http";
     wait_for("it is critical and told to be", || {
         let explained = &daemon.json(id)[0];
@@ -48,7 +55,7 @@ fn a_probe_that_is_asked_for_changes_nothing() {
     // So that it does not come to be asked by itself.
     let text = fs::read_to_string(&config).unwrap().replace("interval: 200ms", "interval: 7d");
     fs::write(&config, text).unwrap();
-    let daemon = Rollcall::start(folder.path(), Some(&config));
+    let daemon = Daemon::start(folder.path(), Some(&config));
     let known = || {
         let mut explained = daemon.json("/v1/rollcall/explain/web-1:http")[0].clone();
         explained.as_object_mut().unwrap().remove("next_probe_seconds");
@@ -79,7 +86,7 @@ fn a_probe_that_is_asked_for_goes_only_where_the_daemon_may() {
     // The address itself would be refused with the file.
     let text = fs::read_to_string(&config).unwrap().replace("127.0.0.1,", "localhost,");
     fs::write(&config, text).unwrap();
-    let daemon = Rollcall::start(folder.path(), Some(&config));
+    let daemon = Daemon::start(folder.path(), Some(&config));
     let (code, said) = ran(&daemon, &["probe", "--check", "web-1:http"]);
     assert_eq!(code, Some(2), "{said}");
     assert!(said.contains("failure: denied"), "{said}");

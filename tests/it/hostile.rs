@@ -1,15 +1,15 @@
 //! Hundreds of targets that mean harm beside a few good ones: the good ones do not notice.
 
-use std::{
-    fmt::Write as _,
-    fs,
-    io::{Read as _, Write as _},
-    net::{SocketAddr, TcpListener, TcpStream},
-    thread,
-    time::Duration,
-};
+use std::{fmt::Write as _, fs, net::SocketAddr, thread, time::Duration};
 
-use crate::support::{Rollcall, Web, wait_for};
+use crate::support::{
+    daemon::Daemon,
+    responder::{
+        hostile::{self, Script, Then},
+        web::Web,
+    },
+    wait::wait_for,
+};
 
 /// Instances of each kind of hostile target.
 const EACH: usize = 25;
@@ -30,30 +30,6 @@ const HOSTILE: &[(&str, &[u8], &[u8])] = &[
     ("pings", b"\0\0\0\x04\0\0\0\0\0", b"\0\0\x08\x06\0\0\0\0\x0012345678"),
 ];
 
-/// A target that answers every connection so, for as long as the other side bears it.
-fn hostile(once: &'static [u8], again: &'static [u8]) -> SocketAddr {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = listener.local_addr().unwrap();
-    thread::spawn(move || {
-        for stream in listener.incoming() {
-            thread::spawn(move || harm(stream.unwrap(), once, again));
-        }
-    });
-    address
-}
-
-fn harm(mut stream: TcpStream, once: &[u8], again: &[u8]) {
-    let mut request = [0; 2048];
-    let Ok(1..) = stream.read(&mut request) else { return };
-    let mut sent = stream.write_all(once);
-    let flood = again.repeat(256);
-    while sent.is_ok() && !flood.is_empty() {
-        sent = stream.write_all(&flood);
-    }
-    // One that says no more waits until the other side has had enough.
-    while matches!(stream.read(&mut request), Ok(1..)) {}
-}
-
 fn service(text: &mut String, name: &str, http: &str, timing: &str, targets: &[SocketAddr]) {
     writeln!(
         text,
@@ -68,14 +44,14 @@ fn service(text: &mut String, name: &str, http: &str, timing: &str, targets: &[S
 }
 
 /// Runs so far, and those of them that were not more than a tenth of a second late.
-fn runs(daemon: &Rollcall) -> (f64, f64) {
+fn runs(daemon: &Daemon) -> (f64, f64) {
     let read = |series: &str| daemon.metric(series).unwrap_or_default();
     let on_time = "rollcall_scheduler_lag_seconds_bucket{le=\"0.1\"}";
     (read("rollcall_scheduler_lag_seconds_count"), read(on_time))
 }
 
 /// The part of all runs of the next seconds that is late.
-fn late_part(daemon: &Rollcall, seconds: u64) -> f64 {
+fn late_part(daemon: &Daemon, seconds: u64) -> f64 {
     let (all_before, on_time_before) = runs(daemon);
     thread::sleep(Duration::from_secs(seconds));
     let (all, on_time) = runs(daemon);
@@ -92,19 +68,23 @@ fn hundreds_of_hostile_targets_do_not_delay_the_good_ones() {
         String::from("scheduler: { threads: 1, max_in_flight_per_host: 1000 }\nservices:\n");
     service(&mut text, "good", "{}", "interval: 2s, timeout: 1900ms", &[web.address; GOOD]);
     fs::write(&path, &text).unwrap();
-    let daemon = Rollcall::start(folder.path(), Some(&path));
+    let daemon = Daemon::start(folder.path(), Some(&path));
     // All of them, each time, would cost more than the probes.
     let events = || daemon.json("/v1/rollcall/events?limit=1")[0]["sequence"].as_u64();
     wait_for("the good ones are passing", || events() == Some(GOOD as u64));
     let late_before = late_part(&daemon, 3);
 
+    let mut responders = Vec::new();
     for (name, once, again) in HOSTILE {
+        let then = if again.is_empty() { Then::Hold } else { Then::Flood(again) };
+        let responder = hostile::start(&[Script { first: (*once).into(), then }]).unwrap();
         let http = if *name == "pings" { "{ version: 2 }" } else { "{}" };
-        let targets = [hostile(once, again); EACH];
+        let targets = [responder.addresses[0]; EACH];
+        responders.push(responder);
         service(&mut text, name, http, "interval: 2s, timeout: 1900ms", &targets);
     }
     fs::write(&path, &text).unwrap();
-    assert_eq!(daemon.request("POST", "/-/reload").0, 200);
+    assert_eq!(daemon.request("POST", "/-/reload").status, 200);
     let all = GOOD + EACH * HOSTILE.len();
     wait_for("all are judged", || events() >= Some(all as u64));
     let late = late_part(&daemon, 6);

@@ -12,7 +12,7 @@ use std::{
 
 use tokio::time::Instant;
 
-use crate::support::program;
+use crate::support::daemon::program;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 const FLAGS: &str = "flags=3304740253564472344";

@@ -12,6 +12,7 @@ mod durable;
 mod example;
 mod explain;
 mod exposed;
+mod fixture;
 mod hostile;
 mod lock;
 mod registry;
@@ -19,6 +20,7 @@ mod registry;
 mod rejected;
 #[cfg(target_os = "linux")]
 mod sockets;
+#[path = "../support/lib.rs"]
 mod support;
 #[path = "../../src/testing.rs"]
 mod testing;

@@ -10,14 +10,18 @@ use std::{
     time::Duration,
 };
 
+use rustix::process::Signal;
 use serde_json::json;
 use tokio::time::Instant;
 
-use crate::support::{Rollcall, program, wait_for};
+use crate::support::{
+    daemon::{Daemon, Launcher, program},
+    wait::wait_for,
+};
 
 const FAILURES: &str = "rollcall_registry_commit_failures_total";
 
-fn kv(daemon: &Rollcall, args: &[&str]) -> Output {
+fn kv(daemon: &Daemon, args: &[&str]) -> Output {
     let address = daemon.http.to_string();
     program().arg("kv").args(args).args(["--http-addr", &address]).output().unwrap()
 }
@@ -32,8 +36,7 @@ fn what_cannot_be_written_is_refused_with_its_cause_and_counted_and_the_rest_goe
     // it would be killed for trying.
     let mut limited = Command::new("sh");
     limited.args(["-c", r#"trap "" XFSZ; ulimit -f 64; exec "$0" "$@""#]);
-    limited.arg(env!("CARGO_BIN_EXE_rollcall")).stdin(Stdio::null());
-    let daemon = Rollcall::start_by(limited, folder.path(), None);
+    let daemon = Daemon::start_by(Launcher::through(limited), folder.path(), None);
     assert!(kv(&daemon, &["put", "before", "1"]).status.success());
     assert_eq!(daemon.metric(FAILURES), Some(0.0));
 
@@ -43,16 +46,17 @@ fn what_cannot_be_written_is_refused_with_its_cause_and_counted_and_the_rest_goe
     assert!(said.contains("File too large"), "{said}");
     assert_eq!(daemon.metric(FAILURES), Some(1.0));
     // The log arrives through a pipe of its own.
-    wait_for("the cause is logged", || daemon.log().contains("File too large"));
-    assert_eq!(daemon.get("/v1/kv/large").0, 404);
+    wait_for("the cause is logged", || daemon.process.log().contains("File too large"));
+    assert_eq!(daemon.get("/v1/kv/large").status, 404);
 
     assert!(kv(&daemon, &["put", "after", "2"]).status.success());
-    daemon.signal("KILL");
-    let _ = daemon.ended();
-    let daemon = Rollcall::start(folder.path(), None);
+    daemon.process.signal(Signal::KILL);
+    daemon.ended();
+    let daemon = Daemon::start(folder.path(), None);
     let kept: Vec<_> = ["before", "after", "large"]
         .iter()
         .map(|key| daemon.get(&format!("/v1/kv/{key}?raw")))
+        .map(|response| (response.status, response.text()))
         .collect();
     assert_eq!(kept, [(200, "1".into()), (200, "2".into()), (404, String::new())]);
 }
@@ -60,7 +64,7 @@ fn what_cannot_be_written_is_refused_with_its_cause_and_counted_and_the_rest_goe
 #[test]
 fn a_hundred_clients_that_register_one_id_leave_one_instance_of_one_of_them() {
     let folder = tempfile::tempdir().unwrap();
-    let daemon = Rollcall::start(folder.path(), None);
+    let daemon = Daemon::start(folder.path(), None);
     thread::scope(|scope| {
         for n in 1..=100 {
             let daemon = &daemon;
@@ -103,7 +107,7 @@ fn no_index_moves_because_the_daemon_was_killed() {
         "/v1/session/list",
     ];
     let folder = tempfile::tempdir().unwrap();
-    let daemon = Rollcall::start(folder.path(), None);
+    let daemon = Daemon::start(folder.path(), None);
     for key in ["a", "gone", "b"] {
         assert!(kv(&daemon, &["put", key, "1"]).status.success());
     }
@@ -112,21 +116,21 @@ fn no_index_moves_because_the_daemon_was_killed() {
         daemon.register(&json!({"ID": name, "Name": name, "Tags": ["a"], "Check": check}));
     }
     assert!(kv(&daemon, &["rm", "gone"]).status.success());
-    assert_eq!(daemon.request("PUT", "/v1/agent/service/deregister/gone").0, 200);
-    assert_eq!(daemon.request("PUT", "/v1/session/create").0, 200);
+    assert_eq!(daemon.request("PUT", "/v1/agent/service/deregister/gone").status, 200);
+    assert_eq!(daemon.request("PUT", "/v1/session/create").status, 200);
     assert!(kv(&daemon, &["put", "b", "2"]).status.success());
-    let indexes = |daemon: &Rollcall| PATHS.map(|path| (path, daemon.index(path)));
+    let indexes = |daemon: &Daemon| PATHS.map(|path| (path, daemon.index(path)));
     let before = indexes(&daemon);
-    daemon.signal("KILL");
-    let _ = daemon.ended();
-    let daemon = Rollcall::start(folder.path(), None);
+    daemon.process.signal(Signal::KILL);
+    daemon.ended();
+    let daemon = Daemon::start(folder.path(), None);
     assert_eq!(indexes(&daemon), before);
 }
 
 #[test]
 fn checks_of_every_network_kind_run_as_soon_as_they_are_registered() {
     let folder = tempfile::tempdir().unwrap();
-    let daemon = Rollcall::start(folder.path(), None);
+    let daemon = Daemon::start(folder.path(), None);
     let silent = UdpSocket::bind("127.0.0.1:0").unwrap();
     let (http, grpc, udp) = (daemon.http, daemon.grpc, silent.local_addr().unwrap());
     let checks = [
@@ -150,7 +154,7 @@ fn checks_of_every_network_kind_run_as_soon_as_they_are_registered() {
 #[test]
 fn a_check_in_consuls_form_runs_an_interval_after_the_end_of_its_last_run() {
     let folder = tempfile::tempdir().unwrap();
-    let daemon = Rollcall::start(folder.path(), None);
+    let daemon = Daemon::start(folder.path(), None);
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let check = json!({
         "HTTP": format!("http://{}/", listener.local_addr().unwrap()), "Interval": "1s" });
@@ -171,18 +175,18 @@ fn a_check_in_consuls_form_runs_an_interval_after_the_end_of_its_last_run() {
 #[test]
 fn who_drains_and_is_told_to_end_deregisters_at_once() {
     let folder = tempfile::tempdir().unwrap();
-    let daemon = Rollcall::start(folder.path(), None);
+    let daemon = Daemon::start(folder.path(), None);
     let address = daemon.http.to_string();
     let run = |args: &[&str]| {
         program().args(args).args(["--http-addr", &address]).stdout(Stdio::null()).spawn().unwrap()
     };
     assert!(run(&["register", "--name", "web", "--port", "80"]).wait().unwrap().success());
     let mut draining = run(&["deregister", "web", "--drain", "1h"]);
-    let there = || daemon.get("/v1/agent/checks").1.contains("_service_maintenance:web");
+    let there = || daemon.get("/v1/agent/checks").text().contains("_service_maintenance:web");
     wait_for("it is in maintenance", there);
     let killed = Command::new("kill").args(["-TERM", &draining.id().to_string()]).status().unwrap();
     assert!(killed.success() && draining.wait().unwrap().success());
-    assert_eq!(daemon.get("/v1/agent/service/web").0, 404);
+    assert_eq!(daemon.get("/v1/agent/service/web").status, 404);
 }
 
 #[test]
@@ -204,7 +208,7 @@ fn a_crash_behind_a_check_in_consuls_form_is_told_at_once_if_that_asks_for_it() 
         "TCP": format!("127.0.0.1:{port}"), "Interval": "5s", "Timeout": "1s",
         "FailuresBeforeCritical": 3, "ConfirmProbes": 3, "Tripwire": true } });
     fs::write(&definition, service.to_string()).unwrap();
-    let daemon = Rollcall::start(folder.path(), None);
+    let daemon = Daemon::start(folder.path(), None);
     let address = daemon.http.to_string();
     let mut register = program();
     register.arg("register").arg(&definition).args(["--http-addr", &address]);

@@ -2,23 +2,29 @@
 
 use std::{collections::HashSet, fs, path::PathBuf, process::Command};
 
-use crate::support::{Rollcall, Web, program, wait_for, write_config};
+use crate::{
+    fixture::write_config,
+    support::{
+        daemon::{Daemon, Launcher},
+        responder::web::Web,
+        wait::wait_for,
+    },
+};
 
 /// The program without `CAP_NET_ADMIN`.
-fn unprivileged() -> Command {
+fn unprivileged() -> Launcher {
     if !rustix::process::geteuid().is_root() {
-        return program();
+        return Launcher::new();
     }
     let mut command = Command::new("setpriv");
-    command.args(["--bounding-set=-net_admin", "--inh-caps=-all"]).arg(program().get_program());
-    command.env_remove("ROLLCALL_LOG");
-    command
+    command.args(["--bounding-set=-net_admin", "--inh-caps=-all"]);
+    Launcher::through(command)
 }
 
 /// The number of sockets in two readings, all of which were therefore open at the same time.
-fn sockets(daemon: &Rollcall) -> usize {
+fn sockets(daemon: &Daemon) -> usize {
     let read = || -> HashSet<PathBuf> {
-        let files = fs::read_dir(format!("/proc/{}/fd", daemon.pid())).unwrap();
+        let files = fs::read_dir(format!("/proc/{}/fd", daemon.process.pid())).unwrap();
         let files = files.filter_map(|file| fs::read_link(file.ok()?.path()).ok());
         files.filter(|file| file.to_string_lossy().starts_with("socket:")).collect()
     };
@@ -34,7 +40,7 @@ fn without_privileges_each_target_has_a_socket_within_the_limit_on_probes_in_fli
         let folder = tempfile::tempdir().unwrap();
         let more = format!("scheduler: {{ max_in_flight: {limit}, max_tripwires: 0 }}\n");
         let config = write_config(folder.path(), &targets, &more);
-        let daemon = Rollcall::start_by(unprivileged(), folder.path(), Some(&config));
+        let daemon = Daemon::start_by(unprivileged(), folder.path(), Some(&config));
         let passing = || daemon.json("/v1/health/service/web?passing").as_array().unwrap().len();
         wait_for("all pass", || passing() == targets.len());
         wait_for("it holds so many sockets", || expected.contains(&sockets(&daemon)));

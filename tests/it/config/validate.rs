@@ -1,16 +1,15 @@
 //! `rollcall validate`, as a person meets it.
 
-use std::process::Command;
-
 use expect_test::expect;
 use rollcall::config::reference::EXAMPLE;
 
 use super::Folder;
+use crate::support::daemon::program;
 
 /// Exit code, standard output and standard error.
 fn validate(text: &str, flags: &[&str]) -> (Option<i32>, String, String) {
     let folder = Folder::new(&[("rollcall.yaml", text)]);
-    let output = Command::new(env!("CARGO_BIN_EXE_rollcall"))
+    let output = program()
         .arg("validate")
         .args(flags)
         .arg(folder.path("rollcall.yaml"))
