@@ -10,8 +10,11 @@ use std::{
 };
 
 use crate::{
-    client::Client,
-    daemon::Daemon,
+    daemon::{connect, start},
+    support::{
+        daemon::{Daemon, Launcher},
+        http::{Client, Request},
+    },
     writer::{self, Moment, OnError, Writer, Wrong},
 };
 
@@ -31,7 +34,7 @@ fn write_during(daemon: &Daemon, writers: &mut [Writer], what: impl FnOnce()) {
         let writing: Vec<_> = writers
             .iter_mut()
             .map(|writer| {
-                let (mut client, is_over) = (daemon.connect(), &is_over);
+                let (mut client, is_over) = (connect(daemon), &is_over);
                 scope.spawn(move || {
                     let moment = || if is_over.load(Relaxed) { Moment::Over } else { Moment::Well };
                     writer.write(&mut client, OnError::GoOn, &moment)
@@ -48,9 +51,9 @@ fn write_during(daemon: &Daemon, writers: &mut [Writer], what: impl FnOnce()) {
 
 /// After a kill all must be as it was acknowledged.
 fn compare_after_kill(mut daemon: Daemon, data: &Path, writers: &mut [Writer]) {
-    daemon.kill();
-    let daemon = Daemon::start(data);
-    let (shown, _) = writer::shown(&mut daemon.connect());
+    daemon.process.kill();
+    let daemon = start(Launcher::new(), data);
+    let (shown, _) = writer::shown(&mut connect(&daemon));
     let wrong: Vec<_> = writers.iter_mut().flat_map(|writer| writer.compare(&shown)).collect();
     assert!(wrong.is_empty(), "{wrong:?}");
 }
@@ -83,9 +86,9 @@ fn a_sync_that_fails_is_a_write_refused() {
     let mut writers = writers();
     let failing = "inject=fdatasync:error=EIO:when=40+9";
     // Detached (-D), so that our child is the daemon itself.
-    let by =
-        ["strace", "-D", "-f", "-qq", "-o", "/dev/null", "-e", "trace=fdatasync", "-e", failing];
-    let daemon = Daemon::start_by(&by, &data);
+    let mut strace = Command::new("strace");
+    strace.args(["-D", "-f", "-qq", "-o", "/dev/null", "-e", "trace=fdatasync", "-e", failing]);
+    let daemon = start(Launcher::through(strace), &data);
     write_during(&daemon, &mut writers, || thread::sleep(Duration::from_secs(3)));
     let (acknowledged, refused) = totals(&writers);
     println!("syncs that fail: {acknowledged} writes acknowledged, {refused} refused, none lost");
@@ -119,21 +122,22 @@ fn a_full_disk_refuses_writes_until_there_is_room() {
     };
     let data = small.0.join("data");
     let mut writers = writers();
-    let daemon = Daemon::start(&data);
+    let daemon = start(Launcher::new(), &data);
     write_during(&daemon, &mut writers, || thread::sleep(Duration::from_millis(200)));
     let (before, refused) = totals(&writers);
     assert_eq!(refused, 0);
     let ballast = small.0.join("ballast");
     // As much as there is room for.
     fs::write(&ballast, vec![1; 12 << 20]).unwrap_err();
-    let mut client = daemon.connect();
+    let mut client = connect(&daemon);
     write_during(&daemon, &mut writers, || {
         thread::sleep(Duration::from_millis(500));
         assert_reads_go_on(&mut client);
     });
     let (during, refused) = totals(&writers);
     assert!(refused > 10, "{during} acknowledged, {refused} refused");
-    let answer = client.ask("PUT", "/v1/kv/large", &vec![b'x'; 100_000]).unwrap();
+    let answer =
+        client.send(Request::new("PUT", "/v1/kv/large").body(&vec![b'x'; 100_000])).unwrap();
     assert_eq!(
         (answer.status, answer.text().contains("to disk")),
         (500, true),
@@ -154,6 +158,6 @@ fn a_full_disk_refuses_writes_until_there_is_room() {
 
 fn assert_reads_go_on(client: &mut Client) {
     for path in ["/-/healthy", "/v1/agent/services", "/v1/kv/?recurse&keys", "/metrics"] {
-        assert_eq!(client.ask("GET", path, b"").unwrap().status, 200, "{path}");
+        assert_eq!(client.send(Request::get(path)).unwrap().status, 200, "{path}");
     }
 }

@@ -20,9 +20,10 @@
     reason = "all of this is a test, which the lints see only inside of test functions"
 )]
 
-mod client;
 mod daemon;
 mod fault;
+#[path = "../support/lib.rs"]
+mod support;
 mod writer;
 
 use std::{
@@ -36,8 +37,8 @@ use std::{
 };
 
 use crate::{
-    client::Client,
-    daemon::Daemon,
+    daemon::{connect, start},
+    support::daemon::{Daemon, Launcher},
     writer::{Chance, Moment, OnError, Writer, Wrong},
 };
 
@@ -105,15 +106,15 @@ fn no_acknowledged_write_is_lost_by_a_kill() {
 fn kill_again_and_again(data: &Path, rounds: u32, chance: &mut Chance, tally: &mut Tally) {
     let mut writers: Vec<_> =
         (0..WRITERS).map(|number| Writer::new(number, chance.below(u64::MAX))).collect();
-    let mut daemon = Daemon::start(data);
+    let mut daemon = start(Launcher::new(), data);
     for _ in 0..rounds {
         let time = Duration::from_millis(chance.below(ROUND.as_millis().try_into().unwrap()));
         let wrong = write_until_killed(&mut daemon, &mut writers, time);
         for wrong in wrong {
             tally.add(wrong);
         }
-        daemon = Daemon::start(data);
-        let (shown, index) = writer::shown(&mut daemon.connect());
+        daemon = start(Launcher::new(), data);
+        let (shown, index) = writer::shown(&mut connect(&daemon));
         for writer in &mut writers {
             for wrong in writer.compare(&shown) {
                 tally.add(wrong);
@@ -134,14 +135,13 @@ fn kill_again_and_again(data: &Path, rounds: u32, chance: &mut Chance, tally: &m
 
 /// Lets all writers write until the daemon is killed after a time.
 fn write_until_killed(daemon: &mut Daemon, writers: &mut [Writer], time: Duration) -> Vec<Wrong> {
-    let address = daemon.http;
     let mut power = env::var("CRASH_CUT").ok().map(Power::new);
     let is_cut = AtomicBool::new(false);
     thread::scope(|scope| {
         let writing: Vec<_> = writers
             .iter_mut()
             .map(|writer| {
-                let mut client = Client::connect(address).unwrap();
+                let mut client = connect(daemon);
                 let moment = || if is_cut.load(SeqCst) { Moment::Cut } else { Moment::Well };
                 scope.spawn(move || writer.write(&mut client, OnError::Stop, &moment))
             })
@@ -151,7 +151,7 @@ fn write_until_killed(daemon: &mut Daemon, writers: &mut [Writer], time: Duratio
             is_cut.store(true, SeqCst);
             power.cut();
         }
-        daemon.kill();
+        daemon.process.kill();
         let ended = writing.into_iter().map(|writing| writing.join().unwrap());
         let wrong = ended.filter_map(Result::err).collect();
         if let Some(power) = &mut power {

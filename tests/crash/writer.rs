@@ -9,7 +9,7 @@ use std::{collections::BTreeMap, io};
 
 use serde_json::{Value, json};
 
-use crate::client::{Answer, Client};
+use crate::support::http::{Client, Request, Response};
 
 /// Things of each kind.
 const EACH: usize = 8;
@@ -133,7 +133,7 @@ impl Writer {
                 continue;
             }
             match (answer.status, on_error) {
-                (200, _) if answer.body == b"false" => {
+                (200, _) if answer.body == "false" => {
                     let text = format!("{id}: a comparison with {} failed", held.modified);
                     return Err(Wrong::Inconsistent(text));
                 }
@@ -177,11 +177,13 @@ impl Writer {
         if kind != Kind::Key || self.chance.below(3) > 0 {
             return Ok(Some(()));
         }
-        let Ok(answer) = client.ask("GET", &format!("/v1/kv/{id}"), b"") else { return Ok(None) };
+        let Ok(answer) = client.send(Request::get(&format!("/v1/kv/{id}"))) else {
+            return Ok(None);
+        };
         if let Some(index) = answer.index {
             self.index = self.index.max(index);
         }
-        let shown = shown_pairs(&answer.json());
+        let shown = shown_pairs(&answer.json().unwrap_or_default());
         let known = self.things[&(kind, id.to_owned())].known;
         let found = shown.get(id).map(|found| found.version.clone());
         if answer.status < 500 && found.clone().transpose() != Ok(known) {
@@ -198,24 +200,24 @@ impl Writer {
         (kind, id): (Kind, &str),
         version: Version,
         modified: u64,
-    ) -> io::Result<Answer> {
+    ) -> io::Result<Response> {
         // What was known of the index is void after any write.
         self.thing(kind, id).modified = 0;
         match (kind, version) {
             (Kind::Service, Some(version)) => {
                 let body = service(&self.name, id, version).to_string();
                 let path = "/v1/agent/service/register?replace-existing-checks=true";
-                client.ask("PUT", path, body.as_bytes())
+                client.send(Request::new("PUT", path).body(&body))
             }
             (Kind::Service, None) => {
-                client.ask("PUT", &format!("/v1/agent/service/deregister/{id}"), b"")
+                client.send(Request::new("PUT", &format!("/v1/agent/service/deregister/{id}")))
             }
             (Kind::Key, version) => {
                 let cas = if modified == 0 { String::new() } else { format!("?cas={modified}") };
                 let path = format!("/v1/kv/{id}{cas}");
                 match version {
-                    Some(version) => client.ask("PUT", &path, value(version).as_bytes()),
-                    None => client.ask("DELETE", &path, b""),
+                    Some(version) => client.send(Request::new("PUT", &path).body(&value(version))),
+                    None => client.send(Request::new("DELETE", &path)),
                 }
             }
             (Kind::Pair, version) => {
@@ -225,7 +227,7 @@ impl Writer {
                     None => json!({ "KV": { "Verb": "delete", "Key": format!("{id}/{half}") } }),
                 };
                 let body = json!([step("a"), step("b")]).to_string();
-                client.ask("PUT", "/v1/txn", body.as_bytes())
+                client.send(Request::new("PUT", "/v1/txn").body(&body))
             }
         }
     }
@@ -299,12 +301,13 @@ pub(crate) struct Found {
 
 /// All that the daemon shows, and the index that it says.
 pub(crate) fn shown(client: &mut Client) -> (BTreeMap<(Kind, String), Found>, u64) {
-    let services = client.ask("GET", "/v1/agent/services", b"").unwrap().json();
-    let checks = client.ask("GET", "/v1/agent/checks", b"").unwrap().json();
-    let pairs = client.ask("GET", "/v1/kv/?recurse", b"").unwrap();
+    let services =
+        client.send(Request::get("/v1/agent/services")).unwrap().json().unwrap_or_default();
+    let checks = client.send(Request::get("/v1/agent/checks")).unwrap().json().unwrap_or_default();
+    let pairs = client.send(Request::get("/v1/kv/?recurse")).unwrap();
     let mut found = shown_services(&services, &checks);
     let mut halves: BTreeMap<String, Vec<Found>> = BTreeMap::new();
-    for (key, pair) in shown_pairs(&pairs.json()) {
+    for (key, pair) in shown_pairs(&pairs.json().unwrap_or_default()) {
         match key.split_once('/') {
             Some((id, _)) => halves.entry(id.to_owned()).or_default().push(pair),
             None => drop(found.insert((Kind::Key, key), pair)),
