@@ -11,9 +11,9 @@ use serde_json::json;
 
 use crate::{
     clients,
-    daemon::rollcall,
     http::{answers_ok, post_json},
-    rig::{Process, Proofs, SOON, empty_folder, free_ports, missing, run, wait_for, words},
+    rig::{Proofs, SOON, empty_folder, free_ports, missing, run, wait_for, words},
+    support::{daemon::program, process::Process},
 };
 
 /// Bytes of a database here; three large values fill it.
@@ -86,7 +86,7 @@ impl Cluster {
     fn is_judged(&self, code: i32, said: &[&str]) {
         wait_for(&format!("the probe exits with {code}"), SOON, || {
             let url = format!("etcd://127.0.0.1:{}", self.members[0].client);
-            let output = run(rollcall().args(["probe", &url, "--timeout", "2s"]));
+            let output = run(program().args(["probe", &url, "--timeout", "2s"]));
             let words = words(&output);
             let is_said = said.iter().all(|part| words.contains(part));
             if output.status.code() == Some(code) && is_said {
@@ -112,7 +112,7 @@ fn all_is_well(cluster: &mut Cluster) {
     cluster.is_judged(0, &["success"]);
     for Member { client, .. } in &cluster.members {
         let url = format!("etcd://127.0.0.1:{client}");
-        let output = run(rollcall().args(["probe", &url]));
+        let output = run(program().args(["probe", &url]));
         assert_eq!(output.status.code(), Some(0), "{}", words(&output));
     }
 }

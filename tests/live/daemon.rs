@@ -2,15 +2,20 @@
 
 use std::{
     fs,
+    net::SocketAddr,
     path::{Path, PathBuf},
-    process::{Command, Output},
+    process::Output,
 };
 
 use serde_json::Value;
 
 use crate::{
-    http::{answers_ok, get, get_json},
-    rig::{Process, free_ports, run},
+    http::{get, get_json},
+    rig::{free_ports, run},
+    support::{
+        daemon::{Addresses, Launcher, Log, program},
+        process::{Process, ending_with_parent},
+    },
     targets::Targets,
 };
 
@@ -58,10 +63,14 @@ metrics: {{ metadata_labels: [team] }}
         );
         fs::write(folder.join(format!("{name}.settings")), &settings).unwrap();
         fs::write(&config, format!("{settings}{services}")).unwrap();
-        let mut command = rollcall();
-        command.arg("run").arg("--config").arg(&config);
-        let mut process = Process::start(folder, name, &command);
-        process.wait_ready(|| answers_ok(http, "/-/ready"));
+        let at = |port| SocketAddr::from(([127, 0, 0, 1], port));
+        let process = Launcher::through(ending_with_parent())
+            .current_dir(folder)
+            .config(&config)
+            .listens_on(Addresses { http: at(http), grpc: at(grpc), dns: Some(at(dns)) })
+            .log(Log::File(folder.join(format!("{name}.log"))))
+            .ready()
+            .process;
         Self { process, http, grpc, dns, config }
     }
 
@@ -72,7 +81,7 @@ metrics: {{ metadata_labels: [team] }}
     }
 
     pub(crate) fn metrics(&self) -> Metrics {
-        Metrics(get(self.http, "/metrics").body)
+        Metrics(get(self.http, "/metrics").text())
     }
 
     /// The state of every check.
@@ -110,7 +119,7 @@ metrics: {{ metadata_labels: [team] }}
 
     /// Runs `rollcall` as a client of this daemon.
     pub(crate) fn client(&self, args: &[&str]) -> Output {
-        run(rollcall().args(args).args(self.address()))
+        run(program().args(args).args(self.address()))
     }
 
     /// The arguments that point a client at this daemon.
@@ -150,11 +159,6 @@ fn has_label(series: &str, pair: &str) -> bool {
 /// The elements of an array.
 pub(crate) fn items(value: &Value) -> &[Value] {
     value.as_array().unwrap_or_else(|| panic!("not an array: {value}"))
-}
-
-/// The program under test.
-pub(crate) fn rollcall() -> Command {
-    Command::new(env!("CARGO_BIN_EXE_rollcall"))
 }
 
 /// The settings of the stage's daemon. Without backoff, so that critical checks are probed each second

@@ -21,9 +21,8 @@ use crate::{
     clients,
     daemon::{Daemon, items, service},
     http::{accepts, answers_ok, get, get_json, put_json},
-    rig::{
-        Process, Proofs, SOON, empty_folder, free_ports, missing, run, wait_for, wait_until, words,
-    },
+    rig::{Proofs, SOON, empty_folder, free_ports, missing, run, wait_for, wait_until, words},
+    support::process::Process,
 };
 
 const PROGRAMS: &[&str] = &[
@@ -95,7 +94,7 @@ fn serves_its_users(gunicorn: &Probed) {
         assert_eq!(get(gunicorn.port, "/").status, 200);
         ["http", "tcp"].iter().all(|check| gunicorn.probes(check) >= PROBES)
     });
-    let log = gunicorn.server.said();
+    let log = gunicorn.server.log();
     assert!(!log.contains("WORKER TIMEOUT") && !log.contains("[ERROR]"), "{log}");
     gunicorn.was_always_passing(2);
 }
@@ -128,7 +127,7 @@ fn stops_gracefully(grpc: &mut Probed) {
     grpc.wait_for_tripwire();
     let began = Instant::now();
     grpc.server.signal(Signal::TERM);
-    assert!(grpc.server.wait_end(GRACEFUL).success(), "{}", grpc.server.said());
+    assert!(grpc.server.wait_end(GRACEFUL).success(), "{}", grpc.server.log());
     println!("     stopped after {:.2} s", began.elapsed().as_secs_f64());
 }
 

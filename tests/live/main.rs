@@ -34,6 +34,8 @@ mod probing;
 mod rig;
 mod sink;
 mod stage;
+#[path = "../support/lib.rs"]
+mod support;
 mod targets;
 #[path = "../../src/testing.rs"]
 mod testing;

@@ -14,8 +14,9 @@ use serde_json::Value;
 
 use crate::{
     http::{answers_ok, encode, get, get_json},
-    rig::{Process, free_ports},
+    rig::free_ports,
     sink::Sink,
+    support::process::Process,
 };
 
 /// How many seconds back panels look here. Everything they show has been there for longer.
@@ -126,8 +127,8 @@ impl Monitoring {
     #[track_caller]
     fn api(&self, path: &str) -> Value {
         let answer = get(self.prometheus, &format!("/api/v1/{path}"));
-        assert_eq!(answer.status, 200, "{path}: {}", answer.body);
-        let mut answer: Value = serde_json::from_str(&answer.body).unwrap();
+        assert_eq!(answer.status, 200, "{path}: {}", answer.text());
+        let mut answer: Value = answer.json().unwrap();
         assert_eq!(answer["status"], "success", "{path}: {answer}");
         assert!(answer["warnings"].is_null(), "{path}: {}", answer["warnings"]);
         answer["data"].take()

@@ -7,10 +7,11 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use crate::{
-    daemon::{self, Daemon, items, rollcall, service},
+    daemon::{self, Daemon, items, service},
     http::try_get,
-    rig::{Process, SOON, run, wait_for, wait_until, words},
+    rig::{SOON, run, wait_for, wait_until, words},
     stage::Stage,
+    support::{daemon::program, process::Process},
     targets::{ask_health, health_program},
 };
 
@@ -69,7 +70,7 @@ pub(crate) fn probe_tells_by_its_exit_code(stage: &mut Stage) {
         (format!("grpc://127.0.0.1:{}", ports.etcd), 0),
     ];
     for (url, code) in cases {
-        let output = run(rollcall().args(["probe", &url]));
+        let output = run(program().args(["probe", &url]));
         assert_eq!(output.status.code(), Some(code), "{url}: {}", words(&output));
     }
 }
@@ -116,7 +117,7 @@ pub(crate) fn reload_refuses_a_bad_configuration(stage: &mut Stage) {
     wait_until("the gauge is 0", SOON, || daemon.metrics().sum(RELOADED, &[]) == Some(0.0));
     assert_eq!(daemon.services(), before);
     assert_eq!(daemon.metrics().sum(when, &[]), reloaded_at);
-    assert!(daemon.process.said().contains("pathh"), "the log does not name the fault");
+    assert!(daemon.process.log().contains("pathh"), "the log does not name the fault");
 
     daemon.rewrite(&all);
     daemon.process.signal(Signal::HUP);
@@ -135,7 +136,7 @@ pub(crate) fn stop_lets_probes_finish(stage: &mut Stage) {
         Err(error) => panic!("not seen: {error}"),
     });
     let status = daemon.process.wait_end(Duration::from_secs(20) + WIND_UP);
-    assert_eq!(status.code(), Some(0), "{status:?}: {}", daemon.process.said());
+    assert_eq!(status.code(), Some(0), "{status:?}: {}", daemon.process.log());
     let took = stopped.elapsed();
     assert!(took < Duration::from_secs(12), "it waited {took:?} although the probe had finished");
 }
@@ -144,7 +145,7 @@ pub(crate) fn stop_cuts_probes_after_the_grace_period(stage: &mut Stage) {
     let mut daemon = start_with_one_slow_probe(stage, "hasty", "grace_period: 1s");
     daemon.process.signal(Signal::TERM);
     let status = daemon.process.wait_end(Duration::from_secs(1) + WIND_UP);
-    assert_eq!(status.code(), Some(0), "{status:?}: {}", daemon.process.said());
+    assert_eq!(status.code(), Some(0), "{status:?}: {}", daemon.process.log());
 }
 
 /// A daemon whose only probe has just begun and will take seconds.
@@ -184,7 +185,7 @@ fn watch_health(stage: &Stage, service: &str) -> Process {
 /// probed once, may be too short to be told.
 fn wait_told(watch: &Process, statuses: &[&str]) {
     wait_for(&format!("the watch has told {statuses:?}"), SOON, || {
-        let said = watch.said();
+        let said = watch.log();
         let told = said.lines().filter(|line| *line != "UNKNOWN");
         if told.eq(statuses.iter().copied()) { Ok(()) } else { Err(said) }
     });

@@ -1,11 +1,10 @@
 //! Statements on what the daemon finds out.
 
-use std::process::Command;
-
 use crate::{
-    daemon::{Daemon, FAILURES, rollcall},
-    rig::{Process, SOON, wait_for, wait_until},
+    daemon::{Daemon, FAILURES},
+    rig::{SOON, wait_for, wait_until},
     stage::Stage,
+    support::{daemon::program, process::Process},
     targets::EXPIRED_AT,
 };
 
@@ -120,7 +119,7 @@ pub(crate) fn a_killed_target_is_critical_after_the_threshold(stage: &mut Stage)
         }
     });
     let line = wait_for("`rollcall watch` tells of it", SOON, || {
-        let said = watch.said();
+        let said = watch.log();
         let line = said.lines().find(|line| line.contains("redis-1") && line.contains("critical"));
         line.map(ToOwned::to_owned).ok_or(said)
     });
@@ -139,7 +138,7 @@ pub(crate) fn a_target_that_comes_back_is_passing(stage: &mut Stage) {
 }
 
 fn start_watch(stage: &Stage) -> Process {
-    let mut command = Command::new(rollcall().get_program());
+    let mut command = program();
     command.arg("watch").args(stage.daemon.address());
     let watch = Process::start(&stage.folder, "watch", &command);
     // It says nothing until something happens; the daemon knows when it has come.

@@ -1,20 +1,19 @@
-//! What every part of the stage needs: programs that end with the test, free ports, waits with a
-//! deadline, and the list of statements that were proved.
+//! What every part of the stage needs: free ports, waits with a deadline, and the list
+//! of statements that were proved.
 
 use std::{
-    env,
-    fs::{self, File},
+    env, fs,
     net::TcpListener,
     panic::{AssertUnwindSafe, catch_unwind},
     path::{Path, PathBuf},
-    process::{Child, Command, ExitStatus, Output, Stdio},
+    process::{Command, Output},
     sync::atomic::{AtomicU16, Ordering},
-    thread,
     time::Duration,
 };
 
-use rustix::process::{Pid, Signal, kill_process};
 use tokio::time::Instant;
+
+use crate::support::wait::poll;
 
 /// Between two looks at something that is waited for.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -23,17 +22,6 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// nothing unless something is wrong.
 pub(crate) const SOON: Duration = Duration::from_secs(60);
 
-/// How many lines of a log are shown when its program has failed.
-const TAIL: usize = 30;
-
-/// A program that runs until it is dropped, with its output in a file.
-#[derive(Debug)]
-pub(crate) struct Process {
-    name: String,
-    child: Child,
-    log: PathBuf,
-}
-
 /// What was proved so far, and what was not.
 #[derive(Debug)]
 pub(crate) struct Proofs {
@@ -41,81 +29,6 @@ pub(crate) struct Proofs {
     proved: usize,
     failed: Vec<String>,
     skipped: Vec<String>,
-}
-
-impl Process {
-    /// Starts a program, with its output in `<folder>/<name>.log`.
-    ///
-    /// It goes through `setpriv`, so that the kernel ends it also when the test is killed.
-    pub(crate) fn start(folder: &Path, name: &str, command: &Command) -> Self {
-        let log = folder.join(format!("{name}.log"));
-        let out = File::options().create(true).append(true).open(&log).unwrap();
-        let child = Command::new("setpriv")
-            .args(["--pdeathsig", "KILL", "--"])
-            .arg(command.get_program())
-            .args(command.get_args())
-            .current_dir(folder)
-            .stdin(Stdio::null())
-            .stderr(out.try_clone().unwrap())
-            .stdout(out)
-            .spawn()
-            .unwrap_or_else(|error| panic!("cannot start {name}: {error}"));
-        Self { name: name.to_owned(), child, log }
-    }
-
-    /// Waits until `ready` says so; fails at once if the program ends.
-    pub(crate) fn wait_ready(&mut self, mut ready: impl FnMut() -> bool) {
-        let deadline = Instant::now() + SOON;
-        while !ready() {
-            let ended = self.child.try_wait().unwrap();
-            let (name, tail) = (&self.name, self.tail());
-            assert!(ended.is_none(), "{name} has ended with {ended:?}; its log ends:\n{tail}");
-            assert!(Instant::now() < deadline, "{name} is not ready; its log ends:\n{tail}");
-            thread::sleep(PAUSE);
-        }
-    }
-
-    /// Sends a signal.
-    pub(crate) fn signal(&self, signal: Signal) {
-        let id = i32::try_from(self.child.id()).unwrap();
-        kill_process(Pid::from_raw(id).unwrap(), signal).unwrap();
-    }
-
-    /// Ends the program at once.
-    pub(crate) fn kill(mut self) {
-        self.end();
-    }
-
-    /// Waits for the program to end by itself.
-    pub(crate) fn wait_end(&mut self, limit: Duration) -> ExitStatus {
-        let what = format!("{} ends", self.name);
-        wait_for(&what, limit, || {
-            self.child.try_wait().unwrap().ok_or_else(|| "it is still running".to_owned())
-        })
-    }
-
-    /// All it has said so far.
-    pub(crate) fn said(&self) -> String {
-        String::from_utf8_lossy(&fs::read(&self.log).unwrap()).into_owned()
-    }
-
-    fn tail(&self) -> String {
-        let text = self.said();
-        let lines: Vec<&str> = text.lines().collect();
-        lines[lines.len().saturating_sub(TAIL)..].join("\n")
-    }
-
-    fn end(&mut self) {
-        // Both fail only if it has ended already.
-        drop(self.child.kill());
-        drop(self.child.wait());
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        self.end();
-    }
 }
 
 impl Proofs {
@@ -167,20 +80,11 @@ impl Proofs {
 pub(crate) fn wait_for<T>(
     what: &str,
     limit: Duration,
-    mut look: impl FnMut() -> Result<T, String>,
+    look: impl FnMut() -> Result<T, String>,
 ) -> T {
-    let deadline = Instant::now() + limit;
-    loop {
-        match look() {
-            Ok(answer) => return answer,
-            Err(reason) => {
-                assert!(
-                    Instant::now() < deadline,
-                    "waited {limit:?} in vain that {what}; at last: {reason}"
-                );
-            }
-        }
-        thread::sleep(PAUSE);
+    match poll(limit, PAUSE, look) {
+        Ok(answer) => answer,
+        Err(reason) => panic!("waited {limit:?} in vain that {what}; at last: {reason}"),
     }
 }
 

@@ -2,11 +2,8 @@
 
 use std::{
     fs,
-    io::{Read, Write},
-    net::{TcpListener, TcpStream},
     path::{Path, PathBuf},
     process::Command,
-    thread,
     time::Duration,
 };
 
@@ -17,7 +14,8 @@ use rcgen::{
 
 use crate::{
     http::{accepts, answers_ok},
-    rig::{Process, free_ports, run, words},
+    rig::{free_ports, run, words},
+    support::{process::Process, responder::web::Web},
 };
 
 /// How long the slow page takes; far more than any probe here waits.
@@ -51,6 +49,7 @@ pub(crate) struct Targets {
     redis: [Option<Process>; 2],
     /// Kept for their end.
     _others: Vec<Process>,
+    _slow: Web,
 }
 
 impl Ports {
@@ -89,14 +88,15 @@ impl Targets {
     pub(crate) fn start(folder: &Path, python: &Path) -> Self {
         let ports = Ports::find();
         let authority = write_certificates(folder);
-        start_slow_server(ports.slow);
+        let slow = Web::start_on(ports.slow);
+        slow.takes(SLOW);
         let redis = [0, 1].map(|which| Some(start_redis(folder, which, ports.redis[which])));
         let others = vec![
             start_nginx(folder, &ports),
             start_etcd(folder, &ports),
             start_grpc(folder, python, ports.grpc),
         ];
-        Self { ports, authority, folder: folder.to_owned(), redis, _others: others }
+        Self { ports, authority, folder: folder.to_owned(), redis, _others: others, _slow: slow }
     }
 
     /// Kills one of the two Redis servers.
@@ -204,26 +204,6 @@ pub(crate) fn ask_health(python: &Path, port: u16, services: &[&str]) -> serde_j
         run(Command::new(python).args([health_program(), "check", &address]).args(services));
     assert!(output.status.success(), "{}", words(&output));
     serde_json::from_slice(&output.stdout).unwrap()
-}
-
-/// Answers every request, after a long while.
-fn start_slow_server(port: u16) {
-    let listener = TcpListener::bind(("127.0.0.1", port)).unwrap();
-    thread::spawn(move || {
-        for stream in listener.incoming().flatten() {
-            // The client has gone long before; that is the point.
-            thread::spawn(move || drop(answer_slowly(stream)));
-        }
-    });
-}
-
-fn answer_slowly(mut stream: TcpStream) -> std::io::Result<()> {
-    let read = stream.read(&mut [0; 4096])?;
-    thread::sleep(SLOW);
-    if read == 0 {
-        return Ok(());
-    }
-    stream.write_all(b"HTTP/1.0 200 OK\r\nContent-Length: 0\r\n\r\n")
 }
 
 /// Writes an authority and three certificates with their keys; answers where the authority is.

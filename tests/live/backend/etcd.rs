@@ -1,8 +1,7 @@
 //! etcd in the three roles, by its JSON gateway.
 
 use std::{
-    io::{BufRead as _, BufReader, Write as _},
-    net::TcpStream,
+    io::BufRead as _,
     path::{Path, PathBuf},
     process::Command,
 };
@@ -12,8 +11,9 @@ use serde_json::{Value, json};
 
 use super::{Backend, Change, Gone, Revision, Rows, Transaction};
 use crate::{
-    http::{answers_ok, post_json},
-    rig::{Process, free_ports},
+    http::{answers_ok, connect, post_json},
+    rig::free_ports,
+    support::{http::Request, process::Process},
 };
 
 /// All keys: from the lowest, without an end.
@@ -62,8 +62,8 @@ impl Etcd {
     #[track_caller]
     fn ask(&self, path: &str, body: &Value) -> Value {
         let answer = post_json(self.ports[0], path, body);
-        assert_eq!(answer.status, 200, "{path} {body}: {}", answer.body);
-        serde_json::from_str(&answer.body).unwrap()
+        assert_eq!(answer.status, 200, "{path} {body}: {}", answer.text());
+        answer.json().unwrap()
     }
 
     fn transact(&self, compare: &Value, success: &Value) -> Option<Revision> {
@@ -91,12 +91,10 @@ impl Backend for Etcd {
         let from = (after + 1).to_string();
         let wish = json!({ "key": ALL, "range_end": ALL, "start_revision": from });
         let body = json!({ "create_request": wish }).to_string();
-        let mut stream = TcpStream::connect(("127.0.0.1", self.ports[0])).unwrap();
-        let length = body.len();
-        write!(stream, "POST /v3/watch HTTP/1.0\r\nContent-Length: {length}\r\n\r\n{body}")
-            .unwrap();
+        let request = Request::new("POST", "/v3/watch").body(&body);
+        let stream = connect(self.ports[0]).unwrap().stream(request).unwrap();
         let mut changes = Vec::new();
-        let lines = BufReader::new(stream).lines().map(Result::unwrap);
+        let lines = stream.lines().map(Result::unwrap);
         for line in lines.filter(|line| line.starts_with('{')) {
             let told = &serde_json::from_str::<Value>(&line).unwrap()["result"];
             if told["canceled"] == true {

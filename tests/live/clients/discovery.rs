@@ -11,7 +11,8 @@ use super::Clients;
 use crate::{
     daemon::Daemon,
     http::{answers_ok, get_json, put_json},
-    rig::{Process, SOON, free_ports, wait_for},
+    rig::{SOON, free_ports, wait_for},
+    support::process::Process,
 };
 
 /// Prometheus asks anew at most this often.

@@ -11,6 +11,7 @@ use std::{
 };
 
 use super::Clients;
+use crate::support::daemon::BINARY;
 
 /// How many tests run at once: most of them sleep.
 const AT_ONCE: &str = "8";
@@ -28,7 +29,7 @@ pub(super) fn python(clients: &Clients) {
             .args(["-m", "pytest", "-q", "-o", "asyncio_mode=auto", "-rfEsxX", "--tb=short"])
             .args(more)
             .arg("tests")
-            .env("ROLLCALL", env!("CARGO_BIN_EXE_rollcall"))
+            .env("ROLLCALL", BINARY)
             .env("PYTHONDONTWRITEBYTECODE", "1")
             .current_dir(&folder);
         command
@@ -76,7 +77,7 @@ fn go_tests(clients: &Clients, name: &str) {
         .args(["-test.v", "-test.parallel", AT_ONCE, "-test.timeout", LIMIT_SECONDS])
         .args(["-test.skip", &format!("^({skip})$")])
         .env("PATH", env::join_paths(paths).unwrap())
-        .env("ROLLCALL", env!("CARGO_BIN_EXE_rollcall"))
+        .env("ROLLCALL", BINARY)
         .env("TMPDIR", &folder)
         .current_dir(&folder);
     let said = clients.run(&format!("go-{name}-tests"), &mut command);
