@@ -16,14 +16,17 @@
 //!   30 % of them (iptables, so this needs root). Measures lateness, skipped runs, and how often
 //!   the other targets are probed.
 
-mod client;
 #[path = "../common/lib.rs"]
 mod common;
-mod daemon;
-mod responder;
-mod wall;
+mod config;
+#[path = "../../tests/support/lib.rs"]
+mod support;
 
-use std::{io::Write as _, time::Duration};
+use std::{
+    io::{self, Write as _},
+    net::SocketAddr,
+    time::Duration,
+};
 
 use tokio::{
     task::JoinSet,
@@ -32,13 +35,19 @@ use tokio::{
 
 use self::{
     common::{
-        Failure, figure, has_flag,
+        Failure,
+        account::Account,
+        figure, gauge, has_flag,
         report::{Goal, Report},
         wants,
     },
-    daemon::Daemon,
-    responder::Responder,
-    wall::Wall,
+    support::{
+        daemon::Daemon,
+        firewall::Firewall,
+        http::{AsyncClient, Coding, Request},
+        process::raise_file_limit,
+        responder::counting::{Counting, FIRST_NETWORK, address},
+    },
 };
 
 const CLIENTS: usize = 100;
@@ -71,7 +80,7 @@ const QUICK: Plan = Plan {
 
 fn main() -> Result<(), Failure> {
     let plan = if has_flag("--quick") { QUICK } else { WHOLE };
-    raise_limit_of_files();
+    raise_file_limit();
     let mut report = Report::default();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     for _ in 0..common::rounds() {
@@ -88,12 +97,11 @@ fn main() -> Result<(), Failure> {
 /// Measures the start of a daemon with very many checks, and their lateness while the API is in
 /// use.
 async fn many(plan: Plan, report: &mut Report, with_api: bool) -> Result<(), Failure> {
-    let responder = Responder::start()?;
-    let addresses = (0..plan.checks).map(|n| responder::address(responder::WELL, n));
-    let timeout = Duration::from_secs(2);
-    let config = daemon::config(addresses, responder.port, (plan.interval, timeout));
+    let responder = Counting::start()?;
+    let addresses = (0..plan.checks).map(|n| address(FIRST_NETWORK, n));
+    let config = config::checks(addresses, responder.port(), plan.interval);
     let started = Instant::now();
-    let daemon = Daemon::start(&config)?;
+    let daemon = Daemon::temporary(&config)?;
     let first = responder.first(Duration::from_secs(60)).await?;
     let goal = Some(Goal::AtMost(1.0, 1.0));
     report.put("start: time to the first probe", "s", goal, (first - started).as_secs_f64());
@@ -105,7 +113,7 @@ async fn many(plan: Plan, report: &mut Report, with_api: bool) -> Result<(), Fai
     );
     // Until the last results are published.
     sleep(Duration::from_secs(3)).await;
-    let (resident, peak) = daemon.memory()?;
+    let (resident, peak) = gauge::memory(daemon.process.pid())?;
     report.add("start: resident memory", "MB", figure(resident) / 1e6);
     report.aim(
         "start: peak / resident memory",
@@ -117,13 +125,14 @@ async fn many(plan: Plan, report: &mut Report, with_api: bool) -> Result<(), Fai
 
 /// Measures lateness while the API is idle, scraped, and queried by many clients.
 async fn busy(daemon: &Daemon, plan: Plan, report: &mut Report) -> Result<(), Failure> {
-    let quiet = daemon.account(sleep(plan.window)).await?;
+    let quiet = account_during(daemon, sleep(plan.window)).await?;
     report.add("quiet: lateness p99", "ms", quiet.lateness(0.99));
     let mut skipped = quiet.skipped;
-    let gzip = "Accept-Encoding: gzip\r\n";
-    for (name, accept) in
-        [("scraped", Some("")), ("scraped with gzip", Some(gzip)), ("100 clients", None)]
-    {
+    for (name, accept) in [
+        ("scraped", Some(Coding::Plain)),
+        ("scraped with gzip", Some(Coding::Gzip)),
+        ("100 clients", None),
+    ] {
         let mut answers = 0;
         let work = async {
             answers = match accept {
@@ -131,7 +140,7 @@ async fn busy(daemon: &Daemon, plan: Plan, report: &mut Report) -> Result<(), Fa
                 None => hammer(daemon, plan).await,
             };
         };
-        let account = daemon.account(work).await?;
+        let account = account_during(daemon, work).await?;
         let rate = f64::from(answers) / plan.window.as_secs_f64();
         report.add(&format!("{name}: responses a second"), "", rate);
         let ratio = account.lateness(0.99) / quiet.lateness(0.99);
@@ -142,10 +151,25 @@ async fn busy(daemon: &Daemon, plan: Plan, report: &mut Report) -> Result<(), Fa
     Ok(())
 }
 
+/// How the schedule was kept while `work` ran.
+async fn account_during(
+    daemon: &Daemon,
+    work: impl Future<Output = ()>,
+) -> Result<Account, Failure> {
+    let read = async || {
+        let metrics = AsyncClient::fetch(daemon.http, Request::get("/metrics")).await?;
+        Account::of(str::from_utf8(&metrics.body)?)
+    };
+    let before = read().await?;
+    work.await;
+    Ok(read().await?.since(&before))
+}
+
 /// Scrapes without a pause. Returns the number of responses.
-async fn scrape(daemon: &Daemon, plan: Plan, accept: &str) -> u32 {
+async fn scrape(daemon: &Daemon, plan: Plan, accept: Coding) -> u32 {
     let (mut scrapes, end) = (0, Instant::now() + plan.window);
-    while Instant::now() < end && daemon.scrape(accept).await.is_ok() {
+    let request = Request::get("/metrics").accept(accept);
+    while Instant::now() < end && AsyncClient::fetch(daemon.http, request).await.is_ok() {
         scrapes += 1;
     }
     scrapes
@@ -156,55 +180,54 @@ async fn hammer(daemon: &Daemon, plan: Plan) -> u32 {
     let mut clients = JoinSet::new();
     let end = Instant::now() + plan.window;
     for n in 0..CLIENTS {
-        let address = daemon.address;
+        let address = daemon.http;
         let path = format!(
             "/v1/health/service/{}?passing",
-            daemon::service(n * daemon::TARGETS_OF_A_SERVICE)
+            config::service(n * config::TARGETS_OF_A_SERVICE)
         );
-        clients.spawn(async move { client::ask_until(address, &path, end).await.unwrap_or(0) });
+        clients.spawn(async move { repeat_until(address, &path, end).await.unwrap_or(0) });
     }
     clients.join_all().await.into_iter().sum()
 }
 
+/// Repeats a request over one connection until `end`. Returns the number of responses.
+async fn repeat_until(address: SocketAddr, path: &str, end: Instant) -> io::Result<u32> {
+    let mut client = AsyncClient::connect(address).await?;
+    let (request, mut responses) = (Request::get(path).encode(), 0);
+    while Instant::now() < end {
+        client.send(&request).await?;
+        responses += 1;
+    }
+    Ok(responses)
+}
+
 /// Cuts off three targets in ten and measures whether probes of the others suffer.
 async fn blackhole(plan: Plan, report: &mut Report) -> Result<(), Failure> {
-    let Some(wall) = Wall::raise() else {
-        writeln!(
-            std::io::stdout().lock(),
-            "blackhole: SKIPPED, there are no iptables or no right"
-        )?;
+    let Some(firewall) = Firewall::create("ROLLCALL-LOAD", "127.64.0.0/10") else {
+        writeln!(io::stdout().lock(), "blackhole: SKIPPED, there are no iptables or no right")?;
         return Ok(());
     };
-    let responder = Responder::start()?;
+    let responder = Counting::start()?;
     let dark = plan.few * 3 / 10;
     let addresses = (0..plan.few - dark)
-        .map(|n| responder::address(responder::WELL, n))
-        .chain((0..dark).map(|n| responder::address(DARK, n)));
-    let times = (Duration::from_secs(5), Duration::from_secs(2));
-    let daemon = Daemon::start(&daemon::config(addresses, responder.port, times))?;
+        .map(|n| address(FIRST_NETWORK, n))
+        .chain((0..dark).map(|n| address(DARK, n)));
+    let interval = Duration::from_secs(5);
+    let daemon = Daemon::temporary(&config::checks(addresses, responder.port(), interval))?;
     let first = responder.first(Duration::from_secs(60)).await?;
     responder.all(plan.few - dark, first + Duration::from_secs(20)).await?;
-    let before = daemon.account(sleep(plan.window)).await?.lateness(0.99);
+    let before = account_during(&daemon, sleep(plan.window)).await?.lateness(0.99);
     report.add("blackhole: lateness p99 before", "ms", before);
-    wall.swallow(DARK)?;
+    firewall.block(&format!("127.{DARK}.0.0/16"))?;
     // Past the first timeouts and their confirming probes.
     sleep(Duration::from_secs(6)).await;
     let (asked, began) = (responder.requests(), Instant::now());
-    let account = daemon.account(sleep(plan.window)).await?;
+    let account = account_during(&daemon, sleep(plan.window)).await?;
     let goal = Some(Goal::AtMost(5.0, 1.0));
     report.put("blackhole: lateness p99 moves by", "ms", goal, account.lateness(0.99) - before);
-    let due = figure((plan.few - dark) as u64) * began.elapsed().div_duration_f64(times.0);
+    let due = figure((plan.few - dark) as u64) * began.elapsed().div_duration_f64(interval);
     let share = figure(responder.requests() - asked) / due;
     report.add("blackhole: probes of healthy targets, of those due", "%", share * 100.0);
     report.add("blackhole: runs skipped", "", account.skipped);
     Ok(())
-}
-
-/// Raises the open-files limit as far as possible.
-fn raise_limit_of_files() {
-    use rustix::process::{Resource, getrlimit, setrlimit};
-    let mut limit = getrlimit(Resource::Nofile);
-    limit.current = limit.maximum;
-    // If this fails, opening files will report it.
-    setrlimit(Resource::Nofile, limit).ok();
 }

@@ -19,11 +19,12 @@ use rustix::{process::setpriority_process, thread::CpuSet};
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    Failure, Plan, Report,
-    client::{Client, Coding, get},
-    folder,
-    process::Process,
-    registration,
+    Failure, Plan, Report, registration,
+    server::Server,
+    support::{
+        daemon::{BINARY, temporary_folder},
+        http::{AsyncClient, Request},
+    },
 };
 
 /// Few, so that the response comes soon after the time to live has started.
@@ -46,8 +47,8 @@ fn millis(at: Timestamp) -> Millis {
 
 /// Registers the checks and reads when each of them has expired.
 pub(crate) async fn expire(plan: Plan, report: &mut Report) -> Result<(), Failure> {
-    let folder = folder()?;
-    let rollcall = Process::with(SETTINGS, folder.path()).await?;
+    let folder = temporary_folder()?;
+    let rollcall = Server::build(BINARY, SETTINGS, folder.path())?;
     let timers = Timers::start()?;
     let answered = start(&rollcall, plan.instances).await?;
     sleep(TTL + Duration::from_secs(1)).await;
@@ -65,14 +66,14 @@ pub(crate) async fn expire(plan: Plan, report: &mut Report) -> Result<(), Failur
 }
 
 /// Registers the checks. Returns when each request was answered.
-async fn start(rollcall: &Process, instances: u32) -> Result<Vec<Millis>, Failure> {
+async fn start(rollcall: &Server, instances: u32) -> Result<Vec<Millis>, Failure> {
     let check = format!(",\"Check\":{{\"TTL\":\"{}s\",\"Status\":\"passing\"}}", TTL.as_secs());
     let writer = async |connection: u32| {
-        let mut client = Client::connect(rollcall.address).await?;
+        let mut client = AsyncClient::connect(rollcall.address).await?;
         let mut answered = Vec::new();
         for number in (connection..instances).step_by(CONNECTIONS as usize) {
             let (name, id) = (format!("ttl-{}", number / 100), number.to_string());
-            client.demand(&registration(&name, &id, number, &check)).await?;
+            client.send_ok(&registration(&name, &id, number, &check)).await?;
             answered.push((number, millis(Timestamp::now())));
         }
         Ok::<_, Failure>(answered)
@@ -83,14 +84,14 @@ async fn start(rollcall: &Process, instances: u32) -> Result<Vec<Millis>, Failur
 }
 
 /// When each check expired.
-async fn expired(rollcall: &Process, instances: u32) -> Result<Vec<Millis>, Failure> {
-    let mut client = Client::connect(rollcall.address).await?;
+async fn expired(rollcall: &Server, instances: u32) -> Result<Vec<Millis>, Failure> {
+    let mut client = AsyncClient::connect(rollcall.address).await?;
     let mut expired = vec![None; instances as usize];
     let mut after = 0;
     loop {
         let path = format!("/v1/rollcall/events?after={after}&limit={PAGE}");
-        let answer = client.demand(&get(&path, Coding::Plain)).await?;
-        let events: Vec<serde_json::Value> = serde_json::from_slice(answer.body)?;
+        let answer = client.send_ok(&Request::get(&path).encode()).await?;
+        let events: Vec<serde_json::Value> = serde_json::from_slice(&answer.body)?;
         let Some(last) = events.last() else { break };
         after = last["sequence"].as_u64().ok_or("no sequence")?;
         for event in events.iter().filter(|event| event["to"] == "critical") {

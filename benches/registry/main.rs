@@ -24,18 +24,17 @@
 //!   sent, so they include its own acknowledgement.
 //! - `expire`: 100,000 TTL checks, each without a heartbeat for 30 seconds. Needs `CAP_SYS_NICE`.
 
-mod client;
 #[path = "../common/lib.rs"]
 mod common;
+mod etcd;
 mod expire;
 mod memory;
-mod process;
-#[path = "../load/responder.rs"]
-#[expect(dead_code, reason = "other benchmarks need more of it")]
-mod responder;
+mod server;
+#[path = "../../tests/support/lib.rs"]
+mod support;
 mod write;
 
-use std::{fs, net::Ipv4Addr, path::PathBuf, time::Duration};
+use std::{fs, net::Ipv4Addr, time::Duration};
 
 use futures_util::future::try_join_all;
 use tokio::{
@@ -44,16 +43,17 @@ use tokio::{
 };
 
 use self::{
-    client::{Client, Coding, get, request},
     common::{Failure, report::Report, wants},
-    process::Process,
-    responder::Responder,
+    server::{POLL, Server},
+    support::{
+        daemon::{BINARY, temporary_folder},
+        http::{AsyncClient, Coding, Request},
+        process::raise_file_limit,
+        responder::counting::Counting,
+    },
 };
 
 const CONNECTIONS: u32 = 64;
-
-/// Where data is stored: on the disk of the build directory.
-const FOLDER: &str = env!("CARGO_TARGET_TMPDIR");
 
 /// How much to measure.
 #[derive(Debug, Clone, Copy)]
@@ -73,12 +73,12 @@ fn main() -> Result<(), Failure> {
         instances: if quick { 20_000 } else { 100_000 },
         watchers: if quick { 2000 } else { 10_000 },
     };
-    raise_limit_of_files();
+    raise_file_limit();
     let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
         let mut report = Report::default();
         if let Some(other) = common::option("--against") {
-            write::builds(plan, &other, &mut report).await?;
+            write::builds(plan, &other, &mut report)?;
             return report.finish("registry");
         }
         if is_named("memory") {
@@ -98,9 +98,9 @@ fn main() -> Result<(), Failure> {
         }
         if wants("wake") {
             for coding in [Coding::Plain, Coding::Gzip] {
-                wake((plan.watchers, 10), coding, &mut report).await?;
+                wake(plan.watchers, 10, coding, &mut report).await?;
                 for instances in [10, 100] {
-                    wake((plan.watchers.min(2000), instances), coding, &mut report).await?;
+                    wake(plan.watchers.min(2000), instances, coding, &mut report).await?;
                 }
             }
         }
@@ -109,22 +109,6 @@ fn main() -> Result<(), Failure> {
         }
         report.finish("registry")
     })
-}
-
-/// Raises the open-files limit as far as possible: each watcher needs a descriptor here and one in
-/// the server.
-fn raise_limit_of_files() {
-    use rustix::process::{Resource, getrlimit, setrlimit};
-    let mut limit = getrlimit(Resource::Nofile);
-    limit.current = limit.maximum;
-    // If this fails, connecting will report it.
-    setrlimit(Resource::Nofile, limit).ok();
-}
-
-/// Creates an empty folder, deleted when dropped.
-fn folder() -> Result<tempfile::TempDir, Failure> {
-    fs::create_dir_all(PathBuf::from(FOLDER))?;
-    Ok(tempfile::tempdir_in(FOLDER)?)
 }
 
 fn service(name: &str, id: &str, number: u32, check: &str) -> String {
@@ -136,7 +120,9 @@ fn service(name: &str, id: &str, number: u32, check: &str) -> String {
 }
 
 fn registration(name: &str, id: &str, number: u32, check: &str) -> Vec<u8> {
-    request("PUT", "/v1/agent/service/register", &service(name, id, number, check))
+    Request::new("PUT", "/v1/agent/service/register")
+        .body(&service(name, id, number, check))
+        .encode()
 }
 
 const TTL: &str = ",\"Check\":{\"TTL\":\"24h\",\"Status\":\"passing\"}";
@@ -168,26 +154,26 @@ struct Load {
 }
 
 /// Runs all clients and adds up their requests.
-async fn load<F>(process: &Process, all: impl Iterator<Item = F>) -> Result<Load, Failure>
+async fn load<F>(server: &Server, all: impl Iterator<Item = F>) -> Result<Load, Failure>
 where
     F: Future<Output = Result<u64, Failure>>,
 {
-    let (before, began) = (process.cpu()?, Instant::now());
+    let (before, began) = (server.cpu()?, Instant::now());
     let count = try_join_all(all).await?.into_iter().sum();
-    let cpu = process.cpu()?.saturating_sub(before);
+    let cpu = server.cpu()?.saturating_sub(before);
     Ok(Load { rate: a_second(count, began.elapsed()), cpu: each(cpu, count) })
 }
 
 async fn restart(plan: Plan, report: &mut Report) -> Result<(), Failure> {
-    let folder = folder()?;
-    let target = Responder::start()?;
-    let rollcall = Process::rollcall(folder.path()).await?;
+    let folder = temporary_folder()?;
+    let target = Counting::start()?;
+    let rollcall = Server::rollcall(folder.path())?;
     let empty = rollcall.resident()?;
     #[expect(clippy::cast_precision_loss, reason = "figures for people")]
     let each =
         |resident: u64| resident.saturating_sub(empty) as f64 / f64::from(plan.instances) / 1024.0;
     report.add("resident, nothing registered", "MiB", mebibytes(empty));
-    fill(&rollcall, plan.instances, (target.port, "20s")).await?;
+    fill(&rollcall, plan.instances, target.port(), "20s").await?;
     // Gives the server time to free memory that it only needed for the registrations.
     sleep(Duration::from_secs(2)).await;
     let name = "resident an instance with its check, registered";
@@ -198,21 +184,24 @@ async fn restart(plan: Plan, report: &mut Report) -> Result<(), Failure> {
     report.add("log and snapshots", "MiB", mebibytes(size_of_files(&folder.path().join("data"))?));
     for _ in 0..plan.rounds {
         let began = Instant::now();
-        let rollcall = Process::start(env!("CARGO_BIN_EXE_rollcall"), folder.path())?;
-        let body = rollcall.answers("/v1/health/service/svc-9").await?;
+        let mut daemon = server::listening(BINARY, "", folder.path())?;
+        let body = daemon.wait_for_ok("/v1/health/service/svc-9", POLL)?.body;
         let took = || began.elapsed().as_secs_f64() * 1e3;
         report.add("restarted after a kill, to serving the registry", "ms", took());
         let shown = body.windows(10).filter(|text| *text == b"\"svc-9-99\"");
         if shown.count() == 0 {
             return Err("an instance is missing".into());
         }
-        let mut client = Client::connect(rollcall.address).await?;
-        client.demand(&registration("another", "another", 0, TTL)).await?;
+        let mut client = AsyncClient::connect(daemon.http).await?;
+        client.send_ok(&registration("another", "another", 0, TTL)).await?;
         report.add("the same, to a registration", "ms", took());
-        client.demand(&request("PUT", "/v1/agent/check/pass/service:another", "")).await?;
+        client
+            .send_ok(&Request::new("PUT", "/v1/agent/check/pass/service:another").encode())
+            .await?;
         report.add("the same, to a heartbeat", "ms", took());
-        rollcall.answers("/-/ready").await?;
+        daemon.wait_for_ok("/-/ready", POLL)?;
         report.add("the same, to ready with all instances probed", "ms", took());
+        let rollcall = Server::from(daemon);
         sleep(Duration::from_secs(2)).await;
         let name = "resident an instance with its check, after a restart";
         report.add(name, "KiB", each(rollcall.resident()?));
@@ -223,7 +212,7 @@ async fn restart(plan: Plan, report: &mut Report) -> Result<(), Failure> {
 }
 
 /// Waits until the checks have been probed twice on average.
-async fn probe_twice(target: &Responder, instances: u32) -> Result<(), Failure> {
+async fn probe_twice(target: &Counting, instances: u32) -> Result<(), Failure> {
     let (wanted, began) = (target.requests() + 2 * u64::from(instances), Instant::now());
     while target.requests() < wanted {
         if began.elapsed() > Duration::from_secs(180) {
@@ -235,18 +224,14 @@ async fn probe_twice(target: &Responder, instances: u32) -> Result<(), Failure> 
 }
 
 /// Registers `instances` instances, a hundred per service.
-async fn fill(
-    rollcall: &Process,
-    instances: u32,
-    (port, interval): (u16, &str),
-) -> Result<(), Failure> {
+async fn fill(rollcall: &Server, instances: u32, port: u16, interval: &str) -> Result<(), Failure> {
     let writer = async |connection: u32| {
-        let mut client = Client::connect(rollcall.address).await?;
+        let mut client = AsyncClient::connect(rollcall.address).await?;
         for number in (0..instances).filter(|number| number % CONNECTIONS == connection) {
             let name = format!("svc-{}", number / 100);
             let id = format!("{name}-{}", number % 100);
             let check = probed(number, port, interval);
-            client.demand(&registration(&name, &id, number, &check)).await?;
+            client.send_ok(&registration(&name, &id, number, &check)).await?;
         }
         Ok::<(), Failure>(())
     };
@@ -270,21 +255,21 @@ fn size_of_files(folder: &std::path::Path) -> Result<u64, Failure> {
 }
 
 async fn read(plan: Plan, report: &mut Report) -> Result<(), Failure> {
-    let folder = folder()?;
-    let rollcall = Process::rollcall(folder.path()).await?;
+    let folder = temporary_folder()?;
+    let rollcall = Server::rollcall(folder.path())?;
     register(&rollcall, 100).await?;
     for (coding, how) in [(Coding::Plain, "plain"), (Coding::Gzip, "gzip")] {
-        let asked = get("/v1/health/service/watched?passing", coding);
-        let mut client = Client::connect(rollcall.address).await?;
-        client.demand(&asked).await?;
-        let bytes = client.demand(&asked).await?.body.len();
+        let asked = Request::get("/v1/health/service/watched?passing").accept(coding).encode();
+        let mut client = AsyncClient::connect(rollcall.address).await?;
+        client.send_ok(&asked).await?;
+        let bytes = client.send_ok(&asked).await?.body.len();
         for _ in 0..plan.rounds {
             let until = Instant::now() + plan.window;
             let reader = async |_| {
-                let mut client = Client::connect(rollcall.address).await?;
+                let mut client = AsyncClient::connect(rollcall.address).await?;
                 let mut count = 0;
                 while Instant::now() < until {
-                    let skimmed = client.skim(&asked).await?;
+                    let skimmed = client.send_discarding(&asked).await?;
                     if skimmed != bytes {
                         return Err(format!("{skimmed} bytes, not {bytes}").into());
                     }
@@ -303,23 +288,24 @@ async fn read(plan: Plan, report: &mut Report) -> Result<(), Failure> {
 }
 
 /// Registers instances of the watched service.
-async fn register(rollcall: &Process, instances: u32) -> Result<(), Failure> {
-    let mut client = Client::connect(rollcall.address).await?;
+async fn register(rollcall: &Server, instances: u32) -> Result<(), Failure> {
+    let mut client = AsyncClient::connect(rollcall.address).await?;
     for number in 0..instances {
         let id = format!("watched-{number}");
-        client.demand(&registration("watched", &id, number, TTL)).await?;
+        client.send_ok(&registration("watched", &id, number, TTL)).await?;
     }
     Ok(())
 }
 
 /// Makes one change to a service with `instances` instances and `watchers` watchers.
 async fn wake(
-    (watchers, instances): (u32, u32),
+    watchers: u32,
+    instances: u32,
     coding: Coding,
     report: &mut Report,
 ) -> Result<(), Failure> {
-    let folder = folder()?;
-    let rollcall = Process::rollcall(folder.path()).await?;
+    let folder = temporary_folder()?;
+    let rollcall = Server::rollcall(folder.path())?;
     register(&rollcall, instances).await?;
     let path = "/v1/health/service/watched?passing";
     // Like any watcher, each reads the present state first.
@@ -327,17 +313,17 @@ async fn wake(
     for watcher in 0..watchers {
         // A thousand on each of some machines.
         let source = (u32::from(Ipv4Addr::LOCALHOST) + watcher / 1000).into();
-        let mut client = Client::connect_from(source, rollcall.address).await?;
-        let now = client.demand(&get(path, coding)).await?.number("x-consul-index");
+        let mut client = AsyncClient::connect_from(source, rollcall.address).await?;
+        let now = client.send_ok(&Request::get(path).accept(coding).encode()).await?.index;
         index = now.ok_or("no index")?;
         clients.push(client);
     }
-    let mut client = Client::connect(rollcall.address).await?;
-    let blocking = get(&format!("{path}&index={index}&wait=5m"), coding);
+    let mut client = AsyncClient::connect(rollcall.address).await?;
+    let blocking = Request::get(&format!("{path}&index={index}&wait=5m")).accept(coding).encode();
     let blocking = &blocking;
-    let watch = |mut client: Client| async move {
-        let answer = client.demand(blocking).await?;
-        match answer.number("x-consul-index") {
+    let watch = |mut client: AsyncClient| async move {
+        let answer = client.send_ok(blocking).await?;
+        match answer.index {
             Some(now) if now > index => {
                 let woken = Instant::now();
                 // Watchers keep their connections; closing them here would be part of the load.
@@ -351,9 +337,9 @@ async fn wake(
         sleep(Duration::from_secs(2)).await;
         let before = rollcall.cpu()?;
         let body = service("watched", "watched-0", 0, TTL).replace("1.2.3", "1.2.4");
-        let changed = request("PUT", "/v1/agent/service/register", &body);
+        let changed = Request::new("PUT", "/v1/agent/service/register").body(&body).encode();
         let sent = Instant::now();
-        client.demand(&changed).await?;
+        client.send_ok(&changed).await?;
         Ok::<_, Failure>((sent, before))
     };
     let woken = try_join_all(clients.into_iter().map(watch));

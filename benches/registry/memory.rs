@@ -5,16 +5,16 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::{Failure, Process, Report, Responder, common::figure, fill, folder};
+use super::{Counting, Failure, Report, Server, common::figure, fill, temporary_folder};
 
 /// Probes a second, which leave CPU time for the registrations.
 const RATE: u32 = 8000;
 
 pub(super) async fn run(instances: u32) -> Result<Report, Failure> {
-    let (folder, target, mut report) = (folder()?, Responder::start()?, Report::default());
-    let rollcall = Process::rollcall(folder.path()).await?;
+    let (folder, target, mut report) = (temporary_folder()?, Counting::start()?, Report::default());
+    let rollcall = Server::rollcall(folder.path())?;
     let (empty, interval) = (rollcall.resident()?, u64::from(instances / RATE));
-    fill(&rollcall, instances, (target.port, &format!("{interval}s"))).await?;
+    fill(&rollcall, instances, target.port(), &format!("{interval}s")).await?;
     // Until all have been probed, and their results are published.
     sleep(Duration::from_secs(interval + 30)).await;
     let own = |n: u32| {

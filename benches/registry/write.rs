@@ -18,11 +18,15 @@ use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 use tokio::{runtime, time::Instant};
 
 use crate::{
-    CONNECTIONS, Failure, Plan, Report, TTL, a_second,
-    client::{self, Client, Etcd, request},
-    each, folder,
-    process::Process,
-    registration, service,
+    CONNECTIONS, Failure, Plan, Report, TTL, a_second, each,
+    etcd::{self, Etcd},
+    registration,
+    server::Server,
+    service,
+    support::{
+        daemon::{BINARY, temporary_folder},
+        http::{AsyncClient, Request},
+    },
 };
 
 /// How long one server is written to at a time.
@@ -33,7 +37,7 @@ const MOST_A_SECOND: usize = 2000;
 
 /// A server and what is written to it.
 struct Arm {
-    process: Process,
+    server: Server,
     protocol: Protocol,
     /// The requests of each connection, made in advance so that they take no CPU time during the
     /// measurement, and how many of them have been sent.
@@ -56,6 +60,12 @@ struct Total {
     cpu: Duration,
 }
 
+/// The processors of the servers and of the load.
+struct Cpus {
+    servers: CpuSet,
+    clients: CpuSet,
+}
+
 /// Writes with the load on processors of its own.
 pub(crate) async fn write(plan: Plan, report: &mut Report) -> Result<(), Failure> {
     let all = sched_getaffinity(None)?;
@@ -66,25 +76,25 @@ pub(crate) async fn write(plan: Plan, report: &mut Report) -> Result<(), Failure
     if clients.count() == 0 {
         return Err("the load needs a processor of its own".into());
     }
-    compare(plan, (servers, clients), report).await?;
+    compare(plan, Cpus { servers, clients }, report).await?;
     Ok(sched_setaffinity(None, &all)?)
 }
 
 /// Writes with servers and load on all processors.
 pub(crate) async fn share(plan: Plan, report: &mut Report) -> Result<(), Failure> {
     let all = sched_getaffinity(None)?;
-    compare(plan, (all, all), report).await
+    compare(plan, Cpus { servers: all, clients: all }, report).await
 }
 
 /// Compares registrations with those of another build, given by its path. All are written to in
 /// turns, so even small differences show.
-pub(crate) async fn builds(plan: Plan, other: &str, report: &mut Report) -> Result<(), Failure> {
+pub(crate) fn builds(plan: Plan, other: &str, report: &mut Report) -> Result<(), Failure> {
     for _ in 0..plan.rounds {
         let mut arms = [
-            Arm::registrations(plan.window, None, "").await?,
-            Arm::registrations(plan.window, Some(other), "").await?,
-            Arm::registrations(plan.window, None, TTL).await?,
-            Arm::registrations(plan.window, Some(other), TTL).await?,
+            Arm::registrations(plan.window, BINARY, "")?,
+            Arm::registrations(plan.window, other, "")?,
+            Arm::registrations(plan.window, BINARY, TTL)?,
+            Arm::registrations(plan.window, other, TTL)?,
         ];
         take_turns(plan.window, &mut arms)?;
         let [ours, others, checked, others_checked] = arms.map(|arm| arm.total);
@@ -115,14 +125,14 @@ fn take_turns(window: Duration, arms: &mut [Arm]) -> Result<(), Failure> {
 /// Threads and processes inherit the processors of the thread that starts them.
 async fn compare(
     plan: Plan,
-    (servers, clients): (CpuSet, CpuSet),
+    Cpus { servers, clients }: Cpus,
     report: &mut Report,
 ) -> Result<(), Failure> {
     for _ in 0..plan.rounds {
         sched_setaffinity(None, &servers)?;
         let mut arms = [
-            Arm::registrations(plan.window, None, "").await?,
-            Arm::registrations(plan.window, None, TTL).await?,
+            Arm::registrations(plan.window, BINARY, "")?,
+            Arm::registrations(plan.window, BINARY, TTL)?,
             Arm::puts(plan.window, Protocol::Http).await?,
             Arm::puts(plan.window, Protocol::Grpc).await?,
         ];
@@ -157,42 +167,37 @@ impl Total {
 
 impl Arm {
     /// New instances in rollcall, or in another build of it.
-    async fn registrations(
-        window: Duration,
-        binary: Option<&str>,
-        check: &str,
-    ) -> Result<Self, Failure> {
-        let folder = folder()?;
-        let process = match binary {
-            Some(binary) => Process::build(binary, folder.path()).await?,
-            None => Process::rollcall(folder.path()).await?,
-        };
+    fn registrations(window: Duration, binary: &str, check: &str) -> Result<Self, Failure> {
+        let folder = temporary_folder()?;
+        let server = Server::build(binary, "", folder.path())?;
         let make = |connection: u32, number: u32| {
             let (name, id) = names(connection, number);
             registration(&name, &id, number, check).into()
         };
-        Self::new((folder, process), window, Protocol::Http, make)
+        Self::new(folder, server, window, Protocol::Http, make)
     }
 
     /// The same bytes under new keys in etcd.
     async fn puts(window: Duration, protocol: Protocol) -> Result<Self, Failure> {
-        let folder = folder()?;
-        let process = Process::etcd(folder.path()).await?;
+        let folder = temporary_folder()?;
+        let server = Server::etcd(folder.path()).await?;
         let make = |connection: u32, number: u32| {
             let (name, id) = names(connection, number);
             let (key, value) = (format!("/services/{id}"), service(&name, &id, number, ""));
             match protocol {
-                Protocol::Http => {
-                    request("POST", "/v3/kv/put", &client::json_put(&key, &value)).into()
-                }
-                Protocol::Grpc => client::put(&key, &value),
+                Protocol::Http => Request::new("POST", "/v3/kv/put")
+                    .body(&etcd::json_put(&key, &value))
+                    .encode()
+                    .into(),
+                Protocol::Grpc => etcd::put(&key, &value),
             }
         };
-        Self::new((folder, process), window, protocol, make)
+        Self::new(folder, server, window, protocol, make)
     }
 
     fn new(
-        (folder, process): (tempfile::TempDir, Process),
+        folder: tempfile::TempDir,
+        server: Server,
         window: Duration,
         protocol: Protocol,
         make: impl Fn(u32, u32) -> Bytes,
@@ -201,13 +206,13 @@ impl Arm {
         let of = |connection| (0..).take(most).map(|number| make(connection, number)).collect();
         let requests = (0..CONNECTIONS).map(|connection| (of(connection), AtomicUsize::new(0)));
         let (requests, total) = (requests.collect(), Total::default());
-        Ok(Self { process, protocol, requests, total, _folder: folder })
+        Ok(Self { server, protocol, requests, total, _folder: folder })
     }
 
     /// Writes for one slice, as fast as each connection gets its responses. The clients are divided
     /// among as many threads as there are processors: a fast server would wait for a single one.
     fn run(&mut self) -> Result<(), Failure> {
-        let (cpu, began) = (self.process.cpu()?, Instant::now());
+        let (cpu, began) = (self.server.cpu()?, Instant::now());
         let threads = thread::available_parallelism()?.get();
         let this = &*self;
         let some = |first: usize| {
@@ -224,7 +229,7 @@ impl Arm {
         })?;
         self.total.count += count;
         self.total.time += began.elapsed();
-        self.total.cpu += self.process.cpu()?.saturating_sub(cpu);
+        self.total.cpu += self.server.cpu()?.saturating_sub(cpu);
         Ok(())
     }
 
@@ -236,9 +241,9 @@ impl Arm {
         let mut count = 0;
         match self.protocol {
             Protocol::Http => {
-                let mut client = Client::connect(self.process.address).await?;
+                let mut client = AsyncClient::connect(self.server.address).await?;
                 for request in left {
-                    client.demand(request).await?;
+                    client.send_ok(request).await?;
                     count += 1;
                     if Instant::now() >= until {
                         break;
@@ -246,7 +251,7 @@ impl Arm {
                 }
             }
             Protocol::Grpc => {
-                let mut client = Etcd::connect(self.process.address).await?;
+                let mut client = Etcd::connect(self.server.address).await?;
                 for request in left {
                     client.put(request.clone()).await?;
                     count += 1;
