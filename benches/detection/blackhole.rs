@@ -7,10 +7,10 @@ use tokio::time::{Instant, sleep};
 
 use crate::{
     Failure, Plan,
-    daemon::{Daemon, services},
+    config::{self, services},
     fleet::Fleet,
     report::Report,
-    wall::Wall,
+    support::daemon::Daemon,
 };
 
 const TARGETS: usize = 200;
@@ -31,7 +31,7 @@ struct Moment {
 }
 
 pub(crate) async fn measure(plan: Plan, report: &mut Report) -> Result<(), Failure> {
-    let Some(wall) = Wall::raise() else {
+    let Some(firewall) = crate::firewall() else {
         report.say("\nAll cut off at once: SKIPPED, for there are no iptables or no right to.");
         return Ok(());
     };
@@ -39,14 +39,14 @@ pub(crate) async fn measure(plan: Plan, report: &mut Report) -> Result<(), Failu
     let size = TARGETS / SERVICES;
     let members = |s: usize| (s * size..(s + 1) * size).map(|n| fleet.instance(n)).collect();
     let all = (0..SERVICES).map(|s| (format!("s{s}"), members(s)));
-    let daemon = Daemon::start(&services("interval: 10s, timeout: 2s", all))?;
+    let daemon = config::start(&services("interval: 10s, timeout: 2s", all))?;
     daemon.is_well(TARGETS, Duration::from_secs(30)).await?;
     sleep(Duration::from_secs(5)).await;
     report.title(
         "200 targets of 20 services cut off, interval 10 s",
         &["observed", "published", "held", "score"],
     );
-    wall.swallow(CUT)?;
+    firewall.block(CUT)?;
     let (most, complete) = follow(&daemon, plan, report).await?;
     report.say(&match complete {
         Some(time) => format!("all were observed critical after {:.2} s", time.as_secs_f64()),
@@ -55,7 +55,7 @@ pub(crate) async fn measure(plan: Plan, report: &mut Report) -> Result<(), Failu
     report.say(&format!("most published at any time: {most}; the cap is {CAP}"));
     let holds = daemon.metrics().await?.sum("rollcall_guard_holds_total", "");
     report.say(&format!("holds counted: {holds}"));
-    wall.heal(CUT)?;
+    firewall.unblock(CUT)?;
     let healed = Instant::now();
     while healed.elapsed() < Duration::from_secs(120) {
         let now = moment(&daemon).await?;

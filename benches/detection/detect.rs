@@ -12,12 +12,15 @@ use tokio::{
 
 use crate::{
     Failure, Plan,
-    client::get,
-    daemon::{Daemon, services},
+    config::{self, services},
     dice::Dice,
     fleet::Fleet,
     report::{Report, spread},
-    wall::Wall,
+    support::{
+        daemon::Daemon,
+        firewall::Firewall,
+        http::{AsyncClient, Request},
+    },
 };
 
 /// How often the metrics are polled.
@@ -63,12 +66,12 @@ struct Measured {
 
 /// Runs all variants at the same time, each with its own daemon and targets.
 pub(crate) async fn measure(plan: Plan, report: &mut Report) -> Result<(), Failure> {
-    let wall = Wall::raise();
-    if wall.is_none() {
+    let firewall = crate::firewall();
+    if firewall.is_none() {
         report
             .say("\nTargets that are cut off: SKIPPED, for there are no iptables or no right to.");
     }
-    let all = VARIANTS.iter().map(|one| Box::pin(variant(one, plan, wall.as_ref())));
+    let all = VARIANTS.iter().map(|one| Box::pin(variant(one, plan, firewall.as_ref())));
     let all = try_join_all(all).await?;
     report.title("Fault to a blocked watcher", &["faults", "p50", "p99", "max"]);
     for fault in [Fault::Killed, Fault::CutOff] {
@@ -124,12 +127,16 @@ fn print_said(report: &mut Report, name: &str, measured: &Measured) {
     report.row(name, &shown);
 }
 
-async fn variant(variant: &Variant, plan: Plan, wall: Option<&Wall>) -> Result<Measured, Failure> {
+async fn variant(
+    variant: &Variant,
+    plan: Plan,
+    firewall: Option<&Firewall>,
+) -> Result<Measured, Failure> {
     let interval = Duration::from_secs(variant.interval.into());
     let fleet = Fleet::start(variant.network, plan.faults)?;
     let one_each = (0..plan.faults).map(|n| (format!("d{n}"), vec![fleet.instance(n)]));
     let check = format!("interval: {}s, timeout: 2s, {}", variant.interval, variant.keys);
-    let daemon = Daemon::start(&format!(
+    let daemon = config::start(&format!(
         "guard: {{ enabled: false }}\ndamping: {{ enabled: false }}\n{}",
         services(&check, one_each)
     ))?;
@@ -147,7 +154,7 @@ async fn variant(variant: &Variant, plan: Plan, wall: Option<&Wall>) -> Result<M
     let watched = watch_all(&daemon, plan.faults).await?;
     let began = Instant::now();
     let (faults, mut woken, seen) = tokio::join!(
-        strike_all(variant, &fleet, wall, window),
+        strike_all(variant, &fleet, firewall, window),
         gather(watched, began + window + latest),
         look(&daemon, plan, began + window + latest),
     );
@@ -187,13 +194,13 @@ async fn extra(daemon: &Daemon, time: Duration) -> Result<f64, Failure> {
 async fn strike_all(
     variant: &Variant,
     fleet: &Fleet,
-    wall: Option<&Wall>,
+    firewall: Option<&Firewall>,
     window: Duration,
 ) -> Result<Vec<(usize, Fault, Instant)>, Failure> {
     let mut dice = Dice::new(u64::from(variant.network));
     let millis = u64::try_from(window.as_millis())?;
     let began = Instant::now();
-    let mut plan: Vec<_> = (0..fleet.addresses.len())
+    let mut plan: Vec<_> = (0..fleet.addresses().len())
         .map(|n| (began + Duration::from_millis(dice.below(millis)), n))
         .collect();
     plan.sort_unstable();
@@ -203,10 +210,10 @@ async fn strike_all(
         if n % 2 == 0 {
             faults.push((n, Fault::Killed, Instant::now()));
             fleet.kill(n);
-        } else if let Some(wall) = wall {
+        } else if let Some(firewall) = firewall {
             // Taken before the rule is in force, so that detection does not look faster than it is.
             let before = Instant::now();
-            wall.swallow(&fleet.addresses[n].ip().to_string())?;
+            firewall.block(&fleet.addresses()[n].ip().to_string())?;
             faults.push((n, Fault::CutOff, before));
         }
     }
@@ -219,7 +226,7 @@ type Watchers = JoinSet<Option<(usize, Instant)>>;
 async fn watch_all(daemon: &Daemon, targets: usize) -> Result<Watchers, Failure> {
     let mut watchers = JoinSet::new();
     for n in 0..targets {
-        let address = daemon.address;
+        let address = daemon.http;
         watchers.spawn(async move { watch(address, n).await.ok().map(|at| (n, at)) });
     }
     let began = Instant::now();
@@ -240,11 +247,11 @@ async fn watch(daemon: SocketAddr, n: usize) -> Result<Instant, Failure> {
     let mut index = 0;
     loop {
         let path = format!("/v1/health/service/d{n}?index={index}&wait=10m");
-        let answer = get(daemon, &path).await?;
-        if answer.body.contains("\"Status\":\"critical\"") {
+        let answer = AsyncClient::fetch(daemon, Request::get(&path)).await?;
+        if answer.text().contains("\"Status\":\"critical\"") {
             return Ok(Instant::now());
         }
-        index = answer.index;
+        index = answer.index.unwrap_or(0);
     }
 }
 

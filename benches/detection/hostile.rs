@@ -6,19 +6,21 @@ use std::{
     io,
     net::SocketAddr,
     sync::{Arc, Mutex, PoisonError},
-    thread,
     time::Duration,
 };
 
 use tokio::{
-    io::{AsyncReadExt as _, AsyncWriteExt as _},
-    net::{TcpListener, TcpStream},
-    runtime,
-    task::JoinSet,
+    net::TcpStream,
     time::{Instant, sleep},
 };
 
-use crate::{Failure, Plan, daemon::Daemon, harm, report::Report};
+use crate::{
+    Failure, Plan, config, harm,
+    report::Report,
+    support::responder::{
+        Idle, OK_AND_CLOSE, Responder, hostile, listen_on_ports, read_request, respond,
+    },
+};
 
 /// Number of good targets.
 const GOOD: usize = 200;
@@ -47,13 +49,15 @@ struct Measured {
 }
 
 pub(crate) async fn measure(plan: Plan, report: &mut Report) -> Result<(), Failure> {
-    let (addresses, asked) = good()?;
+    let asked = Asked::default();
+    let good = good(&asked)?;
     let kinds = harm::all();
-    let hostile = harm::start(&kinds, EACH)?;
+    let scripts: Vec<_> = kinds.iter().flat_map(|kind| vec![kind.script.clone(); EACH]).collect();
+    let hostile = hostile::start(&scripts)?;
     let mut config = String::from("scheduler: { max_in_flight_per_host: 5000 }\nservices:\n");
-    service(&mut config, "good", "http: {}", &addresses)?;
+    service(&mut config, "good", "http: {}", &good.addresses)?;
     let calm = trial(plan, &config, &asked).await?;
-    for (kind, targets) in kinds.iter().zip(&hostile) {
+    for (kind, targets) in kinds.iter().zip(hostile.addresses.chunks(EACH)) {
         service(&mut config, kind.name, kind.check, targets)?;
     }
     let rough = trial(plan, &config, &asked).await?;
@@ -92,7 +96,7 @@ fn service(
 }
 
 async fn trial(plan: Plan, config: &str, asked: &Asked) -> Result<Measured, Failure> {
-    let daemon = Daemon::start(config)?;
+    let daemon = config::start(config)?;
     // Until all checks have a verdict and dead targets are probed at their usual rate.
     sleep(Duration::from_secs(10)).await;
     let take = || std::mem::take(&mut *asked.lock().unwrap_or_else(PoisonError::into_inner));
@@ -151,48 +155,16 @@ fn offset(time: Duration) -> Duration {
 }
 
 /// Starts the good targets, which record when they are probed.
-fn good() -> Result<(Vec<SocketAddr>, Asked), Failure> {
-    let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
-    let inside = runtime.enter();
-    let mut listeners = Vec::new();
-    for _ in 0..GOOD {
-        let listener = std::net::TcpListener::bind("127.0.0.1:0")?;
-        listener.set_nonblocking(true)?;
-        listeners.push(TcpListener::from_std(listener)?);
-    }
-    drop(inside);
-    let addresses = listeners.iter().map(TcpListener::local_addr).collect::<io::Result<_>>()?;
-    let asked = Asked::default();
-    let record = Arc::clone(&asked);
-    thread::spawn(move || {
-        runtime.block_on(async {
-            let mut serving = JoinSet::new();
-            for (number, listener) in listeners.into_iter().enumerate() {
-                serving.spawn(serve(listener, number, Arc::clone(&record)));
-            }
-            while serving.join_next().await.is_some() {}
-        });
-    });
-    Ok((addresses, asked))
-}
-
-async fn serve(listener: TcpListener, number: usize, record: Asked) {
-    let mut open = JoinSet::new();
-    while let Ok((stream, _)) = listener.accept().await {
-        open.spawn(answer(stream, number, Arc::clone(&record)));
-        while open.try_join_next().is_some() {}
-    }
+fn good(asked: &Asked) -> io::Result<Responder> {
+    Responder::start(listen_on_ports(GOOD)?, Idle::Sleep, |number| {
+        let asked = Arc::clone(asked);
+        move |stream| answer(stream, number, Arc::clone(&asked))
+    })
 }
 
 async fn answer(mut stream: TcpStream, number: usize, record: Asked) -> io::Result<()> {
-    const ANSWER: &[u8] = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\nok";
-    let mut request = [0; 512];
-    if stream.read(&mut request).await? > 0 {
-        let now = Instant::now();
-        record.lock().unwrap_or_else(PoisonError::into_inner).push((number, now));
-        stream.write_all(ANSWER).await?;
-        // The client closes first.
-        drop(stream.read(&mut request).await);
-    }
-    Ok(())
+    read_request(&mut stream).await?;
+    let now = Instant::now();
+    record.lock().unwrap_or_else(PoisonError::into_inner).push((number, now));
+    respond(&mut stream, OK_AND_CLOSE).await
 }

@@ -22,23 +22,26 @@
 //! `127.64.0.0/12` are affected.
 
 mod blackhole;
-mod client;
-mod daemon;
+mod cgroup;
+mod config;
 mod detect;
 mod dice;
 mod fleet;
 mod harm;
 mod hostile;
 mod loss;
+mod observe;
 mod report;
 mod starved;
-mod wall;
+#[path = "../../tests/support/lib.rs"]
+mod support;
 
 use tokio::runtime;
 
-use self::report::Report;
-
-type Failure = Box<dyn std::error::Error + Send + Sync>;
+use self::{
+    report::Report,
+    support::{Failure, firewall::Firewall, process::raise_file_limit},
+};
 
 /// How much to measure.
 #[derive(Debug, Clone, Copy)]
@@ -79,8 +82,7 @@ fn main() -> Result<(), Failure> {
     let only = arguments.iter().position(|argument| argument == "--only");
     let only = only.and_then(|at| arguments.get(at + 1)).map_or("", String::as_str);
     let wanted = |what: &str| only.is_empty() || only.split(',').any(|one| one == what);
-    raise_limit_of_files();
-    daemon::prepare()?;
+    raise_file_limit();
     let report = &mut Report::new();
     let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
     if wanted("loss") {
@@ -103,11 +105,8 @@ fn main() -> Result<(), Failure> {
     })
 }
 
-/// Raises the open-files limit as far as possible: each target and each watcher needs a descriptor.
-fn raise_limit_of_files() {
-    use rustix::process::{Resource, getrlimit, setrlimit};
-    let mut limit = getrlimit(Resource::Nofile);
-    limit.current = limit.maximum;
-    // If this fails, opening files will report it.
-    setrlimit(Resource::Nofile, limit).ok();
+/// A firewall for the networks of all targets, `127.64.0.0` to `127.79.255.255`, if that is
+/// possible.
+fn firewall() -> Option<Firewall> {
+    Firewall::create("ROLLCALL-BENCH", "127.64.0.0/12")
 }

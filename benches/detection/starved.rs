@@ -12,10 +12,11 @@ use tokio::{
 
 use crate::{
     Failure, Plan,
-    daemon::{Daemon, services},
+    cgroup::Starved,
+    config::{self, services},
     fleet::Fleet,
     report::Report,
-    wall::Starved,
+    support::daemon::Daemon,
 };
 
 const TARGETS: usize = 500;
@@ -92,12 +93,12 @@ async fn trial(plan: Plan, network: u8, threshold: u32) -> Result<Measured, Fail
     fleet.delay(DELAY);
     let check = format!("interval: 1s, timeout: 800ms, failures_before_critical: {threshold}");
     let all = (0..TARGETS).map(|n| fleet.instance(n)).collect();
-    let daemon = Daemon::start(&services(&check, [("starved".to_owned(), all)]))?;
+    let daemon = config::start(&services(&check, [("starved".to_owned(), all)]))?;
     daemon.is_well(TARGETS, Duration::from_secs(20)).await?;
     sleep(Duration::from_secs(3)).await;
     let mut throttled = (0, 0);
     let before = count(&daemon).await?;
-    let starved = match Starved::hold(daemon.pid()) {
+    let starved = match Starved::hold(daemon.process.pid()) {
         Ok(group) => {
             let hunger = (0..SCRAPES).map(|_| scrape_all_along(&daemon));
             // The scrapes never end by themselves.
@@ -112,9 +113,9 @@ async fn trial(plan: Plan, network: u8, threshold: u32) -> Result<Measured, Fail
     };
     let before = count(&daemon).await?;
     for _ in 0..plan.stops {
-        daemon.signal(Signal::STOP)?;
+        daemon.process.signal(Signal::STOP);
         sleep(STOPPED).await;
-        daemon.signal(Signal::CONT)?;
+        daemon.process.signal(Signal::CONT);
         sleep(Duration::from_secs(5)).await;
     }
     let stopped = count(&daemon).await?.since(&before);

@@ -1,62 +1,9 @@
-//! Tools that need root: a firewall chain that drops packets to targets, and a control group that
-//! limits a process to a share of a CPU. Both are removed when dropped; a chain left behind by a
-//! killed run is removed by the next run.
+//! A control group that limits a process to a share of a CPU, which needs root. It is removed when
+//! dropped.
 
-use std::{fs, path::PathBuf, process::Command};
+use std::{fs, path::PathBuf};
 
 use crate::Failure;
-
-const CHAIN: &str = "ROLLCALL-BENCH";
-
-/// The networks of all targets: `127.64.0.0` to `127.79.255.255`.
-const TARGETS: &str = "127.64.0.0/12";
-
-/// Drops packets to chosen addresses.
-pub(crate) struct Wall {
-    chain: &'static str,
-}
-
-impl Wall {
-    /// Returns `None` without iptables or without permission to use it.
-    pub(crate) fn raise() -> Option<Self> {
-        tear_down();
-        iptables(&["-N", CHAIN]).ok()?;
-        let wall = Self { chain: CHAIN };
-        iptables(&["-I", "OUTPUT", "-d", TARGETS, "-j", CHAIN]).ok()?;
-        Some(wall)
-    }
-
-    /// Drops all packets to an address or network from now on.
-    pub(crate) fn swallow(&self, network: &str) -> Result<(), Failure> {
-        iptables(&["-A", self.chain, "-d", network, "-j", "DROP"])
-    }
-
-    /// Lets packets through again.
-    pub(crate) fn heal(&self, network: &str) -> Result<(), Failure> {
-        iptables(&["-D", self.chain, "-d", network, "-j", "DROP"])
-    }
-}
-
-impl Drop for Wall {
-    fn drop(&mut self) {
-        tear_down();
-    }
-}
-
-/// Removes the chain. Each step may find nothing to remove.
-fn tear_down() {
-    drop(iptables(&["-D", "OUTPUT", "-d", TARGETS, "-j", CHAIN]));
-    drop(iptables(&["-F", CHAIN]));
-    drop(iptables(&["-X", CHAIN]));
-}
-
-fn iptables(arguments: &[&str]) -> Result<(), Failure> {
-    let output = Command::new("iptables").arg("-w").args(arguments).output()?;
-    if output.status.success() {
-        return Ok(());
-    }
-    Err(String::from_utf8_lossy(&output.stderr).into_owned().into())
-}
 
 /// A process limited to a tenth of one CPU: 10 ms in every 100 ms.
 pub(crate) struct Starved {
