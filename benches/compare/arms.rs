@@ -5,43 +5,23 @@ use std::{
     fs,
     io::Write as _,
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
+    process::{Command, Stdio},
     time::Duration,
 };
 
-use super::{Failure, Kind, Pace, floor::Floor, target};
+use super::{
+    Failure, Kind, Pace,
+    floor::Floor,
+    support::{
+        daemon::{Launcher, Log},
+        process::Process,
+    },
+    target,
+};
 
 /// Number of `HAProxy` servers. With a low open-files limit, `HAProxy` refuses more than about
 /// 10,000.
 pub(super) const SERVERS: u32 = 2000;
-
-/// A running program; killed when dropped.
-pub(super) struct Arm {
-    name: &'static str,
-    child: Child,
-}
-
-impl Arm {
-    pub(super) fn pid(&self) -> u32 {
-        self.child.id()
-    }
-
-    /// Fails if the program has exited.
-    pub(super) fn lives(&mut self) -> Result<(), Failure> {
-        match self.child.try_wait()? {
-            Some(status) => Err(format!("{} has ended early: {status}", self.name).into()),
-            None => Ok(()),
-        }
-    }
-}
-
-impl Drop for Arm {
-    fn drop(&mut self) {
-        // It may already have exited.
-        drop(self.child.kill());
-        drop(self.child.wait());
-    }
-}
 
 /// Where a program runs.
 #[derive(Debug, Clone, Copy)]
@@ -71,7 +51,7 @@ fn found(program: &str) -> Option<PathBuf> {
 }
 
 /// Starts this program again, as the floor.
-pub(super) fn floor(floor: Floor) -> Result<Arm, Failure> {
+pub(super) fn floor(floor: Floor) -> Result<Process, Failure> {
     let mut command = on(Cpus::Own, std::env::current_exe()?);
     command.args(["--floor", floor.kind.as_str(), "--port", &floor.port.to_string()]);
     command.args(["--targets", &floor.targets.to_string()]);
@@ -81,7 +61,7 @@ pub(super) fn floor(floor: Floor) -> Result<Arm, Failure> {
         }
         Pace::Saturated { flights } => command.args(["--flights", &flights.to_string()]),
     };
-    Ok(Arm { name: "the floor", child: command.spawn()? })
+    Ok(Process::spawn("the floor", &mut command)?)
 }
 
 /// The checks that rollcall is configured with.
@@ -95,7 +75,7 @@ pub(super) struct Fleet {
 }
 
 /// The real rollcall binary, with one instance per check.
-pub(super) fn rollcall(fleet: Fleet, cpus: Cpus, folder: &Path) -> Result<Arm, Failure> {
+pub(super) fn rollcall(fleet: Fleet, cpus: Cpus, folder: &Path) -> Result<Process, Failure> {
     let config = folder.join("rollcall.yml");
     write_fleet(fleet, &config)?;
     let data = folder.join("data");
@@ -106,10 +86,8 @@ pub(super) fn rollcall(fleet: Fleet, cpus: Cpus, folder: &Path) -> Result<Arm, F
     if super::has_flag("--unprivileged") && rustix::process::geteuid().is_root() {
         command.args(["--bounding-set=-all", "--inh-caps=-all"]);
     }
-    command.arg(env!("CARGO_BIN_EXE_rollcall"));
-    command.arg("run").arg("--config").arg(&config).arg("--data-dir").arg(&data);
-    command.args(["--log-filter", "error"]).stderr(Stdio::inherit());
-    Ok(Arm { name: "rollcall", child: command.spawn()? })
+    let launcher = Launcher::through(command).config(&config).data_dir(&data);
+    Ok(launcher.args(["--log-filter", "error"]).log(Log::Inherited).spawn()?)
 }
 
 fn write_fleet(fleet: Fleet, path: &Path) -> Result<(), Failure> {
@@ -149,7 +127,7 @@ pub(super) fn haproxy(
     port: u16,
     rate: u32,
     folder: &Path,
-) -> Result<Option<Arm>, Failure> {
+) -> Result<Option<Process>, Failure> {
     let Some(program) = found("haproxy") else { return Ok(None) };
     let interval = u64::from(SERVERS) * 1000 / u64::from(rate);
     let mut text = format!(
@@ -174,12 +152,12 @@ pub(super) fn haproxy(
     fs::write(&config, text)?;
     let mut command = on(Cpus::Own, program);
     command.arg("-db").arg("-f").arg(&config).stderr(Stdio::null());
-    Ok(Some(Arm { name: "HAProxy", child: command.spawn()? }))
+    Ok(Some(Process::spawn("HAProxy", &mut command)?))
 }
 
 /// `blackbox_exporter` on its own port, with one thread for its goroutines; `None` if it is not
 /// installed.
-pub(super) fn blackbox(port: u16, folder: &Path) -> Result<Option<Arm>, Failure> {
+pub(super) fn blackbox(port: u16, folder: &Path) -> Result<Option<Process>, Failure> {
     let Some(program) = found("prometheus-blackbox-exporter") else { return Ok(None) };
     let config = folder.join("blackbox.yml");
     fs::write(
@@ -192,5 +170,5 @@ pub(super) fn blackbox(port: u16, folder: &Path) -> Result<Option<Arm>, Failure>
     command.arg(format!("--config.file={}", config.display()));
     command.arg(format!("--web.listen-address=127.0.0.1:{port}"));
     command.env("GOMAXPROCS", "1").stderr(Stdio::null());
-    Ok(Some(Arm { name: "blackbox_exporter", child: command.spawn()? }))
+    Ok(Some(Process::spawn("blackbox_exporter", &mut command)?))
 }

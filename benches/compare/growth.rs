@@ -9,10 +9,10 @@ use std::{fs, path::Path, thread::sleep, time::Duration};
 
 use super::{
     Failure, Kind,
-    arms::{self, Arm, Fleet},
+    arms::{self, Fleet},
     figure, gauge,
     report::{Goal, Report},
-    responder::Responder,
+    support::{process::Process, responder::epoll::Epoll},
 };
 
 /// Probes a second of each daemon.
@@ -23,7 +23,7 @@ const FEW: u32 = 1000;
 const WINDOWS: usize = 5;
 const WINDOW: Duration = Duration::from_secs(10);
 
-pub(super) fn run(many: u32, responder: &Responder, folder: &Path) -> Result<Report, Failure> {
+pub(super) fn run(many: u32, responder: &Epoll, folder: &Path) -> Result<Report, Failure> {
     let mut report = Report::default();
     if many < 100 * FEW {
         return Err(format!("at least {} checks are needed", 100 * FEW).into());
@@ -54,7 +54,7 @@ pub(super) fn run(many: u32, responder: &Responder, folder: &Path) -> Result<Rep
     let empty = gauge::memory(idle.pid())?.0;
     let mut each = [0.0; 2];
     for (which, checks) in [FEW, many].into_iter().enumerate() {
-        both[which].lives()?;
+        both[which].check_running()?;
         let resident = gauge::memory(both[which].pid())?.0.saturating_sub(empty);
         each[which] = figure(resident) / f64::from(checks);
         report.add(&format!("resident per check, {checks} checks"), "B", each[which]);
@@ -63,12 +63,12 @@ pub(super) fn run(many: u32, responder: &Responder, folder: &Path) -> Result<Rep
     Ok(report)
 }
 
-fn used(both: &[Arm; 2]) -> Result<[Duration; 2], Failure> {
+fn used(both: &[Process; 2]) -> Result<[Duration; 2], Failure> {
     Ok([gauge::cpu(both[0].pid())?, gauge::cpu(both[1].pid())?])
 }
 
 /// The probes of both daemons so far.
-fn asked(responder: &Responder) -> [u64; 2] {
+fn asked(responder: &Epoll) -> [u64; 2] {
     let counts = responder.by_target();
     let (few, rest) = counts.split_at(FEW as usize);
     [few, rest].map(|some| some.iter().map(|count| u64::from(*count)).sum())

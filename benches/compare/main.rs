@@ -4,7 +4,7 @@
 //! cargo bench --profile fast --bench compare -- [--quick] [--rounds 5] [--only paced,saturated,…]
 //! ```
 //!
-//! A responder in this process ([`responder`]) is probed by one program at a time, which has the
+//! A responder in this process ([`Epoll`]) is probed by one program at a time, which has the
 //! other CPU to itself: the bare exchange ([`floor`]), the real rollcall with a generated
 //! configuration, HAProxy's checks, and `blackbox_exporter` ([`arms`]). Every round runs each
 //! program once, in rotating order. Everything runs in its own network namespace, if one can be
@@ -38,7 +38,8 @@ mod driver;
 mod floor;
 mod growth;
 mod million;
-mod responder;
+#[path = "../../tests/support/lib.rs"]
+mod support;
 mod target;
 
 use std::{path::Path, process::Command, time::Duration};
@@ -46,7 +47,7 @@ use std::{path::Path, process::Command, time::Duration};
 use tokio::time::Instant;
 
 use self::{
-    arms::{Arm, Fleet, SERVERS},
+    arms::{Fleet, SERVERS},
     common::{
         Failure, figure, gauge, has_flag, option,
         report::{self, Goal, Report},
@@ -54,7 +55,10 @@ use self::{
     },
     driver::Driver,
     floor::Floor,
-    responder::{Idle, Responder},
+    support::{
+        process::Process,
+        responder::epoll::{Epoll, Idle},
+    },
 };
 
 /// rollcall's tick, which the floor uses too.
@@ -164,7 +168,7 @@ fn inside(arguments: &[String]) -> Result<bool, Failure> {
 
 fn compare(plan: &Plan) -> Result<(), Failure> {
     let folder = tempfile::tempdir()?;
-    let responder = Responder::start(1, plan.million.checks as usize)?;
+    let responder = Epoll::start(1, plan.million.checks as usize, target::index)?;
     let mut report = Report::default();
     let bench = Bench { plan, responder: &responder, folder: folder.path() };
     for round in 0..common::rounds() {
@@ -203,7 +207,7 @@ fn compare(plan: &Plan) -> Result<(), Failure> {
 
 struct Bench<'a> {
     plan: &'a Plan,
-    responder: &'a Responder,
+    responder: &'a Epoll,
     folder: &'a Path,
 }
 
@@ -293,7 +297,7 @@ impl Bench<'_> {
                 (gauge::cpu(arm.pid())?.saturating_sub(cpu), driver.answers() - answers);
             costs[which] = used.as_secs_f64() * 1e6 / figure(answers);
         }
-        arm.lives()?;
+        arm.check_running()?;
         drop(arm);
         self.responder.when_idle(Idle::Spin);
         let [healthy, http, tcp] = costs;
@@ -311,18 +315,18 @@ impl Bench<'_> {
         Ok(())
     }
 
-    fn floor(&self, kind: Kind, pace: Pace) -> Result<Arm, Failure> {
+    fn floor(&self, kind: Kind, pace: Pace) -> Result<Process, Failure> {
         arms::floor(Floor { kind, port: self.responder.port, targets: SERVERS, pace })
     }
 
-    fn rollcall(&self, kind: Kind, checks: u32, rate: u32) -> Result<Arm, Failure> {
+    fn rollcall(&self, kind: Kind, checks: u32, rate: u32) -> Result<Process, Failure> {
         let interval = Duration::from_secs(1) * checks / rate;
         let port = self.responder.port;
         arms::rollcall(Fleet { kind, port, checks, interval, api: 0 }, arms::Cpus::Own, self.folder)
     }
 
     /// Measures the cost of an arm over the window, after the warm-up.
-    fn measure(&self, kind: Kind, arm: &mut Arm) -> Result<Cost, Failure> {
+    fn measure(&self, kind: Kind, arm: &mut Process) -> Result<Cost, Failure> {
         let count = || match kind {
             Kind::Http | Kind::Kept => Ok(self.responder.requests()),
             Kind::Tcp => gauge::connections(),
@@ -332,7 +336,7 @@ impl Bench<'_> {
         std::thread::sleep(self.plan.window);
         let (used, counted) = (gauge::cpu(arm.pid())?.saturating_sub(cpu), count()? - counted);
         let elapsed = start.elapsed().as_secs_f64();
-        arm.lives()?;
+        arm.check_running()?;
         let probes = figure(counted);
         let rate = probes / elapsed;
         if rate < f64::from(RATE) * 0.75 {

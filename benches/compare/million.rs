@@ -8,12 +8,7 @@
 //! so that scraping does not take CPU time from the daemon whose lateness it reads; `benches/load`
 //! measures the effect of a full scrape.
 
-use std::{
-    io::Write as _,
-    net::{SocketAddr, TcpStream},
-    path::Path,
-    time::Duration,
-};
+use std::{path::Path, time::Duration};
 
 use rustix::{
     event::Timespec,
@@ -30,7 +25,11 @@ use super::{
     floor::Floor,
     gauge,
     report::{Goal, Report},
-    responder::Responder,
+    support::{
+        http::{Client, Request},
+        responder::epoll::Epoll,
+        wait::TIMEOUT,
+    },
     target,
 };
 
@@ -70,7 +69,7 @@ impl Size {
     }
 }
 
-pub(super) fn run(size: &Size, responder: &Responder, folder: &Path) -> Result<Report, Failure> {
+pub(super) fn run(size: &Size, responder: &Epoll, folder: &Path) -> Result<Report, Failure> {
     let Size { checks, interval, window } = *size;
     let bare = 1e3 * bare_lateness(Duration::from_secs(5))?;
     let floor = floor_cores(checks, interval, responder.port)?;
@@ -83,7 +82,7 @@ pub(super) fn run(size: &Size, responder: &Responder, folder: &Path) -> Result<R
     let mut arm = arms::rollcall(fleet, arms::Cpus::Both, folder)?;
     let (began, earlier) = (Instant::now(), responder.requests());
     while responder.requests() == earlier {
-        arm.lives()?;
+        arm.check_running()?;
         std::thread::sleep(Duration::from_millis(20));
     }
     let first = began.elapsed();
@@ -95,7 +94,7 @@ pub(super) fn run(size: &Size, responder: &Responder, folder: &Path) -> Result<R
     let used = gauge::cpu(arm.pid())?.saturating_sub(before.2).as_secs_f64();
     let (counts, elapsed) = (responder.by_target(), before.3.elapsed());
     let (account, (resident, peak)) = (account()?.since(&before.0), gauge::memory(arm.pid())?);
-    arm.lives()?;
+    arm.check_running()?;
     drop(arm);
     let asked: Vec<u32> = counts.iter().zip(&before.1).map(|(now, then)| now - then).collect();
     let total = figure(asked.iter().map(|count| u64::from(*count)).sum());
@@ -131,16 +130,15 @@ fn floor_cores(checks: u32, interval: Duration, port: u16) -> Result<f64, Failur
     let before = gauge::connections()?;
     let mut arm = arms::floor(Floor { kind: Kind::Http, port, targets: checks, pace })?;
     std::thread::sleep(Duration::from_secs(10));
-    arm.lives()?;
+    arm.check_running()?;
     let each = gauge::cpu(arm.pid())?.as_secs_f64() / figure(gauge::connections()? - before);
     Ok(each * f64::from(rate))
 }
 
 /// Reads `/metrics`.
 fn account() -> Result<Account, Failure> {
-    let mut stream = TcpStream::connect(SocketAddr::from(([127, 0, 0, 1], API)))?;
-    stream.write_all(b"GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n")?;
-    Account::of(&std::io::read_to_string(stream)?)
+    let client = Client::connect(([127, 0, 0, 1], API).into(), TIMEOUT)?;
+    Account::of(&client.send_once(Request::get("/metrics"))?.text())
 }
 
 /// The 99th percentile of the lateness of a loop that only waits for a 1 ms timer, for events that

@@ -5,14 +5,18 @@ use std::{
     io::Write as _,
     net::Ipv4Addr,
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
+    process::{Command, Stdio},
     thread,
 };
 
 use super::{
     Failure, Plan,
     common::{figure, gauge::cpu},
-    responder::Responder,
+    support::{
+        daemon::{Launcher, Log},
+        process::Process,
+    },
+    target::Target,
 };
 
 /// Number of loopback addresses to probe, enough not to run out of ports.
@@ -31,17 +35,6 @@ pub(crate) enum Arm {
     HttpsFull,
     HttpsResumed,
     HttpKept,
-}
-
-/// A running process; killed when dropped.
-struct Running(Child);
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        // It may already have exited.
-        drop(self.0.kill());
-        drop(self.0.wait());
-    }
 }
 
 impl Arm {
@@ -87,20 +80,18 @@ impl Arm {
     /// CPU time of the whole process, in microseconds per probe.
     pub(crate) fn measure(
         self,
-        responder: &Responder,
+        target: &Target,
         rate: u32,
         folder: &Path,
         plan: Plan,
     ) -> Result<f64, Failure> {
-        let mut running = self.start(responder.port, rate, folder)?;
+        let mut running = self.start(target.port, rate, folder)?;
         thread::sleep(plan.warm_up);
-        let pid = running.0.id();
-        let (cpu, counted) = (cpu(pid)?, responder.counted());
+        let pid = running.pid();
+        let (cpu, counted) = (cpu(pid)?, target.counted());
         thread::sleep(plan.window);
-        let (cpu, counted) = (self::cpu(pid)?.saturating_sub(cpu), responder.counted() - counted);
-        if let Some(status) = running.0.try_wait()? {
-            return Err(format!("{} ended early: {status}", self.name()).into());
-        }
+        let (cpu, counted) = (self::cpu(pid)?.saturating_sub(cpu), target.counted() - counted);
+        running.check_running()?;
         if counted.malformed > 0 {
             let bad = counted.malformed;
             return Err(format!("{}: {bad} requests were not as asked for", self.name()).into());
@@ -119,19 +110,20 @@ impl Arm {
         Ok(cpu.as_secs_f64() * 1e6 / probes)
     }
 
-    fn start(self, port: u16, rate: u32, folder: &Path) -> Result<Running, Failure> {
-        let drive = |kind| -> Result<Command, Failure> {
-            let mut command = pinned(&std::env::current_exe()?);
+    fn start(self, port: u16, rate: u32, folder: &Path) -> Result<Process, Failure> {
+        let drive = |kind| -> Result<Process, Failure> {
+            let mut command = pinned();
+            command.arg(std::env::current_exe()?);
             command.args(["--drive", kind, "--port", &port.to_string()]);
             command.args(["--rate", &rate.to_string()]).current_dir(folder);
-            Ok(command)
+            Ok(Process::spawn(self.name(), &mut command)?)
         };
-        let mut command = match self {
-            Self::TonicFresh => drive("tonic")?,
-            Self::H2Fresh => drive("h2")?,
-            Self::BareKept => drive("bare")?,
-            Self::RustlsFull => drive("tls-full")?,
-            Self::RustlsResumed => drive("tls-resumed")?,
+        match self {
+            Self::TonicFresh => drive("tonic"),
+            Self::H2Fresh => drive("h2"),
+            Self::BareKept => drive("bare"),
+            Self::RustlsFull => drive("tls-full"),
+            Self::RustlsResumed => drive("tls-resumed"),
             Self::GrpcFresh
             | Self::GrpcKept
             | Self::HttpsFull
@@ -139,21 +131,18 @@ impl Arm {
             | Self::HttpKept => {
                 let check = self.check(&folder.join("ca.pem")).unwrap_or_default();
                 let config = write_config(folder, &check, port, rate)?;
-                let mut command = pinned(Path::new(env!("CARGO_BIN_EXE_rollcall")));
-                command.arg("run").arg("--config").arg(config);
-                command.arg("--data-dir").arg(folder.join("data"));
-                command.args(["--log-filter", "warn"]).stderr(Stdio::inherit());
-                command
+                let launcher =
+                    Launcher::through(pinned()).config(&config).data_dir(&folder.join("data"));
+                Ok(launcher.args(["--log-filter", "warn"]).log(Log::Inherited).spawn()?)
             }
-        };
-        Ok(Running(command.spawn()?))
+        }
     }
 }
 
-/// Runs a program on the CPU that the responder does not use.
-fn pinned(program: &Path) -> Command {
+/// Runs its arguments on the CPU that the responder does not use.
+fn pinned() -> Command {
     let mut command = Command::new("taskset");
-    command.args(["-c", "0"]).arg(program).stdin(Stdio::null()).stdout(Stdio::null());
+    command.args(["-c", "0"]).stdin(Stdio::null()).stdout(Stdio::null());
     command
 }
 

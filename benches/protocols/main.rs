@@ -25,7 +25,9 @@ mod arm;
 #[path = "../common/lib.rs"]
 mod common;
 mod driver;
-mod responder;
+#[path = "../../tests/support/lib.rs"]
+mod support;
+mod target;
 
 use std::{
     collections::BTreeMap, os::unix::process::CommandExt as _, process::Command, time::Duration,
@@ -37,7 +39,7 @@ use self::{
         Failure, has_flag, option,
         report::{Goal, Report},
     },
-    responder::Responder,
+    target::Target,
 };
 
 /// How to measure.
@@ -111,12 +113,12 @@ fn main() -> Result<(), Failure> {
 
 fn measure(group: &Group, plan: Plan, report: &mut Report) -> Result<(), Failure> {
     let folder = tempfile::tempdir()?;
-    let responder = Responder::start(group.name, folder.path())?;
+    let target = Target::start(group.name, folder.path())?;
     for round in 0..common::rounds() {
         let mut costs = BTreeMap::new();
         for turn in 0..group.arms.len() {
             let arm = group.arms[(round + turn) % group.arms.len()];
-            let cost = arm.measure(&responder, group.rate, folder.path(), plan)?;
+            let cost = arm.measure(&target, group.rate, folder.path(), plan)?;
             report.add(arm.name(), "µs", cost);
             costs.insert(arm.name(), cost);
         }

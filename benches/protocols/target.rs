@@ -2,35 +2,29 @@
 
 use std::{
     fs,
-    net::SocketAddr,
     ops::Sub,
     path::Path,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
-    thread,
 };
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use rustls::{HandshakeKind, ServerConfig, pki_types::PrivateKeyDer};
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _},
-    net::{TcpListener, TcpSocket, TcpStream},
-    runtime,
-    task::JoinSet,
+    net::TcpStream,
 };
 use tokio_rustls::TlsAcceptor;
-use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{
     Failure,
     arm::{ADDRESSES, address},
+    support::responder::{Idle, OK, OK_AND_CLOSE, Responder, listen_on_addresses},
 };
 
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-const ONCE: &[u8] = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\nok";
-const KEPT: &[u8] = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok";
 
 /// A snapshot of the counters.
 #[derive(Debug, Clone, Copy)]
@@ -64,41 +58,38 @@ struct Counters {
 
 /// The protocol to speak.
 #[derive(Clone)]
-enum Speech {
+enum Protocol {
     Grpc,
     Https(TlsAcceptor),
     Http,
 }
 
-/// The responder of one group of arms; runs until it is dropped.
-pub(crate) struct Responder {
+/// The target of one group of arms; runs until it is dropped.
+pub(crate) struct Target {
     pub(crate) port: u16,
     counters: Arc<Counters>,
-    _stop: DropGuard,
+    _responder: Responder,
 }
 
-impl Responder {
+impl Target {
     pub(crate) fn start(group: &str, folder: &Path) -> Result<Self, Failure> {
-        let speech = match group {
-            "grpc" => Speech::Grpc,
-            "https" => Speech::Https(acceptor(folder)?),
-            _ => Speech::Http,
+        let protocol = match group {
+            "grpc" => Protocol::Grpc,
+            "https" => Protocol::Https(acceptor(folder)?),
+            _ => Protocol::Http,
         };
-        let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
         let counters = Arc::new(Counters::default());
-        let inside = runtime.enter();
-        let first = listen(SocketAddr::from((address(0), 0)))?;
-        let port = first.local_addr()?.port();
-        let mut listeners = vec![first];
-        for n in 1..u32::from(ADDRESSES) {
-            listeners.push(listen(SocketAddr::from((address(n), port)))?);
-        }
-        drop(inside);
-        let shared = Arc::clone(&counters);
-        let stop = CancellationToken::new();
-        let serving = stop.clone().run_until_cancelled_owned(serve(listeners, speech, shared));
-        thread::spawn(move || runtime.block_on(serving));
-        Ok(Self { port, counters, _stop: stop.drop_guard() })
+        let listeners = listen_on_addresses((0..ADDRESSES.into()).map(address), 4096)?;
+        let responder = Responder::start(listeners, Idle::Spin, |_| {
+            let (protocol, counters) = (protocol.clone(), Arc::clone(&counters));
+            move |stream| {
+                counters.connections.fetch_add(1, Relaxed);
+                // A killed arm leaves broken connections behind, which are not counted.
+                let (protocol, counters) = (protocol.clone(), Arc::clone(&counters));
+                async move { answer(stream, protocol, &counters).await }
+            }
+        })?;
+        Ok(Self { port: responder.port(), counters, _responder: responder })
     }
 
     pub(crate) fn counted(&self) -> Counted {
@@ -110,13 +101,6 @@ impl Responder {
             malformed: malformed.load(Relaxed),
         }
     }
-}
-
-fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {
-    let socket = TcpSocket::new_v4()?;
-    socket.set_reuseaddr(true)?;
-    socket.bind(address)?;
-    socket.listen(4096)
 }
 
 /// Creates a certificate authority, writes its certificate to `folder`, and issues a server
@@ -142,37 +126,17 @@ fn acceptor(folder: &Path) -> Result<TlsAcceptor, Failure> {
     Ok(TlsAcceptor::from(Arc::new(config)))
 }
 
-async fn serve(listeners: Vec<TcpListener>, speech: Speech, counters: Arc<Counters>) {
-    let mut accepting = JoinSet::new();
-    for listener in listeners {
-        let (speech, counters) = (speech.clone(), Arc::clone(&counters));
-        accepting.spawn(async move {
-            let mut open = JoinSet::new();
-            while let Ok((stream, _)) = listener.accept().await {
-                counters.connections.fetch_add(1, Relaxed);
-                // A killed arm leaves broken connections behind, which are not counted.
-                let (speech, counters) = (speech.clone(), Arc::clone(&counters));
-                open.spawn(async move { drop(answer(stream, speech, &counters).await) });
-                while open.try_join_next().is_some() {}
-            }
-        });
-    }
-    loop {
-        tokio::task::yield_now().await;
-    }
-}
-
-async fn answer(stream: TcpStream, speech: Speech, counters: &Counters) -> std::io::Result<()> {
+async fn answer(stream: TcpStream, protocol: Protocol, counters: &Counters) -> std::io::Result<()> {
     stream.set_nodelay(true)?;
-    match speech {
-        Speech::Grpc => answer_grpc(stream, counters).await,
-        Speech::Http => answer_http(stream, KEPT, counters).await,
-        Speech::Https(acceptor) => {
+    match protocol {
+        Protocol::Grpc => answer_grpc(stream, counters).await,
+        Protocol::Http => answer_http(stream, OK, counters).await,
+        Protocol::Https(acceptor) => {
             let stream = acceptor.accept(stream).await?;
             if stream.get_ref().1.handshake_kind() == Some(HandshakeKind::Resumed) {
                 counters.resumed.fetch_add(1, Relaxed);
             }
-            answer_http(stream, ONCE, counters).await
+            answer_http(stream, OK_AND_CLOSE, counters).await
         }
     }
 }
