@@ -41,6 +41,10 @@ const PAUSE: Duration = Duration::from_millis(20);
 const LONG_PAUSE: Duration = Duration::from_millis(200);
 const CLOSE: Duration = Duration::from_millis(2);
 
+/// How long successes that say nothing new may gather at lower rates. A write wakes three threads,
+/// which takes more CPU time than a probe.
+const GATHER: Duration = Duration::from_secs(1);
+
 /// The pause after writing so many results, which have come in since a pause of the given length began.
 fn pause_after(results: usize, last: Duration) -> Duration {
     if results as u128 * CLOSE.as_millis() > last.as_millis() { LONG_PAUSE } else { PAUSE }
@@ -167,14 +171,19 @@ impl Saver {
         let recent = self.registry.recent();
         recent.done();
         let (mut is_working, mut pause) = (true, PAUSE);
+        let mut is_hurried = false;
         loop {
             let is_last = tokio::select! {
                 biased;
                 () = self.last.cancelled() => true,
                 () = recent.wait() => false,
             };
+            let began = Instant::now();
+            if pause == PAUSE && !is_hurried {
+                drop(timeout(GATHER, self.last.run_until_cancelled(recent.urgent())).await);
+            }
             let batch = recent.take();
-            pause = pause_after(batch.results(), pause);
+            pause = pause_after(batch.results(), pause + began.elapsed());
             let (log, registry) = (Arc::clone(&self.log), Arc::clone(&self.registry));
             let writing = tokio::task::spawn_blocking(move || lock(&log).append(&batch, &registry));
             let written =
@@ -190,7 +199,7 @@ impl Saver {
                 break;
             }
             // Waiting until the end of the pause would keep back an answer of the API.
-            drop(timeout(pause, recent.hurried()).await);
+            is_hurried = timeout(pause, recent.hurried()).await.is_ok();
         }
         recent.end();
     }
@@ -202,11 +211,15 @@ fn lock(log: &std::sync::Mutex<Log>) -> std::sync::MutexGuard<'_, Log> {
 
 #[cfg(test)]
 mod tests {
-    use tokio::sync::mpsc;
+    use tokio::{sync::mpsc, time::sleep};
 
     use super::*;
     use crate::{
-        registry::Orders,
+        clock,
+        judge::Streak,
+        model::{Observation, Outcome, Reason},
+        registry::{Orders, Source},
+        source::{SourceId, testing::discovered},
         store::{Unwritten, row::Node},
         tasks::Tasks,
     };
@@ -236,6 +249,38 @@ mod tests {
         });
         written.await.unwrap();
         assert_eq!(known().await, None, "the registry knows better");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_routine_successes_that_nobody_waits_for_are_written_late() {
+        let folder = tempfile::tempdir().unwrap();
+        let registry =
+            Arc::new(Registry::new(Snapshot::default(), Orders::probed(mpsc::channel(1).0)));
+        registry.put(discovered(SourceId(""), "a", "").registration, Source::Config);
+        let saver = Saver::new(folder.path(), &registry, &metrics::Daemon::new()).unwrap();
+        let mut tasks = Tasks::default();
+        tasks.spawn("results", saver.log_results());
+        let (recent, check) = (registry.recent(), &registry.checks()[0]);
+        let record = |outcome| {
+            let observation = Observation::new(clock::now(), Duration::ZERO, outcome);
+            recent.begin().add(check, &observation, Streak::NONE);
+        };
+        let written_after = async |time| {
+            sleep(time).await;
+            std::fs::metadata(folder.path().join("streaks")).map_or(0, |file| file.len() / 32)
+        };
+        record(Outcome::Success);
+        assert_eq!(written_after(GATHER / 2).await, 0);
+        assert_eq!(written_after(GATHER).await, 1);
+        record(Outcome::Failure(Reason::Status));
+        assert_eq!(written_after(PAUSE / 2).await, 2);
+        // During the pause, and after it.
+        for count in [3, 4] {
+            record(Outcome::Success);
+            let asked = Instant::now();
+            recent.kept(recent.recorded()).await;
+            assert_eq!((asked.elapsed(), written_after(PAUSE * 2).await), (Duration::ZERO, count));
+        }
     }
 
     #[tokio::test]

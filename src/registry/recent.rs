@@ -56,6 +56,8 @@ const LINES: usize = 256;
 pub struct Recent {
     waiting: Mutex<Waiting>,
     any: Notify,
+    /// For results other than a success that says nothing new.
+    notable: Notify,
     hurry: Notify,
     written: Progress,
 }
@@ -90,6 +92,7 @@ impl Default for Recent {
         Self {
             waiting: Mutex::default(),
             any: Notify::new(),
+            notable: Notify::new(),
             hurry: Notify::new(),
             written: Progress::idle(),
         }
@@ -102,6 +105,7 @@ impl Default for Recent {
 pub struct Recording<'a> {
     waiting: MutexGuard<'a, Waiting>,
     any: &'a Notify,
+    notable: &'a Notify,
 }
 
 impl Recording<'_> {
@@ -110,12 +114,16 @@ impl Recording<'_> {
         let Observation { started, duration, outcome, .. } = *observation;
         let is_conclusive = !matches!(outcome, Outcome::Inconclusive(_));
         self.log(check, &Record { started, duration, streak, is_conclusive });
+        if outcome != Outcome::Success {
+            self.notable.notify_one();
+        }
     }
 
     /// Records that more of a check's state has changed than [`Recording::add`] says.
     pub fn changed(&mut self, check: &Check) {
         self.waiting.batch.news.insert(check.key());
         self.count();
+        self.notable.notify_one();
     }
 
     fn log(&mut self, check: &Check, record: &Record) {
@@ -137,7 +145,7 @@ impl Recording<'_> {
 impl Recent {
     /// Starts recording a result. Call it before the check's slot changes.
     pub fn begin(&self) -> Recording<'_> {
-        Recording { waiting: self.lock(), any: &self.any }
+        Recording { waiting: self.lock(), any: &self.any, notable: &self.notable }
     }
 
     /// Records that checks got another target, whose results are still to come.
@@ -159,6 +167,15 @@ impl Recent {
     /// Waits until there is something to write.
     pub async fn wait(&self) {
         self.any.notified().await;
+    }
+
+    /// Waits until a result is more than a success that says nothing new, or somebody waits in
+    /// [`Recent::kept`].
+    pub(crate) async fn urgent(&self) {
+        tokio::select! {
+            () = self.notable.notified() => {}
+            () = self.hurried() => {}
+        }
     }
 
     /// Takes everything that is to be written. Once that is done, call [`Recent::done`].

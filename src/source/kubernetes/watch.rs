@@ -138,7 +138,7 @@ impl<T: PartialEq, F> Watch<'_, T, F> {
                     up.set(1);
                 }
                 Ok(Some(Ok(Event::Apply(object)))) => {
-                    self.set(key(&object), summary(&object).as_ref())
+                    self.set(key(&object), summary(&object).as_ref());
                 }
                 Ok(Some(Ok(Event::Delete(object)))) => self.set(key(&object), None),
             }
