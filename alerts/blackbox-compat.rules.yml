@@ -1,6 +1,5 @@
 # Alerts for users of blackbox_exporter, whose /probe endpoint Prometheus scrapes once per
-# target. rollcall has no such endpoint in this version; that of a later one will be served
-# by the same alerts. Not needed for what the daemon probes by itself.
+# target. rollcall has no such endpoint, and its own checks do not need these alerts.
 #
 # `job` and `instance` are those of the probe job: `instance` is the probed target, by
 # the usual relabelling of __address__ to __param_target to instance. On the alert about
@@ -19,7 +18,7 @@ groups:
           description: >-
             The probe of {{ $labels.instance }} (job {{ $labels.job }}) has failed for more than
             2 minutes.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/BlackboxProbeFailed.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/BlackboxProbeFailed.md'
 
       # Needs probe_timeout_seconds, which blackbox_exporter itself lacks up to 0.28.
       - alert: BlackboxProbeSlow
@@ -32,7 +31,7 @@ groups:
           description: >-
             The probe of {{ $labels.instance }} (job {{ $labels.job }}) takes
             {{ $value | humanizePercentage }} of its timeout.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/BlackboxProbeSlow.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/BlackboxProbeSlow.md'
 
       # last_over_time, so that a few failed scrapes do not restart the `for`.
       - alert: BlackboxCertExpiry
@@ -45,7 +44,7 @@ groups:
           description: >-
             The certificate chain presented by {{ $labels.instance }} (job {{ $labels.job }})
             {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/BlackboxCertExpiry.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/BlackboxCertExpiry.md'
 
       - alert: BlackboxCertExpiry
         expr: last_over_time(probe_ssl_earliest_cert_expiry[10m]) - time() < 3 * 86400
@@ -57,7 +56,7 @@ groups:
           description: >-
             The certificate chain presented by {{ $labels.instance }} (job {{ $labels.job }})
             {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/BlackboxCertExpiry.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/BlackboxCertExpiry.md'
 
       - alert: BlackboxReloadFailed
         expr: max_over_time(blackbox_exporter_config_last_reload_successful[5m]) == 0
@@ -69,4 +68,4 @@ groups:
           description: >-
             The /probe listener {{ $labels.instance }} (job {{ $labels.job }}) rejected its new
             module file and keeps using the old one.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/BlackboxReloadFailed.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/BlackboxReloadFailed.md'

@@ -7,7 +7,9 @@ export LC_ALL=C
 
 cd "$(dirname "${BASH_SOURCE[0]}")"
 runbooks=../docs/runbooks
-runbook_base=https://github.com/rollcall/rollcall/blob/main/docs/runbooks
+# The Helm chart replaces exactly this text.
+# shellcheck disable=SC2016 # a template of Prometheus
+runbook_base='{{ or $externalLabels.runbook_base "docs/runbooks" }}'
 
 for tool in promtool amtool; do
     if ! command -v "$tool" >/dev/null; then

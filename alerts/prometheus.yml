@@ -8,14 +8,16 @@ global:
   scrape_timeout: 10s
   # Rules read ranges of 5m and more, 20 scrapes at this interval. Keep it at 1m or less.
   evaluation_interval: 15s
+  # Where you publish docs/runbooks; the alerts link there.
+  # external_labels:
+  #   runbook_base: https://git.example.com/rollcall/blob/main/docs/runbooks
 
 rule_files:
   - rollcall.rules.yml
   - rollcall.alerts.yml
   # Only for the DaemonSet; silent without its series.
   - rollcall-kubernetes.alerts.yml
-  # Only for users of blackbox_exporter (later also of rollcall's /probe, which is not in this
-  # version); silent without its series.
+  # Only for users of blackbox_exporter; silent without its series.
   - blackbox-compat.rules.yml
 
 alerting:

@@ -41,7 +41,7 @@ groups:
           description: >-
             None of the agents that probe the agent on node {{ $labels.node }} reach it. The node is
             down or cut off from the pod network, or its agent is not running.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallNodeUnreachable.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallNodeUnreachable.md'
 
       # Such a check stays unknown and counts in no ratio, so no other alert tells of it.
       - alert: RollcallPodUnreachable
@@ -60,7 +60,7 @@ groups:
             Kubelet calls pod {{ $labels.target }} ready, but no probe of its {{ $labels.protocol }}
             check {{ $labels.check }} has ever reached it. This is not an outage: the pod is not
             monitored, probably because of a NetworkPolicy.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallPodUnreachable.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallPodUnreachable.md'
 
       # One alert for all agents. One whose node is cut off is left to RollcallNodeUnreachable.
       - alert: RollcallKubernetesApiUnreachable
@@ -81,7 +81,7 @@ groups:
           description: >-
             {{ $value }} of the rollcall agents cannot watch the Kubernetes API. They keep probing the
             targets they know, but see no new or deleted ones and leave readiness gates as they are.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallKubernetesApiUnreachable.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallKubernetesApiUnreachable.md'
 
       # A pod is reported by the agent of its node, a Service or Ingress by any agent.
       - alert: RollcallInvalidAnnotations
@@ -104,7 +104,7 @@ groups:
             {{ $value }} of the rollcall.dev annotations of {{ $labels.target_kind }}
             {{ $labels.target_namespace }}/{{ $labels.target_name }} cannot be used, so it is not
             probed as intended. Its Events say why.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallInvalidAnnotations.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallInvalidAnnotations.md'
 
       # `for` is longer than the range, so that failures which a retry mends raise nothing.
       - alert: RollcallReadinessGateUpdatesFailing
@@ -121,7 +121,7 @@ groups:
             The rollcall agent on node {{ $labels.node }} keeps failing to set the condition
             rollcall.dev/ready. New pods with that gate do not become ready, and failing ones stay
             in their Services.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallReadinessGateUpdatesFailing.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallReadinessGateUpdatesFailing.md'
 
       # A warning: RollcallCheckDown pages for the workload itself.
       - alert: RollcallLastReadyPodKept
@@ -135,4 +135,4 @@ groups:
           description: >-
             On node {{ $labels.node }}, the readiness gate keeps {{ $value }} of the failing pods in
             their Services, because their workloads have no other ready pod.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallLastReadyPodKept.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallLastReadyPodKept.md'

@@ -60,7 +60,7 @@ groups:
             Check {{ $labels.check }} of service {{ $labels.service_name }} failed
             {{ $value | humanizePercentage }} of its probes over the last 1h and is still failing
             over the last 5m: more than 14.4 times what its 30-day objective allows.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallErrorBudgetBurn.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallErrorBudgetBurn.md'
 
       - alert: RollcallErrorBudgetBurn
         expr: |
@@ -94,7 +94,7 @@ groups:
             Check {{ $labels.check }} of service {{ $labels.service_name }} failed
             {{ $value | humanizePercentage }} of its probes over the last 6h and is still failing
             over the last 30m: more than 6 times what its 30-day objective allows.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallErrorBudgetBurn.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallErrorBudgetBurn.md'
 
       - alert: RollcallErrorBudgetBurn
         expr: |
@@ -118,7 +118,7 @@ groups:
             Check {{ $labels.check }} of service {{ $labels.service_name }} failed
             {{ $value | humanizePercentage }} of its probes over the last 1d and is still failing
             over the last 2h: more than 3 times what its 30-day objective allows.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallErrorBudgetBurn.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallErrorBudgetBurn.md'
 
       - alert: RollcallErrorBudgetBurn
         expr: |
@@ -142,7 +142,7 @@ groups:
             Check {{ $labels.check }} of service {{ $labels.service_name }} failed
             {{ $value | humanizePercentage }} of its probes over the last 3d and is still failing
             over the last 6h: more than its 30-day objective allows.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallErrorBudgetBurn.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallErrorBudgetBurn.md'
 
   # What the probes say about services and targets.
   - name: rollcall-checks.alerts
@@ -182,7 +182,7 @@ groups:
           description: >-
             Only {{ $value | humanizePercentage }} of the targets of {{ $labels.protocol }} check
             {{ $labels.check }} of service {{ $labels.service_name }} are healthy.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallCheckDown.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallCheckDown.md'
 
       # One daemon that sees the target down is enough here, unless it is cut off (see above).
       # With many vantage points prefer `avg by (…) (rollcall_target_healthy) < 0.5`.
@@ -208,7 +208,7 @@ groups:
           description: >-
             Target {{ $labels.target }} of service {{ $labels.service_name }} has been failing its
             {{ $labels.protocol }} check {{ $labels.check }} for more than a minute.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallTargetDown.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallTargetDown.md'
 
       # max: every daemon that probes the target counts the same changes. round: increase()
       # extrapolates five changes to a little more.
@@ -228,7 +228,7 @@ groups:
             Target {{ $labels.target }} of service {{ $labels.service_name }} changed state
             {{ $value | printf "%.0f" }} times within 30 minutes, according to its
             {{ $labels.protocol }} check {{ $labels.check }}.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallTargetFlapping.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallTargetFlapping.md'
 
       # The quantile is interpolated within a bucket: probes of 1.1 s give 2.485 s. The exact
       # durations overrule it, where they are exported. TTL checks and aliases send no probes.
@@ -255,7 +255,7 @@ groups:
             The slowest 1% of the {{ $labels.protocol }} probes of check {{ $labels.check }} of
             service {{ $labels.service_name }} take {{ $value | humanizeDuration }} or longer, more
             than 80% of the timeout.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallProbeLatencyHigh.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallProbeLatencyHigh.md'
 
       - alert: RollcallCertificateExpiry
         expr: |
@@ -273,7 +273,7 @@ groups:
             The certificate presented by target {{ $labels.target }} of service
             {{ $labels.service_name }} (check {{ $labels.check }})
             {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallCertificateExpiry.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallCertificateExpiry.md'
 
       - alert: RollcallCertificateExpiry
         expr: |
@@ -291,7 +291,7 @@ groups:
             The certificate presented by target {{ $labels.target }} of service
             {{ $labels.service_name }} (check {{ $labels.check }})
             {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallCertificateExpiry.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallCertificateExpiry.md'
 
       # The age of the last probe is taken at the scrape, not at the evaluation, which may be a
       # scrape interval later. The limit is five intervals plus the timeout, or twenty if all
@@ -331,7 +331,7 @@ groups:
             No target of check {{ $labels.check }} of service {{ $labels.service_name }} has been
             probed for {{ $value | humanizeDuration }}, more than five intervals. Its status is out
             of date.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallProbesStalled.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallProbesStalled.md'
 
   # The daemon's own health: without it, nothing above means anything.
   - name: rollcall-daemon.alerts
@@ -348,7 +348,7 @@ groups:
           description: >-
             Prometheus has not been able to scrape any rollcall daemon for 5 minutes. The health of
             all services is unknown, and no other rollcall alert can be trusted.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallDown.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallDown.md'
 
       - alert: RollcallInstanceUnreachable
         expr: |
@@ -361,7 +361,7 @@ groups:
           description: >-
             Prometheus has failed to scrape the rollcall daemon {{ $labels.instance }} for
             5 minutes.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallInstanceUnreachable.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallInstanceUnreachable.md'
 
       # A run more than a second late is skipped (RollcallProbesSkipped) and not observed, so the
       # limit lies below that, on the boundary of a bucket.
@@ -378,7 +378,7 @@ groups:
           description: >-
             The rollcall daemon {{ $labels.instance }} starts 1% of its probes
             {{ $value | humanizeDuration }} or more after they are due.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallSchedulerLagging.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallSchedulerLagging.md'
 
       # Runs skipped while the daemon stops (reason="shutdown") are meant to be skipped.
       - alert: RollcallProbesSkipped
@@ -399,7 +399,7 @@ groups:
             {{- else if eq $labels.reason "destination" }}the limit on probes in flight to one host is reached
             {{- else if eq $labels.reason "late" }}the daemon was too late to start them
             {{- else }}see the runbook{{ end }}).
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallProbesSkipped.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallProbesSkipped.md'
 
       # Checks that fail are turned away from three quarters on, so hanging targets lead no further.
       - alert: RollcallProbeCapacitySaturated
@@ -416,7 +416,7 @@ groups:
           description: >-
             The rollcall daemon {{ $labels.instance }} has reached {{ $value | humanizePercentage }}
             of its limit on probes in flight; from 75% on, runs of failing checks are skipped.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallProbeCapacitySaturated.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallProbeCapacitySaturated.md'
 
       # max_over_time, so that neither a failed scrape nor a moment of trust restarts the `for`.
       # With one scrape a minute that range can be empty, hence the `or`.
@@ -433,7 +433,7 @@ groups:
           description: >-
             The rollcall daemon {{ $labels.instance }} is unhealthy or cut off from the network. It
             has been ignoring failed probes for more than 2 minutes and cannot detect outages.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallAbstaining.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallAbstaining.md'
 
       # Inconclusive probes are in no ratio of successes or failures, so nothing else tells of them.
       - alert: RollcallProbesInconclusive
@@ -457,7 +457,7 @@ groups:
             {{ $value | humanizePercentage }} of the {{ $labels.protocol }} probes of check
             {{ $labels.check }} of service {{ $labels.service_name }} are inconclusive because of
             problems on the side of the daemon. The targets are monitored less than they should be.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallProbesInconclusive.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallProbesInconclusive.md'
 
       # max_over_time, so that one failed scrape does not restart the `for`.
       - alert: RollcallConfigReloadFailed
@@ -473,7 +473,7 @@ groups:
           description: >-
             The rollcall daemon {{ $labels.instance }} rejected its new configuration and keeps
             using the old one, or could not write the changes to disk.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallConfigReloadFailed.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallConfigReloadFailed.md'
 
       # The configuration file is read at the start and when told to, not again and again;
       # RollcallConfigReloadFailed is about it. A watch of Kubernetes may be quiet for long;
@@ -491,7 +491,7 @@ groups:
           description: >-
             The rollcall daemon {{ $labels.instance }} last refreshed discovery source
             {{ $labels.source }} {{ $value | humanizeDuration }} ago; its targets may be out of date.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallDiscoveryFailing.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallDiscoveryFailing.md'
 
       # A daemon with an empty registry has no checks either, and so no rollcall_targets at all:
       # the `or` finds it. In Kubernetes, a node without pods to probe is normal.
@@ -511,7 +511,7 @@ groups:
           summary: A rollcall daemon has no targets.
           description: >-
             The rollcall daemon {{ $labels.instance }} has no targets to probe.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallNoTargets.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallNoTargets.md'
 
       - alert: RollcallSeriesLimitHit
         expr: |
@@ -524,7 +524,7 @@ groups:
           description: >-
             The rollcall daemon {{ $labels.instance }} omits series of {{ $labels.metric }} from its
             metrics because its series limit is reached.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallSeriesLimitHit.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallSeriesLimitHit.md'
 
       # A commit that fails is taken back whole: who registered, locked or put was answered with
       # 500, and statuses wait to be published.
@@ -540,7 +540,7 @@ groups:
             The rollcall daemon {{ $labels.instance }} could not write registry changes to disk in
             the last 5 minutes. It rejects registrations, locks and keys, and does not publish
             status changes.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallRegistryWriteFailing.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallRegistryWriteFailing.md'
 
       # The gauge is set every 30 s.
       - alert: RollcallDeregistrationHeld
@@ -555,7 +555,7 @@ groups:
             The rollcall daemon {{ $labels.instance }} keeps {{ $value }} instances that have been
             critical long enough to be deregistered, because too much of their service is critical
             at once. If they are gone for good, deregister them.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallDeregistrationHeld.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallDeregistrationHeld.md'
 
       # A hold may be shorter than the time between two scrapes: the counter does not miss it.
       - alert: RollcallGuardHolding
@@ -573,7 +573,7 @@ groups:
             may be published, or the daemon doubts itself. Metrics and alerts show the observed
             status. Consumers see the previous one until the failures are confirmed, or for 10
             minutes unless configured otherwise.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallGuardHolding.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallGuardHolding.md'
 
       - alert: RollcallCheckFlapping
         expr: sum by (job, instance, node) (rollcall_checks_flapping) > 0
@@ -585,7 +585,7 @@ groups:
           description: >-
             On the rollcall daemon {{ $labels.instance }}, {{ $value }} checks have been flapping
             for 10 minutes. They are published as critical until they are stable.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallCheckFlapping.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallCheckFlapping.md'
 
       # After a restart checks are stale until they are asked for the first time, which takes as
       # long as their interval.
@@ -604,7 +604,7 @@ groups:
             {{ $value | humanizePercentage }} of the checks of the rollcall daemon
             {{ $labels.instance }} have had no result for more than three intervals plus the
             timeout. Their last status is still published.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallChecksStale.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallChecksStale.md'
 
       - alert: RollcallRegistrationConflicts
         expr: |
@@ -618,7 +618,7 @@ groups:
             On the rollcall daemon {{ $labels.instance }}, an owner registered, or tried to
             register, an instance under the id of another owner's in the last 15 minutes. Consul's
             endpoints accept the last one, rollcall's own reject it.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallRegistrationConflicts.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallRegistrationConflicts.md'
 
       - alert: RollcallBlockingQueriesNearLimit
         expr: |
@@ -634,7 +634,7 @@ groups:
           description: >-
             The rollcall daemon {{ $labels.instance }} has reached {{ $value | humanizePercentage }}
             of its limit on blocking queries. Beyond the limit, they are rejected with 429.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallBlockingQueriesNearLimit.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallBlockingQueriesNearLimit.md'
 
       # Fires always. Route it to a dead man's switch that raises the alarm when it stops.
       - alert: RollcallWatchdog
@@ -647,4 +647,4 @@ groups:
           description: >-
             This alert always fires. It is meant for a dead man's switch outside this Prometheus and
             Alertmanager, which must raise the alarm when it stops arriving.
-          runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallWatchdog.md
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallWatchdog.md'

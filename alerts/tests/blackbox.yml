@@ -30,7 +30,7 @@ tests:
             exp_annotations:
               summary: The probe of a target is failing.
               description: "The probe of https://example.org (job blackbox) has failed for more than 2 minutes."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/BlackboxProbeFailed.md
+              runbook_url: docs/runbooks/BlackboxProbeFailed.md
       - eval_time: 15m
         alertname: BlackboxProbeFailed
         exp_alerts: []
@@ -62,7 +62,7 @@ tests:
             exp_annotations:
               summary: The probe of a target is close to its timeout.
               description: "The probe of https://example.org (job blackbox) takes 90% of its timeout."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/BlackboxProbeSlow.md
+              runbook_url: docs/runbooks/BlackboxProbeSlow.md
 
   # The tests' clock starts at 0. A few missed scrapes must not restart the wait.
   - name: certificate in its last two weeks
@@ -86,7 +86,7 @@ tests:
             exp_annotations:
               summary: The certificate of a probed target expires soon.
               description: "The certificate chain presented by https://example.org (job blackbox) expires in 13d 22h 50m 0s."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/BlackboxCertExpiry.md
+              runbook_url: docs/runbooks/BlackboxCertExpiry.md
 
   - name: certificate in its last three days, and one already expired
     interval: 1m
@@ -111,7 +111,7 @@ tests:
             exp_annotations:
               summary: The certificate of a probed target expires soon.
               description: "The certificate chain presented by https://example.org (job blackbox) expires in 2d 23h 40m 0s."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/BlackboxCertExpiry.md
+              runbook_url: docs/runbooks/BlackboxCertExpiry.md
           - exp_labels:
               job: blackbox
               instance: https://example.com
@@ -119,7 +119,7 @@ tests:
             exp_annotations:
               summary: The certificate of a probed target expires soon.
               description: "The certificate chain presented by https://example.com (job blackbox) has expired."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/BlackboxCertExpiry.md
+              runbook_url: docs/runbooks/BlackboxCertExpiry.md
 
   - name: reload of the modules failed
     interval: 1m
@@ -142,7 +142,7 @@ tests:
             exp_annotations:
               summary: The last reload of the probe modules failed.
               description: "The /probe listener a:9115 (job blackbox-self) rejected its new module file and keeps using the old one."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/BlackboxReloadFailed.md
+              runbook_url: docs/runbooks/BlackboxReloadFailed.md
       - eval_time: 25m
         alertname: BlackboxReloadFailed
         exp_alerts: []

@@ -58,7 +58,7 @@ tests:
             exp_annotations:
               summary: Fewer than half of the targets of a check are healthy.
               description: "Only 40% of the targets of http check http of service web are healthy."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallCheckDown.md
+              runbook_url: docs/runbooks/RollcallCheckDown.md
       - eval_time: 13m
         alertname: RollcallCheckDown
         exp_alerts: []
@@ -91,7 +91,7 @@ tests:
             exp_annotations: &web_1_down
               summary: A target is failing its health check.
               description: "Target web-1 of service web has been failing its http check http for more than a minute."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallTargetDown.md
+              runbook_url: docs/runbooks/RollcallTargetDown.md
       - eval_time: 7m
         alertname: RollcallTargetDown
         exp_alerts:
@@ -137,7 +137,7 @@ tests:
             exp_annotations:
               summary: A target is flapping.
               description: "Target db-1 of service db changed state 6 times within 30 minutes, according to its tcp check tcp."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallTargetFlapping.md
+              runbook_url: docs/runbooks/RollcallTargetFlapping.md
       - eval_time: 70m
         alertname: RollcallTargetFlapping
         exp_alerts: []
@@ -183,7 +183,7 @@ tests:
             exp_annotations:
               summary: Probes of a check are close to their timeout.
               description: "The slowest 1% of the http probes of check http of service web take 495ms or longer, more than 80% of the timeout."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallProbeLatencyHigh.md
+              runbook_url: docs/runbooks/RollcallProbeLatencyHigh.md
 
   # The clock of the tests starts at 0, so an expiry of 1209600 is 14 days away.
   - name: certificate in its last two weeks
@@ -215,7 +215,7 @@ tests:
             exp_annotations:
               summary: The certificate of a target expires soon.
               description: "The certificate presented by target web-1 of service web (check https) expires in 13d 22h 50m 0s."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallCertificateExpiry.md
+              runbook_url: docs/runbooks/RollcallCertificateExpiry.md
           - exp_labels:
               job: rollcall
               check: https
@@ -225,7 +225,7 @@ tests:
             exp_annotations:
               summary: The certificate of a target expires soon.
               description: "The certificate presented by target web-2 of service web (check https) expires in 5d 0h 0m 0s."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallCertificateExpiry.md
+              runbook_url: docs/runbooks/RollcallCertificateExpiry.md
 
   - name: certificate in its last three days, and one already expired
     interval: 1m
@@ -253,7 +253,7 @@ tests:
             exp_annotations:
               summary: The certificate of a target expires soon.
               description: "The certificate presented by target web-1 of service web (check https) expires in 2d 23h 40m 0s."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallCertificateExpiry.md
+              runbook_url: docs/runbooks/RollcallCertificateExpiry.md
           - exp_labels:
               job: rollcall
               check: https
@@ -263,7 +263,7 @@ tests:
             exp_annotations:
               summary: The certificate of a target expires soon.
               description: "The certificate presented by target web-2 of service web (check https) has expired."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallCertificateExpiry.md
+              runbook_url: docs/runbooks/RollcallCertificateExpiry.md
 
   # Interval 30 s. web was last probed at minute 10; for shop it is enough that one of two
   # targets is probed, if four intervals ago.
@@ -297,4 +297,4 @@ tests:
             exp_annotations:
               summary: Probes of a check have stopped.
               description: "No target of check http of service web has been probed for 5m 0s, more than five intervals. Its status is out of date."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallProbesStalled.md
+              runbook_url: docs/runbooks/RollcallProbesStalled.md

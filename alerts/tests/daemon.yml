@@ -36,7 +36,7 @@ tests:
             exp_annotations:
               summary: A rollcall daemon cannot be scraped.
               description: "Prometheus has failed to scrape the rollcall daemon b:8500 for 5 minutes."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallInstanceUnreachable.md
+              runbook_url: docs/runbooks/RollcallInstanceUnreachable.md
       - eval_time: 20m
         alertname: RollcallDown
         exp_alerts: []
@@ -61,7 +61,7 @@ tests:
             exp_annotations: &down_text
               summary: No rollcall daemon can be scraped.
               description: "Prometheus has not been able to scrape any rollcall daemon for 5 minutes. The health of all services is unknown, and no other rollcall alert can be trusted."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallDown.md
+              runbook_url: docs/runbooks/RollcallDown.md
 
   - name: no daemon is known to Prometheus at all
     interval: 1m
@@ -113,7 +113,7 @@ tests:
             exp_annotations:
               summary: Probes start late.
               description: "The rollcall daemon a:8500 starts 1% of its probes 545.5ms or more after they are due."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallSchedulerLagging.md
+              runbook_url: docs/runbooks/RollcallSchedulerLagging.md
 
   - name: skipped runs, for each reason
     interval: 1m
@@ -147,7 +147,7 @@ tests:
             exp_annotations:
               summary: Probes are being skipped.
               description: "The rollcall daemon a:8500 skips 0.500 runs per second (reason overrun: the previous run is still in progress)."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallProbesSkipped.md
+              runbook_url: docs/runbooks/RollcallProbesSkipped.md
           - exp_labels:
               job: rollcall
               instance: a:8500
@@ -156,7 +156,7 @@ tests:
             exp_annotations:
               summary: Probes are being skipped.
               description: "The rollcall daemon a:8500 skips 1.000 runs per second (reason saturated: the limit on all probes in flight is reached)."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallProbesSkipped.md
+              runbook_url: docs/runbooks/RollcallProbesSkipped.md
           - exp_labels:
               job: rollcall
               instance: a:8500
@@ -165,7 +165,7 @@ tests:
             exp_annotations:
               summary: Probes are being skipped.
               description: "The rollcall daemon a:8500 skips 2.000 runs per second (reason destination: the limit on probes in flight to one host is reached)."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallProbesSkipped.md
+              runbook_url: docs/runbooks/RollcallProbesSkipped.md
           - exp_labels:
               job: rollcall
               instance: a:8500
@@ -174,7 +174,7 @@ tests:
             exp_annotations:
               summary: Probes are being skipped.
               description: "The rollcall daemon a:8500 skips 0.100 runs per second (reason late: the daemon was too late to start them)."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallProbesSkipped.md
+              runbook_url: docs/runbooks/RollcallProbesSkipped.md
           - exp_labels:
               job: rollcall
               instance: a:8500
@@ -183,7 +183,7 @@ tests:
             exp_annotations:
               summary: Probes are being skipped.
               description: "The rollcall daemon a:8500 skips 1.000 runs per second (reason other: see the runbook)."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallProbesSkipped.md
+              runbook_url: docs/runbooks/RollcallProbesSkipped.md
 
   - name: skipped runs that do not last, or belong to a shutdown
     interval: 1m
@@ -230,7 +230,7 @@ tests:
             exp_annotations:
               summary: The limit on probes in flight is nearly reached.
               description: "The rollcall daemon a:8500 has reached 95% of its limit on probes in flight; from 75% on, runs of failing checks are skipped."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallProbeCapacitySaturated.md
+              runbook_url: docs/runbooks/RollcallProbeCapacitySaturated.md
 
   # A missed scrape (minute 8) must not restart the wait.
   - name: reload failed
@@ -254,7 +254,7 @@ tests:
             exp_annotations:
               summary: The last configuration reload failed.
               description: "The rollcall daemon a:8500 rejected its new configuration and keeps using the old one, or could not write the changes to disk."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallConfigReloadFailed.md
+              runbook_url: docs/runbooks/RollcallConfigReloadFailed.md
       - eval_time: 25m
         alertname: RollcallConfigReloadFailed
         exp_alerts: []
@@ -285,7 +285,7 @@ tests:
             exp_annotations:
               summary: A discovery source has stopped refreshing.
               description: "The rollcall daemon a:8500 last refreshed discovery source etcd 21m 0s ago; its targets may be out of date."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallDiscoveryFailing.md
+              runbook_url: docs/runbooks/RollcallDiscoveryFailing.md
 
   - name: a daemon without targets
     interval: 1m
@@ -313,7 +313,7 @@ tests:
             exp_annotations:
               summary: A rollcall daemon has no targets.
               description: "The rollcall daemon a:8500 has no targets to probe."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallNoTargets.md
+              runbook_url: docs/runbooks/RollcallNoTargets.md
 
   # The registry of a is emptied at minute 6, and with it go the series. b is not scraped any
   # more from minute 6 on, which is another matter.
@@ -346,7 +346,7 @@ tests:
             exp_annotations:
               summary: A rollcall daemon has no targets.
               description: "The rollcall daemon a:8500 has no targets to probe."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallNoTargets.md
+              runbook_url: docs/runbooks/RollcallNoTargets.md
 
   - name: series limit
     interval: 1m
@@ -370,7 +370,7 @@ tests:
             exp_annotations:
               summary: Metrics are dropped because of the series limit.
               description: "The rollcall daemon a:8500 omits series of rollcall_target_info from its metrics because its series limit is reached."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallSeriesLimitHit.md
+              runbook_url: docs/runbooks/RollcallSeriesLimitHit.md
       - eval_time: 30m
         alertname: RollcallSeriesLimitHit
         exp_alerts: []
@@ -387,7 +387,7 @@ tests:
             exp_annotations: &watchdog_text
               summary: The alerting path works.
               description: "This alert always fires. It is meant for a dead man's switch outside this Prometheus and Alertmanager, which must raise the alarm when it stops arriving."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallWatchdog.md
+              runbook_url: docs/runbooks/RollcallWatchdog.md
       - eval_time: 30m
         alertname: RollcallWatchdog
         exp_alerts:

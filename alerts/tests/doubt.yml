@@ -38,7 +38,7 @@ tests:
             exp_annotations:
               summary: A rollcall daemon does not trust itself and ignores failures.
               description: "The rollcall daemon a:8500 is unhealthy or cut off from the network. It has been ignoring failed probes for more than 2 minutes and cannot detect outages."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallAbstaining.md
+              runbook_url: docs/runbooks/RollcallAbstaining.md
       - eval_time: 28m
         alertname: RollcallAbstaining
         exp_alerts: []
@@ -76,4 +76,4 @@ tests:
             exp_annotations:
               summary: Many probes of a check are inconclusive.
               description: "20% of the http probes of check http of service web are inconclusive because of problems on the side of the daemon. The targets are monitored less than they should be."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallProbesInconclusive.md
+              runbook_url: docs/runbooks/RollcallProbesInconclusive.md

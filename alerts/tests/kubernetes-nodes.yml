@@ -90,7 +90,7 @@ tests:
             exp_annotations:
               summary: No other node reaches a node over the pod network.
               description: "None of the agents that probe the agent on node n3 reach it. The node is down or cut off from the pod network, or its agent is not running."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallNodeUnreachable.md
+              runbook_url: docs/runbooks/RollcallNodeUnreachable.md
       - eval_time: 8m45s
         alertname: RollcallNodeUnreachable
         exp_alerts:
@@ -101,7 +101,7 @@ tests:
             exp_annotations:
               summary: No other node reaches a node over the pod network.
               description: "None of the agents that probe the agent on node n3 reach it. The node is down or cut off from the pod network, or its agent is not running."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallNodeUnreachable.md
+              runbook_url: docs/runbooks/RollcallNodeUnreachable.md
       - eval_time: 9m
         alertname: RollcallNodeUnreachable
         exp_alerts: []
@@ -340,7 +340,7 @@ tests:
             exp_annotations:
               summary: Agents cannot watch the Kubernetes API.
               description: "3 of the rollcall agents cannot watch the Kubernetes API. They keep probing the targets they know, but see no new or deleted ones and leave readiness gates as they are."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallKubernetesApiUnreachable.md
+              runbook_url: docs/runbooks/RollcallKubernetesApiUnreachable.md
       - eval_time: 2m
         alertname: RollcallKubernetesApiUnreachable
         exp_alerts: []

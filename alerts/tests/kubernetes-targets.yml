@@ -253,7 +253,7 @@ tests:
             exp_annotations:
               summary: A pod is ready, but rollcall has never reached it.
               description: "Kubelet calls pod web-1.shop ready, but no probe of its http check web has ever reached it. This is not an outage: the pod is not monitored, probably because of a NetworkPolicy."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallPodUnreachable.md
+              runbook_url: docs/runbooks/RollcallPodUnreachable.md
       - eval_time: 6m
         alertname: RollcallPodUnreachable
         exp_alerts: []
@@ -291,7 +291,7 @@ tests:
             exp_annotations:
               summary: An object has invalid rollcall annotations.
               description: "2 of the rollcall.dev annotations of Pod shop/web-1 cannot be used, so it is not probed as intended. Its Events say why."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallInvalidAnnotations.md
+              runbook_url: docs/runbooks/RollcallInvalidAnnotations.md
           - exp_labels:
               job: rollcall
               namespace: shop
@@ -302,7 +302,7 @@ tests:
             exp_annotations:
               summary: An object has invalid rollcall annotations.
               description: "1 of the rollcall.dev annotations of Service shop/web cannot be used, so it is not probed as intended. Its Events say why."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallInvalidAnnotations.md
+              runbook_url: docs/runbooks/RollcallInvalidAnnotations.md
       - eval_time: 5m
         alertname: RollcallInvalidAnnotations
         exp_alerts: []
@@ -331,7 +331,7 @@ tests:
             exp_annotations:
               summary: An agent cannot update readiness gates.
               description: "The rollcall agent on node n1 keeps failing to set the condition rollcall.dev/ready. New pods with that gate do not become ready, and failing ones stay in their Services."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallReadinessGateUpdatesFailing.md
+              runbook_url: docs/runbooks/RollcallReadinessGateUpdatesFailing.md
     promql_expr_test:
       - expr: group without (alertstate) (count_over_time(ALERTS{alertstate="firing", alertname!~"RollcallWatchdog|RollcallDown"}[1d]))
         eval_time: 15m
@@ -363,7 +363,7 @@ tests:
             exp_annotations:
               summary: A failing pod is kept ready because it is its workload's last.
               description: "On node n1, the readiness gate keeps 1 of the failing pods in their Services, because their workloads have no other ready pod."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallLastReadyPodKept.md
+              runbook_url: docs/runbooks/RollcallLastReadyPodKept.md
       - eval_time: 5m
         alertname: RollcallLastReadyPodKept
         exp_alerts: []

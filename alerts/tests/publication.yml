@@ -43,7 +43,7 @@ tests:
             exp_annotations:
               summary: The mass-failure guard is holding back failures.
               description: "On the rollcall daemon a:8500, more checks turned critical at once than may be published, or the daemon doubts itself. Metrics and alerts show the observed status. Consumers see the previous one until the failures are confirmed, or for 10 minutes unless configured otherwise."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallGuardHolding.md
+              runbook_url: docs/runbooks/RollcallGuardHolding.md
       - eval_time: 20m
         alertname: RollcallGuardHolding
         exp_alerts: []
@@ -57,7 +57,7 @@ tests:
             exp_annotations:
               summary: The mass-failure guard is holding back failures.
               description: "On the rollcall daemon b:8500, more checks turned critical at once than may be published, or the daemon doubts itself. Metrics and alerts show the observed status. Consumers see the previous one until the failures are confirmed, or for 10 minutes unless configured otherwise."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallGuardHolding.md
+              runbook_url: docs/runbooks/RollcallGuardHolding.md
       - eval_time: 38m
         alertname: RollcallGuardHolding
         exp_alerts: []
@@ -83,7 +83,7 @@ tests:
             exp_annotations:
               summary: Checks are flapping.
               description: "On the rollcall daemon a:8500, 2 checks have been flapping for 10 minutes. They are published as critical until they are stable."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallCheckFlapping.md
+              runbook_url: docs/runbooks/RollcallCheckFlapping.md
       - eval_time: 30m
         alertname: RollcallCheckFlapping
         exp_alerts: []

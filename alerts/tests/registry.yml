@@ -34,7 +34,7 @@ tests:
             exp_annotations:
               summary: The registry cannot be written to disk.
               description: "The rollcall daemon a:8500 could not write registry changes to disk in the last 5 minutes. It rejects registrations, locks and keys, and does not publish status changes."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallRegistryWriteFailing.md
+              runbook_url: docs/runbooks/RollcallRegistryWriteFailing.md
       - eval_time: 20m
         alertname: RollcallRegistryWriteFailing
         exp_alerts: []
@@ -60,7 +60,7 @@ tests:
             exp_annotations:
               summary: Deregistrations of critical instances are held back.
               description: "The rollcall daemon a:8500 keeps 3 instances that have been critical long enough to be deregistered, because too much of their service is critical at once. If they are gone for good, deregister them."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallDeregistrationHeld.md
+              runbook_url: docs/runbooks/RollcallDeregistrationHeld.md
       - eval_time: 20m
         alertname: RollcallDeregistrationHeld
         exp_alerts: []
@@ -93,7 +93,7 @@ tests:
             exp_annotations:
               summary: Many checks have stale results.
               description: "6% of the checks of the rollcall daemon a:8500 have had no result for more than three intervals plus the timeout. Their last status is still published."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallChecksStale.md
+              runbook_url: docs/runbooks/RollcallChecksStale.md
 
   - name: one id, two owners
     interval: 1m
@@ -116,7 +116,7 @@ tests:
             exp_annotations:
               summary: Two owners use the same instance id.
               description: "On the rollcall daemon a:8500, an owner registered, or tried to register, an instance under the id of another owner's in the last 15 minutes. Consul's endpoints accept the last one, rollcall's own reject it."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallRegistrationConflicts.md
+              runbook_url: docs/runbooks/RollcallRegistrationConflicts.md
       - eval_time: 40m
         alertname: RollcallRegistrationConflicts
         exp_alerts: []
@@ -146,4 +146,4 @@ tests:
             exp_annotations:
               summary: The limit on blocking queries is nearly reached.
               description: "The rollcall daemon a:8500 has reached 85% of its limit on blocking queries. Beyond the limit, they are rejected with 429."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallBlockingQueriesNearLimit.md
+              runbook_url: docs/runbooks/RollcallBlockingQueriesNearLimit.md

@@ -56,7 +56,7 @@ tests:
             exp_annotations:
               summary: A check is burning its error budget too fast.
               description: "Check strict of service web failed 5% of its probes over the last 1h and is still failing over the last 5m: more than 14.4 times what its 30-day objective allows."
-              runbook_url: &runbook https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallErrorBudgetBurn.md
+              runbook_url: &runbook docs/runbooks/RollcallErrorBudgetBurn.md
       - eval_time: 192m
         alertname: RollcallErrorBudgetBurn
         exp_alerts:

@@ -53,7 +53,7 @@ tests:
             exp_annotations:
               summary: A check is burning its error budget too fast.
               description: "Check burn-6-2 of service web failed 6.2% of its probes over the last 6h and is still failing over the last 30m: more than 6 times what its 30-day objective allows."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallErrorBudgetBurn.md
+              runbook_url: docs/runbooks/RollcallErrorBudgetBurn.md
           - exp_labels:
               job: rollcall
               check: burn-14
@@ -64,7 +64,7 @@ tests:
             exp_annotations:
               summary: A check is burning its error budget too fast.
               description: "Check burn-14 of service web failed 14% of its probes over the last 6h and is still failing over the last 30m: more than 6 times what its 30-day objective allows."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallErrorBudgetBurn.md
+              runbook_url: docs/runbooks/RollcallErrorBudgetBurn.md
 
   - name: steady burns of 3.1 and 5.8 fire 1d/2h and nothing faster, 2.9 does not
     interval: 1m
@@ -104,7 +104,7 @@ tests:
             exp_annotations:
               summary: A check is burning its error budget too fast.
               description: "Check burn-3-1 of service web failed 3.1% of its probes over the last 1d and is still failing over the last 2h: more than 3 times what its 30-day objective allows."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallErrorBudgetBurn.md
+              runbook_url: docs/runbooks/RollcallErrorBudgetBurn.md
           - exp_labels:
               job: rollcall
               check: burn-5-8
@@ -115,7 +115,7 @@ tests:
             exp_annotations:
               summary: A check is burning its error budget too fast.
               description: "Check burn-5-8 of service web failed 5.8% of its probes over the last 1d and is still failing over the last 2h: more than 3 times what its 30-day objective allows."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallErrorBudgetBurn.md
+              runbook_url: docs/runbooks/RollcallErrorBudgetBurn.md
 
   - name: a slow burn of 1.5 fires only 3d/6h, for both objectives
     interval: 1m
@@ -149,7 +149,7 @@ tests:
             exp_annotations:
               summary: A check is burning its error budget too fast.
               description: "Check lax of service web failed 1.5% of its probes over the last 3d and is still failing over the last 6h: more than its 30-day objective allows."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallErrorBudgetBurn.md
+              runbook_url: docs/runbooks/RollcallErrorBudgetBurn.md
           - exp_labels:
               job: rollcall
               check: strict
@@ -160,7 +160,7 @@ tests:
             exp_annotations:
               summary: A check is burning its error budget too fast.
               description: "Check strict of service web failed 0.15% of its probes over the last 3d and is still failing over the last 6h: more than its 30-day objective allows."
-              runbook_url: https://github.com/rollcall/rollcall/blob/main/docs/runbooks/RollcallErrorBudgetBurn.md
+              runbook_url: docs/runbooks/RollcallErrorBudgetBurn.md
 
   - name: a burn just within the budget, a check without probes and one without objective stay silent
     interval: 1m
