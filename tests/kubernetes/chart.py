@@ -102,6 +102,19 @@ def rules_and_dashboards():
         only("PrometheusRule", objects)["spec"]["groups"] == groups,
     )
 
+    base = "https://wiki.example.com/runbooks"
+    linked = rendered(prometheusRule={"enabled": True, "runbookBase": f"{base}/"})
+    links = {
+        rule["alert"]: rule["annotations"]["runbook_url"]
+        for group in only("PrometheusRule", linked)["spec"]["groups"]
+        for rule in group["rules"]
+        if "alert" in rule
+    }
+    expect(
+        f"runbookBase is in every link: {links}",
+        links and all(url == f"{base}/{name}.md" for name, url in links.items()),
+    )
+
     maps = [
         each["data"]
         for each in objects

@@ -4,7 +4,4 @@ description: Probes every pod, and gives it RED metrics, alerts and dashboards
 type: application
 version: 0.1.0
 appVersion: 0.1.0
-home: https://github.com/rollcall/rollcall
-sources:
-  - https://github.com/rollcall/rollcall
 keywords: [health-check, monitoring, prometheus]

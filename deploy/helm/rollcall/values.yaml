@@ -53,6 +53,8 @@ podMonitor:
 prometheusRule:
   enabled: false
   labels: {}
+  # The URL at which you publish docs/runbooks; the alerts link there.
+  runbookBase: ""
 
 # One ConfigMap for each dashboard, for the sidecar of Grafana's chart.
 dashboards:

@@ -1,7 +1,11 @@
 {{- if .Values.prometheusRule.enabled -}}
 {{- $groups := list -}}
 {{- range $path, $_ := .Files.Glob "files/alerts/rollcall*.yml" -}}
-  {{- $groups = concat $groups (required (printf "%s has no groups" $path) ($.Files.Get $path | fromYaml).groups) -}}
+  {{- $text := $.Files.Get $path -}}
+  {{- with $.Values.prometheusRule.runbookBase -}}
+    {{- $text = replace `{{ or $externalLabels.runbook_base "docs/runbooks" }}` (trimSuffix "/" .) $text -}}
+  {{- end -}}
+  {{- $groups = concat $groups (required (printf "%s has no groups" $path) ($text | fromYaml).groups) -}}
 {{- end -}}
 {{- if not $groups -}}
   {{- fail "files/alerts has no rules; it must be a symbolic link to the project's alerts/" -}}
