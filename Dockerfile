@@ -47,8 +47,6 @@ FROM scratch
 ARG REVISION=unknown
 LABEL org.opencontainers.image.title="rollcall" \
       org.opencontainers.image.description="Health checks, service registry and RED metrics in one daemon" \
-      org.opencontainers.image.source="https://github.com/rollcall/rollcall" \
-      org.opencontainers.image.documentation="https://github.com/rollcall/rollcall/blob/main/docs/operation.md" \
       org.opencontainers.image.licenses="Apache-2.0" \
       org.opencontainers.image.revision="${REVISION}"
 

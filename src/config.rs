@@ -106,6 +106,7 @@ pub struct File {
     /// to save its state. At most 1h.
     pub grace_period: Period,
     /// How many status changes the API remembers; at most 1,000,000.
+    #[schemars(range(max = 1_000_000))]
     pub event_history: usize,
     /// How many of the latest attempts of each check to keep for `rollcall explain`. At most 32; 0
     /// keeps none.

@@ -50,14 +50,14 @@ const ORDER_BATCH: usize = 1024;
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
-    /// Threads that probe; checks are dealt among them by the hash of their ids. One thread makes
-    /// tens of thousands of probes a second.
+    /// Threads that probe; checks are dealt among them by the hash of their ids.
+    #[schemars(range(max = 256))]
     pub threads: NonZeroUsize,
     /// Checks due within one tick start together. A longer tick costs less CPU, a shorter one
     /// starts probes closer to their time; 1ms to 100ms.
     pub tick: Period,
     /// Most probes under way at once over all targets; a quarter of it is kept for checks that do
-    /// not fail. Default: half of the open-files limit.
+    /// not fail. Default: half of the open-files limit, at most 100,000.
     pub max_in_flight: Option<NonZeroU32>,
     /// Most probes under way at once to one host, so that a host that has gone dark, or holds very
     /// many instances, is not flooded. Default: a quarter of `max_in_flight`, at most 512.
@@ -67,7 +67,7 @@ pub struct Config {
     pub max_tripwires: u32,
     /// Number of intervals without a result, plus the timeout, after which a check is stale.
     pub stale_after: NonZeroU32,
-    /// Whether HTTP and TCP probes use their sockets again, which takes 17 to 30 % less CPU time.
+    /// Whether HTTP and TCP probes use their sockets again, which takes less CPU time.
     /// `auto`: for any target with the capability `CAP_NET_ADMIN`; without it, up to 4,096 targets
     /// with an interval of at most 15s have a socket each. `always`: for any target even without
     /// it. Then, whoever receives a probe can predict the TCP sequence numbers of others, so only

@@ -68,6 +68,7 @@ pub struct Config {
     pub timeout: Period,
     /// The score of its own ill health at which the daemon starts to ignore failures of targets.
     /// From 1 to 8; a lower value makes it distrust itself sooner.
+    #[schemars(range(min = 1, max = 8))]
     pub abstain_at: u8,
 }
 

@@ -118,18 +118,19 @@ impl Report {
                     .map(Option::unwrap_or_default),
             );
         }
-        let table = markdown(&table)?;
-        writeln!(std::io::stdout().lock(), "{table}")?;
+        writeln!(std::io::stdout().lock(), "{}", markdown(&table)?)?;
         let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("bench");
         fs::create_dir_all(&folder)?;
         let json = json!({ "host": host()?, "rows": rows });
         fs::write(folder.join(format!("{title}.json")), format!("{json:#}\n"))?;
-        if has_flag("--docs") { document(title, &table) } else { Ok(()) }
+        // The manual has the figures without the goals.
+        let figures: Vec<_> = table.into_iter().map(|[a, b, c, ..]| [a, b, c]).collect();
+        if has_flag("--docs") { document(title, &markdown(&figures)?) } else { Ok(()) }
     }
 }
 
 /// A table with aligned columns, whose first row is its head.
-fn markdown(table: &[[String; 5]]) -> Result<String, Failure> {
+fn markdown<const N: usize>(table: &[[String; N]]) -> Result<String, Failure> {
     let width = |at: usize| table.iter().map(|row| row[at].chars().count()).fold(3, usize::max);
     let rule = std::array::from_fn(|at| "-".repeat(width(at)));
     let mut text = String::new();

@@ -42,8 +42,8 @@ be in snake case or camel case. Unknown keys are ignored, and empty strings coun
   name is only displayed, with a warning.
 - Each run starts one interval after the end of the last, as in Consul, and thresholds count these
   runs. The first result of all takes effect immediately, whatever the thresholds. Two keys that
-  Consul ignores, `confirm_probes` and `tripwire`, work as for the checks above, but are off by
-  default.
+  Consul does not know, `confirm_probes` and `tripwire`, work as for the checks above, but are off
+  by default.
 
 | check | behaviour |
 |---|---|

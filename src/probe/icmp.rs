@@ -72,14 +72,17 @@ const MAX_PAYLOAD: u16 = 65_507;
 pub struct Spec {
     /// How many requests to send, 1 to 16. The probe ends as soon as enough of them are answered.
     /// Default: 1.
+    #[schemars(range(min = 1, max = 16))]
     pub count: u8,
     /// How many requests may remain unanswered; less than `count`. Default: 0.
+    #[schemars(range(max = 15))]
     pub may_lose: u8,
     /// The time between two requests, at most 1m. All requests must fit into the timeout. Default:
     /// 100ms.
     pub interval: Period,
     /// Size of the payload in bytes, 8 to 65507. 1472 bytes fill an Ethernet packet with IPv4, 1452
     /// with IPv6. Default: 32.
+    #[schemars(range(min = 8, max = 65507))]
     pub payload_size: u16,
     /// Maximum number of hops for a request (the packet's TTL or hop limit). Default: the system's,
     /// usually 64.

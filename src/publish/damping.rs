@@ -38,9 +38,11 @@ pub struct Config {
     /// The number of points above which a check counts as flapping. 5000 is exceeded by the sixth
     /// change within a short time, so a deployment that restarts an instance twice does not reach
     /// it.
+    #[schemars(range(min = 2))]
     pub suppress: u32,
     /// The number of points below which a check no longer counts as flapping. Must be less than
     /// `suppress`.
+    #[schemars(range(min = 1))]
     pub reuse: u32,
     /// The maximum time that a check stays published as critical after it has become stable.
     pub hold_at_most: Period,
