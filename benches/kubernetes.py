@@ -42,7 +42,7 @@ class Cost:
     resident_mib: float
     anonymous_mib: float
     millicores: float
-    probes_per_second: float
+    requests_per_second: float
 
 
 def progress(text: str) -> None:
@@ -133,8 +133,6 @@ def start_targets(stack: ExitStack) -> None:
         events {{ worker_connections 1000; }}
         http {{
             {temporary}
-            # Closing a tripwire would cause an extra probe, which blackbox_exporter does not make.
-            client_header_timeout 1d;
             log_format probes '$server_port $status';
             access_log {WORK}/probes.log probes;
             server {{ {listen} return 200 ok; }}
@@ -309,7 +307,7 @@ def measure_cost(
         for name, cost in costs.items():
             lab.expect(
                 f"{name} probed all pods ({cost})",
-                cost.probes_per_second > 0.9 * PODS / PERIOD,
+                cost.requests_per_second > 0.9 * PODS / PERIOD,
             )
         lab.expect("the audit log has the agent's watches", at_start["watch"] > 0)
         return costs, at_start, requests() - at_start
@@ -441,10 +439,10 @@ def main() -> int:
             "MiB",
         ),
         compare(
-            "probe rate",
-            agent.probes_per_second,
+            f"requests at the targets ({PODS / PERIOD:.0f} probes a second, and renewed tripwires)",
+            agent.requests_per_second,
             "blackbox_exporter",
-            blackbox.probes_per_second,
+            blackbox.requests_per_second,
             "/s",
         ),
         compare(
