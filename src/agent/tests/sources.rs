@@ -27,8 +27,12 @@ impl Rig {
 
     /// The ids of the stored instances, which must be the ones that are probed.
     fn instances(&self) -> String {
-        self.agrees();
-        self.registry.list().iter().map(|listed| listed.instance.id.as_str()).collect()
+        let tables = self.store.read();
+        let rows = tables.instances_on("node-1").filter(|row| row.origin.is_local());
+        let stored: String = rows.map(|row| &*row.id).collect();
+        let probed = self.registry.list();
+        assert_eq!(probed.iter().map(|one| one.instance.id.as_str()).collect::<String>(), stored);
+        stored
     }
 
     fn only_check(&self) -> Arc<crate::registry::Check> {
