@@ -14,6 +14,7 @@ mod explain;
 mod exposed;
 mod hostile;
 mod lock;
+mod public_api;
 mod registry;
 #[cfg(target_os = "linux")]
 mod rejected;
