@@ -20,51 +20,51 @@ use tokio::sync::{RwLock, mpsc, watch};
 use tracing::warn;
 
 use crate::{
-    clock,
-    consul::Programs,
-    doubt::Doubt,
-    event,
-    judge::Verdict,
-    metrics,
-    model::{Cause, CheckKey, Registered, Schedule, Status, Transition},
+    judge::{Verdict, self_health::Doubt},
+    model::{Cause, CheckKey, Registered, Schedule, Status, Transition, clock},
+    monitor::{
+        checks::{Registration, Registry, checkpoint::Known},
+        events,
+    },
     probe::egress,
-    registry::{Registration, Registry, snapshot::Known},
-    source::SourceId,
+    runtime::{metrics, tasks::Progress},
+    source::{SourceId, consul::Programs},
     store::{
         CheckRef, Key, Store, Tables, Tx, Unwritten, folded,
         row::{Check, Coordinate, Health, Index, Note, Service, Session, Tombstone},
     },
-    tasks::Progress,
 };
 
-mod brakes;
+mod alias;
 mod census;
 mod configured;
-mod follow;
 mod history;
+mod holds;
 pub mod maintain;
-mod mirror;
+pub mod passive;
+mod pending_output;
 pub mod publish;
-pub mod pushed;
 mod reap;
+mod reconcile;
 mod refused;
 pub mod register;
 mod resume;
 mod rows;
-mod said;
 mod sidecar;
-mod silence;
 mod sources;
 mod stale;
 pub(crate) mod survey;
 pub mod sweep;
 #[cfg(test)]
 mod tests;
-mod vet;
+mod ttl_clock;
+mod validate;
 
-use brakes::Brakes;
-pub use brakes::{Standing, Standstill};
-use silence::Silence;
+use holds::Brakes;
+pub use holds::{Standing, Standstill};
+#[doc(hidden)]
+pub use passive as pushed;
+use ttl_clock::Silence;
 
 /// The only data centre.
 pub const DATACENTER: &str = "dc1";
@@ -94,8 +94,8 @@ pub struct Agent {
     store: Arc<Store>,
     registry: Arc<Registry>,
     metrics: metrics::Daemon,
-    events: event::Log,
-    pushed: mpsc::Sender<pushed::Heard>,
+    events: events::Log,
+    pushed: mpsc::Sender<passive::Heard>,
     /// Whether checks registered through the API may run programs.
     programs: AtomicBool,
     /// After how many intervals without a result a check is stale.
@@ -126,14 +126,14 @@ pub struct Agent {
 
 impl Agent {
     /// Creates an agent for the node with this name, and the receiver of pushed results for
-    /// [`pushed::Engine`].
+    /// [`passive::Engine`].
     pub fn new(
         node: ArcStr,
         store: Arc<Store>,
         registry: Arc<Registry>,
-        (metrics, events): (metrics::Daemon, event::Log),
-    ) -> (Self, mpsc::Receiver<pushed::Heard>) {
-        let (pushed, heard) = mpsc::channel(pushed::DEPTH);
+        (metrics, events): (metrics::Daemon, events::Log),
+    ) -> (Self, mpsc::Receiver<passive::Heard>) {
+        let (pushed, heard) = mpsc::channel(passive::DEPTH);
         (
             Self {
                 node,
@@ -162,7 +162,7 @@ impl Agent {
     /// Returns the agent with a source of self-doubt, which limits what it publishes.
     #[must_use]
     pub fn trusting(self, doubt: Doubt) -> Self {
-        Self { brakes: brakes::trusting(doubt), ..self }
+        Self { brakes: holds::trusting(doubt), ..self }
     }
 
     /// Allows or forbids checks registered through the API to run programs. For existing checks
@@ -279,7 +279,7 @@ impl Agent {
 
     /// Deletes notes about checks that no longer exist.
     fn drop_stray_marks(&self, tx: &mut Tx<'_>) {
-        for kind in [rows::MARK, silence::HEARD, said::SAID] {
+        for kind in [rows::MARK, ttl_clock::HEARD, pending_output::SAID] {
             let marks = tx.notes(kind).map(|mark| mark.name.clone());
             let stray = marks.filter(|name| {
                 let id = name.strip_prefix(kind).unwrap_or_default();

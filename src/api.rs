@@ -16,31 +16,36 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    agent::Agent, clock::Timestamp, doubt::Doubt, event, leases::Renewer, metrics,
-    registry::Registry, store::Store, telemetry::Streams,
+    agent::Agent,
+    judge::self_health::Doubt,
+    model::clock::Timestamp,
+    monitor::{checks::Registry, events},
+    runtime::{log::Streams, metrics},
+    store::{Store, expiry::Renewer},
 };
 
-mod aside;
-mod asking;
 mod clients;
 mod consul;
+pub mod dns;
+mod drain;
 pub mod exposition;
 mod grpc;
-mod guard;
 mod gzip;
 mod idempotency;
 mod listen;
+mod middleware;
 pub mod native;
+mod offload;
+mod on_demand;
 mod params;
-mod rest;
 mod router;
 pub mod serve;
 mod socket;
 #[cfg(test)]
 mod tests;
 
-pub use asking::{Asked, Asking};
 pub use listen::{Binding, Listen};
+pub use on_demand::{Asked, Asking};
 
 /// Limits on connections and requests.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
@@ -118,7 +123,7 @@ pub struct View {
     /// The known instances and their observed statuses.
     pub registry: Arc<Registry>,
     /// Recent transitions.
-    pub events: event::Log,
+    pub events: events::Log,
     /// Live streams of the daemon's own log.
     pub log: Streams,
     /// Metrics about the daemon itself.

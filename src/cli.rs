@@ -27,7 +27,7 @@ mod testing;
 mod validate;
 mod watch;
 
-use crate::config::diagnostic::{Paint, Report};
+use crate::daemon::config::diagnostic::{Paint, Report};
 
 /// Health checks, service registry and RED metrics in one daemon.
 #[derive(Debug, Parser)]

@@ -21,12 +21,13 @@ use tracing::{error, info, warn};
 
 use crate::{
     api::{self, Binding, Readiness},
-    config::Config,
-    registry::snapshot::{self, Snapshot},
+    daemon::config::Config,
+    monitor::checks::checkpoint::{self, Snapshot},
+    runtime::tasks::{Ended, How, Tasks},
     store::{self, Keeper, Store, Unwritten},
-    tasks::{Ended, How, Tasks},
 };
 
+pub mod config;
 mod core;
 mod dns;
 #[cfg(feature = "kubernetes")]
@@ -68,7 +69,7 @@ pub enum BindError {
     InUse(PathBuf),
     /// The saved state cannot be read.
     #[error("cannot read the saved state")]
-    State(#[source] snapshot::Error),
+    State(#[source] checkpoint::Error),
     /// The store cannot be opened.
     #[error("cannot open the registry")]
     Store(#[source] store::OpenError),
@@ -109,10 +110,10 @@ pub enum Fault {
     Store(#[source] Unwritten),
     /// The state of the checks, as saved before the restart, cannot be read.
     #[error("cannot read the saved state")]
-    Saved(#[source] snapshot::Error),
+    Saved(#[source] checkpoint::Error),
     /// The state could not be saved during shutdown.
     #[error("cannot save the state")]
-    State(#[source] snapshot::Error),
+    State(#[source] checkpoint::Error),
 }
 
 /// How a daemon stopped after being told to.
@@ -251,7 +252,7 @@ async fn wind_up(
     tasks: &mut Tasks,
     grace: Duration,
     saver: &Saver,
-) -> Result<(), snapshot::Error> {
+) -> Result<(), checkpoint::Error> {
     stops.drain(tasks, grace).await;
     let result = saver.finish().await;
     stops.close(tasks).await;

@@ -26,6 +26,8 @@ use std::{fmt, num::NonZeroU32};
 use crate::model::{Outcome, Status, closed_set};
 
 mod ahead;
+pub mod policy;
+pub mod self_health;
 #[cfg(test)]
 mod tests;
 

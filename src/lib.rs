@@ -38,45 +38,32 @@
     )
 )]
 
-pub mod build;
-pub mod clock;
-pub mod compact;
-pub mod duration;
 pub mod model;
-pub mod share;
-pub mod spelling;
-pub mod tasks;
 
-pub mod doubt;
-pub mod event;
 pub mod judge;
 pub mod probe;
-pub mod telemetry;
 
-pub mod metrics;
-pub mod publish;
+pub mod runtime;
+
+pub mod monitor;
 pub mod store;
 
-pub mod leases;
-pub mod registry;
-
-pub mod consul;
-pub mod monitor;
+pub mod scheduler;
 pub mod source;
 
 pub mod agent;
 #[cfg(feature = "kubernetes")]
 mod sink;
-pub mod vantage;
 
 pub mod api;
-pub mod dns;
-pub mod scheduler;
 
-pub mod config;
 pub mod daemon;
 
 pub mod cli;
+
+mod compat;
+#[doc(hidden)]
+pub use compat::*;
 
 #[cfg(test)]
 mod testing;

@@ -6,14 +6,19 @@
 //! API and logs.
 
 mod certificate;
+pub mod clock;
+pub mod compact;
+pub mod duration;
 pub mod hash;
+pub mod share;
+pub mod spelling;
 
 use std::{fmt, net::SocketAddr, str::FromStr, sync::Arc, time::Duration};
 
 use arcstr::ArcStr;
 
 pub use self::certificate::Certificate;
-use crate::clock::Timestamp;
+use crate::model::clock::Timestamp;
 
 /// Maximum length of an id or name in bytes. Consul has no limit, and programs such as Nomad that
 /// build ids from other names reach 200 bytes and more. But ids become metric labels, so there must

@@ -11,13 +11,22 @@ use arcstr::ArcStr;
 use tracing::{debug, info};
 
 use crate::{
-    clock::{self, Timestamp},
-    event::Log,
     judge::{Change, Machine, Maintenance},
-    metrics::{Daemon, Kept},
-    model::{Cause, Observation, Outcome, Status, Transition},
-    registry::{Check, Registry, recent::Recording},
+    model::{
+        Cause, Observation, Outcome, Status, Transition,
+        clock::{self, Timestamp},
+    },
+    monitor::{
+        checks::{Check, Registry, checkpoint::log::Recording},
+        events::Log,
+        state::Kept,
+    },
+    runtime::metrics::Daemon,
 };
+
+pub mod checks;
+pub mod events;
+pub mod state;
 
 /// Processes observations and maintenance, and reports changes of status.
 #[derive(Debug, Clone)]

@@ -11,6 +11,7 @@
 
 pub mod certificate;
 pub mod dial;
+mod dialect;
 pub mod dns;
 mod each;
 pub mod egress;
@@ -18,7 +19,6 @@ mod endpoint;
 pub mod etcd;
 pub mod exec;
 mod fault;
-mod form;
 pub mod grpc;
 pub mod h2ping;
 mod hold;
@@ -26,17 +26,16 @@ pub mod http;
 mod http2;
 pub mod icmp;
 pub(crate) mod kubernetes;
-mod line;
 mod malformed;
-mod memory;
 mod network;
+mod passive;
 mod pattern;
-mod plain;
+mod poller;
 mod prepare;
 mod protocol;
-mod pushed;
 mod resolve;
 mod short;
+mod target_cache;
 pub mod tcp;
 pub mod tls;
 mod trace;
@@ -51,22 +50,22 @@ mod tests;
 
 use std::{future::Future, io, sync::Arc, time::Duration};
 
-use self::{egress::Origin, fault::Fault, memory::Memory, trace::Trace};
 pub use self::{
+    dialect::Form,
     endpoint::{Endpoint, Host, HostError},
-    form::Form,
     hold::Held,
     malformed::Malformed,
     network::Network,
+    passive::{Alias, Pushed},
     pattern::{Pattern, PatternError},
-    plain::{Detour, Plain, ReuseSockets, Ticket},
+    poller::{Detour, Plain, ReuseSockets, Ticket},
     prepare::PrepareError,
     protocol::Protocol,
-    pushed::{Alias, Pushed},
     resolve::Close,
     short::parse_url,
     url::{HttpUrl, UrlError},
 };
+use self::{egress::Origin, fault::Fault, target_cache::Memory, trace::Trace};
 pub(crate) use self::{hold::Holding, resolve::ephemeral_ports};
 use crate::model::Observation;
 

@@ -14,20 +14,23 @@ use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
 use crate::{
-    clock::Anchor,
-    doubt::Doubt,
-    duration::Period,
-    metrics::Daemon,
-    model::{CheckKey, Schedule},
-    monitor::Monitor,
+    judge::self_health::Doubt,
+    model::{CheckKey, Schedule, clock::Anchor, duration::Period},
+    monitor::{
+        Monitor,
+        checks::{Intake, Order},
+    },
     probe::{Prober, ReuseSockets},
-    registry::{Intake, Order},
-    tasks::{self, Tasks},
+    runtime::{
+        metrics::Daemon,
+        tasks::{self, Tasks},
+    },
 };
 
+pub mod canary;
+mod pacing;
 mod plan;
 mod pulse;
-mod rhythm;
 mod row;
 mod rows;
 mod shard;

@@ -7,9 +7,10 @@ use std::collections::BTreeMap;
 
 use crate::{
     model::{CheckId, InstanceId},
-    registry::{Registration, grace::Grace},
+    monitor::checks::{Registration, grace::Grace},
 };
 
+pub mod consul;
 pub mod kubernetes;
 pub(crate) mod sharding;
 
@@ -20,7 +21,7 @@ pub(crate) struct SourceId(pub(crate) &'static str);
 /// An instance that a source has found.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Discovered {
-    /// Its metadata must name the source ([`crate::registry::discovered::SOURCE`]).
+    /// Its metadata must name the source ([`crate::monitor::checks::discovered::SOURCE`]).
     pub(crate) registration: Registration,
     pub(crate) graces: Vec<(CheckId, Grace)>,
     /// Changes whenever the source learns something that a probe should confirm at once.

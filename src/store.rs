@@ -25,6 +25,7 @@ use tokio::sync::{broadcast, oneshot, watch};
 
 mod counts;
 mod delay;
+pub mod expiry;
 mod history;
 mod journal;
 pub mod kv;
@@ -54,7 +55,7 @@ pub use self::{
     topic::{Listener, Topic},
     tx::Tx,
 };
-use crate::clock::Anchor;
+use crate::model::clock::Anchor;
 
 /// The lowest index of a new store, as in Consul.
 const FIRST_INDEX: Index = 10;

@@ -9,8 +9,10 @@ use tokio::time::Instant;
 
 use super::rows;
 use crate::{
-    judge::Verdict,
-    publish::{Crowd, Place},
+    judge::{
+        Verdict,
+        policy::{Crowd, Place},
+    },
     store::{Checked, Tables},
 };
 
@@ -138,6 +140,6 @@ fn is_watched(instance: &Checked) -> bool {
 }
 
 /// The zone named in an instance's metadata.
-pub(super) fn zone(meta: &crate::compact::Pairs) -> Option<&ArcStr> {
+pub(super) fn zone(meta: &crate::model::compact::Pairs) -> Option<&ArcStr> {
     ZONE.iter().find_map(|key| meta.get(key))
 }

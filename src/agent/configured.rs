@@ -13,11 +13,11 @@ use arcstr::ArcStr;
 use futures_util::{StreamExt as _, stream::FuturesOrdered};
 use tracing::error;
 
-use super::{Agent, follow::again, register::free, rows, sources::Scope};
+use super::{Agent, reconcile::again, register::free, rows, sources::Scope};
 use crate::{
-    compact::Pairs,
+    model::compact::Pairs,
+    monitor::checks::{self, Difference, Registration},
     probe::Pushed,
-    registry::{self, Difference, Registration},
     store::{
         CheckRef, Key, Tables, Tx, Unwritten,
         row::{CheckShape, Origin, Service},
@@ -288,7 +288,7 @@ impl Agent {
     }
 
     /// Queues a check for publication if its row and its mark do not show its current state.
-    pub(super) fn say_if_unsaid(&self, tables: &Tables, check: &registry::Check) {
+    pub(super) fn say_if_unsaid(&self, tables: &Tables, check: &checks::Check) {
         let (id, facts) = (check.public_id(), check.slot.read_numbers());
         let row = tables.check_ref(&self.node, &id);
         let row = row.filter(|row| {

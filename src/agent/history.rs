@@ -11,12 +11,11 @@ use tracing::warn;
 
 use super::Agent;
 use crate::{
-    clock::Timestamp,
-    event::{self, Event},
     model::{
         Answer, Cause, CheckKey, Observation, Outcome, Phase, Phases, Publication, Reason,
-        Registered, Serving, Status, Transition,
+        Registered, Serving, Status, Transition, clock::Timestamp,
     },
+    monitor::events::{self, Event},
     store::{Key, Unwritten, row::Note},
 };
 
@@ -31,7 +30,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 impl Agent {
     /// Restores the event log from the stored transitions, and with it which checks are flapping.
-    pub fn recall(&self, events: &event::Log) {
+    pub fn recall(&self, events: &events::Log) {
         let kept: Vec<Event> = {
             let tables = self.store.read();
             let kept = tables.notes(NAME).map(|note| serde_json::from_str::<Kept>(&note.text));

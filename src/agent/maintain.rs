@@ -7,9 +7,8 @@ use arcstr::ArcStr;
 
 use super::{Agent, NODE_MAINTENANCE, SERVICE_MAINTENANCE, refused::Refused, rows};
 use crate::{
-    clock::Timestamp,
-    model::InstanceId,
-    registry::UnknownInstance,
+    model::{InstanceId, clock::Timestamp},
+    monitor::checks::UnknownInstance,
     store::{
         CheckRef, Key, Tables, Tx, Unwritten,
         row::{Check, CheckShape, Health, Origin},

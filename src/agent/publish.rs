@@ -1,11 +1,11 @@
 //! Publishes the observed state, so that consumers see it.
 //!
-//! Prober threads record which checks have changed ([`crate::registry::News`]). Their rows are
+//! Prober threads record which checks have changed ([`crate::monitor::checks::News`]). Their rows are
 //! updated here, many in one transaction. A change of status is published immediately. Output alone
 //! is published every [`SAY_EVERY`], so that a check with different output each time does not wake
 //! all readers each time.
 //!
-//! All changes pass the guard and the damping ([`crate::publish`]), which may hold back a status.
+//! All changes pass the guard and the damping ([`crate::judge::policy`]), which may hold back a status.
 //! These decisions are reviewed every [`RECONSIDER`].
 
 use std::{sync::Arc, time::Duration};
@@ -15,14 +15,11 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use super::{Agent, brakes::Told, key, rows, said};
+use super::{Agent, holds::Told, key, pending_output, rows};
 use crate::{
-    clock,
-    judge::Verdict,
-    metrics::Facts,
-    model::{CheckKey, Status},
-    publish::Brake,
-    registry,
+    judge::{Verdict, policy::Brake},
+    model::{CheckKey, Status, clock},
+    monitor::{checks, state::Facts},
     store::{
         Key, Tx, Unwritten,
         row::{Check, Health, Note},
@@ -171,7 +168,7 @@ impl Agent {
     /// What consumers should read as a check's output; `None` if that stays as it is. While results
     /// point to another status, it is that of the last one in favour of the current status, as in
     /// Consul.
-    pub(super) fn said(&self, check: &registry::Check, facts: &Facts) -> Option<String> {
+    pub(super) fn said(&self, check: &checks::Check, facts: &Facts) -> Option<String> {
         check.said(facts).or_else(|| self.registry.news().kept(&check.key()))
     }
 
@@ -180,7 +177,7 @@ impl Agent {
     fn update(
         &self,
         tx: &mut Tx<'_>,
-        check: &registry::Check,
+        check: &checks::Check,
         told: &mut Vec<Told>,
         when: Output,
     ) -> Option<Health> {
@@ -210,11 +207,11 @@ impl Agent {
         if may_wait && rows::differ_in_text(&held.output, &output) {
             news.said(&check.key());
             if check.said(&facts).is_none() {
-                said::keep(tx, &held.id, rows::without_note(&output));
+                pending_output::keep(tx, &held.id, rows::without_note(&output));
             }
             output = held.output.clone();
         } else if is_said {
-            said::forget(tx, &held.id);
+            pending_output::forget(tx, &held.id);
         }
         let since = match status == held.status {
             true => held.since,

@@ -28,9 +28,11 @@ use super::{
     sidecar,
 };
 use crate::{
-    clock::{self, Ages, Timestamp},
     judge::Verdict,
-    model::{Registered, Status},
+    model::{
+        Registered, Status,
+        clock::{self, Ages, Timestamp},
+    },
     store::{
         CheckRef, Checked, Key, Tables, Tx, Unwritten, folded,
         row::{Check, Health, Tombstone},

@@ -15,18 +15,17 @@ use arcstr::ArcStr;
 
 pub use super::refused::Refused;
 use super::{
-    Agent,
-    follow::{assigned, run_for},
-    key,
-    pushed::{Heard, bounded},
-    rows,
-    rows::Given,
-    said, sidecar, vet,
+    Agent, key,
+    passive::{Heard, bounded},
+    pending_output,
+    reconcile::{assigned, run_for},
+    rows::{self, Given},
+    sidecar, validate,
 };
 use crate::{
-    consul::{self, CheckDefinition, Naming, ServiceDefinition},
     model::{CheckId, CheckKey, InstanceId},
     probe::Pushed,
+    source::consul::{self, CheckDefinition, Naming, ServiceDefinition},
     store::{
         Key, Tables, Tx,
         row::{Health, Service},
@@ -109,10 +108,10 @@ impl Agent {
         definition: &'a ServiceDefinition,
         terms: Terms,
     ) -> Result<Vetted<'a>, Refused> {
-        vet::service(definition)?;
+        validate::service(definition)?;
         let row = rows::registered(&self.node, definition, terms.token)
             .ok_or_else(|| Refused::Invalid("Missing service name".to_owned()))?;
-        let checks = vet::checks(definition, &row, self.programs())?;
+        let checks = validate::checks(definition, &row, self.programs())?;
         Ok(Vetted { row, checks })
     }
 
@@ -166,7 +165,7 @@ impl Agent {
         let name = definition.name.clone();
         let name = name.ok_or_else(|| Refused::Invalid("Missing check name".to_owned()))?;
         let id = definition.id.as_ref().map_or(name.as_str(), CheckId::as_str).to_owned();
-        vet::check(definition, &id, self.programs())?;
+        validate::check(definition, &id, self.programs())?;
         let naming = Naming { id, name };
         let service = definition.service_id.as_ref().map_or("", InstanceId::as_str);
         let loser = self
@@ -276,7 +275,7 @@ impl Agent {
     ) -> Result<Option<ArcStr>, Refused> {
         let held = tx.check(&self.node, &given.naming.id);
         let assigned = assigned(given.definition, given.naming, self.programs())?;
-        vet::destination(&assigned, self.egress.get())?;
+        validate::destination(&assigned, self.egress.get())?;
         let run = match held.as_ref().filter(|held| *held.service == *service) {
             Some(held) if !held.run.is_empty() => held.run.clone(),
             _ => free(assigned.definition.id.as_str(), taken),
@@ -335,7 +334,7 @@ impl Agent {
 
     pub(super) fn drop_check(&self, tx: &mut Tx<'_>, id: &str) {
         self.forget_silence(tx, id);
-        said::forget(tx, id);
+        pending_output::forget(tx, id);
         tx.delete(Key::Note(rows::mark_name(id).into()));
         tx.delete(Key::Check(self.node.clone(), id.into()));
     }

@@ -10,9 +10,9 @@ use std::{
 
 use tokio::{sync::mpsc, task::spawn_blocking};
 
-use super::{Agent, follow::run_for};
+use super::{Agent, reconcile::run_for};
 use crate::{
-    registry::{Registration, Source},
+    monitor::checks::{Registration, Source},
     store::row::{Origin, Service},
 };
 

@@ -5,15 +5,16 @@ use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 use arcstr::ArcStr;
 use ecow::{EcoString, eco_format};
 
-use super::{ALIVE, CONSUL, CONSUL_VERSION, SERVER_PORT, pushed::MAX_OUTPUT};
+use super::{ALIVE, CONSUL, CONSUL_VERSION, SERVER_PORT, passive::MAX_OUTPUT};
 use crate::{
-    clock::Timestamp,
-    consul::{CheckDefinition, Naming, ServiceDefinition, Status, Time, mesh, type_word},
-    judge::{Machine, Maintenance, Streak, Verdict},
-    metrics::Facts,
+    judge::{Machine, Maintenance, Streak, Verdict, policy::Brake},
+    model::clock::Timestamp,
+    monitor::{
+        checks::{self, Assigned},
+        state::Facts,
+    },
     probe::{Endpoint, Host, Protocol},
-    publish::Brake,
-    registry::{self, Assigned},
+    source::consul::{CheckDefinition, Naming, ServiceDefinition, Status, Time, mesh, type_word},
     store::{
         CheckRef,
         row::{
@@ -72,7 +73,7 @@ pub(super) fn alive(node: &ArcStr, now: Timestamp) -> Check {
 }
 
 /// An instance from the configuration.
-pub(super) fn service(node: &ArcStr, instance: &registry::Instance) -> Service {
+pub(super) fn service(node: &ArcStr, instance: &checks::Instance) -> Service {
     let shape = ServiceShape {
         node: node.clone(),
         name: instance.service.shared(),
@@ -91,7 +92,7 @@ pub(super) fn service(node: &ArcStr, instance: &registry::Instance) -> Service {
 }
 
 /// The id of a check from the configuration, as shown in the Consul API.
-pub(super) fn public_id(instance: &registry::Instance, assigned: &Assigned) -> ArcStr {
+pub(super) fn public_id(instance: &checks::Instance, assigned: &Assigned) -> ArcStr {
     match &assigned.consul_id {
         Some(id) => id.clone(),
         None => format!("{}:{}", instance.id, assigned.definition.id).into(),
@@ -101,7 +102,7 @@ pub(super) fn public_id(instance: &registry::Instance, assigned: &Assigned) -> A
 /// A check from the configuration, before its first result.
 pub(super) fn check(
     node: &ArcStr,
-    instance: &registry::Instance,
+    instance: &checks::Instance,
     assigned: &Assigned,
     now: Timestamp,
 ) -> Check {
@@ -273,8 +274,8 @@ pub(super) fn instance_id(service: &str) -> &str {
 }
 
 /// Converts an instance for the registry; `None` if its id or names are not valid there.
-pub(super) fn instance(row: &Service, node: &Node) -> Option<registry::Instance> {
-    Some(registry::Instance {
+pub(super) fn instance(row: &Service, node: &Node) -> Option<checks::Instance> {
+    Some(checks::Instance {
         id: row.id.clone().try_into().ok()?,
         service: row.name.clone().try_into().ok()?,
         endpoint: Endpoint { host: Host::as_written(address(row, node)), port: row.port },
@@ -284,8 +285,8 @@ pub(super) fn instance(row: &Service, node: &Node) -> Option<registry::Instance>
 }
 
 /// The pseudo-instance that represents the node in the registry.
-pub(super) fn node_instance(node: &Node) -> Option<registry::Instance> {
-    Some(registry::Instance {
+pub(super) fn node_instance(node: &Node) -> Option<checks::Instance> {
+    Some(checks::Instance {
         id: NODE_INSTANCE.parse().ok()?,
         service: NODE_INSTANCE.parse().ok()?,
         endpoint: Endpoint { host: node.address.parse().ok()?, port: 0 },
@@ -430,14 +431,14 @@ pub(super) fn with_said(output: &str, said: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::consul::{Programs, decode_json};
+    use crate::source::consul::{Programs, decode_json};
 
     /// The row of a check with this definition.
     fn row(definition: &str) -> Check {
         let definition: CheckDefinition = decode_json(definition.as_bytes()).unwrap();
         let naming =
             Naming { id: "service:web".to_owned(), name: "Service 'web' check".to_owned() };
-        let instance = registry::Instance {
+        let instance = checks::Instance {
             id: "web".parse().unwrap(),
             service: "web".parse().unwrap(),
             endpoint: Endpoint { host: "10.0.0.1".parse().unwrap(), port: 80 },

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use crate::{
-    consul::sidecar_id,
+    source::consul::sidecar_id,
     store::{Tables, row::Service},
 };
 

@@ -8,10 +8,9 @@ use tracing::error;
 
 use super::Agent;
 use crate::{
-    compact::Pairs,
     judge::Verdict,
-    model::{CheckKey, InstanceId, Outcome},
-    registry::{
+    model::{CheckKey, InstanceId, Outcome, compact::Pairs},
+    monitor::checks::{
         Registration,
         discovered::{self, UID},
     },

@@ -13,10 +13,12 @@ use tokio_util::sync::CancellationToken;
 
 use super::Agent;
 use crate::{
-    clock::{self, Ages},
     judge::Verdict,
-    model::Schedule,
-    registry::{Check, snapshot},
+    model::{
+        Schedule,
+        clock::{self, Ages},
+    },
+    monitor::checks::{Check, checkpoint},
 };
 
 /// The pause between two passes over all checks.
@@ -61,7 +63,7 @@ impl Agent {
     /// known.
     fn is_shown_stale(&self, check: &Check, ages: &Ages) -> bool {
         let is_restored = check.slot.read_numbers().probes == 0;
-        self.is_older(check, ages, if is_restored { snapshot::MAX_AGE } else { Duration::ZERO })
+        self.is_older(check, ages, if is_restored { checkpoint::MAX_AGE } else { Duration::ZERO })
     }
 
     /// Whether a check's last result is too old by more than `by`.

@@ -6,15 +6,19 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::{
-    clock::{self, Timestamp},
-    metrics::Facts,
-    model::{Outcome, Reason},
-    probe::{Host, Pushed},
-    publish::{
+    judge::policy::{
         Evidence,
         survey::{MIN_ADDRESSES, Path, Survey},
     },
-    registry::{Check, Registry},
+    model::{
+        Outcome, Reason,
+        clock::{self, Timestamp},
+    },
+    monitor::{
+        checks::{Check, Registry},
+        state::Facts,
+    },
+    probe::{Host, Pushed},
 };
 
 /// A response over the network that is at most this old ends a survey: it would learn nothing more.

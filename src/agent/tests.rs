@@ -6,29 +6,32 @@ use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    pushed::Engine,
+    passive::Engine,
     register::{Refused, Terms},
     *,
 };
 use crate::{
-    clock::{self, Ages, Timestamp},
-    consul,
-    event::Log,
     judge::{Machine, Maintenance},
-    metrics::Daemon,
-    model::{Observation, Outcome, Reason, Transition},
-    monitor::Monitor,
-    registry::{Assigned, Order, Orders, Registration, snapshot::Snapshot},
+    model::{
+        Observation, Outcome, Reason, Transition,
+        clock::{self, Ages, Timestamp},
+    },
+    monitor::{
+        Monitor,
+        checks::{Assigned, Order, Orders, Registration, checkpoint::Snapshot},
+        events::Log,
+    },
+    runtime::{metrics::Daemon, tasks::Tasks},
+    source::consul,
     store::{Keeper, Store, row::Health},
-    tasks::Tasks,
 };
 
 mod aging;
 mod agree;
 mod alias;
-mod braked;
 mod configured;
 mod heartbeat;
+mod holds;
 mod registration;
 mod restart;
 mod resuming;
@@ -94,8 +97,8 @@ impl Rig {
 
     /// Has whatever is critical published at once.
     fn without_guard(self) -> Self {
-        let off = crate::publish::guard::Config { enabled: false, ..Default::default() };
-        self.agent.brake_by(off, crate::publish::damping::Config::default());
+        let off = crate::judge::policy::guard::Config { enabled: false, ..Default::default() };
+        self.agent.brake_by(off, crate::judge::policy::damping::Config::default());
         self
     }
 
@@ -265,7 +268,7 @@ impl Rig {
                 .iter()
                 .filter(|row| row.service() == of)
                 .map(|row| {
-                    let assigned = follow::again(*row, self.agent.programs()).unwrap();
+                    let assigned = reconcile::again(*row, self.agent.programs()).unwrap();
                     format!("{} {} {}", row.run, row.id(), described(&assigned.definition))
                 })
                 .collect();
@@ -284,7 +287,7 @@ impl Rig {
 }
 
 /// A definition without its identity, which is compared beside it.
-fn described(definition: &crate::registry::Definition) -> String {
+fn described(definition: &crate::monitor::checks::Definition) -> String {
     format!("{:?} {:?} {:?}", definition.schedule, definition.thresholds, definition.probe)
 }
 

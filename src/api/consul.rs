@@ -179,7 +179,7 @@ fn encode(params: &Params, value: &impl Serialize) -> Vec<u8> {
 
 /// Decodes a request body by Consul's rules.
 fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, Refusal> {
-    crate::consul::decode_json(body).map_err(|error| Refusal::bad(error.to_string()))
+    crate::source::consul::decode_json(body).map_err(|error| Refusal::bad(error.to_string()))
 }
 
 /// A JSON response without an index.

@@ -19,13 +19,16 @@ mod target;
 
 use self::{class::Row, target::Targets};
 use crate::{
-    metrics::{
-        Config, Daemon, Glance, PerTarget,
+    model::Status,
+    monitor::{
+        checks::{Check, Class, Registry, discovered},
+        state::Glance,
+    },
+    runtime::metrics::{
+        Config, Daemon, PerTarget,
         catalogue::{self, Family},
         text::{Value, Writer, push_label, push_label_of},
     },
-    model::Status,
-    registry::{Check, Class, Registry, discovered},
     store::Store,
 };
 pub(super) use answer::answer;

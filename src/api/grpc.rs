@@ -19,10 +19,10 @@ use tonic_health::pb::{
     health_server::{Health, HealthServer},
 };
 
-use super::{Limits, Readiness, View, guard::Rate, serve::Peer};
+use super::{Limits, Readiness, View, middleware::Rate, serve::Peer};
 use crate::{
     model::Status,
-    registry::{Changes, Listed},
+    monitor::checks::{Changes, Listed},
 };
 
 /// Maximum number of concurrent watches. Each costs a lookup on every change to the registry.

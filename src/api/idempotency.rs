@@ -31,7 +31,7 @@ use tokio::{sync::watch, time::Instant};
 use tower::Service as _;
 
 use super::{consul::register::token, native, params::Params, router::Refusal};
-use crate::tasks;
+use crate::runtime::tasks;
 
 /// How long a response is remembered.
 const LIFE: Duration = Duration::from_secs(300);

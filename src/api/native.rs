@@ -26,13 +26,13 @@ use crate::{
     agent::Standing,
     judge,
     model::{CheckKey, Outcome, Status},
-    registry::{self, Listed},
+    monitor::checks::{self, Listed},
 };
 
-mod doubt;
 mod events;
 mod explain;
 mod probe;
+mod self_health;
 
 pub use events::{Event, Missed};
 pub use explain::{Ahead, Explanation, Holding, Observed, Published, Thresholds};
@@ -150,7 +150,7 @@ pub(super) fn routes() -> Router<Arc<App>> {
     Router::new()
         .route(SERVICES, get(services))
         .route(EVENTS, get(events::list))
-        .route(SELF, get(doubt::show))
+        .route(SELF, get(self_health::show))
         .route(REGISTER, put(consul::register::owned))
         .route(&format!("{EXPLAIN}{{*id}}"), get(explain::explain))
         .route(
@@ -232,7 +232,7 @@ impl Instance {
 }
 
 impl Check {
-    fn of(check: &registry::Check, standings: &Standings) -> Self {
+    fn of(check: &checks::Check, standings: &Standings) -> Self {
         let facts = check.slot.read();
         let standing = standings.get(&check.key());
         Self {

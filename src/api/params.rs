@@ -5,7 +5,7 @@ use std::time::Duration;
 use http::StatusCode;
 
 use super::router::Refusal;
-use crate::duration::Period;
+use crate::model::duration::Period;
 
 /// The decoded query parameters of a request, in order.
 #[derive(Debug, Clone, Default)]

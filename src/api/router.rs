@@ -14,9 +14,9 @@ use tokio_util::sync::CancellationToken;
 use tracing::error;
 
 use super::{
-    Limits, Readiness, View, aside::Aside, consul, exposition, guard, idempotency, native,
+    Limits, Readiness, View, consul, exposition, idempotency, middleware, native, offload::Aside,
 };
-use crate::{build, store::Unwritten};
+use crate::{runtime::build, store::Unwritten};
 
 const TEXT: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
 
@@ -24,7 +24,7 @@ const TEXT: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
 #[derive(Debug)]
 pub(super) struct App {
     pub(super) view: View,
-    pub(super) rate: guard::Rate,
+    pub(super) rate: middleware::Rate,
     pub(super) waiters: consul::read::Waiters,
     pub(super) kept: consul::read::Kept,
     pub(super) aside: Aside,
@@ -38,7 +38,7 @@ impl App {
         Self {
             waiters: consul::read::Waiters::new(limits, &view.metrics),
             view,
-            rate: guard::Rate::new(limits),
+            rate: middleware::Rate::new(limits),
             kept: consul::read::Kept::default(),
             aside: Aside::default(),
             fired: consul::event::Fired::default(),
@@ -113,7 +113,7 @@ pub(super) fn router(view: View, limits: &Limits, stop: CancellationToken) -> Ro
         .merge(native::routes())
         .merge(consul::routes())
         .fallback(unknown);
-    guard::around(routes, &app).with_state(app)
+    middleware::around(routes, &app).with_state(app)
 }
 
 /// What `listen.metrics` serves.
@@ -122,7 +122,7 @@ pub(super) fn monitoring_router(view: View, limits: &Limits, stop: CancellationT
     let text = "this port serves only /metrics, /-/healthy and /-/ready\n";
     let routes =
         monitoring_routes().fallback(async move || Refusal::new(StatusCode::NOT_FOUND, text));
-    guard::around(routes, &app).with_state(app)
+    middleware::around(routes, &app).with_state(app)
 }
 
 /// The routes that change nothing and show nothing but metrics.

@@ -18,19 +18,20 @@ use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 
 use super::*;
-use crate::tasks::Tasks;
 use crate::{
-    agent::pushed::Engine,
-    judge::{Machine, Maintenance, Streak, Thresholds, Verdict},
+    agent::passive::Engine,
+    judge::{Machine, Maintenance, Streak, Thresholds, Verdict, policy},
     model::{Answer, Observation, Outcome, Pace, Phase, Phases, Reason, Schedule, Serving},
-    monitor::Monitor,
-    probe::{self, Probe},
-    publish,
-    registry::{
-        Assigned, Check, Definition, Instance, Order, Orders, Registration, snapshot::Snapshot,
+    monitor::{
+        Monitor,
+        checks::{
+            Assigned, Check, Definition, Instance, Order, Orders, Registration,
+            checkpoint::Snapshot,
+        },
     },
+    probe::{self, Probe},
+    runtime::{log::Streams, tasks::Tasks},
     store::{Unwritten, row::Note},
-    telemetry::Streams,
 };
 
 mod accepted;
@@ -62,7 +63,7 @@ struct Rig {
     orders: mpsc::Receiver<Vec<Order>>,
     readiness: watch::Sender<Readiness>,
     reloads: ReloadRequests,
-    keeper: Option<crate::leases::Keeper>,
+    keeper: Option<crate::store::expiry::Keeper>,
     limits: Limits,
     stop: CancellationToken,
     _tasks: Tasks,
@@ -96,8 +97,8 @@ impl Rig {
         let store = Arc::new(Store::in_memory());
         let put = store.write(|tx| Ok::<_, Unwritten>(tx.put(node_id())));
         put.now_or_never().unwrap().unwrap();
-        let metrics = crate::metrics::Daemon::new();
-        let events = event::Log::new(100);
+        let metrics = crate::runtime::metrics::Daemon::new();
+        let events = crate::monitor::events::Log::new(100);
         let (agent, heard) = Agent::new(
             "node-1".into(),
             Arc::clone(&store),
@@ -105,11 +106,11 @@ impl Rig {
             (metrics.clone(), events.clone()),
         );
         // What is published is what is observed, and nothing is told beside that.
-        let off = publish::guard::Config { enabled: false, ..Default::default() };
-        let never = publish::damping::Config { suppress: u32::MAX, ..Default::default() };
+        let off = policy::guard::Config { enabled: false, ..Default::default() };
+        let never = policy::damping::Config { suppress: u32::MAX, ..Default::default() };
         agent.brake_by(off, never);
         let agent = Arc::new(agent);
-        let (leases, keeper) = crate::leases::leases(Arc::clone(&store), metrics.clone());
+        let (leases, keeper) = crate::store::expiry::leases(Arc::clone(&store), metrics.clone());
         let view = View {
             agent: Arc::clone(&agent),
             store,
@@ -122,7 +123,7 @@ impl Rig {
             metrics,
             doubt: Doubt::default(),
             asking: Asking::new(|_, _| Box::pin(std::future::pending())),
-            metrics_config: crate::metrics::Config::default(),
+            metrics_config: crate::runtime::metrics::Config::default(),
             readiness: ready,
             leave: CancellationToken::new(),
             reload,

@@ -10,8 +10,10 @@ use http::StatusCode;
 
 use crate::{
     api::native::{self, Attempt, Explanation},
-    clock::{self, Timestamp},
-    duration::Period,
+    model::{
+        clock::{self, Timestamp},
+        duration::Period,
+    },
 };
 
 use super::{

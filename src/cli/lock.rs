@@ -27,7 +27,7 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-use crate::{duration::Period, store::session::MAX_DELAY};
+use crate::{model::duration::Period, store::session::MAX_DELAY};
 
 use super::{Exit, client::Client};
 

@@ -6,8 +6,7 @@ use comfy_table::{CellAlignment, ContentArrangement, Table, presets};
 
 use crate::{
     api::native::{self, Check, Instance, Service},
-    clock,
-    duration::Period,
+    model::{clock, duration::Period},
 };
 
 use super::{Exit, client::Client, many};

@@ -6,8 +6,7 @@ use anyhow::{Context as _, bail};
 
 use crate::{
     api::native::{self, Report},
-    clock,
-    duration::Period,
+    model::{clock, duration::Period},
     probe::{self, Network, Probe, Prober as _, Protocol, Spec, Target, egress::Policy, http},
 };
 

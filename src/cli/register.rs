@@ -10,7 +10,7 @@ use http::StatusCode;
 use serde_json::{Map, Value, json};
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::duration::Period;
+use crate::model::duration::Period;
 
 use super::{
     Exit,

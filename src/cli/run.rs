@@ -9,9 +9,11 @@ use tracing::{error, warn};
 
 use crate::{
     api::Binding,
-    config::{self, Config, Loaded, Overrides},
-    daemon::{self, BindError, Daemon, Reloader, Stopped},
-    telemetry,
+    daemon::{
+        self, BindError, Daemon, Reloader, Stopped,
+        config::{self, Config, Loaded, Overrides},
+    },
+    runtime::log,
 };
 
 use super::{Exit, show};
@@ -49,7 +51,7 @@ pub(super) struct Args {
     insecure: bool,
     /// The format of log lines [default: auto].
     #[arg(long, value_enum, value_name = "FORM")]
-    log_format: Option<telemetry::Format>,
+    log_format: Option<log::Format>,
     /// What to log, such as `info` or `info,rollcall::probe=debug` [default: info].
     #[arg(long, value_name = "FILTER", env = "ROLLCALL_LOG")]
     log_filter: Option<String>,
@@ -91,7 +93,7 @@ pub(super) fn run(args: Args) -> anyhow::Result<Exit> {
             return Ok(Exit::Usage);
         }
     };
-    let (log, flush) = telemetry::init(&config.log)?;
+    let (log, flush) = log::init(&config.log)?;
     if io::stderr().is_terminal() {
         show(&warnings)?;
     } else {
@@ -108,7 +110,7 @@ pub(super) fn run(args: Args) -> anyhow::Result<Exit> {
         Ok(Stopped::InOrder) => Exit::Ok,
         Ok(Stopped::AtOnce) => Exit::Interrupted,
         Err(error) => {
-            error!(name: telemetry::FATAL, error = format!("{error:#}"), "Stopped because of an error");
+            error!(name: log::FATAL, error = format!("{error:#}"), "Stopped because of an error");
             Exit::Failure
         }
     };

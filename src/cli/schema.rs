@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 
 use super::Exit;
-use crate::config;
+use crate::daemon::config;
 
 /// Writes the schema (draft 2020-12) as indented JSON.
 pub(super) fn run(out: &mut impl Write) -> anyhow::Result<Exit> {

@@ -8,14 +8,14 @@ use serde::Serialize;
 
 use super::{Exit, many, show};
 use crate::{
-    config::{
+    daemon::config::{
         self, Config, Loaded, Overrides,
         budget::{Budget, Busiest, Means},
+        detection_time::{self, Manner},
         diagnostic::{Place, Problem, Report, Severity},
-        noticed::{self, Manner},
     },
-    duration::Period,
-    registry::Definition,
+    model::duration::Period,
+    monitor::checks::Definition,
 };
 
 /// Maximum number of rows in the table; the totals below it count all checks.
@@ -217,13 +217,18 @@ impl Row<'_> {
     }
 
     fn noticed(&self, manner: Manner, percent: u8) -> Duration {
-        noticed::noticed(&self.definition.schedule, &self.definition.thresholds, manner, percent)
+        detection_time::noticed(
+            &self.definition.schedule,
+            &self.definition.thresholds,
+            manner,
+            percent,
+        )
     }
 
     /// The expected number for all instances together.
     fn false_alarms(&self) -> f64 {
         let Definition { schedule, thresholds, .. } = &**self.definition;
-        f64::from(self.instances) * noticed::false_alarms(schedule, thresholds, BY_CHANCE)
+        f64::from(self.instances) * detection_time::false_alarms(schedule, thresholds, BY_CHANCE)
     }
 }
 

@@ -9,23 +9,28 @@ use super::{Fault, ORDER_DEPTH, state, stops::Stops};
 use crate::{
     agent::{
         Agent,
-        pushed::{Engine, Heard},
+        passive::{Engine, Heard},
     },
     api::{Asking, Readiness, ReloadHandle, View},
-    clock,
-    config::Config,
-    doubt::Doubt,
-    event,
-    leases::{self, Renewer},
-    metrics,
-    monitor::Monitor,
+    daemon::config::Config,
+    judge::self_health::Doubt,
+    model::clock,
+    monitor::{
+        Monitor,
+        checks::{Order, Orders, Registry},
+        events,
+    },
     probe::{Network, Prober as _, egress::Policy},
-    registry::{Order, Orders, Registry},
-    scheduler::{Pulse, Scheduler},
-    store::{Keeper, Store},
-    tasks::{Tasks, step_ahead},
-    telemetry::Streams,
-    vantage::Vantage,
+    runtime::{
+        log::Streams,
+        metrics,
+        tasks::{Tasks, step_ahead},
+    },
+    scheduler::{Pulse, Scheduler, canary::Vantage},
+    store::{
+        Keeper, Store,
+        expiry::{self, Renewer},
+    },
 };
 
 /// The receiving ends of the registry's channels.
@@ -34,7 +39,7 @@ pub(super) struct Ordered {
     pub(super) probed: mpsc::Receiver<Vec<Order>>,
     pub(super) pushed: mpsc::Receiver<Vec<Order>>,
     pub(super) heard: mpsc::Receiver<Heard>,
-    pub(super) sessions: leases::Keeper,
+    pub(super) sessions: expiry::Keeper,
 }
 
 /// The shared state.
@@ -44,13 +49,13 @@ pub(super) struct Core {
     pub(super) agent: Arc<Agent>,
     pub(super) leases: Renewer,
     pub(super) registry: Arc<Registry>,
-    pub(super) events: event::Log,
+    pub(super) events: events::Log,
     pub(super) metrics: metrics::Daemon,
     pub(super) doubt: Doubt,
     pub(super) readiness: watch::Sender<Readiness>,
     /// Cancelled by the API to stop the daemon.
     pub(super) leave: CancellationToken,
-    attempts: metrics::Kept,
+    attempts: crate::monitor::state::Kept,
     network: Network,
 }
 
@@ -62,7 +67,7 @@ impl Core {
         let registry = Arc::new(Registry::new(remembered, Orders { probed, pushed }));
         let node = config.node_name.as_str().into();
         let metrics = metrics::Daemon::new();
-        let events = event::Log::new(config.event_history);
+        let events = events::Log::new(config.event_history);
         let doubt = Doubt::new(config.self_health.abstain_at);
         let (agent, heard) = Agent::new(
             node,
@@ -73,7 +78,7 @@ impl Core {
         let agent = agent.trusting(doubt.clone());
         agent.brake_by(config.guard.clone(), config.damping.clone());
         agent.hears_locally(config.listen.http.ip().is_loopback());
-        let (leases, sessions) = leases::leases(Arc::clone(&store), metrics.clone());
+        let (leases, sessions) = expiry::leases(Arc::clone(&store), metrics.clone());
         let network = Network::new(Policy::new(&config.egress))
             .with_api_egress(config.api_egress())
             .with_kubernetes_egress(&config.egress)

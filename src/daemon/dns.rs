@@ -8,16 +8,17 @@ use tokio_util::sync::CancellationToken;
 use super::{BindError, listen};
 use crate::{
     agent::DATACENTER,
-    api::Binding,
-    config::Config,
-    dns::{
-        Zone,
-        registry::Registered,
-        serve::{self, Responder},
+    api::{
+        Binding,
+        dns::{
+            Zone,
+            registry::Registered,
+            serve::{self, Responder},
+        },
     },
-    metrics,
+    daemon::config::Config,
+    runtime::{metrics, tasks::Tasks},
     store::Store,
-    tasks::Tasks,
 };
 
 /// How often to try to find a port that is free for both UDP and TCP.

@@ -8,11 +8,10 @@ use tracing::warn;
 
 use super::{Fault, core::Core, sources::Sources};
 use crate::{
-    config::Config,
-    metrics::kubernetes::Kubernetes as Metrics,
+    daemon::config::Config,
+    runtime::{metrics::kubernetes::Kubernetes as Metrics, tasks::Tasks},
     sink::readiness_gate::ReadinessGate,
     source::kubernetes::discovery::{self, Discovery},
-    tasks::Tasks,
 };
 
 /// Starts discovery once the configuration has been applied, and the readiness gate if it is on.

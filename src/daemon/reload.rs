@@ -21,12 +21,11 @@ use tracing::{error, info, warn};
 use crate::{
     agent::Agent,
     api::ReloadRequests,
-    clock,
-    config::{self, Config, Loaded, Overrides, Rejected, files::Files},
-    metrics,
-    registry::{Difference, Registration, Registry},
+    daemon::config::{self, Config, Loaded, Overrides, Rejected, files::Files},
+    model::clock,
+    monitor::checks::{Difference, Registration, Registry},
+    runtime::{log, metrics},
     source::sharding::{self, Sharding},
-    telemetry,
 };
 
 /// Identifies the configuration as a source of instances.
@@ -43,7 +42,7 @@ const WATCH_EVERY: Duration = Duration::from_secs(5);
 pub struct Reloader {
     path: Option<PathBuf>,
     overrides: Overrides,
-    log: Option<telemetry::Handle>,
+    log: Option<log::Handle>,
     /// The active configuration, without its registrations.
     current: Option<Config>,
     /// The files as they were when they were last read, if they are watched.
@@ -70,11 +69,7 @@ impl Shared {
 impl Reloader {
     /// Creates a reloader for a file with command line overrides, and the log to reconfigure with
     /// it.
-    pub fn new(
-        path: Option<PathBuf>,
-        overrides: Overrides,
-        log: Option<telemetry::Handle>,
-    ) -> Self {
+    pub fn new(path: Option<PathBuf>, overrides: Overrides, log: Option<log::Handle>) -> Self {
         Self { path, overrides, log, current: None, files: None, shared: None }
     }
 
@@ -121,8 +116,8 @@ impl Reloader {
     }
 
     /// Lets clients subscribe to the log.
-    pub(super) fn streams(&self) -> telemetry::Streams {
-        self.log.as_ref().map(telemetry::Handle::streams).unwrap_or_default()
+    pub(super) fn streams(&self) -> log::Streams {
+        self.log.as_ref().map(log::Handle::streams).unwrap_or_default()
     }
 
     /// Applies the configuration that the daemon was started with.

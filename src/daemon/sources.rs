@@ -4,7 +4,9 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::{Fault, core::Core};
-use crate::{api::Readiness, config::Config, source::sharding::Sharding, tasks::Tasks};
+use crate::{
+    api::Readiness, daemon::config::Config, runtime::tasks::Tasks, source::sharding::Sharding,
+};
 
 /// The running sources; none by default.
 #[derive(Debug, Default)]

@@ -17,12 +17,11 @@ use tracing::{error, warn};
 
 use super::Fault;
 use crate::{
-    metrics,
-    registry::{
+    monitor::checks::{
         Registry,
-        recent::Log,
-        snapshot::{self, Snapshot},
+        checkpoint::{self, Snapshot, log::Log},
     },
+    runtime::metrics,
     store::Store,
 };
 
@@ -70,7 +69,7 @@ pub(super) async fn load(directory: &Path) -> Result<Snapshot, Fault> {
     let directory = directory.to_owned();
     let loading = tokio::task::spawn_blocking(move || Snapshot::load(&directory));
     match loading.await.unwrap_or_else(|panicked| resume_unwind(panicked.into_panic())) {
-        Err(damaged @ snapshot::Error::Damaged { .. }) => {
+        Err(damaged @ checkpoint::Error::Damaged { .. }) => {
             error!(error = &damaged as &dyn Error, "Starting without the saved state");
             Ok(Snapshot::default())
         }
@@ -96,7 +95,7 @@ impl Saver {
         directory: &Path,
         registry: &Arc<Registry>,
         metrics: &metrics::Daemon,
-    ) -> Result<Self, snapshot::Error> {
+    ) -> Result<Self, checkpoint::Error> {
         Ok(Self {
             log: Arc::new(std::sync::Mutex::new(Log::open(directory)?)),
             directory: directory.to_owned(),
@@ -109,12 +108,12 @@ impl Saver {
 
     /// Saves the state a last time, at full speed, and ends [`Saver::run`] and
     /// [`Saver::log_results`].
-    pub(super) async fn finish(&self) -> Result<(), snapshot::Error> {
+    pub(super) async fn finish(&self) -> Result<(), checkpoint::Error> {
         self.last.cancel();
         self.save().await
     }
 
-    async fn save(&self) -> Result<(), snapshot::Error> {
+    async fn save(&self) -> Result<(), checkpoint::Error> {
         let _saving = self.saving.lock().await;
         let (registry, directory) = (Arc::clone(&self.registry), self.directory.clone());
         let (last, log) = (self.last.clone(), Arc::clone(&self.log));
@@ -151,7 +150,7 @@ impl Saver {
                 () = self.last.cancelled() => return,
                 _ = ticks.tick() => {}
             }
-            if !changes.are_there() && saved.elapsed() < snapshot::MAX_AGE {
+            if !changes.are_there() && saved.elapsed() < checkpoint::MAX_AGE {
                 continue;
             }
             changes.look();
@@ -206,9 +205,9 @@ mod tests {
 
     use super::*;
     use crate::{
-        registry::Orders,
+        monitor::checks::Orders,
+        runtime::tasks::Tasks,
         store::{Unwritten, row::Node},
-        tasks::Tasks,
     };
 
     #[test]

@@ -170,7 +170,7 @@ fn thresholds_that_contradict_each_other_are_refused() {
 
 #[test]
 fn the_worst_of_none_is_passing_and_maintenance_is_worse_than_critical() {
-    use Status::{Critical, Maintenance, Passing, Unknown, Warning};
+    use crate::model::Status::{Critical, Maintenance, Passing, Unknown, Warning};
     assert_eq!(worst([]), Passing);
     assert_eq!(worst([Passing, Warning]), Warning);
     assert_eq!(worst([Warning, Unknown, Passing]), Unknown);

@@ -1,7 +1,7 @@
 //! Information from the certificates that a target presents.
 
 use super::Observation;
-use crate::clock::Timestamp;
+use crate::model::clock::Timestamp;
 
 /// Information from a target's certificate chain.
 #[derive(Debug, Clone, PartialEq, Eq)]

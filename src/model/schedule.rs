@@ -2,7 +2,7 @@
 
 use std::{fmt, num::NonZeroU32, time::Duration};
 
-use crate::duration::Period;
+use crate::model::duration::Period;
 
 /// The schedule of a check.
 #[derive(Debug, Clone, Copy, PartialEq)]

@@ -28,10 +28,10 @@ use super::{
     trace::Trace,
     url::{self, UrlError},
 };
-use crate::{
+use crate::model::{
+    Certificate, Reason,
     clock::{self, Timestamp},
     duration::Period,
-    model::{Certificate, Reason},
 };
 
 /// A check of the certificate that the target presents: whether it is trusted, issued for the right

@@ -38,10 +38,7 @@ use super::{
     udp,
     url::{self, UrlError},
 };
-use crate::{
-    duration::Period,
-    model::{Phase, Reason},
-};
+use crate::model::{Phase, Reason, duration::Period};
 
 /// The default client port (IANA).
 const PORT: u16 = 2379;

@@ -36,10 +36,7 @@ use super::{
     fault::{self, Fault, printable},
     trace::Trace,
 };
-use crate::{
-    duration::Period,
-    model::{Phase, Reason},
-};
+use crate::model::{Phase, Reason, duration::Period};
 
 /// Maximum number of programs running at once. Each costs a process, and a host that is short of
 /// resources slows all of them down together.

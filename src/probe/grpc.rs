@@ -47,9 +47,9 @@ pub(super) use self::{
 };
 use super::{
     PrepareError,
+    dialect::Form,
     endpoint::Endpoint,
     fault::Fault,
-    form::Form,
     http::{Authority, HeaderValue},
     resolve::Close,
     tls,

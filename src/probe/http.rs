@@ -65,10 +65,10 @@ pub(super) use self::{
 };
 use super::{
     PrepareError,
+    dialect::Form,
     egress::{self, Asked, Improper},
     endpoint::{Endpoint, Host},
     fault::Fault,
-    form::Form,
     grpc::Places,
     pattern::Pattern,
     resolve::Close,

@@ -39,10 +39,7 @@ use super::{
     udp,
     url::{self, UrlError},
 };
-use crate::{
-    duration::Period,
-    model::{Outcome, Phase, Reason},
-};
+use crate::model::{Outcome, Phase, Reason, duration::Period};
 
 /// Maximum number of requests per probe.
 const MAX_COUNT: u8 = 16;

@@ -11,13 +11,13 @@ use super::{
     fault::Fault,
     grpc,
     hold::Trial,
-    plain::{Heir, MOST_SPARES, ReuseSockets},
+    poller::{Heir, MOST_SPARES, ReuseSockets},
     resolve::Gate,
     trace::Trace,
 };
-use crate::{
+use crate::model::{
+    Observation, Outcome,
     clock::{self, Timestamp},
-    model::{Observation, Outcome},
 };
 
 /// Maximum number of TLS sessions kept for resumption. Each holds a ticket and the target's

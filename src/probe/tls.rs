@@ -11,7 +11,7 @@
 mod defaults;
 mod facts;
 mod identity;
-mod lone;
+mod one_shot;
 mod session;
 mod starttls;
 mod verify;
@@ -47,7 +47,7 @@ use self::{
     verify::{Presented, Verifier, is_ca_as_leaf},
 };
 pub(super) use self::{
-    lone::Lone,
+    one_shot::Lone,
     session::{FULL_EVERY, Session},
 };
 use super::{endpoint::Host, fault::Fault, trace::Trace};

@@ -11,10 +11,7 @@
 //!
 //! All times are in microseconds since the schedule's anchor.
 
-use crate::{
-    clock::Anchor,
-    model::{Schedule, hash::mix},
-};
+use crate::model::{Schedule, clock::Anchor, hash::mix};
 
 /// Microseconds since the anchor, enough for 292,000 years.
 pub(super) type Micros = i64;
@@ -149,7 +146,7 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
-    use crate::{clock::Timestamp, model::Pace};
+    use crate::model::{Pace, clock::Timestamp};
 
     fn hash(n: usize) -> u64 {
         crate::model::hash::check(&format!("web-{n}"), "http")

@@ -14,7 +14,7 @@ use std::{
 use tokio::time::Instant;
 
 use super::plan::{Micros, micros};
-use crate::clock::Anchor;
+use crate::model::clock::Anchor;
 
 /// The longest time between iterations of a loop, even if nothing is due.
 pub(super) const ROUND: Duration = Duration::from_secs(5);
@@ -61,7 +61,7 @@ impl Pulse {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clock::Timestamp;
+    use crate::model::clock::Timestamp;
 
     #[tokio::test(start_paused = true)]
     async fn one_loop_that_hangs_is_enough() {

@@ -3,13 +3,13 @@
 use std::{num::NonZeroU64, sync::Arc};
 
 use super::{
+    pacing::Rhythm,
     plan::{Grid, Micros, Phase, interval},
-    rhythm::Rhythm,
 };
 use crate::{
     judge::Machine,
     model::{Extra, Schedule, Turn},
-    registry::Check,
+    monitor::checks::Check,
 };
 
 /// A scheduled check. Unless its row is free, it is in the timing wheel exactly once.

@@ -6,15 +6,17 @@
 use std::{borrow::Cow, hint::black_box, mem, ops::Range, sync::Arc};
 
 use super::{
+    pacing::Rhythm,
     plan::{Micros, Phase},
-    rhythm::Rhythm,
     row::Row,
 };
 use crate::{
-    compact::{Blocks, Lookup},
     judge::Machine,
-    model::{CheckId, CheckKey, InstanceId},
-    registry::Check,
+    model::{
+        CheckId, CheckKey, InstanceId,
+        compact::{Blocks, Lookup},
+    },
+    monitor::checks::Check,
 };
 
 /// Rows by their number, and by the key of their check.

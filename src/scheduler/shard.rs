@@ -22,20 +22,23 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, error};
 
 use crate::{
-    clock::{Anchor, Timestamp},
-    doubt::Doubt,
-    judge::Machine,
-    metrics::{Daemon, Skip},
-    model::{Extra, Schedule},
-    monitor::Monitor,
+    judge::{Machine, self_health::Doubt},
+    model::{
+        Extra, Schedule,
+        clock::{Anchor, Timestamp},
+    },
+    monitor::{
+        Monitor,
+        checks::{Check, Order, Start},
+    },
     probe::{Endpoint, Host, Prober},
-    registry::{Check, Order, Start},
+    runtime::metrics::{Daemon, Skip},
 };
 
 use super::{
+    pacing::due_after,
     plan::{self, Grid, Micros, micros},
     pulse::{self, Beat},
-    rhythm::due_after,
     row::{FlightId, Row},
     rows::Rows,
     stall::{Departure, Stall},
@@ -43,7 +46,7 @@ use super::{
     wheel::{Step, Wheel},
 };
 
-mod beyond;
+mod extra;
 mod flights;
 
 use flights::{Flight, Flights, Landing};

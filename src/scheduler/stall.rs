@@ -11,9 +11,9 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::{
-    doubt::Doubt,
-    metrics::{Daemon, Void},
+    judge::self_health::Doubt,
     model::{Observation, Outcome},
+    runtime::metrics::{Daemon, Void},
 };
 
 /// The longest sleep of the loop while probes are in flight, which limits the time that can be lost

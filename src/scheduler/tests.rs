@@ -2,9 +2,9 @@
 
 mod delay;
 mod limits;
+mod pacing;
 mod reload;
 mod restart;
-mod rhythm;
 mod tripwire;
 
 use std::{
@@ -21,16 +21,19 @@ use tokio::time::{Instant, advance, sleep};
 
 use super::*;
 use crate::{
-    clock::{Timestamp, played},
-    doubt::Doubt,
-    event::{Event, Log},
-    judge::Thresholds,
-    metrics::Skip,
-    model::{Observation, Outcome, Pace, Reason, Schedule},
-    probe::{Endpoint, Held, Probe, Spec, Target},
-    registry::{
-        Assigned, Definition, Instance, Orders, Registration, Registry, snapshot::Snapshot,
+    judge::{Thresholds, self_health::Doubt},
+    model::{
+        Observation, Outcome, Pace, Reason, Schedule,
+        clock::{Timestamp, played},
     },
+    monitor::{
+        checks::{
+            Assigned, Definition, Instance, Orders, Registration, Registry, checkpoint::Snapshot,
+        },
+        events::{Event, Log},
+    },
+    probe::{Endpoint, Held, Probe, Spec, Target},
+    runtime::metrics::Skip,
 };
 
 mod rows;

@@ -24,10 +24,10 @@ use tokio::{
 
 use super::plan::{Micros, micros};
 use crate::{
-    metrics::Daemon,
     model::{Outcome, Reason, Status, Tripwire},
+    monitor::checks::Check,
     probe::{Held, Holding, Prober},
-    registry::Check,
+    runtime::metrics::Daemon,
 };
 
 /// The longest time for which a connection is held, or not opened again.

@@ -23,9 +23,9 @@ use tracing::{info, warn};
 
 use self::api::{Error, Pods};
 use crate::{
-    metrics::kubernetes::{Kubernetes as Metrics, set_count},
     model::InstanceId,
-    registry::{Registry, discovered::UID},
+    monitor::checks::{Registry, discovered::UID},
+    runtime::metrics::kubernetes::{Kubernetes as Metrics, set_count},
     source::kubernetes::gate::{Checks, Condition, Gated},
     store::{Store, Topic, folded, row::Health},
 };

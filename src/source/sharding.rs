@@ -8,8 +8,8 @@ use arcstr::ArcStr;
 
 use crate::{
     model::{InstanceId, hash},
+    monitor::checks::Registration,
     probe::Host,
-    registry::Registration,
 };
 
 /// Which targets one daemon probes.

@@ -6,11 +6,11 @@ use super::{Discovered, SourceId};
 use crate::{
     judge::{Thresholds, Verdict},
     model::{Pace, Schedule},
-    probe::{Probe, parse_url},
-    registry::{
+    monitor::checks::{
         Assigned, Definition, Instance, Registration,
         discovered::{NAMESPACE, POD, SOURCE, UID},
     },
+    probe::{Probe, parse_url},
 };
 
 /// An instance of `web.shop` with the check `tcp`, for which a single result decides.

@@ -15,7 +15,7 @@ use super::{
     tables::Tables,
     tx::Tx,
 };
-use crate::clock::{Anchor, Timestamp};
+use crate::model::clock::{Anchor, Timestamp};
 
 /// The kind of notes that hold the time until which a key cannot be acquired.
 const DELAY: &str = "delay/";

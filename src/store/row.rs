@@ -10,7 +10,7 @@ use ecow::EcoString;
 use serde::{Deserialize, Serialize};
 
 use super::wire::verbatim;
-use crate::{clock::Timestamp, compact::Pairs};
+use crate::model::{clock::Timestamp, compact::Pairs};
 
 mod form;
 mod kind;

@@ -8,7 +8,7 @@ use super::{
     row::{Behavior, Health, Key, Pair, Session},
     tx::Tx,
 };
-use crate::duration::Period;
+use crate::model::duration::Period;
 
 /// The longest lock delay, as in Consul. Longer ones are reduced to it.
 pub const MAX_DELAY: Duration = Duration::from_secs(60);
@@ -30,7 +30,7 @@ pub enum Untenable {
     Critical(ArcStr),
     /// Its time to live cannot be parsed.
     #[error("Session TTL '{0}' invalid: {1}")]
-    Ttl(ArcStr, crate::duration::ParseError),
+    Ttl(ArcStr, crate::model::duration::ParseError),
     /// Its time to live, given here in nanoseconds, is too short or too long.
     #[error("Invalid Session TTL '{0}', must be between [10s=24h0m0s]")]
     TtlOutside(u128),

@@ -23,7 +23,7 @@ use super::{
     row::{Check, Coordinate, Index, Key, Node, Note, Pair, Row, Service, Session, Tombstone},
     topic::Topic,
 };
-use crate::compact::Sorted;
+use crate::model::compact::Sorted;
 pub(super) use mark::{Mark, Trace};
 pub use node::Checked;
 use node::{Instances, NodeEntry};

@@ -11,7 +11,7 @@ use super::{
     tables::{Change, CheckRef, Tables, Trace},
     topic::Topic,
 };
-use crate::clock::{Anchor, Timestamp};
+use crate::model::clock::{Anchor, Timestamp};
 
 /// A transaction in progress. Reads see what it has written so far.
 #[derive(Debug)]

@@ -100,7 +100,7 @@ async fn aliases_of_each_other_come_to_rest() {
         rig.publish().await;
     }
     let before = said(&rig);
-    assert!(before.0.len() < 2 * pushed::MAX_OUTPUT, "{}", before.0.len());
+    assert!(before.0.len() < 2 * passive::MAX_OUTPUT, "{}", before.0.len());
     rig.publish().await;
     assert_eq!(said(&rig), before);
 }

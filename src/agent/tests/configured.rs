@@ -6,8 +6,8 @@ use super::*;
 use crate::{
     judge::Thresholds,
     model::{Pace, Schedule},
+    monitor::checks::{Definition, Instance},
     probe::{Endpoint, Probe, Spec},
-    registry::{Definition, Instance},
 };
 
 /// An instance of the configuration with checks by TCP.
@@ -53,7 +53,7 @@ pub(super) fn assigned(id: &str, spec: &Spec) -> Assigned {
 /// `instance: its checks` in the registry.
 fn listed(rig: &Rig) -> Vec<String> {
     let listed = rig.registry.list();
-    let line = |listed: &crate::registry::Listed| {
+    let line = |listed: &crate::monitor::checks::Listed| {
         let checks: Vec<_> =
             listed.checks.iter().map(|check| check.definition.id.as_str()).collect();
         format!("{}: {}", listed.instance.id, checks.join(" "))
@@ -118,7 +118,7 @@ async fn a_check_added_to_a_configured_instance_outlives_reload_and_restart() {
     is(&rig, &["db-1: beat up"]);
     wait(5.0).await;
     let difference = rig.agent.configure(config()).await;
-    assert_eq!(difference, crate::registry::Difference::default());
+    assert_eq!(difference, crate::monitor::checks::Difference::default());
     is(&rig, &["db-1: beat up"]);
     wait(5.1).await;
     rig.publish().await;

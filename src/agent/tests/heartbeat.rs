@@ -122,8 +122,8 @@ async fn a_word_is_on_disk_when_it_is_answered_and_an_output_soon_after() {
 async fn a_long_output_is_cut_and_says_so() {
     let rig = Rig::new().await;
     rig.put(web()).await.unwrap();
-    rig.hear(WEB, "passing", &"x".repeat(pushed::MAX_OUTPUT)).await;
-    assert_eq!(rig.row(WEB).output.len(), pushed::MAX_OUTPUT);
+    rig.hear(WEB, "passing", &"x".repeat(passive::MAX_OUTPUT)).await;
+    assert_eq!(rig.row(WEB).output.len(), passive::MAX_OUTPUT);
     rig.hear(WEB, "warning", &"é".repeat(2048).replace("éé", "éxé")).await;
     let row = rig.row(WEB);
     let (kept, said) = row.output.split_once(" ... ").unwrap();
@@ -357,7 +357,7 @@ async fn a_hundred_thousand_expire_on_time() {
     let mut last = HashMap::new();
     for (at, key) in beats {
         tokio::time::sleep_until(start + at).await;
-        let (heard, taken) = pushed::Heard::new(key.clone(), Health::Passing, "".into());
+        let (heard, taken) = passive::Heard::new(key.clone(), Health::Passing, "".into());
         rig.agent.pushed.send(heard).await.unwrap();
         taken.await.unwrap();
         last.insert(key, tokio::time::Instant::now());

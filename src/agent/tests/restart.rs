@@ -323,7 +323,7 @@ async fn what_a_heartbeat_says_outlives_a_kill_and_wakes_nobody() {
     rig.hear(WEB, "passing", "4 of 9").await;
     rig.publish().await;
     assert_eq!(rig.said(WEB), "passing 4 of 9");
-    assert_eq!(rig.store.read().notes(said::SAID).count(), 0, "consumers see it");
+    assert_eq!(rig.store.read().notes(pending_output::SAID).count(), 0, "consumers see it");
     rig.hear(WEB, "passing", "5 of 9").await;
     rig.hear(WEB, "passing", "4 of 9").await;
     assert_eq!(rig.killed().await.said(WEB), "passing 4 of 9", "the latest counts");

@@ -3,7 +3,7 @@
 use super::*;
 use crate::{
     model::Status,
-    registry::grace::Grace,
+    monitor::checks::grace::Grace,
     source::{Change, Discovered, SourceId, testing::discovered},
 };
 
@@ -31,7 +31,7 @@ impl Rig {
         self.registry.list().iter().map(|listed| listed.instance.id.as_str()).collect()
     }
 
-    fn only_check(&self) -> Arc<crate::registry::Check> {
+    fn only_check(&self) -> Arc<crate::monitor::checks::Check> {
         self.registry.check(&self.key("a:tcp")).unwrap()
     }
 }

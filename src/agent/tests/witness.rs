@@ -1,7 +1,7 @@
 //! Which results of other checks tell the guard that the daemon's network works.
 
 use super::*;
-use crate::{clock::played, probe::parse_url, registry::Order};
+use crate::{model::clock::played, monitor::checks::Order, probe::parse_url};
 
 const SILENT: Outcome = Outcome::Failure(Reason::TimeoutConnect);
 const REFUSED: Outcome = Outcome::Failure(Reason::ConnectionRefused);

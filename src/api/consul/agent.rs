@@ -19,7 +19,7 @@ use super::{
 use crate::{
     agent::maintain::{NO_NODE_REASON, NO_SERVICE_REASON, Unmaintained},
     api::{
-        aside::Shown as _,
+        offload::Shown as _,
         router::{App, Refusal, get, put},
     },
     store::{Tables, row::Service},

@@ -35,7 +35,7 @@ use crate::{
         params::Params,
         router::{App, Refusal},
     },
-    clock,
+    model::clock,
 };
 
 /// Number of events kept, as in Consul.

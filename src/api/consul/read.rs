@@ -25,14 +25,15 @@ use super::{DATACENTER, DEFAULT_POLICY};
 use crate::{
     api::{
         Limits,
-        aside::Shown,
         clients::{Clients, Held},
         gzip::{Packed, is_worth_it, takes_gzip},
+        offload::Shown,
         params::Params,
         router::{App, Refusal},
         serve::Peer,
     },
-    clock, metrics,
+    model::clock,
+    runtime::metrics,
     store::{Index, Seen, Tables, Topic},
 };
 

@@ -15,7 +15,7 @@ use crate::{
         params::Params,
         router::{App, Refusal},
     },
-    consul::{self, CheckDefinition, DecodeError, ServiceDefinition},
+    source::consul::{self, CheckDefinition, DecodeError, ServiceDefinition},
     store::row::Health,
 };
 

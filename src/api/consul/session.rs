@@ -22,10 +22,11 @@ use super::{
 };
 use crate::{
     api::router::{App, Refusal},
-    duration::Period,
-    leases::Stopping,
+    model::duration::Period,
     store::{
-        Topic, folded,
+        Topic,
+        expiry::Stopping,
+        folded,
         row::{self, Behavior},
         session::Untenable,
     },

@@ -12,7 +12,7 @@ use super::{
     },
 };
 use crate::{
-    api::aside::Shown,
+    api::offload::Shown,
     store::{
         CheckRef, PackedCheck,
         row::{self, Extras},

@@ -20,7 +20,7 @@ use crate::{
         View,
         gzip::{INFALLIBLE, takes_gzip},
     },
-    metrics::text,
+    runtime::metrics::text,
 };
 
 /// Size in bytes from which a compressed chunk is sent.

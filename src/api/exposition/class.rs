@@ -4,16 +4,16 @@ use std::{borrow::Borrow, collections::HashMap, sync::Arc, time::Duration};
 
 use super::Out;
 use crate::{
-    metrics::{
-        DURATION_BUCKETS,
-        text::{Value, push_label},
-    },
     model::{CheckId, Reason, ServiceName, Serving, Status},
+    monitor::{
+        checks::{Check, Class, discovered},
+        state::DURATION_BUCKETS,
+    },
     probe::Protocol,
-    registry::{Check, Class, discovered},
+    runtime::metrics::text::{Value, push_label},
 };
 
-/// A state of [`crate::metrics::catalogue::TARGETS`], for passing and warning checks whose last
+/// A state of [`crate::runtime::metrics::catalogue::TARGETS`], for passing and warning checks whose last
 /// result is too old.
 const STALE: &str = "stale";
 

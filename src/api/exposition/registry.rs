@@ -1,7 +1,7 @@
 //! Metrics of the store: its contents and its activity.
 
 use crate::{
-    metrics::{
+    runtime::metrics::{
         catalogue::{self, Family},
         text::{Value, Writer, push_label},
     },

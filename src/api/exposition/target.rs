@@ -3,8 +3,11 @@
 use std::sync::Arc;
 
 use crate::{
-    metrics::{Glance, text::push_escaped},
-    registry::{Check, Class},
+    monitor::{
+        checks::{Check, Class},
+        state::Glance,
+    },
+    runtime::metrics::text::push_escaped,
 };
 
 /// All targets, in output order.

@@ -2,7 +2,7 @@
 //!
 //! A client that acts on an event may look at the registry next. An event is therefore sent only
 //! once its status has been published, unless that fails or takes longer than a second
-//! ([`News::told`](crate::registry::News::told)).
+//! ([`News::told`](crate::monitor::checks::News::told)).
 //!
 //! The stream is `text/event-stream`. Every event carries its [`Place`] as its id, so a client that
 //! reconnects with `Last-Event-ID` continues where it left off. Sequence numbers start again with
@@ -29,9 +29,8 @@ use serde::{Deserialize, Serialize};
 use super::{Params, Probe};
 use crate::{
     api::router::{App, Refusal},
-    clock::Timestamp,
-    event::{self, Subscription},
-    model::Cause,
+    model::{Cause, clock::Timestamp},
+    monitor::events::{self, Subscription},
 };
 
 /// Interval of keep-alive messages on an idle stream.
@@ -139,7 +138,7 @@ fn range(text: &str) -> (&str, f32) {
 
 /// Converts a sequence number to one of this process. If it lies beyond the last event, it is from
 /// an earlier process and the client has seen none of ours.
-fn since_restart(log: &event::Log, after: u64) -> u64 {
+fn since_restart(log: &events::Log, after: u64) -> u64 {
     if after > log.last() { 0 } else { after }
 }
 
@@ -185,13 +184,13 @@ struct Reader {
     last: u64,
     /// The last sequence number that has been waited for. All events up to it are in the registry.
     published: u64,
-    past: VecDeque<Arc<event::Event>>,
+    past: VecDeque<Arc<events::Event>>,
     coming: Subscription,
 }
 
 /// An item of a stream.
 enum Told {
-    Event(Arc<event::Event>),
+    Event(Arc<events::Event>),
     Missed(u64),
 }
 
@@ -261,7 +260,7 @@ impl Reader {
         Told::Missed(missed)
     }
 
-    async fn coming(&mut self) -> Option<Arc<event::Event>> {
+    async fn coming(&mut self) -> Option<Arc<events::Event>> {
         loop {
             // Missed events show as a gap before the next sequence number.
             if let Ok(event) = self.coming.next().await? {
@@ -272,7 +271,7 @@ impl Reader {
 }
 
 impl Event {
-    pub(super) fn of(event: &event::Event) -> Self {
+    pub(super) fn of(event: &events::Event) -> Self {
         let transition = &event.transition;
         let (consecutive, probe) = match &transition.cause {
             Cause::Probe { observation, consecutive } => {

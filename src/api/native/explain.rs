@@ -21,11 +21,12 @@ use crate::{
         View,
         router::{App, Refusal},
     },
-    clock::{self, Timestamp},
     judge::{Machine, Maintenance, Step},
-    metrics::Facts,
-    model::Reason,
-    registry,
+    model::{
+        Reason,
+        clock::{self, Timestamp},
+    },
+    monitor::{checks, state::Facts},
     store::row,
 };
 
@@ -175,7 +176,7 @@ pub(super) async fn explain(
 /// A check with its state at one moment.
 struct Case<'a> {
     view: &'a View,
-    check: &'a registry::Check,
+    check: &'a checks::Check,
     facts: Facts,
     row: Option<row::Check>,
     now: Timestamp,
@@ -189,7 +190,7 @@ impl Case<'_> {
 }
 
 impl Explanation {
-    fn of(view: &View, check: &registry::Check, now: Timestamp) -> Self {
+    fn of(view: &View, check: &checks::Check, now: Timestamp) -> Self {
         let facts = check.slot.read();
         let row = view.store.read().check(view.agent.node(), &check.public_id());
         let case = Case { view, check, facts, row, now };

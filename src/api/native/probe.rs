@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::explain::find;
 use crate::{
     api::{
-        asking::Busy,
+        on_demand::Busy,
         router::{App, Refusal},
     },
     model::{self, Answer, Observation, Outcome, Phase, Reason},

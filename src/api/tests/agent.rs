@@ -4,7 +4,7 @@ use serde_json::json;
 use tracing_subscriber::layer::SubscriberExt as _;
 
 use super::*;
-use crate::telemetry::{ALONE, Form};
+use crate::runtime::log::{ALONE, Form};
 
 const WEB: &[&str] = &["web web-1 http http://10.0.0.1:8080/", "web web-2 http http://10.0.0.2/"];
 
@@ -153,9 +153,13 @@ async fn maintenance_is_a_row_and_is_restored_from_it() {
     let (sender, _orders) = mpsc::channel(1000);
     let registry = Arc::new(Registry::new(Snapshot::default(), Orders::probed(sender)));
     let store = Arc::clone(&rig.view.store);
-    let metrics = crate::metrics::Daemon::new();
-    let (again, _heard) =
-        Agent::new("node-1".into(), store, Arc::clone(&registry), (metrics, event::Log::new(1)));
+    let metrics = crate::runtime::metrics::Daemon::new();
+    let (again, _heard) = Agent::new(
+        "node-1".into(),
+        store,
+        Arc::clone(&registry),
+        (metrics, crate::monitor::events::Log::new(1)),
+    );
     let again = Arc::new(again);
     again.start(Ipv4Addr::LOCALHOST.into()).await.unwrap();
     again.resume().await;

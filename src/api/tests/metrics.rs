@@ -4,11 +4,11 @@ use std::{collections::BTreeSet, io::Read as _};
 
 use super::*;
 use crate::{
-    metrics::{
+    model::Certificate,
+    runtime::metrics::{
         PerTarget,
         catalogue::{self, Family, Kind},
     },
-    model::Certificate,
 };
 
 const ALL: &[&str] = &[
@@ -212,7 +212,7 @@ async fn a_stale_target_is_not_healthy_until_its_next_result_and_a_critical_one_
         check.slot.judged(&Machine::restore(verdict, Streak::NONE, Maintenance::Off));
     };
     let record = |outcome| {
-        check.slot.record(&Observation::new(crate::clock::now(), Duration::ZERO, outcome), 0)
+        check.slot.record(&Observation::new(crate::model::clock::now(), Duration::ZERO, outcome), 0)
     };
     judge(Verdict::Passing);
     let (_, _, passing) = shown().await;
@@ -468,7 +468,7 @@ async fn the_id_of_a_target_is_escaped() {
 #[tokio::test]
 async fn what_a_source_has_found_carries_its_namespace_in_every_series() {
     use crate::{
-        registry::grace::Grace,
+        monitor::checks::grace::Grace,
         source::{SourceId, testing::discovered},
     };
     let rig = Rig::new(&[]).await;

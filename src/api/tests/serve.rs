@@ -191,7 +191,7 @@ async fn a_panic_is_that_requests_loss_only() {
     let rig = Rig::new(&[]).await;
     let app = Arc::new(router::App::new(rig.view.clone(), &rig.limits, rig.stop.clone()));
     let routes = Router::new().route("/clumsy", get(clumsy)).route("/well", get(async || "well"));
-    let guarded = guard::around(routes, &app);
+    let guarded = middleware::around(routes, &app);
     let ask = async |uri: &str| {
         answered(guarded.clone(), Request::get(uri).body(Body::empty()).unwrap()).await
     };

@@ -312,7 +312,7 @@ fn float(size: u64) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::duration::Period;
+    use crate::model::duration::Period;
     use crate::probe::etcd::latency::Latency;
 
     const MIB: u64 = 1 << 20;

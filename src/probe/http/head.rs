@@ -15,8 +15,8 @@ use super::{
 use crate::{
     model::Reason,
     probe::{
+        dialect::Form,
         fault::{Fault, printable},
-        form::Form,
     },
 };
 

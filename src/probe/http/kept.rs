@@ -14,7 +14,7 @@ use std::{
 use tokio::time::Instant;
 
 use super::session::Connection;
-use crate::probe::{Held, grpc::Place, line::Line};
+use crate::probe::{Held, grpc::Place, poller::pool::Line};
 
 /// The kept connection of one target. It has one of the slots that all targets share.
 #[derive(Debug, Default)]

@@ -6,8 +6,8 @@ use super::{
     Authority, HeaderName, HeaderValues, auth::Credentials, body::After, traceparent::Ids,
 };
 use crate::probe::{
+    dialect::Form,
     endpoint::{Endpoint, Host},
-    form::Form,
     url::Scheme,
 };
 

@@ -18,7 +18,7 @@ use crate::{
     },
 };
 
-mod form;
+mod dialect;
 mod frames;
 mod h2;
 mod hostile;

@@ -4,8 +4,7 @@ use std::fmt::Write;
 
 use super::{Probe, Spec, exchange::Received, head::is_redirect, json, retry_after};
 use crate::{
-    clock,
-    model::{Answer, Phase, Reason},
+    model::{Answer, Phase, Reason, clock},
     probe::{
         fault::{DETAIL_LEN, Fault, printable},
         pattern::contains,

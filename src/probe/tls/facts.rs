@@ -11,7 +11,10 @@ use x509_parser::{
     x509::X509Name,
 };
 
-use crate::{clock::Timestamp, model::Certificate, probe::fault::printable};
+use crate::{
+    model::{Certificate, clock::Timestamp},
+    probe::fault::printable,
+};
 
 /// Maximum number of bytes of a name to keep.
 const NAME_LEN: usize = 128;

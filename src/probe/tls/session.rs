@@ -30,8 +30,7 @@ use tokio::time::Instant;
 
 use super::verify::{Presented, Verifier};
 use crate::{
-    clock,
-    model::Certificate,
+    model::{Certificate, clock},
     probe::grpc::{Place, Places},
 };
 

@@ -16,8 +16,7 @@ use super::{
     *,
 };
 use crate::{
-    clock::Timestamp,
-    model::Observation,
+    model::{Observation, clock::Timestamp},
     probe::{
         Endpoint, Probe, Spec as AnySpec, Target,
         testing::{self, Server, ask, ask_within, hold, say_and_close, target, verdict},

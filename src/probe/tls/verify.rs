@@ -13,7 +13,7 @@ use rustls::{
 };
 
 use super::facts;
-use crate::{clock::Timestamp, model::Certificate};
+use crate::model::{Certificate, clock::Timestamp};
 
 /// Where the certificate presented in a handshake is stored.
 pub(super) type Presented = Arc<OnceLock<Arc<Certificate>>>;

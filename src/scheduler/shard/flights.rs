@@ -8,8 +8,8 @@ use tracing::error;
 
 use crate::{
     model::Observation,
+    monitor::checks::Check,
     probe::{Plain, Prober, Target, Ticket},
-    registry::Check,
 };
 
 use super::{

@@ -11,7 +11,10 @@ async fn a_reload_that_changes_nothing_disturbs_nothing() {
     let before = Arc::clone(&rig.registry.instance("web-1").unwrap().checks[0]);
     for _ in 0..100 {
         sleep(TEN / 7).await;
-        assert_eq!(rig.registry.replace(same()).await, crate::registry::Difference::default());
+        assert_eq!(
+            rig.registry.replace(same()).await,
+            crate::monitor::checks::Difference::default()
+        );
     }
     let after = Arc::clone(&rig.registry.instance("web-1").unwrap().checks[0]);
     assert!(Arc::ptr_eq(&before, &after));
@@ -113,7 +116,7 @@ async fn a_verdict_reached_while_a_check_changes_hands_is_told() {
     sleep(TEN * 3).await;
     let mut tagged = registration(1, schedule(TEN));
     tagged.instance.tags = ["new".into()].into();
-    rig.registry.put(tagged, crate::registry::Source::Config);
+    rig.registry.put(tagged, crate::monitor::checks::Source::Config);
     sleep(TEN * 4).await;
     assert_eq!(rig.told()[1..], ["web-1:up passing to critical (status)"]);
     let facts = || rig.registry.instance("web-1").unwrap().checks[0].slot.read();

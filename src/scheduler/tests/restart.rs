@@ -4,7 +4,7 @@ use super::*;
 use crate::{
     judge::{Streak, Verdict},
     model::{Cause, CheckKey},
-    registry::snapshot::Known,
+    monitor::checks::checkpoint::Known,
 };
 
 /// Has the registry remember a check: its verdict, its failures in a row, and how many milliseconds

@@ -6,8 +6,8 @@ use super::*;
 use crate::{
     model::{Extra, Outcome},
     scheduler::{
+        pacing::Rhythm,
         plan::Grid,
-        rhythm::Rhythm,
         row::{FlightId, Row},
         rows::Rows,
     },

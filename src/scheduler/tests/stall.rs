@@ -4,9 +4,9 @@ use tokio::time::Instant;
 
 use super::*;
 use crate::{
-    doubt::{Change, Seen, Sight},
-    metrics::Void,
+    judge::self_health::{Change, Seen, Sight},
     model::Extra,
+    runtime::metrics::Void,
 };
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -35,7 +35,7 @@ async fn hold_up(rig: &Rig, runs: usize, long: Duration) {
     }
 }
 
-fn facts(rig: &Rig) -> crate::metrics::Facts {
+fn facts(rig: &Rig) -> crate::monitor::state::Facts {
     rig.registry.instance("web-1").unwrap().checks[0].slot.read()
 }
 
@@ -187,7 +187,7 @@ async fn a_daemon_out_of_descriptors_loses_no_target() {
         review(&rig, Sight::Unknown);
         worst = worst.max(rig.doubt.report(Instant::now()).score);
     }
-    assert!((1..crate::doubt::DEFAULT_ABSTAIN_AT).contains(&worst), "{worst}");
+    assert!((1..crate::judge::self_health::DEFAULT_ABSTAIN_AT).contains(&worst), "{worst}");
     assert_eq!(rig.told().len(), 20, "all passing: {:?}", rig.told());
     for _ in 0..30 {
         sleep(SECOND).await;

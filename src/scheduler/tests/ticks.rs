@@ -1,7 +1,7 @@
 //! Runs start together, on ticks.
 
 use super::*;
-use crate::registry::Check;
+use crate::monitor::checks::Check;
 
 /// Six days on a tick of 100 µs are more ticks than 32 bits hold.
 #[tokio::test(start_paused = true)]

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::{
-    doubt::Seen,
+    judge::self_health::Seen,
     model::{Extra, Tripwire},
     probe::{h2ping, http, tcp},
 };

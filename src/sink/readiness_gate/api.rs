@@ -11,7 +11,7 @@ use serde_json::json;
 use tokio::time::timeout;
 
 use crate::{
-    clock,
+    model::clock,
     source::kubernetes::{
         gate::{self, CONDITION, Condition, Gated},
         workload::Workload,

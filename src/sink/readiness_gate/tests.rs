@@ -9,8 +9,8 @@ use tokio::sync::mpsc;
 
 use super::*;
 use crate::{
-    metrics::Daemon,
-    registry::{Orders, snapshot::Snapshot},
+    monitor::checks::{Orders, checkpoint::Snapshot},
+    runtime::metrics::Daemon,
     source::{SourceId, testing::discovered},
     store::{
         Unwritten,
@@ -100,8 +100,10 @@ impl Pods for &Cluster {
 /// The gate of a node that has the instance `pod`.
 fn gate(cluster: &Cluster) -> ReadinessGate<&Cluster> {
     let registry = Registry::new(Snapshot::default(), Orders::probed(mpsc::channel(1).0));
-    registry
-        .put(discovered(SourceId("test"), "pod", "").registration, crate::registry::Source::Config);
+    registry.put(
+        discovered(SourceId("test"), "pod", "").registration,
+        crate::monitor::checks::Source::Config,
+    );
     ReadinessGate {
         pods: cluster,
         node: "node".into(),
@@ -143,7 +145,7 @@ async fn publish(gate: &ReadinessGate<&Cluster>, uid: usize, status: Option<Heal
 
 #[tokio::test(start_paused = true)]
 async fn the_condition_follows_the_published_status_on_transitions_only() {
-    use Condition::{Critical, Passing, Withdrawing};
+    use crate::source::kubernetes::gate::Condition::{Critical, Passing, Withdrawing};
     let cluster = Cluster::of(2, Some(Passing));
     cluster.conditions.lock().unwrap()[0] = None;
     let (gate, mut progress) = (gate(&cluster), Progress::default());
@@ -215,7 +217,7 @@ async fn of_pods_that_fail_together_exactly_one_stays() {
 
 #[tokio::test(start_paused = true)]
 async fn late_echoes_change_nothing_but_a_foreign_write_is_undone() {
-    use Condition::{Critical, Passing, Withdrawing};
+    use crate::source::kubernetes::gate::Condition::{Critical, Passing, Withdrawing};
     let cluster = Cluster::of(2, Some(Passing));
     let (gate, mut progress) = (gate(&cluster), Progress::default());
     publish(&gate, 0, Some(Health::Critical)).await;

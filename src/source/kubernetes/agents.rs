@@ -15,11 +15,11 @@ use super::{
 };
 use crate::{
     model::hash,
+    monitor::checks::discovered::{KIND, PEER_NODE, SOURCE_NODE, UID},
     probe::{
         Host,
         kubernetes::{Action, Destination, HttpGet},
     },
-    registry::discovered::{KIND, PEER_NODE, SOURCE_NODE, UID},
     source::{Discovered, sharding::Sharding},
 };
 

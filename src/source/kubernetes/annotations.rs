@@ -8,12 +8,11 @@ use std::{collections::BTreeMap, num::NonZeroU32, ops::RangeInclusive, time::Dur
 use serde::de::{Visitor as _, value};
 
 use crate::{
-    duration::Period,
+    model::{duration::Period, share, spelling},
     probe::{
         http::StatusSet,
         kubernetes::{Action, HttpGet, Transport},
     },
-    share, spelling,
 };
 
 const PREFIX: &str = "rollcall.dev/";

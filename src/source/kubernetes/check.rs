@@ -6,11 +6,11 @@ use super::annotations::{Annotations, Family, Tuning};
 use crate::{
     judge::{Thresholds, Verdict},
     model::{Pace, Schedule},
+    monitor::checks::{Assigned, Definition, Instance, Registration, discovered::SOURCE},
     probe::{
         Endpoint, Host,
         kubernetes::{Action, Destination},
     },
-    registry::{Assigned, Definition, Instance, Registration, discovered::SOURCE},
     source::SourceId,
 };
 

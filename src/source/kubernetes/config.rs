@@ -5,7 +5,7 @@ use std::num::NonZeroU8;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use crate::{duration::Period, source::SourceId};
+use crate::{model::duration::Period, source::SourceId};
 
 pub(super) const PODS: SourceId = SourceId("kubernetes-pods");
 pub(super) const SERVICES: SourceId = SourceId("kubernetes-services");

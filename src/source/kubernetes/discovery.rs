@@ -22,8 +22,8 @@ use super::{
     watch::{Cache, WATCH_SECONDS, Watch},
 };
 use crate::{
-    clock::{self, Timestamp},
-    metrics::kubernetes::{Kubernetes as Metrics, set_count},
+    model::clock::{self, Timestamp},
+    runtime::metrics::kubernetes::{Kubernetes as Metrics, set_count},
     source::{Change, Differ, Discovered, SourceId, sharding::Sharding},
 };
 

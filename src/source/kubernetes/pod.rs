@@ -26,13 +26,13 @@ use super::{
     workload::Workload,
 };
 use crate::{
-    clock::Timestamp,
-    probe::{Host, kubernetes::Destination},
-    registry::{
+    model::clock::Timestamp,
+    monitor::checks::{
         Assigned,
         discovered::{KIND, NAMESPACE, NODE, POD, UID, WORKLOAD, WORKLOAD_KIND},
         grace::Grace,
     },
+    probe::{Host, kubernetes::Destination},
     source::Discovered,
 };
 

@@ -17,13 +17,13 @@ use super::{
 };
 use crate::{
     model::InstanceId,
+    monitor::checks::{
+        Assigned,
+        discovered::{KIND, NAMESPACE, UID, WORKLOAD, WORKLOAD_KIND},
+    },
     probe::{
         Host,
         kubernetes::{Action, Destination, HttpGet, Transport},
-    },
-    registry::{
-        Assigned,
-        discovered::{KIND, NAMESPACE, UID, WORKLOAD, WORKLOAD_KIND},
     },
     source::{Discovered, SourceId},
 };

@@ -4,7 +4,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::Config;
-use crate::{duration::Period, source::Discovered};
+use crate::{model::duration::Period, source::Discovered};
 
 mod agents;
 mod pods;

@@ -22,7 +22,7 @@ use tokio::{
 };
 use tracing::{info, warn};
 
-use crate::{clock, metrics::kubernetes::Kubernetes as Metrics, source::SourceId};
+use crate::{model::clock, runtime::metrics::kubernetes::Kubernetes as Metrics, source::SourceId};
 
 /// After how many seconds the API server ends a watch, which then continues on a new request. A
 /// server that has gone silent is noticed only when that time is over.

@@ -10,7 +10,7 @@ use super::{
     text::Texts,
 };
 use crate::{
-    compact::{Few, Lookup, Slab},
+    model::compact::{Few, Lookup, Slab},
     store::row::{Check, Index, Node, Service},
 };
 

@@ -14,8 +14,10 @@ use arcstr::ArcStr;
 
 use super::text::Texts;
 use crate::{
-    clock::{ShortTimestamp, Timestamp},
-    compact::{Blanks, Template},
+    model::{
+        clock::{ShortTimestamp, Timestamp},
+        compact::{Blanks, Template},
+    },
     store::row::{Check, CheckShape, Health, Service, Stamp},
 };
 

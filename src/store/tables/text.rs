@@ -5,7 +5,7 @@ use std::{hash::Hash, sync::Arc};
 
 use super::packed::Fixed;
 use crate::{
-    compact::{Interner, RecentTexts},
+    model::compact::{Interner, RecentTexts},
     store::row::{Check, CheckShape, Map, Service, ServiceShape},
 };
 

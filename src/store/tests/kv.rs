@@ -12,7 +12,7 @@ use tokio::runtime::Runtime;
 
 use super::durable::{Shaky, leave, open};
 use crate::{
-    clock::Anchor,
+    model::clock::Anchor,
     store::{
         Key, Tables, Topic, Tx, Unwritten,
         kv::{Entry, InvalidSession},

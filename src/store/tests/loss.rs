@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::durable::{Shaky, leave, open, set, value};
 use crate::{
-    clock::{Timestamp, played},
+    model::clock::{Timestamp, played},
     store::{
         Store, Tx, Unwritten,
         kv::Entry,

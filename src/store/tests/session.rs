@@ -8,7 +8,7 @@ use std::{
 use tokio::time::Instant;
 
 use crate::{
-    clock::{Anchor, Timestamp},
+    model::clock::{Anchor, Timestamp},
     store::{
         Key, Tables, Tx,
         kv::Entry,

@@ -17,8 +17,8 @@ use crate::{
         consul::{missing_node, read::Asked},
         router::{App, Refusal, get, put},
     },
+    runtime::log::Form,
     store::{Key, folded},
-    telemetry::Form,
 };
 
 pub(super) fn routes() -> Router<Arc<App>> {

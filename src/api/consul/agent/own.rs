@@ -13,7 +13,8 @@ use crate::{
         exposition,
         router::{App, Refusal, get},
     },
-    build, clock,
+    model::clock,
+    runtime::build,
     store::row::Node,
 };
 

@@ -15,7 +15,7 @@ use crate::{
         consul::{encode, json, read::Asked, shape},
         router::{App, Refusal},
     },
-    clock,
+    model::clock,
     store::{Topic, folded},
 };
 

@@ -20,7 +20,7 @@ use crate::{
         consul::{DATACENTER, decode, json, read::Asked},
         router::{App, Refusal},
     },
-    consul::{self, mesh},
+    source::consul::{self, mesh},
     store::{
         Key, Tables, Tx, folded,
         row::{

@@ -11,7 +11,7 @@ use crate::{
         DATACENTER,
         catalog::{body::Definition, kept},
     },
-    consul::{self, Time, mesh},
+    source::consul::{self, Time, mesh},
     store::{
         Index, Key, Row, Tx, folded,
         row::{self, CheckShape, Extras, Node, Origin, Place, Service, ServiceShape, Weights},

@@ -6,9 +6,8 @@ use http::StatusCode;
 
 use crate::{
     api::router::Refusal,
-    model::{CheckKey, ServiceName},
-    registry::{Check, Registry},
-    spelling,
+    model::{CheckKey, ServiceName, spelling},
+    monitor::checks::{Check, Registry},
 };
 
 /// Maximum number of suggested ids.

@@ -8,11 +8,12 @@ use tokio::time::Instant;
 
 use super::Case;
 use crate::{
-    doubt::{Confidence, MAX_SCORE, Symptom},
-    duration::Period,
-    judge::Verdict,
-    model::{Observation, Outcome, Turn},
-    publish::{Brake, guard::Limit},
+    judge::{
+        Verdict,
+        policy::{Brake, guard::Limit},
+        self_health::{Confidence, MAX_SCORE, Symptom},
+    },
+    model::{Observation, Outcome, Turn, duration::Period},
     store::row::{self, Health},
 };
 

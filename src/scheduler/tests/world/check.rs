@@ -8,8 +8,8 @@ use super::{
 use crate::model::{Outcome, Status};
 
 mod judged;
+mod pacing;
 mod published;
-mod rhythm;
 
 /// A promise that was broken.
 #[derive(Debug)]
@@ -35,12 +35,12 @@ const PROMISES: &[(&str, Promise)] = &[
         judged::no_harm_while_blind,
     ),
     ("S5: who is dead is observed dead in time", judged::the_dead_are_found),
-    ("no probe takes longer than is left for it", rhythm::probes_have_an_end),
-    ("S7: the load is bounded", rhythm::load_is_bounded),
-    ("S7: runs are not left out but for those critical for long", rhythm::runs_take_place),
-    ("S7: who is critical for long is asked less often", rhythm::the_dead_are_asked_less),
-    ("S10: nobody is late because of others", rhythm::nobody_is_late),
-    ("S6: starts are spread", rhythm::starts_are_spread),
+    ("no probe takes longer than is left for it", pacing::probes_have_an_end),
+    ("S7: the load is bounded", pacing::load_is_bounded),
+    ("S7: runs are not left out but for those critical for long", pacing::runs_take_place),
+    ("S7: who is critical for long is asked less often", pacing::the_dead_are_asked_less),
+    ("S10: nobody is late because of others", pacing::nobody_is_late),
+    ("S6: starts are spread", pacing::starts_are_spread),
     ("a status is published as it is, or held as it was", published::held_as_it_was),
     ("every hold ends", published::holds_end),
     ("S4: no more than the share goes out within a window", published::caps_hold),

@@ -8,13 +8,13 @@ use super::{
 };
 use crate::{
     agent::survey::{self, Surveyor},
-    doubt::Confidence,
-    duration::Period,
-    judge::Verdict,
-    model::{CheckKey, Outcome},
-    publish::{Board, Crowd, Evidence, Place, Sight, damping, guard, survey::Context},
-    registry::Registry,
-    share::Share,
+    judge::{
+        Verdict,
+        policy::{Board, Crowd, Evidence, Place, Sight, damping, guard, survey::Context},
+        self_health::Confidence,
+    },
+    model::{CheckKey, Outcome, duration::Period, share::Share},
+    monitor::checks::Registry,
 };
 
 /// Who tells consumers.

@@ -4,9 +4,8 @@ use std::hash::{Hash as _, Hasher};
 
 use super::plan::Ms;
 use crate::{
-    judge::Verdict,
+    judge::{Verdict, policy::Brake},
     model::{Outcome, Status},
-    publish::Brake,
 };
 
 /// A probe was started.

@@ -16,22 +16,28 @@ use super::{
     targets::{self, Stage},
 };
 use crate::{
-    clock::{self, Anchor, Timestamp, played},
-    doubt::{Doubt, Seen, Sight},
-    event::Log,
-    judge::{Thresholds, Verdict},
-    metrics::{Daemon, Kept},
-    model::{Cause, CheckKey, Pace, Schedule},
-    monitor::Monitor,
-    probe::{Endpoint, Probe, Spec, http},
-    registry::{
-        Assigned, Definition, Instance, Orders, Registration, Registry, snapshot::Snapshot,
+    judge::{
+        Thresholds, Verdict,
+        self_health::{Doubt, Seen, Sight},
     },
+    model::{
+        Cause, CheckKey, Pace, Schedule,
+        clock::{self, Anchor, Timestamp, played},
+    },
+    monitor::{
+        Monitor,
+        checks::{
+            Assigned, Definition, Instance, Orders, Registration, Registry, checkpoint::Snapshot,
+        },
+        events::Log,
+        state::Kept,
+    },
+    probe::{Endpoint, Probe, Spec, http},
+    runtime::{metrics::Daemon, tasks::Tasks},
     scheduler::{
         deal, pulse,
         shard::{Partners, Settings, Shard},
     },
-    tasks::Tasks,
 };
 
 /// From one look at ourselves to the next.
@@ -199,7 +205,7 @@ impl Daemonette {
 }
 
 fn changes(events: &Log) -> Vec<Changed> {
-    let changed = |event: &Arc<crate::event::Event>| {
+    let changed = |event: &Arc<crate::monitor::events::Event>| {
         let transition = &event.transition;
         let Cause::Probe { observation, .. } = &transition.cause else {
             panic!("{transition:?} is by no probe")

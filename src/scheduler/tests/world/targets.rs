@@ -14,8 +14,7 @@ use super::{
     plan::{Dice, Ms, State, Subject, World},
 };
 use crate::{
-    clock,
-    model::{Observation, Outcome, Reason},
+    model::{Observation, Outcome, Reason, clock},
     probe::{Held, Prober, Target},
 };
 

@@ -4,8 +4,8 @@ use k8s_openapi::api::core::v1 as core;
 
 use super::*;
 use crate::{
-    clock::Timestamp,
-    registry::grace::Grace,
+    model::clock::Timestamp,
+    monitor::checks::grace::Grace,
     source::kubernetes::{
         Pods,
         gate::Checks,

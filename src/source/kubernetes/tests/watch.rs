@@ -7,7 +7,7 @@ use tokio::sync::watch;
 
 use super::*;
 use crate::{
-    metrics::{Daemon, kubernetes::Kubernetes},
+    runtime::metrics::{Daemon, kubernetes::Kubernetes},
     source::{
         SourceId,
         kubernetes::watch::{Cache, Watch},

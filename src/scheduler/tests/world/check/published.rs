@@ -4,9 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Finding, History, Kind, Ms, World, broken};
 use crate::{
-    judge::Verdict,
+    judge::{Verdict, policy::Brake},
     model::{Outcome, Reason},
-    publish::Brake,
     scheduler::tests::world::{
         history::Told,
         plan::{Loss, Subject},

@@ -1,0 +1,395 @@
+//! Feeds the board that decides what consumers see, and reports its decisions.
+
+use std::{
+    cell::RefCell,
+    collections::HashMap,
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use tokio::time::Instant;
+use tracing::{info, warn};
+
+use super::{
+    Agent,
+    census::{Census, zone},
+    key, rows,
+    survey::{self, Surveyor},
+};
+use crate::{
+    judge::{
+        Verdict,
+        policy::{
+            Board, Brake, Decision, Evidence, Held, Place, Sight, damping, guard, survey::Context,
+        },
+        self_health::{Confidence, Doubt},
+    },
+    model::{
+        Cause, CheckKey, InstanceId, Outcome, Publication, Reason, Status, Transition,
+        clock::{self, Timestamp},
+    },
+    monitor::{
+        checks::{self, Registry},
+        events::Event,
+        state::Facts,
+    },
+    probe::{Protocol, Pushed},
+    source::consul::type_word,
+    store::{CheckRef, Tables, row::Check},
+};
+
+/// The board that decides what is held back from consumers, with the state it needs.
+#[derive(Debug)]
+pub(super) struct Brakes {
+    state: Mutex<State>,
+    doubt: Doubt,
+    /// Whether all clients are on this host, so that no network can keep back their heartbeats.
+    hears_locally: AtomicBool,
+    /// When the board's clock was at [`PAST`].
+    began: Instant,
+}
+
+/// The board's time at the start. Changes from before the start have times too, up to this long ago.
+const PAST: Duration = Duration::from_secs(86_400);
+
+/// The most held checks that are probed ahead of their schedule in one review.
+const MAX_OVERDUE: usize = 100;
+
+#[derive(Debug)]
+pub(super) struct State {
+    board: Board,
+    census: Census,
+    surveyor: RefCell<Surveyor>,
+}
+
+/// A decision of the board, to be reported once it has been written.
+#[derive(Debug)]
+pub(super) struct Told {
+    transition: Transition,
+    limit: Option<guard::Limit>,
+}
+
+/// How consumers see a check of this daemon.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct Standing {
+    /// The published status.
+    pub published: Verdict,
+    /// Why it differs from the observed status, if it is being held.
+    pub held: Option<Standstill>,
+    /// The penalty for flapping: 1000 points for each change, decaying over time.
+    pub penalty: f64,
+    /// Whether it is flapping.
+    pub is_flapping: bool,
+}
+
+/// A hold, in wall-clock time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Standstill {
+    /// What holds the status.
+    pub by: Brake,
+    /// The limit that was reached, if it is held by the guard.
+    pub limit: Option<guard::Limit>,
+    /// When the hold began.
+    pub since: Timestamp,
+    /// When it ends at the latest, provided that the check does not change.
+    pub until: Timestamp,
+}
+
+impl Default for Brakes {
+    fn default() -> Self {
+        let board = Board::new(guard::Config::default(), damping::Config::default());
+        Self {
+            state: Mutex::new(State {
+                board,
+                census: Census::default(),
+                surveyor: RefCell::default(),
+            }),
+            doubt: Doubt::default(),
+            hears_locally: AtomicBool::new(false),
+            began: Instant::now(),
+        }
+    }
+}
+
+impl Brakes {
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn now(&self) -> Duration {
+        PAST + self.began.elapsed()
+    }
+
+    /// Starts a round of decisions.
+    pub(super) fn begin(&self) {
+        let mut state = self.lock();
+        state.board.begin(self.now(), self.doubt.confidence());
+        state.surveyor.get_mut().begin();
+    }
+
+    /// Held checks to probe now, because only their next result is missing for a decision.
+    pub(super) fn overdue(&self) -> Vec<CheckKey> {
+        self.lock().board.overdue(self.now(), MAX_OVERDUE)
+    }
+
+    /// The checks whose decisions have to be reviewed as time passes.
+    pub(super) fn pending(&self) -> Vec<CheckKey> {
+        self.lock().board.pending()
+    }
+
+    /// Whether no decision has to be reviewed.
+    pub(super) fn is_idle(&self) -> bool {
+        self.lock().board.is_idle()
+    }
+
+    /// Whether nothing should be deregistered for being critical, because observations are in
+    /// doubt.
+    pub(super) fn is_in_doubt(&self) -> bool {
+        self.lock().board.is_guarding() || self.doubt.confidence() == Confidence::Doubtful
+    }
+
+    /// Restores what was published and held back before a restart. Otherwise a restart would allow
+    /// more instances to be taken out.
+    pub(super) fn recall(&self, tables: &Tables, node: &str) {
+        let mut state = self.lock();
+        let window = state.board.window();
+        let now = clock::now();
+        let is_holding = tables.each_check_on(node).any(rows::is_guarded);
+        let outs = tables.each_check_on(node).filter_map(|row| {
+            let is_late = is_holding || now.since(row.since()) < window;
+            // Maintenance is not an observation, and an alias repeats a check that is counted
+            // itself.
+            let is_seen = !row.run.is_empty() && *row.kind != *type_word(Protocol::Alias);
+            let is_out = is_late && is_seen && rows::verdict(row) == Some(Verdict::Critical);
+            let instance = row.instance.filter(|_| is_out)?;
+            let service = Some(instance.name.clone().try_into().ok()?);
+            let place = Place { service, zone: zone(&instance.meta).cloned() };
+            Some((instance.id.clone().try_into().ok()?, place))
+        });
+        state.board.recall(self.now(), outs, is_holding);
+    }
+
+    /// Restores how often checks have changed lately, from the events before a restart. Otherwise a
+    /// restart would end all damping.
+    pub(super) fn relive(&self, events: &[Arc<Event>]) {
+        let (now, wall) = (self.now(), clock::now());
+        let mut state = self.lock();
+        let mut latest = HashMap::new();
+        for Transition { key, from, to, at, cause, .. } in events.iter().map(|e| &e.transition) {
+            let Some(then) = now.checked_sub(wall.since(*at)) else { continue };
+            let is_observed = matches!(cause, Cause::Probe { .. }) && *from != Status::Unknown;
+            let is_critical = *to == Status::Critical;
+            // A check that was held back continues from its published status after a restart, and
+            // then changes to the observed one again.
+            if is_observed
+                && is_critical != (*from == Status::Critical)
+                && latest.insert(key, is_critical) != Some(is_critical)
+            {
+                state.board.relive(then, key, !is_critical, 0);
+                state.board.relive(then, key, is_critical, 1);
+            }
+        }
+        for (key, is_critical) in latest {
+            state.board.relive(now, key, is_critical, 0);
+        }
+    }
+
+    /// Forgets a check that no longer exists.
+    pub(super) fn forget(&self, key: &CheckKey) {
+        self.lock().board.forget(self.now(), key);
+    }
+
+    /// Forgets instances that no longer exist.
+    pub(super) fn bury(&self, is_gone: impl Fn(&InstanceId) -> bool) {
+        self.lock().board.bury(is_gone);
+    }
+
+    /// Decides what is published for a check, given its current row.
+    pub(super) fn decide(
+        &self,
+        (tables, registry): (&Tables, &Registry),
+        (check, facts): (&checks::Check, &Facts),
+        row: &Check,
+        told: &mut Vec<Told>,
+    ) -> Decision {
+        let place = place(check, row);
+        let sight = Sight {
+            key: &check.key(),
+            place: &place,
+            observed: facts.verdict,
+            published: rows::told(row.status),
+            flips: check.slot.take_flips(),
+            evidence: evidence(check, facts, self.hears_locally.load(Relaxed)),
+            is_out: is_out(tables, row),
+        };
+        let mut state = self.lock();
+        let State { board, census, surveyor } = &mut *state;
+        let crowd = || census.crowd(&place, tables, &row.node);
+        let now = self.now();
+        let context = Context {
+            path: survey::path(check),
+            failed_at: survey::failed_at(now, check, facts),
+            survey: &|| surveyor.borrow_mut().survey(now, registry),
+        };
+        let decision = board.decide_in(now, (&sight, context), crowd);
+        let limit = board.limit(&check.key());
+        told.extend(decision.told.iter().map(|(what, detail)| Told {
+            transition: Transition {
+                service: check.service.clone(),
+                key: check.key(),
+                from: status(sight.published),
+                to: status(decision.status),
+                at: clock::now(),
+                cause: Cause::Publication { what: *what, detail: detail.as_str().into() },
+            },
+            limit,
+        }));
+        decision
+    }
+}
+
+impl Agent {
+    /// Sets the limits of the guard and the damping.
+    pub fn brake_by(&self, guard: guard::Config, damping: damping::Config) {
+        self.brakes.lock().board.configure(guard, damping);
+    }
+
+    /// Whether all clients are on this host. Then a missed heartbeat is published at once, however
+    /// many there are: it was not lost on the way.
+    pub fn hears_locally(&self, is_so: bool) {
+        self.brakes.hears_locally.store(is_so, Relaxed);
+    }
+
+    /// How consumers see all checks that are held back or flapping.
+    pub fn standings(&self) -> HashMap<CheckKey, Standing> {
+        let keys = self.brakes.pending();
+        keys.into_iter().filter_map(|key| Some((key.clone(), self.standing(&key)?))).collect()
+    }
+
+    /// How consumers see a check; `None` if there is no such check.
+    pub fn standing(&self, of: &CheckKey) -> Option<Standing> {
+        let check = self.registry.check(of)?;
+        let published = {
+            let tables = self.store.read();
+            let row = tables.check_ref(&self.node, &check.public_id())?;
+            (key(row).as_ref() == Some(of)).then(|| rows::told(row.status))?
+        };
+        let now = self.brakes.now();
+        let standing = self.brakes.lock().board.standing(now, of);
+        let wall = clock::now().millis();
+        let at = |moment: Duration| {
+            let ahead = moment.saturating_sub(now).as_millis();
+            let ago = now.saturating_sub(moment).as_millis();
+            let millis = |time| i64::try_from(time).unwrap_or(i64::MAX);
+            Timestamp::from_millis(wall.saturating_add(millis(ahead)).saturating_sub(millis(ago)))
+        };
+        let wall_held = |held: Held| Standstill {
+            by: held.by,
+            limit: held.limit,
+            since: at(held.since),
+            until: at(held.until),
+        };
+        Some(Standing {
+            published,
+            held: standing.held.map(wall_held),
+            penalty: standing.penalty,
+            is_flapping: standing.is_flapping,
+        })
+    }
+
+    /// The published status of an instance.
+    pub fn published(&self, listed: &checks::Listed) -> Status {
+        if listed.maintenance.is_some() {
+            return Status::Maintenance;
+        }
+        let tables = self.store.read();
+        crate::judge::worst(listed.checks.iter().map(|check| {
+            let row = tables.check_ref(&self.node, &check.public_id());
+            row.and_then(rows::verdict).map_or(Status::Unknown, status)
+        }))
+    }
+
+    /// Reports decisions of the board as log messages, events and metrics.
+    pub(super) fn tell_of_brakes(&self, told: Vec<Told>) {
+        for Told { transition, limit } in told {
+            let Cause::Publication { what, detail } = &transition.cause else { continue };
+            match what {
+                Publication::Held => {
+                    let limit = limit.map_or("", guard::Limit::as_str);
+                    self.metrics.guard_holds.with_label_values(&[limit]).inc();
+                    warn!(check = %transition.key, service = %transition.service, limit,
+                          detail = &**detail, "Failure held back by the guard");
+                }
+                Publication::Damped
+                | Publication::Released
+                | Publication::Flapping
+                | Publication::Steady => {
+                    info!(check = %transition.key, service = %transition.service,
+                          what = %what, detail = &**detail, "Publication");
+                }
+            }
+            self.events.push(transition);
+        }
+        let (counts, is_guarding) = {
+            let state = self.brakes.lock();
+            (state.board.counts(), state.board.is_guarding())
+        };
+        let gauge = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
+        let held = |by: Brake| self.metrics.published_held.with_label_values(&[by.as_str()]);
+        held(Brake::Guard).set(gauge(counts.guarded));
+        held(Brake::Damping).set(gauge(counts.damped));
+        self.metrics.checks_flapping.set(gauge(counts.flapping));
+        self.metrics.guard_active.set(i64::from(is_guarding));
+    }
+}
+
+/// The service and zone of a check's instance.
+fn place(check: &checks::Check, row: &Check) -> Place {
+    Place {
+        service: (!row.service.is_empty()).then(|| check.service.clone()),
+        zone: zone(&check.meta).cloned(),
+    }
+}
+
+/// Whether another check of the instance, or of its node, is published as critical.
+fn is_out(tables: &Tables, row: &Check) -> bool {
+    let is_critical = |other: CheckRef<'_>| {
+        rows::told(other.status) == Verdict::Critical && other.id() != *row.id
+    };
+    let is_of_instance = !row.service.is_empty();
+    (is_of_instance && tables.instance_checks(&row.node, &row.service).any(is_critical))
+        || tables.node_checks(&row.node).any(is_critical)
+}
+
+/// The evidence for a check's last result. For pushed results, only silence is observed by this
+/// daemon itself, and that of a client on the same host is as good as its word. An alias follows the
+/// published status, which has been decided already.
+fn evidence(check: &checks::Check, facts: &Facts, hears_locally: bool) -> Evidence {
+    let reason = facts.last_outcome.and_then(Outcome::reason);
+    match check.definition.probe.pushed() {
+        // It was probed before it got a time to live.
+        Some(Pushed::Ttl(_)) if facts.last_outcome.is_none() => Evidence::Nothing,
+        Some(Pushed::Ttl(_)) if reason == Some(Reason::TimeoutResponse) && !hears_locally => {
+            Evidence::Silence
+        }
+        Some(Pushed::Ttl(_) | Pushed::Alias(_)) => Evidence::Word,
+        None => Evidence::of_last(reason),
+    }
+}
+
+const fn status(verdict: Verdict) -> Status {
+    match verdict {
+        Verdict::Unknown => Status::Unknown,
+        Verdict::Passing => Status::Passing,
+        Verdict::Warning => Status::Warning,
+        Verdict::Critical => Status::Critical,
+    }
+}
+
+/// Brakes that take the daemon's self-doubt into account.
+pub(super) fn trusting(doubt: Doubt) -> Brakes {
+    Brakes { doubt, ..Brakes::default() }
+}

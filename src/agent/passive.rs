@@ -1,0 +1,389 @@
+//! Checks whose results are pushed: TTL checks, which need heartbeats, and aliases of other checks.
+//!
+//! One task handles all of them. A heartbeat sets a check's status and restarts its time to live;
+//! if that ends without another heartbeat, the check turns critical, once. An alias follows the
+//! checks it mirrors as soon as they change. Results are judged, counted and published like those
+//! of probes.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use arcstr::ArcStr;
+use futures_util::{StreamExt as _, future::OptionFuture};
+use tokio::{
+    sync::{mpsc, oneshot},
+    time::Instant,
+};
+use tokio_util::{
+    sync::CancellationToken,
+    time::{DelayQueue, delay_queue},
+};
+use tracing::warn;
+
+use super::{
+    Agent,
+    alias::{Aliases, Mirror},
+};
+use crate::{
+    judge::{Machine, Verdict},
+    model::{CheckKey, Observation, Outcome, Reason, clock},
+    monitor::{
+        Monitor,
+        checks::{Check, Intake, Order, Start},
+    },
+    probe::Pushed,
+    store::{Key, Subscription, row::Health},
+};
+
+/// Most heartbeats that may be queued. Further senders wait until there is room.
+pub(super) const DEPTH: usize = 1024;
+
+/// [`DelayQueue`] supports delays of up to about two years, so longer ones are set in several
+/// steps.
+const LONGEST_ALARM: Duration = Duration::from_secs(365 * 86_400);
+
+/// An alarm that is this late means that the process was suspended, and may have missed heartbeats.
+const HELD_UP: Duration = Duration::from_secs(1);
+
+/// Most bytes of output that are kept, as in Consul.
+pub const MAX_OUTPUT: usize = 4096;
+
+/// A heartbeat, or the renewal of a check's time to live.
+#[derive(Debug)]
+pub struct Heard {
+    key: CheckKey,
+    /// The status and the output; `None` for a renewal.
+    said: Option<(Health, Box<str>)>,
+    /// Notified when it has been recorded; dropped if there is no such check.
+    taken: oneshot::Sender<()>,
+}
+
+impl Heard {
+    /// Creates a heartbeat, and a receiver that is notified when it has been recorded.
+    pub(super) fn new(
+        key: CheckKey,
+        status: Health,
+        output: Box<str>,
+    ) -> (Self, oneshot::Receiver<()>) {
+        let (taken, done) = oneshot::channel();
+        (Self { key, said: Some((status, output)), taken }, done)
+    }
+
+    /// Restarts a check's time to live without a result, unless it has expired.
+    pub(super) fn renewal(key: CheckKey) -> Self {
+        Self { key, said: None, taken: oneshot::channel().0 }
+    }
+}
+
+/// Truncates output in the same way as Consul.
+pub(super) fn bounded(output: &str, max: usize) -> Box<str> {
+    if output.len() <= max {
+        return output.into();
+    }
+    let mut end = max;
+    while !output.is_char_boundary(end) {
+        end -= 1;
+    }
+    format!("{} ... (captured {end} of {} bytes)", &output[..end], output.len()).into()
+}
+
+/// A check whose results are pushed.
+#[derive(Debug)]
+struct Entry {
+    check: Arc<Check>,
+    machine: Machine,
+    /// The end of its time to live, if it is running.
+    alarm: Option<Alarm>,
+}
+
+impl Entry {
+    /// How long the check has been silent; zero if its time to live is not running.
+    fn silence(&self) -> Duration {
+        let (Some(alarm), Some(Pushed::Ttl(ttl))) =
+            (self.alarm, self.check.definition.probe.pushed())
+        else {
+            return Duration::ZERO;
+        };
+        ttl.saturating_sub(alarm.at.saturating_duration_since(Instant::now()))
+    }
+}
+
+/// When a check's time to live ends.
+#[derive(Debug, Clone, Copy)]
+struct Alarm {
+    at: Instant,
+    key: delay_queue::Key,
+}
+
+/// Handles all checks whose results are pushed.
+#[derive(Debug)]
+pub struct Engine {
+    agent: Arc<Agent>,
+    monitor: Monitor,
+    /// Not a hash map: while that grows, checks would expire late.
+    entries: BTreeMap<CheckKey, Entry>,
+    aliases: Aliases,
+    alarms: DelayQueue<CheckKey>,
+}
+
+impl Engine {
+    /// Creates an engine without checks.
+    pub fn new(agent: Arc<Agent>, monitor: Monitor) -> Self {
+        Self {
+            agent,
+            monitor,
+            entries: BTreeMap::new(),
+            aliases: Aliases::default(),
+            alarms: DelayQueue::new(),
+        }
+    }
+
+    /// Runs until `stop`, or until the channel of orders is closed.
+    pub async fn run(
+        mut self,
+        orders: mpsc::Receiver<Vec<Order>>,
+        mut heard: mpsc::Receiver<Heard>,
+        stop: CancellationToken,
+    ) {
+        let mut orders = Intake::new(orders);
+        let mut deltas: Option<Subscription> = None;
+        loop {
+            // Most daemons have no aliases, and should not wake up for every change.
+            if deltas.is_some() == self.aliases.is_empty() {
+                deltas = self.follow();
+            }
+            tokio::select! {
+                biased;
+                () = stop.cancelled() => return,
+                some = orders.next() => match some {
+                    Some(some) => some.into_iter().for_each(|order| self.take(order)),
+                    None => return,
+                },
+                Some(heard) = heard.recv() => {
+                    // It may be about a check whose order has come since they were looked at.
+                    for order in orders.arrived() {
+                        self.take(order);
+                    }
+                    self.hear(heard);
+                }
+                Some(expired) = self.alarms.next() => self.ring(&expired.into_inner()),
+                Some(next) = OptionFuture::from(deltas.as_mut().map(Subscription::next)) => {
+                    if let Ok(next) = next {
+                        let changes = next.iter().flat_map(|delta| &delta.changes);
+                        self.mirror(changes.map(|change| &change.key));
+                    } else {
+                        deltas = self.follow();
+                    }
+                }
+            }
+        }
+    }
+
+    /// Subscribes to changes of the store if there are aliases, and brings them up to date.
+    fn follow(&mut self) -> Option<Subscription> {
+        let deltas = (!self.aliases.is_empty()).then(|| self.agent.store.subscribe_now());
+        self.mirror_all();
+        deltas
+    }
+
+    fn take(&mut self, order: Order) {
+        match order {
+            Order::Run(check, start) => self.admit(&check, start),
+            Order::Stop(key) => drop(self.dismiss(&key)),
+            Order::Maintain { key, maintenance, reason } => {
+                if let Some(entry) = self.entries.get_mut(&key) {
+                    self.monitor.maintain(&entry.check, &mut entry.machine, maintenance, reason);
+                }
+            }
+            // These checks cannot be probed on demand.
+            Order::Recheck(_) => {}
+        }
+    }
+
+    fn dismiss(&mut self, key: &CheckKey) -> Option<Entry> {
+        self.aliases.remove(key);
+        let entry = self.entries.remove(key)?;
+        if let Some(alarm) = &entry.alarm {
+            self.alarms.remove(&alarm.key);
+        }
+        Some(entry)
+    }
+
+    /// Sets the end of a check's time to live.
+    fn arm(&mut self, key: &CheckKey, at: Instant) {
+        let Some(entry) = self.entries.get_mut(key) else { return };
+        let next = at.min(Instant::now() + LONGEST_ALARM);
+        let alarm = match entry.alarm {
+            Some(alarm) => {
+                self.alarms.reset_at(&alarm.key, next);
+                alarm.key
+            }
+            None => self.alarms.insert_at(key.clone(), next),
+        };
+        entry.alarm = Some(Alarm { at, key: alarm });
+    }
+
+    /// Adds a check, or replaces it. Its time to live goes on, unless another is given: a change of
+    /// something else about the instance, or a reload, says nothing about the check.
+    fn admit(&mut self, check: &Arc<Check>, start: Start) {
+        let held = self.dismiss(&check.key());
+        let pushed = check.definition.probe.pushed();
+        let same = held.as_ref().filter(|held| held.check.definition.probe.pushed() == pushed);
+        let silence = same.map(Entry::silence);
+        let machine = match (start, held) {
+            (Start::Afresh(machine), _) => machine,
+            (Start::InPlace, Some(held)) => {
+                self.monitor.hand_over(&held.check, check, &held.machine);
+                held.machine
+            }
+            (Start::InPlace, None) => Machine::default(),
+        };
+        check.slot.judged(&machine);
+        let key = check.key();
+        let entry = Entry { check: Arc::clone(check), machine, alarm: None };
+        self.entries.insert(key.clone(), entry);
+        match pushed {
+            Some(Pushed::Ttl(ttl)) => {
+                let left = match silence {
+                    Some(silence) => ttl.saturating_sub(silence),
+                    None => self.agent.silence.left(&check.public_id(), ttl),
+                };
+                // A check that has expired already remains so until the next heartbeat.
+                if machine.verdict() != Verdict::Critical {
+                    self.arm(&key, Instant::now() + left);
+                }
+            }
+            Some(Pushed::Alias(of)) => {
+                self.aliases.insert(key.clone(), of.clone());
+                self.reflect(&key);
+            }
+            None => {}
+        }
+    }
+
+    fn hear(&mut self, heard: Heard) {
+        let Heard { key, said, taken } = heard;
+        let Some(entry) = self.entries.get_mut(&key) else { return };
+        let Some(Pushed::Ttl(ttl)) = entry.check.definition.probe.pushed() else { return };
+        if let Some((status, output)) = said {
+            observe(&self.monitor, entry, status, output);
+            self.agent.metrics.heartbeats.inc();
+        } else if entry.alarm.is_none() {
+            return;
+        }
+        self.arm(&key, Instant::now() + ttl);
+        // The sender may have stopped waiting.
+        taken.send(()).unwrap_or(());
+    }
+
+    /// Handles an alarm, which may be only a step towards the end of a long time to live.
+    fn ring(&mut self, key: &CheckKey) {
+        let Some(alarm) = self.entries.get_mut(key).and_then(|entry| entry.alarm.take()) else {
+            return;
+        };
+        let now = Instant::now();
+        if now < alarm.at {
+            self.arm(key, alarm.at);
+        } else if now - alarm.at > HELD_UP {
+            warn!("The daemon was stalled; all TTL checks get their full time again");
+            self.arm(key, now);
+            self.forgive();
+        } else {
+            self.expire(key);
+        }
+    }
+
+    /// Restarts the time to live of all running checks after heartbeats may have been missed.
+    fn forgive(&mut self) {
+        let now = Instant::now();
+        let running = self.entries.iter().filter(|(_, entry)| entry.alarm.is_some());
+        let until =
+            running.filter_map(|(key, entry)| match entry.check.definition.probe.pushed() {
+                Some(Pushed::Ttl(ttl)) => Some((key.clone(), now + ttl)),
+                Some(Pushed::Alias(_)) | None => None,
+            });
+        for (key, at) in until.collect::<Vec<_>>() {
+            self.arm(&key, at);
+        }
+    }
+
+    fn expire(&mut self, key: &CheckKey) {
+        let Some(entry) = self.entries.get_mut(key) else { return };
+        self.agent.metrics.heartbeats_missed.inc();
+        let last = entry.check.slot.read().detail.filter(|last| !last.is_empty());
+        let output = match last {
+            Some(last) => format!("TTL expired (last output before timeout follows): {last}"),
+            None => "TTL expired".to_owned(),
+        };
+        let outcome = Outcome::Failure(Reason::TimeoutResponse);
+        let observation = observation(outcome, output.into());
+        self.monitor.observe(&entry.check, &mut entry.machine, observation);
+    }
+
+    /// Updates the aliases on which these changes may have an effect.
+    fn mirror<'a>(&mut self, changed: impl Iterator<Item = &'a Key>) {
+        if self.aliases.is_empty() {
+            return;
+        }
+        let mut nodes: Vec<&ArcStr> = changed
+            .filter_map(|key| match key {
+                Key::Node(node) | Key::Service(node, _) | Key::Check(node, _) => Some(node),
+                Key::Pair(_)
+                | Key::Session(_)
+                | Key::Tombstone(_)
+                | Key::Note(_)
+                | Key::Coordinate(..) => None,
+            })
+            .collect();
+        nodes.dedup();
+        let own = self.agent.node();
+        let concerned: Vec<CheckKey> = self
+            .aliases
+            .iter()
+            .filter(|(_, of)| {
+                let of = of.node.as_ref().unwrap_or(own);
+                nodes.iter().any(|node| node.eq_ignore_ascii_case(of))
+            })
+            .map(|(key, _)| key.clone())
+            .collect();
+        for key in &concerned {
+            self.reflect(key);
+        }
+    }
+
+    fn mirror_all(&mut self) {
+        let keys: Vec<CheckKey> = self.aliases.keys().cloned().collect();
+        for key in &keys {
+            self.reflect(key);
+        }
+    }
+
+    /// Updates an alias if it differs from what it mirrors.
+    fn reflect(&mut self, key: &CheckKey) {
+        let (Some(alias), Some(entry)) = (self.aliases.get(key), self.entries.get_mut(key)) else {
+            return;
+        };
+        let (status, output) = {
+            let tables = self.agent.store.read();
+            Mirror { tables: &tables, own: self.agent.node(), aliases: &self.aliases }.look(alias)
+        };
+        let facts = entry.check.slot.read();
+        let is_same = super::rows::health(facts.verdict).as_ref() == Some(&status);
+        let output = bounded(&output, MAX_OUTPUT);
+        if !is_same || facts.detail.as_deref() != Some(&*output) {
+            observe(&self.monitor, entry, status, output);
+        }
+    }
+}
+
+fn observe(monitor: &Monitor, entry: &mut Entry, status: Health, output: Box<str>) {
+    let outcome = match status {
+        Health::Passing => Outcome::Success,
+        Health::Warning => Outcome::Warning(Reason::Status),
+        Health::Critical | Health::Other => Outcome::Failure(Reason::Status),
+    };
+    monitor.observe(&entry.check, &mut entry.machine, observation(outcome, output));
+}
+
+fn observation(outcome: Outcome, output: Box<str>) -> Observation {
+    Observation { detail: Some(output), ..Observation::new(clock::now(), Duration::ZERO, outcome) }
+}

@@ -1,0 +1,206 @@
+//! Keeps the registry, from which checks are scheduled, in step with the rows of the store.
+
+use std::{
+    cell::LazyCell,
+    sync::{Arc, PoisonError},
+};
+
+use arcstr::ArcStr;
+
+use super::{Agent, key, known, maintain::taken_out, refused::Refused, rows};
+use crate::{
+    model::InstanceId,
+    monitor::checks::{self, Assigned, Registration, Source},
+    probe::egress::Origin as Wanted,
+    source::consul::{CheckDefinition, Kind, Naming, Programs},
+    store::{
+        CheckRef, Tables, Tx,
+        row::{Origin, Stamp},
+    },
+};
+
+impl Agent {
+    /// Records that a transaction deregisters something of an instance. Call it when nothing can refuse
+    /// that any more. The registry follows only later, and may find that a client has registered the same
+    /// again meanwhile.
+    pub(super) fn drops(&self, tx: &Tx<'_>, id: &str) {
+        let mut dropped = self.dropped.lock().unwrap_or_else(PoisonError::into_inner);
+        dropped.entry(id.into()).or_insert_with(|| tx.next_index());
+    }
+
+    /// Removes from the registry what has been deregistered and registered again since it was last
+    /// updated, so that it does not continue what clients have said of the former: the status of a TTL
+    /// check, and maintenance. Checks that are probed go on, since they know their target.
+    fn forget_dropped(&self, tables: &Tables, service: &str, id: &InstanceId) {
+        let dropped = self.dropped.lock().unwrap_or_else(PoisonError::into_inner).remove(service);
+        let Some(dropped) = dropped else { return };
+        let Some(held) = self.registry.instance(id.as_str()) else { return };
+        let is_new = |stamp: Stamp| stamp.create >= dropped;
+        let is_new_instance =
+            tables.instance(&self.node, service).is_some_and(|row| is_new(row.stamp));
+        if is_new_instance && self.registry.maintenance(id).is_some() {
+            self.registry.remove(id);
+            return;
+        }
+        let goes_on = |check: &&Arc<checks::Check>| {
+            let row = tables.check_ref(&self.node, &check.public_id());
+            check.definition.probe.pushed().is_none() || row.is_none_or(|row| !is_new(row.stamp))
+        };
+        let checks: Vec<_> =
+            held.checks.iter().filter(goes_on).map(|check| as_assigned(check)).collect();
+        if checks.len() < held.checks.len() {
+            self.registry.put(Registration { instance: held.instance, checks }, held.source);
+        }
+    }
+
+    /// Schedules an instance as described by its rows; the node itself if the id is empty.
+    pub(super) async fn schedule(&self, service: &str) {
+        let _turn = self.turn.read().await;
+        self.take_over(service);
+        self.registry.flush().await;
+    }
+
+    /// Updates an instance in the registry from its rows. Since this depends on nothing else, the
+    /// last caller applies the latest rows, whoever wrote them.
+    pub(super) fn take_over(&self, service: &str) {
+        let _latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
+        self.apply_rows(service);
+    }
+
+    /// The same for callers that hold the lock.
+    pub(super) fn apply_rows(&self, service: &str) {
+        let Ok(id) = rows::instance_id(service).parse::<InstanceId>() else { return };
+        let found = {
+            let tables = self.store.read();
+            // Before anything is removed from the registry: only there are the definitions of
+            // configured checks.
+            let found = self.registration(&tables, service);
+            self.forget_dropped(&tables, service, &id);
+            if found.is_some() {
+                let checks = tables.instance_checks(&self.node, service);
+                let out: Vec<_> = taken_out(checks).collect();
+                // It may have been put into maintenance while the registry did not have it.
+                if !out.is_empty() && self.registry.instance(id.as_str()).is_none() {
+                    self.registry.take_out(None, out);
+                }
+                self.remind(&tables, run_for(&tables, &self.node, service));
+            }
+            found
+        };
+        match found {
+            Some((registration, source)) => {
+                let has_checks = !registration.checks.is_empty();
+                self.registry.put(registration, source);
+                if has_checks {
+                    self.say_what_rows_do_not(&id);
+                }
+            }
+            None => self.registry.remove(&id),
+        }
+    }
+
+    /// Queues an instance's checks for publication if their rows do not show their current state.
+    /// This happens if a row is deleted and created again while its check continues.
+    fn say_what_rows_do_not(&self, id: &InstanceId) {
+        let Some(listed) = self.registry.instance(id.as_str()) else { return };
+        let tables = self.store.read();
+        for check in listed.checks {
+            self.say_if_unsaid(&tables, &check);
+        }
+    }
+
+    /// Lets checks that are new to the registry continue from their state in the store.
+    pub(super) fn remind<'a>(&self, tables: &Tables, rows: impl IntoIterator<Item = CheckRef<'a>>) {
+        let new = rows.into_iter().filter_map(|row| {
+            let key = key(row)?;
+            let held = self.registry.check(&key);
+            let is_held = held.is_some_and(|held| *held.public_id() == *row.id());
+            (!is_held).then(|| (key, known(tables, row)))
+        });
+        self.registry.remember(new.collect::<Vec<_>>());
+    }
+
+    /// The registration described by an instance's rows, and its source; `None` if there is no such
+    /// instance.
+    pub(super) fn registration(
+        &self,
+        tables: &Tables,
+        service: &str,
+    ) -> Option<(Registration, Source)> {
+        let (instance, source) = if service.is_empty() {
+            (rows::node_instance(tables.node(&self.node)?)?, Source::Api)
+        } else {
+            let row = tables.instance(&self.node, service).filter(|row| row.origin.is_local())?;
+            let is_configured = row.origin == Origin::Config;
+            let source = if is_configured { Source::Config } else { Source::Api };
+            (rows::instance(row, tables.node(&self.node)?)?, source)
+        };
+        let held = LazyCell::new(|| self.registry.instance(instance.id.as_str()));
+        let checks: Vec<Assigned> = run_for(tables, &self.node, service)
+            .into_iter()
+            .filter_map(|row| again(row, self.programs()).or_else(|| from(held.as_ref()?, row)))
+            .collect();
+        drop(held);
+        if service.is_empty() && checks.is_empty() {
+            return None;
+        }
+        Some((Registration { instance, checks }, source))
+    }
+}
+
+/// Converts a definition. Clients often use a different check id for each instance, so the id is
+/// ignored: checks are grouped by their name or kind.
+pub(super) fn assigned(
+    definition: &CheckDefinition,
+    naming: &Naming,
+    programs: Programs,
+) -> Result<Assigned, Refused> {
+    if definition.kind() == Some(Kind::Script) && programs == Programs::Refused {
+        return Err(Refused::Scripts);
+    }
+    let general = CheckDefinition { id: None, ..definition.clone() };
+    general
+        .assigned_by(Wanted::Api, naming, programs)
+        .map_err(|invalid| Refused::Invalid(format!("Invalid check: {}", invalid.message)))
+}
+
+/// Restores a registered check from its row. A program that is no longer allowed does not run, and the
+/// check's status becomes stale.
+pub(super) fn again(row: CheckRef<'_>, programs: Programs) -> Option<Assigned> {
+    let programs = if programs == Programs::Refused { Programs::Stopped } else { programs };
+    let definition: CheckDefinition = serde_json::from_str(&row.definition()).ok()?;
+    let naming = Naming { id: row.id().into_owned(), name: row.name.to_string() };
+    let mut assigned = assigned(&definition, &naming, programs).ok()?;
+    Arc::get_mut(&mut assigned.definition)?.id = row.run.clone().try_into().ok()?;
+    assigned.consul_id = Some(naming.id.into());
+    Some(assigned)
+}
+
+/// A check from the configuration, taken from the registry since its row has no definition.
+fn from(held: &checks::Listed, row: CheckRef<'_>) -> Option<Assigned> {
+    let check = held.checks.iter().find(|check| check.definition.id.as_str() == &*row.run)?;
+    Some(as_assigned(check))
+}
+
+/// The definition of a check in the registry, as it was registered.
+fn as_assigned(check: &checks::Check) -> Assigned {
+    Assigned {
+        definition: Arc::clone(&check.definition),
+        endpoint: Some(check.target.endpoint().clone()),
+        consul_id: check.consul_id().map(ArcStr::from),
+    }
+}
+
+/// The checks that run for an instance, or for the node itself if the id is empty.
+pub(super) fn run_for<'a>(
+    tables: &'a Tables,
+    node: &'a str,
+    service: &'a str,
+) -> Vec<CheckRef<'a>> {
+    let is_run = |check: &CheckRef<'_>| !check.run.is_empty() && *check.service() == service;
+    if service.is_empty() {
+        tables.node_checks(node).filter(is_run).collect()
+    } else {
+        tables.instance_checks(node, service).filter(is_run).collect()
+    }
+}

@@ -1,0 +1,96 @@
+//! The daemon's assessment of itself.
+
+use std::sync::Arc;
+
+use axum::{Json, extract::State};
+use serde::Serialize;
+use tokio::time::Instant;
+
+use super::App;
+use crate::judge::self_health::{MAX_SCORE, Report, Seen, Symptom, Taken};
+
+/// The daemon's assessment of itself, updated every second.
+#[derive(Debug, Serialize)]
+pub(super) struct Own {
+    /// From 0, which is healthy, to `max_score`.
+    score: u8,
+    max_score: u8,
+    /// The score from which the daemon abstains.
+    abstain_at: u8,
+    /// Whether failures are currently ignored.
+    abstaining: bool,
+    /// How long they have been ignored.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    abstaining_seconds: Option<f64>,
+    /// `doubtful`, `clear` or `confirmed`.
+    confidence: &'static str,
+    /// What is currently wrong.
+    symptoms: Vec<&'static str>,
+    /// Open files of the process, as a lower bound, and their limit.
+    descriptors: Use,
+    /// TCP sockets in the network namespace, and the ports available for outgoing connections.
+    ports: Use,
+    /// The daemon's probe of itself.
+    canary: Sighting,
+    /// Probes of targets that are configured as always available.
+    anchors: Vec<Sighting>,
+}
+
+/// How much of a resource is in use.
+#[derive(Debug, Serialize)]
+struct Use {
+    used: u64,
+    /// Omitted if unknown.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    max: Option<u64>,
+}
+
+/// The latest result of probing the canary or an anchor.
+#[derive(Debug, Serialize)]
+struct Sighting {
+    target: String,
+    /// `unknown`, `answers` or `fails`.
+    state: &'static str,
+    latency_seconds: f64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    detail: Option<String>,
+}
+
+pub(super) async fn show(State(app): State<Arc<App>>) -> Json<Own> {
+    Json(Own::of(&app.view.doubt.report(Instant::now())))
+}
+
+impl Own {
+    fn of(report: &Report) -> Self {
+        Self {
+            score: report.score,
+            max_score: MAX_SCORE,
+            abstain_at: report.abstain_at,
+            abstaining: report.abstaining.is_some(),
+            abstaining_seconds: report.abstaining.map(|since| since.as_secs_f64()),
+            confidence: report.confidence.as_str(),
+            symptoms: report.symptoms.iter().map(Symptom::as_str).collect(),
+            descriptors: Use::of(report.room.descriptors),
+            ports: Use::of(report.room.ports),
+            canary: Sighting::of(&report.canary),
+            anchors: report.anchors.iter().map(Sighting::of).collect(),
+        }
+    }
+}
+
+impl Use {
+    fn of(taken: Taken) -> Self {
+        Self { used: taken.used, max: Some(taken.most).filter(|most| *most > 0) }
+    }
+}
+
+impl Sighting {
+    fn of(seen: &Seen) -> Self {
+        Self {
+            target: seen.what.to_string(),
+            state: seen.sight.as_str(),
+            latency_seconds: seen.took.as_secs_f64(),
+            detail: seen.detail.as_ref().map(ToString::to_string),
+        }
+    }
+}

@@ -1,0 +1,423 @@
+//! The configuration: parsing, validation and error reporting.
+//!
+//! [`load`] reads one YAML file and the Consul service definitions it refers to, and reports all
+//! problems at once, each with its position. [`File`] is the file format; its sections are defined
+//! in the modules that they configure. [`Config`] is the validated result. To reload, the daemon
+//! calls [`load`] again, and keeps its current configuration if the result is [`Rejected`].
+
+pub mod diagnostic;
+pub mod reference;
+pub mod scalar;
+pub mod schema;
+pub mod tree;
+
+pub mod budget;
+pub mod check;
+mod consul;
+mod crowd;
+mod destination;
+pub mod detection_time;
+pub(crate) mod files;
+mod holds;
+mod program;
+mod read;
+mod self_health;
+mod series;
+pub mod service;
+mod validate;
+
+use std::{
+    fmt, fs,
+    io::Read,
+    net::SocketAddr,
+    net::{IpAddr, Ipv4Addr},
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
+
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+#[doc(hidden)]
+pub use self::detection_time as noticed;
+use self::{
+    check::{Check, CheckDefaults, Common},
+    diagnostic::{Place, Problem, Report, Severity, Source},
+    read::{Dialect, May, Reader},
+    service::{Roll, Service},
+    tree::{Node, Value},
+};
+use crate::{
+    api::{self, dns},
+    judge::policy,
+    model::duration::Period,
+    monitor::checks::Registration,
+    probe::{
+        egress::{self, Policy},
+        exec,
+    },
+    runtime::{log, metrics},
+    scheduler::{self, canary as own},
+    source::kubernetes,
+};
+
+/// Hash collections for the contents of the file, which may have a hundred thousand entries.
+type HashMap<K, V> = std::collections::HashMap<K, V, foldhash::fast::RandomState>;
+type HashSet<T> = std::collections::HashSet<T, foldhash::fast::RandomState>;
+
+/// Maximum size of the file in bytes: a hundred times what 10,000 services need.
+const MAX_FILE: u64 = 256 << 20;
+
+/// The configuration file. Every key has a default.
+#[derive(Debug, Clone, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+#[schemars(title = "The configuration of rollcall")]
+pub struct File {
+    /// The name of this node in the API. Default: the host name.
+    pub node_name: Option<String>,
+    /// The folder for data that must survive a restart. Created if it does not exist.
+    pub data_dir: PathBuf,
+    /// The addresses that the daemon listens on.
+    pub listen: api::Listen,
+    /// Allows listening on addresses other than loopback without TLS and without a token. Anyone
+    /// who can reach the port can then read and change everything.
+    pub insecure: bool,
+    /// Limits for connections and requests.
+    pub limits: api::Limits,
+    /// How DNS answers queries for services and nodes.
+    pub dns: dns::Config,
+    /// The daemon's own log.
+    pub log: log::Config,
+    /// How probes are scheduled.
+    pub scheduler: scheduler::Config,
+    /// How the daemon monitors itself.
+    pub self_health: own::Config,
+    /// The networks and addresses that probes may connect to.
+    pub egress: egress::Config,
+    /// What checks may do besides probing over the network.
+    pub checks: exec::Config,
+    /// How many instances may be published as critical at once.
+    pub guard: policy::guard::Config,
+    /// How flapping checks are published.
+    pub damping: policy::damping::Config,
+    /// What `/metrics` exports.
+    pub metrics: metrics::Config,
+    /// How long the daemon may take to shut down. It uses the time to finish pending requests and
+    /// to save its state. At most 1h.
+    pub grace_period: Period,
+    /// How many status changes the API remembers; at most 1,000,000.
+    pub event_history: usize,
+    /// How many of the latest attempts of each check to keep for `rollcall explain`. At most 32; 0
+    /// keeps none.
+    pub explain_attempts: crate::monitor::state::Kept,
+    /// What to discover in a Kubernetes cluster.
+    pub kubernetes: kubernetes::Config,
+    /// Whether to reload by itself within five seconds when this file, one of `service_files`, or a
+    /// file that a check names (a token, a certificate) has changed. Default: true if
+    /// `kubernetes.enabled` is, otherwise false.
+    pub watch_files: Option<bool>,
+    /// Files with Consul service definitions (JSON) to read in addition to this file. Paths are
+    /// relative to this file's folder and may contain the wildcards `*`, `?`, `[]` and `**`.
+    pub service_files: Vec<String>,
+    /// Settings that all checks below share: any key of a check except `id`, `name`, `notes` and
+    /// the protocol. Does not apply to checks from `service_files`. Default: none.
+    #[schemars(with = "CheckDefaults")]
+    pub check_defaults: Option<Check>,
+    /// The services, their instances and their checks.
+    pub services: Vec<Service>,
+    /// Alertmanagers to send alerts to. Not supported yet, so the list must be empty. Use the
+    /// Prometheus rules in `alerts/` instead.
+    pub alertmanagers: Vec<String>,
+}
+
+impl Default for File {
+    fn default() -> Self {
+        Self {
+            node_name: None,
+            data_dir: PathBuf::from("./rollcall-data"),
+            listen: api::Listen::default(),
+            insecure: false,
+            limits: api::Limits::default(),
+            dns: dns::Config::default(),
+            log: log::Config::default(),
+            scheduler: scheduler::Config::default(),
+            self_health: own::Config::default(),
+            egress: egress::Config::default(),
+            checks: exec::Config::default(),
+            guard: policy::guard::Config::default(),
+            damping: policy::damping::Config::default(),
+            metrics: metrics::Config::default(),
+            grace_period: Period::from_secs(10),
+            event_history: 1000,
+            explain_attempts: crate::monitor::state::Kept::default(),
+            kubernetes: kubernetes::Config::default(),
+            watch_files: None,
+            service_files: Vec::new(),
+            check_defaults: None,
+            services: Vec::new(),
+            alertmanagers: Vec::new(),
+        }
+    }
+}
+
+/// The validated configuration.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Config {
+    /// The name of this node.
+    pub node_name: String,
+    /// The folder for data that must survive a restart.
+    pub data_dir: PathBuf,
+    /// The addresses that the daemon listens on.
+    pub listen: api::Listen,
+    /// Whether open listeners beyond loopback are allowed.
+    pub insecure: bool,
+    /// Limits for connections and requests.
+    pub limits: api::Limits,
+    /// How DNS answers queries for services and nodes.
+    pub dns: dns::Config,
+    /// The daemon's own log.
+    pub log: log::Config,
+    /// How probes are scheduled.
+    pub scheduler: scheduler::Config,
+    /// How the daemon monitors itself.
+    pub self_health: own::Config,
+    /// The networks and addresses that probes may connect to.
+    pub egress: egress::Config,
+    /// What checks may do besides probing over the network.
+    pub checks: exec::Config,
+    /// How many instances may be published as critical at once.
+    pub guard: policy::guard::Config,
+    /// How flapping checks are published.
+    pub damping: policy::damping::Config,
+    /// What `/metrics` exports.
+    pub metrics: metrics::Config,
+    /// How long the daemon may take to shut down.
+    pub grace_period: Duration,
+    /// How many status changes are kept.
+    pub event_history: usize,
+    /// How many attempts of each check are kept.
+    pub explain_attempts: crate::monitor::state::Kept,
+    /// What to discover in a Kubernetes cluster.
+    pub kubernetes: kubernetes::Config,
+    /// Whether to reload when a file of the configuration has changed.
+    pub watch_files: bool,
+    /// The instances and their checks, in file order, with unique ids.
+    pub registrations: Vec<Registration>,
+}
+
+impl Config {
+    /// The address that represents this node: that of the HTTP API, or loopback if the API listens
+    /// on all addresses.
+    pub fn node_address(&self) -> IpAddr {
+        match self.listen.http.ip() {
+            ip if ip.is_unspecified() => IpAddr::V4(Ipv4Addr::LOCALHOST),
+            ip => ip,
+        }
+    }
+
+    /// Where checks registered through the API may go.
+    pub fn api_egress(&self) -> Policy {
+        let is_local = self.listen.http.ip().is_loopback();
+        let policy = if is_local { Policy::for_local_api } else { Policy::for_api };
+        policy(&self.egress)
+    }
+}
+
+/// Settings from the command line, which take precedence over the file.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Overrides {
+    /// Replaces `node_name`.
+    pub node_name: Option<String>,
+    /// Replaces `data_dir`.
+    pub data_dir: Option<PathBuf>,
+    /// Replaces `listen.http`.
+    pub http: Option<SocketAddr>,
+    /// Replaces `listen.grpc`.
+    pub grpc: Option<SocketAddr>,
+    /// Replaces `listen.dns`.
+    pub dns: Option<api::Binding>,
+    /// Replaces `insecure`.
+    pub insecure: Option<bool>,
+    /// Replaces `log.format`.
+    pub log_format: Option<log::Format>,
+    /// Replaces `log.filter`.
+    pub log_filter: Option<String>,
+}
+
+/// A valid configuration.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Loaded {
+    /// The configuration.
+    pub config: Config,
+    /// Problems that do not prevent its use.
+    pub warnings: Report,
+}
+
+/// An invalid configuration.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Rejected {
+    /// All problems, including warnings; at least one is an error.
+    pub problems: Report,
+}
+
+/// Formats the whole report as plain text.
+impl fmt::Display for Rejected {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.problems.fmt(f)
+    }
+}
+
+impl std::error::Error for Rejected {}
+
+/// Reads the file, if given, and everything it refers to. Without a file, all settings have their
+/// defaults. Blocks while reading files and the host name; opens no socket and writes nothing.
+pub fn load(path: Option<&Path>, overrides: &Overrides) -> Result<Loaded, Rejected> {
+    let mut problems = Vec::new();
+    let config = path
+        .map_or_else(|| Some(Source::new("", "")), |path| open(path, &mut problems))
+        .and_then(|source| {
+            let folder = path.and_then(Path::parent).unwrap_or(Path::new(""));
+            assemble(&source, folder, overrides, &mut problems)
+        });
+    let report = Report::new(problems);
+    match config {
+        Some(config) if report.count(Severity::Error) == 0 => {
+            Ok(Loaded { config, warnings: report })
+        }
+        Some(_) | None => Err(Rejected { problems: report }),
+    }
+}
+
+/// Reads a file. If that fails, adds the reason to `problems`.
+fn open(path: &Path, problems: &mut Vec<Problem>) -> Option<Arc<Source>> {
+    let name = path.display().to_string();
+    // The size is limited while reading, because a pipe has no size in advance.
+    let mut bytes = Vec::new();
+    let read = fs::File::open(path)
+        .and_then(|file| file.take(MAX_FILE + 1).read_to_end(&mut bytes))
+        .map_err(|error| error.to_string())
+        .and_then(|size| match u64::try_from(size) {
+            Ok(size) if size <= MAX_FILE => Ok(()),
+            Ok(_) | Err(_) => Err(format!("the file is larger than {} MiB", MAX_FILE >> 20)),
+        });
+    if let Err(reason) = read {
+        problems.push(Problem::error(format!("cannot read `{name}`: {reason}")));
+        return None;
+    }
+    match String::from_utf8(bytes) {
+        // A byte order mark, which some editors add, is not part of the text.
+        Ok(text) => {
+            Some(Source::new(name, text.strip_prefix('\u{feff}').map(String::from).unwrap_or(text)))
+        }
+        Err(error) => {
+            let valid = error.utf8_error().valid_up_to();
+            let text = String::from_utf8_lossy(&error.as_bytes()[..valid]).into_owned();
+            let place = Place::new(&Source::new(name, text), valid..valid);
+            problems.push(
+                Problem::error("the file is not valid UTF-8")
+                    .at(place, "first invalid byte")
+                    .help("save the file as UTF-8"),
+            );
+            None
+        }
+    }
+}
+
+fn assemble(
+    source: &Arc<Source>,
+    folder: &Path,
+    overrides: &Overrides,
+    problems: &mut Vec<Problem>,
+) -> Option<Config> {
+    let (root, faults) = tree::parse(source);
+    problems.extend(faults);
+    let mut root = root?;
+    // Everything is allowed until the settings that restrict checks have been read.
+    let open = Policy::unrestricted();
+    let may = May { egress: &open, exec: exec::Allowed::Api };
+    let mut reader = Reader { source, dialect: Dialect::Strict, may, problems };
+    let mut roll = Roll::default();
+    let services = reader.take_list(&mut root, "services");
+    let defaults = check::defaults(&mut reader, &mut root);
+    let patterns = root.get("service_files").cloned();
+    let file = reader.read::<File>(root.clone()).map(|reading| reading.value);
+    let egress = file.as_ref().map_or(open.clone(), |file| Policy::new(&file.egress));
+    let exec = file.as_ref().map_or(exec::Allowed::Api, |file| file.checks.exec);
+    reader.may = May { egress: &egress, exec };
+    let tick =
+        file.as_ref().map(|file| file.scheduler.tick.get()).filter(|t| validate::TICKS.contains(t));
+    let common = Common { defaults: &[&defaults], tick };
+    for node in services {
+        service::service(&mut reader, &mut roll, node, common);
+    }
+    if let Some(file) = &file {
+        validate::file(&mut reader, &root, file, overrides);
+        consul::read_all(&mut reader, &mut roll, &Globs { folder, patterns: patterns.as_ref() });
+        let means = budget::Means::read();
+        crowd::warn(&mut reader, &roll, file.scheduler.per_host_limit_of(means.files));
+        budget::judge(&mut reader, &root, &roll, (&file.scheduler, &means));
+        // Parts of the file that could not be read must not be reported as missing.
+        if reader.problems.iter().all(|problem| problem.severity == Severity::Warning) {
+            crowd::warn_unasked(&mut reader, &roll);
+        }
+        destination::warn(&mut reader, &root);
+    }
+    file.map(|file| mean(file, overrides, roll.registrations))
+}
+
+/// The patterns of `service_files`, with the folder that they are relative to.
+struct Globs<'a> {
+    folder: &'a Path,
+    patterns: Option<&'a Node>,
+}
+
+/// Applies the command line's settings to the file's.
+fn mean(mut file: File, overrides: &Overrides, registrations: Vec<Registration>) -> Config {
+    let over = overrides.clone();
+    if file.kubernetes.enabled {
+        // Nobody consumes their status, and a node that is cut off must not hold back a pod's.
+        file.guard.exempt_services.push(kubernetes::PEERS.to_owned());
+    }
+    Config {
+        node_name: over.node_name.or(file.node_name).unwrap_or_else(host_name),
+        data_dir: over.data_dir.unwrap_or(file.data_dir),
+        listen: api::Listen {
+            http: over.http.unwrap_or(file.listen.http),
+            grpc: over.grpc.unwrap_or(file.listen.grpc),
+            dns: over.dns.unwrap_or(file.listen.dns),
+            metrics: file.listen.metrics,
+        },
+        insecure: over.insecure.unwrap_or(file.insecure),
+        limits: file.limits,
+        dns: file.dns,
+        log: log::Config {
+            format: over.log_format.unwrap_or(file.log.format),
+            filter: over.log_filter.unwrap_or(file.log.filter),
+        },
+        scheduler: file.scheduler,
+        self_health: file.self_health,
+        egress: file.egress,
+        checks: file.checks,
+        guard: file.guard,
+        damping: file.damping,
+        metrics: file.metrics,
+        grace_period: file.grace_period.get(),
+        event_history: file.event_history,
+        explain_attempts: file.explain_attempts,
+        watch_files: file.watch_files.unwrap_or(file.kubernetes.enabled),
+        kubernetes: file.kubernetes,
+        registrations,
+    }
+}
+
+fn host_name() -> String {
+    let uname = rustix::system::uname();
+    let name = uname.nodename().to_string_lossy();
+    if name.is_empty() { "localhost".to_owned() } else { name.into_owned() }
+}
+
+/// Whether a node is a mapping or null.
+fn is_mapping(node: &Node) -> bool {
+    matches!(node.value, Value::Map(_) | Value::Null)
+}

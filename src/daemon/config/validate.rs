@@ -1,0 +1,139 @@
+//! Validates settings beyond what the types of single keys express.
+
+use std::{ops::RangeInclusive, time::Duration};
+
+use super::{
+    File, Overrides, diagnostic::Problem, holds, read::Reader, self_health, series, tree::Node,
+};
+use crate::model;
+
+/// The allowed range of the scheduler's tick.
+pub(super) const TICKS: RangeInclusive<Duration> =
+    Duration::from_millis(1)..=Duration::from_millis(100);
+
+/// A setting that may come from a command line flag, with its position if it is in the file.
+pub(super) struct Setting<'a> {
+    pub(super) root: &'a Node,
+    pub(super) path: [&'a str; 2],
+    pub(super) flag: bool,
+}
+
+impl Setting<'_> {
+    /// Reports a problem at the setting's position, or says that it comes from a flag.
+    pub(super) fn blame(&self, reader: &mut Reader<'_>, problem: Problem, label: &str) {
+        let [section, key] = self.path;
+        let node = match key {
+            "" => self.root.get(section),
+            key => self.root.get(section).and_then(|node| node.get(key)),
+        };
+        let problem = match node {
+            _ if self.flag => problem.help(format!("it is {label} on the command line")),
+            Some(node) => problem.at(reader.place(&node.span), label),
+            None => problem.help(format!("it is {label} by default")),
+        };
+        reader.report(problem);
+    }
+}
+
+/// Checks constraints that involve several keys.
+pub(super) fn file(reader: &mut Reader<'_>, root: &Node, file: &File, overrides: &Overrides) {
+    listeners(reader, root, file, overrides);
+    let setting = |section, key, flag| Setting { root, path: [section, key], flag };
+    if let Some(name) = overrides.node_name.as_ref().or(file.node_name.as_ref())
+        && let Err(error) = name.parse::<model::InstanceId>()
+    {
+        let problem = Problem::error(format!("invalid node name: {error}"));
+        setting("node_name", "", overrides.node_name.is_some()).blame(
+            reader,
+            problem,
+            &format!("set to {name:?}"),
+        );
+    }
+    let filter = overrides.log_filter.as_ref().unwrap_or(&file.log.filter);
+    if let Err(error) = crate::runtime::log::read_filter(filter) {
+        let problem = Problem::error(format!("invalid log filter: {error}"))
+            .help("use a level such as `info`, or a filter such as `rollcall=debug,info`");
+        setting("log", "filter", overrides.log_filter.is_some()).blame(
+            reader,
+            problem,
+            &format!("set to {filter:?}"),
+        );
+    }
+    if !file.alertmanagers.is_empty() {
+        let problem = Problem::error("pushing alerts to Alertmanager is not supported yet")
+            .help("remove the list; the Prometheus rules in `alerts/` raise the same alerts");
+        setting("alertmanagers", "", false).blame(reader, problem, "not empty");
+    }
+    if file.kubernetes.enabled && !cfg!(feature = "kubernetes") {
+        let problem = Problem::error("this build of rollcall does not include Kubernetes")
+            .help("build it with the feature `kubernetes`, which is on by default");
+        setting("kubernetes", "enabled", false).blame(reader, problem, "set here");
+    }
+    bounds(reader, root, file);
+    holds::vet(reader, root, file);
+    series::warn(reader, root, &file.metrics);
+    self_health::vet(reader, root, &file.self_health);
+}
+
+/// Checks that numbers are within their limits.
+fn bounds(reader: &mut Reader<'_>, root: &Node, file: &File) {
+    let setting = |section, key| Setting { root, path: [section, key], flag: false };
+    if !TICKS.contains(&file.scheduler.tick.get()) {
+        let problem = Problem::error("`tick` must be between 1ms and 100ms");
+        let label = format!("set to {}", file.scheduler.tick);
+        setting("scheduler", "tick").blame(reader, problem, &label);
+    }
+    if file.scheduler.threads.get() > 256 {
+        let problem = Problem::error("`threads` must be at most 256");
+        let label = format!("set to {}", file.scheduler.threads);
+        setting("scheduler", "threads").blame(reader, problem, &label);
+    }
+    if file.grace_period.get() > Duration::from_secs(3600) {
+        let problem = Problem::error("`grace_period` must be at most 1h");
+        let label = format!("set to {}", file.grace_period);
+        setting("grace_period", "").blame(reader, problem, &label);
+    }
+    if !(1..=8).contains(&file.dns.udp_answer_limit) {
+        let problem = Problem::error("`udp_answer_limit` must be between 1 and 8");
+        let label = format!("set to {}", file.dns.udp_answer_limit);
+        setting("dns", "udp_answer_limit").blame(reader, problem, &label);
+    }
+    if file.event_history > 1_000_000 {
+        let problem = Problem::error("`event_history` must be at most 1,000,000");
+        let label = format!("set to {}", file.event_history);
+        setting("event_history", "").blame(reader, problem, &label);
+    }
+}
+
+fn listeners(reader: &mut Reader<'_>, root: &Node, file: &File, overrides: &Overrides) {
+    let insecure = overrides.insecure.unwrap_or(file.insecure);
+    let (listen, dns) = (&file.listen, overrides.dns.unwrap_or(file.listen.dns));
+    let all = [
+        ("http", overrides.http.is_some(), overrides.http.or(Some(listen.http))),
+        ("grpc", overrides.grpc.is_some(), overrides.grpc.or(Some(listen.grpc))),
+        ("dns", overrides.dns.is_some(), dns.address()),
+        ("metrics", false, listen.metrics.address()),
+    ];
+    let listening = |(key, flag, address): (_, _, Option<_>)| Some((key, flag, address?));
+    let listening: Vec<_> = all.into_iter().filter_map(listening).collect();
+    for (at, (key, flag, address)) in listening.iter().copied().enumerate() {
+        let setting = Setting { root, path: ["listen", key], flag };
+        if !address.ip().is_loopback() && !insecure && key != "metrics" {
+            let problem = Problem::error(format!(
+                "`listen.{key}` would be open to other hosts, without TLS or authentication"
+            ))
+            .help("listen on 127.0.0.1 or [::1] and put a proxy in front of it")
+            .help("if this is intended, set `insecure: true`");
+            setting.blame(reader, problem, &format!("set to {address}"));
+        }
+        let mut before = listening[..at].iter();
+        if let Some((first, ..)) = before.find(|(.., other)| *other == address)
+            && address.port() != 0
+        {
+            let problem = Problem::error(format!(
+                "`listen.{first}` and `listen.{key}` must use different ports"
+            ));
+            setting.blame(reader, problem, &format!("also set to {address}"));
+        }
+    }
+}

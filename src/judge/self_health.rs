@@ -1,0 +1,284 @@
+//! How far this daemon trusts its own observations.
+//!
+//! A daemon that is starved of CPU, out of descriptors or cut off from the network sees every
+//! target fail. It therefore keeps a score of its own health, modelled on Lifeguard's local health
+//! multiplier ([arXiv:1707.00788](https://arxiv.org/abs/1707.00788)): symptoms raise the score, and
+//! every second without any lowers it. A high score lengthens timeouts, and above a threshold the
+//! daemon abstains: failures are ignored, while successes count as usual. Doubt can only withhold a
+//! failure, never create one.
+//!
+//! ```text
+//!  prober threads ──evidence──▶ Doubt ◀──review, every second── vantage (canary, anchors)
+//!                                 │
+//!             confidence, abstains, stretch, report ──▶ prober threads · whoever judges · api
+//! ```
+
+mod evidence;
+mod headroom;
+mod score;
+#[cfg(test)]
+mod tests;
+
+use std::{
+    fmt,
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, AtomicU8, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use arcstr::ArcStr;
+use tokio::time::Instant;
+
+use crate::model::{Outcome, closed_set};
+use evidence::Evidence;
+pub use headroom::{Room, Taken};
+pub use score::{DEFAULT_ABSTAIN_AT, MAX_SCORE, Symptoms};
+use score::{Score, Sights};
+
+/// How long most anchors can fail while another answers, before they are considered dead themselves.
+/// Without this limit, anchors that were taken down for good would leave the daemon blind.
+const DEAD_AFTER: Duration = Duration::from_secs(5 * 60);
+
+closed_set! {
+    /// How much a failure seen by this daemon says about the target.
+    Confidence {
+        /// Nothing: the daemon itself is unhealthy, or has reason to suspect its network.
+        Doubtful = "doubtful",
+        /// As much as usual: the daemon sees no fault on its own side.
+        Clear = "clear",
+        /// More than usual: the anchors are reachable at the same time.
+        Confirmed = "confirmed",
+    }
+}
+
+closed_set! {
+    /// Why the daemon doubts itself.
+    Symptom {
+        /// A prober thread, or the self-monitoring thread, woke up much later than planned.
+        LateWakes = "late_wakes",
+        /// More than one in a hundred probes of the last second started late.
+        LateStarts = "late_starts",
+        /// More than a tenth of the latest probes failed because of a local fault.
+        Inconclusive = "inconclusive_probes",
+        /// Less than a twentieth of the open-files limit is left.
+        Descriptors = "descriptors",
+        /// Less than a twentieth of the ephemeral ports is left, and probes fail because of local
+        /// faults.
+        Ports = "ports",
+        /// The daemon cannot connect to itself: it lacks descriptors, ports or similar resources.
+        Canary = "canary",
+        /// More than half of the anchors do not answer, and have not been dead for long.
+        MostAnchors = "most_anchors",
+        /// No anchor answers.
+        AllAnchors = "all_anchors",
+    }
+}
+
+closed_set! {
+    /// The result of probing the canary or an anchor.
+    #[derive(Default)]
+    Sight {
+        /// Not probed yet, or not possible because of a local fault.
+        #[default]
+        Unknown = "unknown",
+        /// It answers.
+        Answers = "answers",
+        /// It does not answer.
+        Fails = "fails",
+    }
+}
+
+/// The latest result of probing the canary or an anchor.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Seen {
+    /// A description of the target.
+    pub what: ArcStr,
+    /// The result.
+    pub sight: Sight,
+    /// The duration of the probe.
+    pub took: Duration,
+    /// A description of the error, if any.
+    pub detail: Option<ArcStr>,
+}
+
+/// The daemon's assessment of its own health.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Report {
+    /// From 0, healthy, to [`MAX_SCORE`].
+    pub score: u8,
+    /// The score at which the daemon starts to abstain.
+    pub abstain_at: u8,
+    /// How long the daemon has been abstaining, if it does.
+    pub abstaining: Option<Duration>,
+    /// How much a failure says about the target.
+    pub confidence: Confidence,
+    /// The current symptoms.
+    pub symptoms: Symptoms,
+    /// The remaining resources that every probe needs.
+    pub room: Room,
+    /// The daemon's connection to itself.
+    pub canary: Seen,
+    /// The targets that should be reachable whenever the network is.
+    pub anchors: Vec<Seen>,
+}
+
+/// A change caused by a review.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Change {
+    /// The daemon abstains: failures no longer count.
+    Abstains,
+    /// Failures count again, after this long.
+    Resumes(Duration),
+}
+
+/// A handle to the daemon's trust in itself; clones share the same state.
+#[derive(Debug, Clone, Default)]
+pub struct Doubt {
+    shared: Arc<Shared>,
+}
+
+/// State shared by all handles. Prober threads read atomics at every probe; the rest is behind a
+/// lock.
+#[derive(Debug)]
+struct Shared {
+    confidence: AtomicU8,
+    abstains: AtomicBool,
+    /// The factor by which timeouts are multiplied.
+    factor: AtomicU8,
+    evidence: Evidence,
+    state: Mutex<State>,
+}
+
+#[derive(Debug)]
+struct State {
+    score: Score,
+    since: Option<Instant>,
+    room: Room,
+    canary: Seen,
+    anchors: Vec<Seen>,
+    /// Since when most anchors, but not all, have been failing.
+    partly_cut_off: Option<Instant>,
+}
+
+impl Default for Shared {
+    fn default() -> Self {
+        Self {
+            confidence: AtomicU8::new(Confidence::Clear as u8),
+            abstains: AtomicBool::new(false),
+            factor: AtomicU8::new(1),
+            evidence: Evidence::default(),
+            state: Mutex::new(State {
+                score: Score::new(DEFAULT_ABSTAIN_AT),
+                since: None,
+                room: Room::default(),
+                canary: Seen::default(),
+                anchors: Vec::new(),
+                partly_cut_off: None,
+            }),
+        }
+    }
+}
+
+impl Doubt {
+    /// Creates a handle that abstains at this score, 1 to [`MAX_SCORE`].
+    pub fn new(abstain_at: u8) -> Self {
+        let doubt = Self::default();
+        doubt.state().score = Score::new(abstain_at);
+        doubt
+    }
+
+    /// How much a failure says about the target at the moment. Costs one atomic load.
+    pub fn confidence(&self) -> Confidence {
+        let index = usize::from(self.shared.confidence.load(Relaxed));
+        Confidence::from_index(index).unwrap_or(Confidence::Doubtful)
+    }
+
+    /// Overrides the confidence until the next review.
+    pub fn set(&self, confidence: Confidence) {
+        self.shared.confidence.store(confidence as u8, Relaxed);
+    }
+
+    /// Whether failures are ignored at the moment. Costs one atomic load.
+    pub fn abstains(&self) -> bool {
+        self.shared.abstains.load(Relaxed)
+    }
+
+    /// The timeout of a probe that starts now, if the next run is due after `room`. While the
+    /// daemon is slow, the timeout is multiplied by the score plus one. The extended timeout must
+    /// not delay the next run, and a slow daemon needs a margin, so it is limited to three quarters
+    /// of `room`, unless the original timeout is longer.
+    pub fn stretch(&self, timeout: Duration, room: Duration) -> Duration {
+        let factor = self.shared.factor.load(Relaxed);
+        timeout.saturating_mul(u32::from(factor)).min(timeout.max(room / 4 * 3))
+    }
+
+    /// Records how late a loop woke up that must be on time.
+    pub fn woke(&self, late: Duration) {
+        self.shared.evidence.woke(late);
+    }
+
+    /// Records how late a probe started, or how late it was when it was skipped for that reason.
+    pub fn started(&self, late: Duration) {
+        self.shared.evidence.started(late);
+    }
+
+    /// Records the original outcome of a probe, before stalls or abstention change it.
+    pub fn learnt(&self, outcome: Outcome) {
+        self.shared.evidence.learnt(outcome);
+    }
+
+    /// Records the remaining resources for the next review.
+    pub fn has(&self, room: Room) {
+        self.state().room = room;
+    }
+
+    /// Updates the score; must be called every second. The flag in `anchors` says whether they have
+    /// been probed since the last review.
+    pub fn review(&self, now: Instant, canary: Seen, anchors: (Vec<Seen>, bool)) -> Option<Change> {
+        let evidence = self.shared.evidence.take();
+        let mut state = self.state();
+        let (anchors, asked) = anchors;
+        let mut sights = Sights::new(&canary, &anchors, asked, state.room);
+        let since = sights.most_fail().then(|| state.partly_cut_off.unwrap_or(now));
+        state.partly_cut_off = since.filter(|_| !sights.all_fail());
+        sights.outlasted = state.partly_cut_off.is_some_and(|since| now >= since + DEAD_AFTER);
+        state.score.step(evidence, &sights);
+        (state.canary, state.anchors) = (canary, anchors);
+        let (abstains, confidence) = (state.score.abstains(), state.score.confidence(&sights));
+        self.shared.factor.store(state.score.factor(), Relaxed);
+        self.shared.abstains.store(abstains, Relaxed);
+        self.set(confidence);
+        match (abstains, state.since) {
+            (true, None) => {
+                state.since = Some(now);
+                Some(Change::Abstains)
+            }
+            (false, Some(since)) => {
+                state.since = None;
+                Some(Change::Resumes(now.saturating_duration_since(since)))
+            }
+            (true, Some(_)) | (false, None) => None,
+        }
+    }
+
+    /// The assessment of the last review.
+    pub fn report(&self, now: Instant) -> Report {
+        let state = self.state();
+        Report {
+            score: state.score.get(),
+            abstain_at: state.score.abstain_at(),
+            abstaining: state.since.map(|since| now.saturating_duration_since(since)),
+            confidence: self.confidence(),
+            symptoms: state.score.symptoms(),
+            room: state.room,
+            canary: state.canary.clone(),
+            anchors: state.anchors.clone(),
+        }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.shared.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

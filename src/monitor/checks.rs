@@ -1,0 +1,440 @@
+//! The registry of what is probed: services, their instances, and their checks.
+//!
+//! The set of checks changes only here. [`Registry::replace`] takes the complete list of configured
+//! instances; the differences go to the scheduler as [`Order`]s, and unchanged checks are left
+//! alone. Readers (the API, metrics) share the same [`Check`]s that the prober threads write into,
+//! and wait for each other only while one slot is copied.
+
+use std::{
+    path::Path,
+    sync::{Arc, PoisonError, RwLock, RwLockReadGuard},
+};
+
+mod changes;
+mod check;
+pub mod checkpoint;
+mod command;
+mod dirty;
+pub(crate) mod discovered;
+pub(crate) mod grace;
+mod instances;
+mod merge;
+mod output;
+#[cfg(test)]
+mod tests;
+mod walk;
+
+use crate::{
+    judge::{self, Thresholds, Verdict},
+    model::{CheckId, CheckKey, InstanceId, Schedule, ServiceName, Status, compact::Pairs},
+    monitor::{checks::checkpoint::log::Recent, state::ClassSlot},
+    probe::{Endpoint, Probe},
+};
+use arcstr::ArcStr;
+use changes::Bell;
+pub use changes::Changes;
+pub use check::{Check, Shape};
+use checkpoint::{Known, Maintained, Snapshot};
+use command::Outbox;
+pub use command::{Intake, Order, Orders, Start};
+pub use dirty::News;
+use grace::Graces;
+use instances::Held;
+use merge::State;
+pub use walk::Walk;
+
+/// One registered endpoint of a service.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Instance {
+    /// Unique on this node.
+    pub id: InstanceId,
+    /// The service it belongs to.
+    pub service: ServiceName,
+    /// Where it listens.
+    pub endpoint: Endpoint,
+    /// Tags, in the order given.
+    pub tags: Arc<[ArcStr]>,
+    /// Metadata.
+    pub meta: Arc<Pairs>,
+}
+
+/// What is probed, how, how often and with which thresholds. Shared by all instances it applies to.
+#[derive(Debug, PartialEq)]
+pub struct Definition {
+    /// Unique within the service.
+    pub id: CheckId,
+    /// A human-readable name.
+    pub name: Option<ArcStr>,
+    /// Notes for humans; never changed by results.
+    pub notes: Option<ArcStr>,
+    /// How to probe.
+    pub probe: Arc<Probe>,
+    /// When to probe.
+    pub schedule: Schedule,
+    /// How many consecutive results change the status.
+    pub thresholds: Thresholds,
+    /// What consumers see before the first result; unknown is shown as critical.
+    pub initial: Verdict,
+    /// The share of probes that should succeed, for the error budget; 0.99 is 99 %.
+    pub slo_objective: f64,
+}
+
+impl Definition {
+    /// The objective used when none is configured.
+    pub const DEFAULT_OBJECTIVE: f64 = 0.99;
+
+    /// Whether both definitions are equal. Cheap if they are the same allocation.
+    fn is_same_as(self: &Arc<Self>, other: &Arc<Self>) -> bool {
+        Arc::ptr_eq(self, other) || **self == **other
+    }
+}
+
+/// An instance with its checks.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Registration {
+    /// The instance.
+    pub instance: Instance,
+    /// Its checks; no two have the same id.
+    pub checks: Vec<Assigned>,
+}
+
+/// A definition assigned to one instance.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Assigned {
+    /// What is probed.
+    pub definition: Arc<Definition>,
+    /// The endpoint to probe, if not the instance's own (a Consul check has its own address).
+    pub endpoint: Option<Endpoint>,
+    /// The check's id in the Consul API, if it was given one; otherwise it is `instance:check`.
+    pub consul_id: Option<ArcStr>,
+}
+
+/// All checks of one id and protocol within a service. Histograms are kept per class.
+#[derive(Debug)]
+pub struct Class {
+    /// The metric labels `check`, `service_name` and `protocol`, already rendered.
+    pub labels: Box<str>,
+    /// Counts over all checks of the class.
+    pub slot: ClassSlot,
+}
+
+/// How a new list of instances differs from the previous one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Difference {
+    /// Instances that were added.
+    pub registered: usize,
+    /// Instances that were removed.
+    pub deregistered: usize,
+    /// Instances that remain, with different attributes or checks.
+    pub changed: usize,
+}
+
+/// No instance has this id.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("unknown instance {0:?}")]
+pub struct UnknownInstance(pub String);
+
+/// Where an instance was registered.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Source {
+    /// The configuration, which lists all its instances at once.
+    #[default]
+    Config,
+    /// The API.
+    Api,
+}
+
+/// An instance with its checks, as readers see it.
+#[derive(Debug, Clone)]
+pub struct Listed {
+    /// Where it was registered.
+    pub source: Source,
+    /// The instance.
+    pub instance: Instance,
+    /// Its checks, by id.
+    pub checks: Vec<Arc<Check>>,
+    /// Why it is in maintenance, by itself or with the whole node, if it is.
+    pub maintenance: Option<ArcStr>,
+}
+
+impl Listed {
+    /// Maintenance if the instance is in maintenance, otherwise the worst status of its checks. An
+    /// instance without checks is passing, as in Consul.
+    pub fn status(&self) -> Status {
+        match self.maintenance {
+            Some(_) => Status::Maintenance,
+            None => judge::worst(self.checks.iter().map(|check| check.slot.status())),
+        }
+    }
+}
+
+/// The set of all instances and checks.
+#[derive(Debug)]
+pub struct Registry {
+    state: RwLock<State>,
+    remembered: std::sync::Mutex<Snapshot>,
+    changed: Bell,
+    news: News,
+    recent: Recent,
+    graces: Graces,
+    outbox: Outbox,
+}
+
+impl Registry {
+    /// Creates an empty registry that sends its orders to `orders`. Checks continue from their
+    /// state in `remembered` when they are registered again.
+    pub fn new(remembered: Snapshot, orders: Orders) -> Self {
+        let state = State::new(remembered.maintenance().clone());
+        Self {
+            state: RwLock::new(state),
+            remembered: std::sync::Mutex::new(remembered),
+            changed: Bell::default(),
+            news: News::default(),
+            recent: Recent::default(),
+            graces: Graces::default(),
+            outbox: Outbox::new(orders),
+        }
+    }
+
+    /// Replaces the saved state from which checks registered from now on continue. What is in
+    /// maintenance remains so.
+    pub fn continue_from(&self, saved: Snapshot) {
+        *self.remembered.lock().unwrap_or_else(PoisonError::into_inner) = saved;
+    }
+
+    /// Corrects the state from which checks registered from now on continue. A check with `None`
+    /// starts afresh.
+    pub fn remember(&self, checks: impl IntoIterator<Item = (CheckKey, Option<Known>)>) {
+        let mut remembered = self.remembered.lock().unwrap_or_else(PoisonError::into_inner);
+        remembered.correct(checks);
+    }
+
+    /// Ends all maintenance. Call it before anything is registered.
+    pub fn forget_maintenance(&self) {
+        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+        state.maintenance = Maintained::default();
+    }
+
+    /// Puts the node and these instances into maintenance, with reasons. Call it before any of them
+    /// is registered.
+    pub fn take_out(
+        &self,
+        node: Option<ArcStr>,
+        instances: impl IntoIterator<Item = (InstanceId, ArcStr)>,
+    ) {
+        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+        if node.is_some() {
+            state.maintenance.node = node;
+        }
+        for (instance, reason) in instances {
+            state.maintenance.set(&instance, Some(reason));
+        }
+    }
+
+    /// Makes these the only instances from the configuration; those registered through the API
+    /// remain. Unchanged checks continue undisturbed. A changed check keeps its status, and its
+    /// counters too if it still has the same target.
+    pub async fn replace(
+        &self,
+        registrations: impl IntoIterator<Item = Registration>,
+    ) -> Difference {
+        self.replace_within(|_, _| true, registrations).await
+    }
+
+    /// Like [`Registry::replace`], but removes only instances for whose id and metadata `contains`
+    /// holds.
+    pub(crate) async fn replace_within(
+        &self,
+        contains: impl Fn(&str, &Pairs) -> bool,
+        registrations: impl IntoIterator<Item = Registration>,
+    ) -> Difference {
+        let difference = {
+            let mut remembered = self.remembered.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+            let (difference, orders) = state.replace(contains, registrations, &mut remembered);
+            self.recent.begin_afresh(&orders);
+            self.outbox.leave(orders);
+            difference
+        };
+        self.flush().await;
+        difference
+    }
+
+    /// Registers one instance, replacing any with the same id. Unchanged checks continue
+    /// undisturbed. An instance from the configuration is removed once the configuration no longer
+    /// lists it.
+    ///
+    /// Call [`Registry::flush`] afterwards to send the resulting orders.
+    pub fn put(&self, registration: Registration, source: Source) {
+        let mut remembered = self.remembered.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+        let orders = state.put(registration, source, &mut remembered);
+        self.recent.begin_afresh(&orders);
+        self.outbox.leave(orders);
+    }
+
+    /// Deregisters an instance. Call [`Registry::flush`] afterwards to send the resulting orders.
+    pub fn remove(&self, id: &InstanceId) {
+        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+        self.outbox.leave(state.remove(id));
+    }
+
+    /// Waits until the orders of all earlier changes have been sent, and announces the changes.
+    pub async fn flush(&self) {
+        self.sent().await;
+        self.touch();
+    }
+
+    /// Waits until the orders of all earlier changes have been sent.
+    pub async fn sent(&self) {
+        self.outbox.send().await;
+    }
+
+    /// The checks whose latest results have not been published yet.
+    pub const fn news(&self) -> &News {
+        &self.news
+    }
+
+    /// The results that have not been written to the logs yet.
+    pub const fn recent(&self) -> &Recent {
+        &self.recent
+    }
+
+    /// The checks whose failures do not count yet.
+    pub(crate) const fn graces(&self) -> &Graces {
+        &self.graces
+    }
+
+    /// Puts an instance into maintenance with a reason, or ends its maintenance with `None`. This
+    /// survives restarts.
+    pub async fn maintain(
+        &self,
+        instance: &str,
+        reason: Option<ArcStr>,
+    ) -> Result<(), UnknownInstance> {
+        let unknown = || UnknownInstance(instance.to_owned());
+        let id: InstanceId = instance.parse().map_err(|_| unknown())?;
+        {
+            let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+            let held = state.instances.get(id.as_str()).cloned().ok_or_else(unknown)?;
+            state.maintenance.set(&id, reason.clone());
+            self.outbox.leave(state.maintenance_orders([&held], reason));
+        }
+        self.flush().await;
+        Ok(())
+    }
+
+    /// Puts the whole node into maintenance with a reason, or ends it with `None`.
+    pub async fn maintain_node(&self, reason: Option<ArcStr>) {
+        {
+            let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+            state.maintenance.node.clone_from(&reason);
+            self.outbox.leave(state.maintenance_orders(state.instances.values(), reason));
+        }
+        self.flush().await;
+    }
+
+    /// Probes a check immediately, outside its schedule. Returns false if there is no such check,
+    /// or if its results are pushed.
+    pub async fn recheck(&self, key: &CheckKey) -> bool {
+        let is_asked =
+            self.check(key).is_some_and(|check| check.definition.probe.pushed().is_none());
+        if is_asked {
+            self.outbox.leave(vec![Order::Recheck(key.clone())]);
+            self.flush().await;
+        }
+        is_asked
+    }
+
+    /// Why the whole node is in maintenance, if it is.
+    pub fn node_maintenance(&self) -> Option<ArcStr> {
+        self.read().maintenance.node.clone()
+    }
+
+    /// Why the instance itself is in maintenance, if it is.
+    pub fn maintenance(&self, instance: &InstanceId) -> Option<ArcStr> {
+        self.read().maintenance.get(instance)
+    }
+
+    /// All instances, ordered by service name and id.
+    pub fn list(&self) -> Vec<Listed> {
+        let state = self.read();
+        state.instances.after(None).map(|held| state.listed(held)).collect()
+    }
+
+    /// All checks, ordered by service name, instance and id.
+    pub fn checks(&self) -> Vec<Arc<Check>> {
+        self.read().instances.after(None).flat_map(Held::checks).cloned().collect()
+    }
+
+    /// The names of all services.
+    pub fn services(&self) -> Vec<ServiceName> {
+        self.read().instances.services().cloned().collect()
+    }
+
+    /// The instances of a service, ordered by id; empty if there is no such service.
+    pub fn service(&self, name: &str) -> Vec<Listed> {
+        let Ok(name) = name.parse::<ServiceName>() else { return Vec::new() };
+        let state = self.read();
+        state.instances.of(&name).map(|held| state.listed(held)).collect()
+    }
+
+    /// The instance with this id.
+    pub fn instance(&self, id: &str) -> Option<Listed> {
+        let state = self.read();
+        state.instances.get(id).map(|held| state.listed(held))
+    }
+
+    /// Whether any instance comes from the configuration.
+    pub fn is_configured(&self) -> bool {
+        self.read().instances.values().any(|held| held.source() == Source::Config)
+    }
+
+    /// Iterates over all checks in slices, ordered by service name, instance and id, so that slow
+    /// work does not hold the lock throughout.
+    pub const fn walk(&self) -> Walk<'_> {
+        Walk::new(self)
+    }
+
+    /// Calls `look` for every check. It must be quick, since nothing can be registered meanwhile.
+    pub fn each_check(&self, mut look: impl FnMut(&Check)) {
+        let state = self.read();
+        let checks = state.instances.values().flat_map(Held::checks);
+        checks.for_each(|check| look(check));
+    }
+
+    /// Whether there is an instance with this id.
+    pub fn has(&self, id: &InstanceId) -> bool {
+        self.read().instances.get(id.as_str()).is_some()
+    }
+
+    /// The check with this key.
+    pub fn check(&self, key: &CheckKey) -> Option<Arc<Check>> {
+        let state = self.read();
+        let checks = state.instances.get(key.instance.as_str())?.checks();
+        checks.iter().find(|check| check.definition.id == key.check).cloned()
+    }
+
+    /// Tells whenever the set of checks or a status has changed.
+    pub fn changes(&self) -> Changes {
+        self.changed.listen()
+    }
+
+    /// Announces a change to those who listen to [`Registry::changes`].
+    pub fn touch(&self) {
+        self.changed.ring();
+    }
+
+    /// Writes everything that must survive a restart to a data directory. `rest` is called between
+    /// slices of checks and may block. Each check is read just before it is written, so its state
+    /// is as recent as possible.
+    pub fn save(&self, directory: &Path, mut rest: impl FnMut()) -> Result<(), checkpoint::Error> {
+        let maintenance = self.read().maintenance.clone();
+        let parts = self.walk().inspect(|_| rest());
+        checkpoint::save(parts.flatten(), &maintenance, directory)
+    }
+
+    fn read(&self) -> RwLockReadGuard<'_, State> {
+        self.state.read().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,123 @@
+//! Checks with results that have not been published yet.
+//!
+//! Prober threads add a check's key and go on. The publisher takes all keys at once and reads the
+//! current state of their checks, so several changes of one check are published as one. There are
+//! never more keys than checks.
+//!
+//! Who has heard of a change elsewhere can wait until it has been published ([`News::told`]).
+
+use std::{
+    collections::{HashMap, HashSet},
+    mem,
+    sync::{Mutex, MutexGuard, PoisonError},
+};
+
+use tokio::sync::Notify;
+
+use crate::{model::CheckKey, runtime::tasks::Progress};
+
+/// The keys of checks with something to publish.
+#[derive(Debug, Default)]
+pub struct News {
+    left: Mutex<Left>,
+    urgent: Notify,
+    /// How many changes had been recorded when the publisher took those it has dealt with.
+    told: Progress,
+}
+
+#[derive(Debug, Default)]
+struct Left {
+    changed: HashSet<CheckKey, foldhash::fast::RandomState>,
+    said: HashSet<CheckKey, foldhash::fast::RandomState>,
+    /// Outputs that may still have to be published.
+    kept: HashMap<CheckKey, String, foldhash::fast::RandomState>,
+    /// How many changes have been recorded.
+    recorded: u64,
+    /// How many had been when the publisher last took them.
+    taken: u64,
+}
+
+impl Left {
+    fn change(&mut self, key: &CheckKey) {
+        self.changed.insert(key.clone());
+        self.recorded += 1;
+    }
+}
+
+impl News {
+    /// Records that a check's status, or its progress towards another one, has changed.
+    pub fn changed(&self, key: &CheckKey) {
+        self.lock().change(key);
+        self.urgent.notify_one();
+    }
+
+    /// Records that a check's output has changed while its status has not.
+    pub fn said(&self, key: &CheckKey) {
+        self.lock().said.insert(key.clone());
+    }
+
+    /// Records that a check's latest result is not in favour of its status. Its output is not shown, so
+    /// that of the last one before, which consumers may not have seen, is kept until outputs have been
+    /// published.
+    pub fn keep(&self, key: &CheckKey, output: String) {
+        let mut left = self.lock();
+        left.kept.insert(key.clone(), output);
+        left.change(key);
+        drop(left);
+        self.urgent.notify_one();
+    }
+
+    /// The output that is kept of a check.
+    pub fn kept(&self, key: &CheckKey) -> Option<String> {
+        self.lock().kept.get(key).cloned()
+    }
+
+    /// Waits until a status, or the progress towards one, has changed.
+    pub async fn wait(&self) {
+        self.urgent.notified().await;
+    }
+
+    /// Takes the checks recorded by [`News::changed`].
+    pub fn take_changed(&self) -> Vec<CheckKey> {
+        // Takes the allocation too: it may be large after a rare moment when all checks changed at
+        // once.
+        let mut left = self.lock();
+        left.taken = left.recorded;
+        let changed = mem::take(&mut left.changed);
+        // Prober threads wait for the lock.
+        drop(left);
+        changed.into_iter().collect()
+    }
+
+    /// Records that the changes taken last have been published.
+    pub fn done(&self) {
+        let taken = self.lock().taken;
+        self.told.reach(taken);
+    }
+
+    /// Records that publishing has failed. Until it succeeds again, nobody has to wait for it.
+    pub fn failed(&self) {
+        self.told.end();
+    }
+
+    /// Waits until all changes recorded so far have been published, or until this has failed or
+    /// takes longer than a second.
+    pub async fn told(&self) {
+        let recorded = self.lock().recorded;
+        self.told.wait_for(recorded).await;
+    }
+
+    /// Takes the checks recorded by [`News::said`].
+    pub fn take_said(&self) -> Vec<CheckKey> {
+        let mut left = self.lock();
+        let Left { changed, said, kept, .. } = &mut *left;
+        kept.retain(|key, _| changed.contains(key) || said.contains(key));
+        let said = mem::take(said);
+        drop(left);
+        said.into_iter().collect()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Left> {
+        self.left.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

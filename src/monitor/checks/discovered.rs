@@ -1,0 +1,48 @@
+//! The metadata by which a source marks its instances, and the metric labels that follow from it.
+
+use crate::{model::compact::Pairs, runtime::metrics::text::push_label};
+
+/// The source that owns the instance. Instances from the configuration and the API have none.
+pub(crate) const SOURCE: &str = "rollcall_source";
+
+/// Tells apart successive instances that have the same id.
+pub(crate) const UID: &str = "uid";
+
+pub(crate) const NAMESPACE: &str = "target_namespace";
+pub(crate) const NODE: &str = "target_node";
+pub(crate) const SOURCE_NODE: &str = "source_node";
+pub(crate) const KIND: &str = "target_kind";
+pub(crate) const WORKLOAD: &str = "workload";
+pub(crate) const WORKLOAD_KIND: &str = "workload_kind";
+pub(crate) const POD: &str = "target_pod";
+pub(crate) const PEER_NODE: &str = "peer_node";
+
+/// Keys that are labels of every series of a check. A source gives all instances of a service the
+/// same values for them.
+pub(crate) const CLASS_LABELS: &[&str] = &[NAMESPACE, NODE, SOURCE_NODE];
+
+/// Keys that are labels of `rollcall_target_info` only.
+pub(crate) const INFO_LABELS: &[&str] = &[KIND, WORKLOAD, WORKLOAD_KIND, POD, PEER_NODE];
+
+/// The name of the source that owns an instance, if any does.
+pub(crate) fn source(meta: &Pairs) -> Option<&str> {
+    meta.get(SOURCE).map(|name| &**name)
+}
+
+/// Appends those of the keys as labels that a discovered instance has.
+pub(crate) fn push_labels(labels: &mut String, meta: &Pairs, keys: &[&str]) {
+    if source(meta).is_none() {
+        return;
+    }
+    for key in keys {
+        if let Some(value) = meta.get(key) {
+            push_label(labels, key, value);
+        }
+    }
+}
+
+/// Whether an instance has a label of this name because it was discovered.
+pub(crate) fn has_label(meta: &Pairs, name: &str) -> bool {
+    let is_ours = CLASS_LABELS.contains(&name) || INFO_LABELS.contains(&name);
+    is_ours && source(meta).is_some() && meta.contains_key(name)
+}

@@ -1,0 +1,139 @@
+//! All instances with their checks, by id and by service.
+
+use std::{collections::BTreeMap, ops::Bound, slice, sync::Arc};
+
+use super::{Check, Instance, Source};
+use crate::model::{
+    InstanceId, ServiceName,
+    compact::{Lookup, Pairs, Slab, Sorted},
+};
+
+/// An instance with its source and its checks, in two words. Each check knows its instance.
+#[derive(Debug, Clone)]
+pub(super) enum Held {
+    Unchecked(Source, Box<Instance>),
+    One(Source, Arc<Check>),
+    /// Boxed twice to take up only one word.
+    Many(Source, Box<Box<[Arc<Check>]>>),
+}
+
+impl Held {
+    /// `checks` must be those of `instance`, ordered by id.
+    pub(super) fn new(source: Source, instance: Instance, checks: Vec<Arc<Check>>) -> Self {
+        match <[_; 1]>::try_from(checks) {
+            Ok([one]) => Self::One(source, one),
+            Err(none) if none.is_empty() => Self::Unchecked(source, Box::new(instance)),
+            Err(many) => Self::Many(source, Box::new(many.into())),
+        }
+    }
+
+    pub(super) const fn source(&self) -> Source {
+        let (Self::Unchecked(source, _) | Self::One(source, _) | Self::Many(source, _)) = self;
+        *source
+    }
+
+    /// The checks, ordered by id.
+    pub(super) fn checks(&self) -> &[Arc<Check>] {
+        match self {
+            Self::Unchecked(..) => &[],
+            Self::One(_, one) => slice::from_ref(one),
+            Self::Many(_, many) => many,
+        }
+    }
+
+    pub(super) fn id(&self) -> &InstanceId {
+        let Self::Unchecked(_, instance) = self else { return &self.checks()[0].instance };
+        &instance.id
+    }
+
+    fn service(&self) -> &ServiceName {
+        let Self::Unchecked(_, instance) = self else { return &self.checks()[0].service };
+        &instance.service
+    }
+
+    pub(super) fn meta(&self) -> &Pairs {
+        let Self::Unchecked(_, instance) = self else { return &self.checks()[0].meta };
+        &instance.meta
+    }
+
+    pub(super) fn to_instance(&self) -> Instance {
+        let Self::Unchecked(_, instance) = self else { return self.checks()[0].to_instance() };
+        Instance::clone(instance)
+    }
+}
+
+/// All instances.
+#[derive(Debug, Default)]
+pub(super) struct Instances {
+    all: Slab<Held>,
+    by_id: Lookup,
+    /// Each ordered by id.
+    services: BTreeMap<ServiceName, Sorted>,
+}
+
+impl Instances {
+    /// The instance with this id.
+    pub(super) fn get(&self, id: &str) -> Option<&Held> {
+        Some(&self.all[self.position(id)?])
+    }
+
+    /// Adds an instance, in place of any with its id.
+    pub(super) fn put(&mut self, held: Held) {
+        match self.position(held.id().as_str()) {
+            Some(at) if self.all[at].service() == held.service() => return self.all[at] = held,
+            Some(_) => drop(self.remove(held.id())),
+            None => {}
+        }
+        let service = self.services.entry(held.service().clone()).or_default();
+        let at = self.all.insert(held);
+        service.insert(at, ids(&self.all));
+        self.by_id.insert(at, ids(&self.all));
+    }
+
+    /// Removes and returns the instance with this id.
+    pub(super) fn remove(&mut self, id: &InstanceId) -> Option<Held> {
+        let at = self.by_id.remove(&id.as_str(), ids(&self.all))?;
+        let name = self.all[at].service();
+        if let Some(service) = self.services.get_mut(name) {
+            service.remove(at, ids(&self.all));
+            if service.is_empty() {
+                self.services.remove(name);
+            }
+        }
+        Some(self.all.remove(at))
+    }
+
+    /// All instances, in no particular order.
+    pub(super) fn values(&self) -> impl Iterator<Item = &Held> {
+        self.all.values()
+    }
+
+    /// The names of all services, in order.
+    pub(super) fn services(&self) -> impl Iterator<Item = &ServiceName> {
+        self.services.keys()
+    }
+
+    /// The instances of a service, ordered by id.
+    pub(super) fn of(&self, service: &ServiceName) -> impl Iterator<Item = &Held> {
+        self.services.get(service).into_iter().flat_map(Sorted::positions).map(|at| &self.all[at])
+    }
+
+    /// The instances after `last`, or all of them, ordered by service name and id.
+    pub(super) fn after<'a>(&'a self, last: Option<&'a Held>) -> impl Iterator<Item = &'a Held> {
+        let rest = last.and_then(|last| {
+            Some(self.services.get(last.service())?.after(&last.id().as_str(), ids(&self.all)))
+        });
+        let after = last.map_or(Bound::Unbounded, |last| Bound::Excluded(last.service()));
+        let others = self.services.range::<ServiceName, _>((after, Bound::Unbounded));
+        let others = others.flat_map(|(_, service)| service.positions());
+        rest.into_iter().flatten().chain(others).map(|at| &self.all[at])
+    }
+
+    fn position(&self, id: &str) -> Option<u32> {
+        self.by_id.get(&id, ids(&self.all))
+    }
+}
+
+fn ids<'a>(all: &'a Slab<Held>) -> impl Fn(u32) -> &'a str {
+    |at| all[at].id().as_str()
+}

@@ -1,0 +1,251 @@
+//! Merges a list of registrations into the existing state.
+
+use std::{
+    collections::{HashMap, HashSet, hash_map::Entry},
+    sync::{Arc, Weak},
+};
+
+use arcstr::ArcStr;
+use foldhash::fast::RandomState;
+
+use super::{
+    Assigned, Check, Class, Definition, Difference, Instance, Listed, Order, Registration, Shape,
+    Source, Start,
+    checkpoint::{Maintained, Snapshot},
+    discovered,
+    instances::{Held, Instances},
+};
+use crate::{
+    judge::{Machine, Streak},
+    model::{
+        CheckId, InstanceId, ServiceName, clock,
+        compact::{Interner, Pairs},
+    },
+    monitor::state::ClassSlot,
+    probe::Protocol,
+    runtime::metrics::text,
+};
+
+/// Everything that is registered.
+#[derive(Debug, Default)]
+pub(super) struct State {
+    pub(super) instances: Instances,
+    pub(super) maintenance: Maintained,
+    classes: HashMap<(ServiceName, CheckId, Protocol), Kin, RandomState>,
+    shapes: Interner<Shape>,
+}
+
+/// What the checks of a class share.
+#[derive(Debug)]
+struct Kin {
+    class: Arc<Class>,
+    /// How many checks there are.
+    members: usize,
+    /// The definition of the latest check. The next one usually has an equal one and shares it.
+    definition: Weak<Definition>,
+}
+
+/// What a merge reads and writes besides [`State`].
+struct Merge<'a> {
+    remembered: &'a mut Snapshot,
+    orders: Vec<Order>,
+    /// Checks that were stopped or replaced. They leave their classes last, so that one whose checks
+    /// are all replaced goes on counting.
+    gone: Vec<Arc<Check>>,
+}
+
+impl State {
+    /// An empty state, except for what is in maintenance.
+    pub(super) fn new(maintenance: Maintained) -> Self {
+        Self { maintenance, ..Self::default() }
+    }
+
+    /// An instance as readers see it.
+    pub(super) fn listed(&self, held: &Held) -> Listed {
+        Listed {
+            source: held.source(),
+            instance: held.to_instance(),
+            checks: held.checks().to_vec(),
+            maintenance: self.maintenance.get(held.id()).or_else(|| self.maintenance.node.clone()),
+        }
+    }
+
+    /// Replaces the configured instances for which `contains` holds with this list. Returns what
+    /// changed, and the orders to carry it out.
+    pub(super) fn replace(
+        &mut self,
+        contains: impl Fn(&str, &Pairs) -> bool,
+        registrations: impl IntoIterator<Item = Registration>,
+        remembered: &mut Snapshot,
+    ) -> (Difference, Vec<Order>) {
+        let configured = self.instances.values().filter(|held| held.source() == Source::Config);
+        let configured = configured.filter(|held| contains(held.id().as_str(), held.meta()));
+        let mut missing: HashSet<_, RandomState> =
+            configured.map(|held| held.id().clone()).collect();
+        let mut merge = Merge { remembered, orders: Vec::new(), gone: Vec::new() };
+        let mut difference = Difference::default();
+        for registration in registrations {
+            missing.remove(&registration.instance.id);
+            match self.list(registration, Source::Config, &mut merge) {
+                None => difference.registered += 1,
+                Some(has_changed) => difference.changed += usize::from(has_changed),
+            }
+        }
+        difference.deregistered = missing.len();
+        let mut missing = Vec::from_iter(missing);
+        missing.sort_unstable();
+        merge.orders.extend(missing.iter().flat_map(|id| self.remove(id)));
+        self.leave_classes(&merge.gone);
+        (difference, merge.orders)
+    }
+
+    /// Registers one instance, replacing any with the same id. Returns the resulting orders.
+    pub(super) fn put(
+        &mut self,
+        registration: Registration,
+        source: Source,
+        remembered: &mut Snapshot,
+    ) -> Vec<Order> {
+        let mut merge = Merge { remembered, orders: Vec::new(), gone: Vec::new() };
+        self.list(registration, source, &mut merge);
+        self.leave_classes(&merge.gone);
+        merge.orders
+    }
+
+    /// Removes an instance. Returns the resulting orders.
+    pub(super) fn remove(&mut self, id: &InstanceId) -> Vec<Order> {
+        self.maintenance.set(id, None);
+        let Some(held) = self.instances.remove(id) else { return Vec::new() };
+        self.leave_classes(held.checks());
+        held.checks().iter().map(|check| Order::Stop(check.key())).collect()
+    }
+
+    /// Takes checks out of their classes, and removes those that have no other.
+    fn leave_classes(&mut self, gone: &[Arc<Check>]) {
+        for check in gone {
+            let key = (check.service.clone(), check.definition.id.clone(), check.target.protocol());
+            if let Entry::Occupied(mut kin) = self.classes.entry(key) {
+                kin.get_mut().members -= 1;
+                if kin.get().members == 0 {
+                    kin.remove();
+                }
+            }
+        }
+    }
+
+    /// Merges one registration with the previous one of the same instance. Returns whether they
+    /// differ; `None` if there is no previous one.
+    fn list(
+        &mut self,
+        registration: Registration,
+        source: Source,
+        merge: &mut Merge<'_>,
+    ) -> Option<bool> {
+        let instance = registration.instance;
+        let old = self.instances.get(instance.id.as_str());
+        let is_other = old.map(|old| old.to_instance() != instance);
+        let mut before = old.map(|old| old.checks().to_vec()).unwrap_or_default();
+        let ordered = merge.orders.len();
+        let mut checks = Vec::with_capacity(registration.checks.len());
+        for assigned in registration.checks {
+            let held =
+                before.iter().position(|check| check.definition.id == assigned.definition.id);
+            match held.map(|index| before.swap_remove(index)) {
+                Some(check) if check.same_as(&instance, &assigned) => checks.push(check),
+                held => {
+                    // A different Consul id makes it a different check, of which nothing is known.
+                    let id = assigned.consul_id.as_deref();
+                    let (same, other) = match held.as_deref() {
+                        Some(held) if held.consul_id().as_deref() == id => (Some(held), None),
+                        other => (None, other),
+                    };
+                    merge.orders.extend(other.map(|other| Order::Stop(other.key())));
+                    checks.push(self.run(&instance, assigned, same, merge));
+                    merge.gone.extend(held);
+                }
+            }
+        }
+        merge.orders.extend(before.iter().map(|gone| Order::Stop(gone.key())));
+        merge.gone.append(&mut before);
+        checks.sort_unstable_by(|a, b| a.definition.id.cmp(&b.definition.id));
+        self.instances.put(Held::new(source, instance, checks));
+        is_other.map(|is_other| is_other || merge.orders.len() > ordered)
+    }
+
+    /// Creates a check from its previous or saved state, and orders it to run.
+    fn run(
+        &mut self,
+        instance: &Instance,
+        assigned: Assigned,
+        held: Option<&Check>,
+        merge: &mut Merge<'_>,
+    ) -> Arc<Check> {
+        let (class, definition) = self.kin(instance, assigned.definition);
+        let assigned = Assigned { definition, ..assigned };
+        let check = Check::new(instance, assigned, class, &mut self.shapes);
+        let maintenance = self.maintenance.of(&instance.id);
+        let start = match held {
+            Some(held) if held.is_continued_by(&check) => {
+                check.continue_from(held);
+                Start::InPlace
+            }
+            // The check goes on, but its results say nothing of the new target.
+            Some(held) => {
+                if held.is_pushed() != check.is_pushed() {
+                    merge.orders.push(Order::Stop(check.key()));
+                }
+                check.slot.inherit_for_another_target(&held.slot, clock::now());
+                let verdict = check.slot.read_numbers().verdict;
+                let machine = Machine::restore(verdict, Streak::NONE, maintenance);
+                check.slot.judged(&machine);
+                Start::Afresh(machine)
+            }
+            None => Start::Afresh(merge.remembered.recall(&check, maintenance)),
+        };
+        let check = Arc::new(check);
+        merge.orders.push(Order::Run(Arc::clone(&check), start));
+        check
+    }
+
+    /// Adds a check to its class. Returns the class, and the definition, shared with the rest of the
+    /// class if it is equal.
+    fn kin(
+        &mut self,
+        instance: &Instance,
+        definition: Arc<Definition>,
+    ) -> (Arc<Class>, Arc<Definition>) {
+        let protocol = definition.probe.protocol();
+        let key = (instance.service.clone(), definition.id.clone(), protocol);
+        let kin = self.classes.entry(key).or_insert_with(|| {
+            let mut labels = String::new();
+            text::push_label(&mut labels, "check", definition.id.as_str());
+            text::push_label(&mut labels, "service_name", instance.service.as_str());
+            text::push_label(&mut labels, "protocol", protocol.as_str());
+            discovered::push_labels(&mut labels, &instance.meta, discovered::CLASS_LABELS);
+            let class = Arc::new(Class { labels: labels.into(), slot: ClassSlot::default() });
+            Kin { class, members: 0, definition: Weak::new() }
+        });
+        kin.members += 1;
+        let shared = kin.definition.upgrade().filter(|held| held.is_same_as(&definition));
+        let definition = shared.unwrap_or(definition);
+        kin.definition = Arc::downgrade(&definition);
+        (Arc::clone(&kin.class), definition)
+    }
+
+    /// Orders that announce the current maintenance state of these instances.
+    pub(super) fn maintenance_orders<'a>(
+        &self,
+        instances: impl IntoIterator<Item = &'a Held>,
+        reason: Option<ArcStr>,
+    ) -> Vec<Order> {
+        let reason = reason.unwrap_or_else(|| "maintenance ended".into());
+        let checks = instances.into_iter().flat_map(Held::checks);
+        checks
+            .map(|check| Order::Maintain {
+                key: check.key(),
+                maintenance: self.maintenance.of(&check.instance),
+                reason: reason.clone(),
+            })
+            .collect()
+    }
+}

@@ -1,0 +1,6 @@
+//! What every part of a running daemon relies on: supervised tasks, the log and metrics.
+
+pub mod build;
+pub mod log;
+pub mod metrics;
+pub mod tasks;

@@ -1,0 +1,34 @@
+//! The paths that modules had in version 0.1.0, which log filters may use.
+
+/// The path of a module in version 0.1.0, and its path today. A parent comes before its children.
+const ALIASES: &[(&str, &str)] = &[
+    ("agent::brakes", "agent::holds"),
+    ("agent::pushed", "agent::passive"),
+    ("agent::silence", "agent::ttl_clock"),
+    ("api::guard", "api::middleware"),
+    ("config", "daemon::config"),
+    ("consul", "source::consul"),
+    ("dns", "api::dns"),
+    ("doubt", "judge::self_health"),
+    ("event", "monitor::events"),
+    ("leases", "store::expiry"),
+    ("metrics", "runtime::metrics"),
+    ("publish", "judge::policy"),
+    ("registry", "monitor::checks"),
+    ("scheduler::shard::beyond", "scheduler::shard::extra"),
+    ("tasks", "runtime::tasks"),
+    ("telemetry", "runtime::log"),
+    ("vantage", "scheduler::canary"),
+];
+
+/// A directive of a filter, with today's path of the module that it names.
+pub(super) fn resolve(directive: &str) -> String {
+    let resolved = directive.strip_prefix("rollcall::").and_then(|path| {
+        ALIASES.iter().rev().find_map(|(alias, module)| {
+            let rest = path.strip_prefix(alias)?;
+            let is_whole = rest.is_empty() || rest.starts_with([':', '=', '[']);
+            is_whole.then(|| format!("rollcall::{module}{rest}"))
+        })
+    });
+    resolved.unwrap_or_else(|| directive.to_owned())
+}

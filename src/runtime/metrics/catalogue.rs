@@ -1,0 +1,373 @@
+//! The table of all metrics: the only source of their names, types, labels and help texts.
+//!
+//! `docs/metrics.md` is generated from it, and the exposition uses it. A test compares it with the
+//! metrics of a running daemon, and with those used by dashboards and alerts.
+
+use std::fmt::Write as _;
+
+/// The type of a metric family.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    /// A value that only increases while the process runs.
+    Counter,
+    /// A value that can go up and down.
+    Gauge,
+    /// Observations counted in buckets.
+    Histogram,
+}
+
+impl Kind {
+    /// The name of the type in the exposition format.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Counter => "counter",
+            Self::Gauge => "gauge",
+            Self::Histogram => "histogram",
+        }
+    }
+}
+
+/// What the number of series depends on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Class {
+    /// It is constant.
+    Process,
+    /// The number of check definitions.
+    Check,
+    /// The number of targets.
+    Target,
+}
+
+impl Class {
+    const fn as_str(self) -> &'static str {
+        match self {
+            Self::Process => "process",
+            Self::Check => "check",
+            Self::Target => "target",
+        }
+    }
+}
+
+/// A metric family.
+#[derive(Debug)]
+pub struct Family {
+    /// The name.
+    pub name: &'static str,
+    /// The type.
+    pub kind: Kind,
+    /// What the number of series depends on.
+    pub class: Class,
+    /// The names of the labels, without `le`.
+    pub labels: &'static [&'static str],
+    /// The help text.
+    pub help: &'static str,
+}
+
+macro_rules! families {
+    ($(#[$doc:meta])* $list:ident: $($id:ident = $name:literal $kind:ident $class:ident [$($label:literal),*] $help:literal;)+) => {
+        $(
+            #[doc = $help]
+            pub const $id: Family = Family {
+                name: $name,
+                kind: Kind::$kind,
+                class: Class::$class,
+                labels: &[$($label),*],
+                help: $help,
+            };
+        )+
+
+        $(#[$doc])*
+        pub const $list: &[&Family] = &[$(&$id),+];
+    };
+}
+
+families! {
+    /// The families that only a daemon in Kubernetes has, in the order of the documentation.
+    KUBERNETES:
+    TARGET_UNREACHABLE = "rollcall_target_unreachable" Gauge Target ["check", "service_name", "protocol", "target"]
+        "1 while kubelet calls the pod ready and no probe has ever reached it; otherwise absent.";
+    DISCOVERY_UP = "rollcall_discovery_up" Gauge Process ["source"]
+        "1 while an instance source is being followed, 0 while its last list is used because it does not answer.";
+    KUBERNETES_PODS = "rollcall_kubernetes_pods" Gauge Process ["state"]
+        "Pods of this node: probed, starting and not probed yet, or ignored because they have no check or are not selected.";
+    KUBERNETES_AGENTS = "rollcall_kubernetes_agents" Gauge Process []
+        "Ready agents that this one sees, among which shared targets are divided.";
+    KUBERNETES_INVALID_ANNOTATIONS = "rollcall_kubernetes_invalid_annotations" Gauge Target ["target_namespace", "target_kind", "target_name"]
+        "Annotations of an object that are ignored because they are invalid; absent if it has none.";
+    READINESS_GATE_PODS = "rollcall_readiness_gate_pods" Gauge Process ["state"]
+        "Pods of this node with the readiness gate: ready, unready, or critical but kept as the last ready pod of their workload.";
+    READINESS_GATE_UPDATES = "rollcall_readiness_gate_updates_total" Counter Process ["result"]
+        "Attempts to change the readiness gate of a pod, by result.";
+}
+
+families! {
+    /// The families of every daemon, in the order of the documentation.
+    ALL:
+    PROBES = "rollcall_probes_total" Counter Target ["check", "service_name", "protocol", "target"]
+        "Completed probes, without inconclusive ones.";
+    PROBE_FAILURES = "rollcall_probe_failures_total" Counter Target ["check", "service_name", "protocol", "target"]
+        "Failed probes. Warnings, such as an HTTP 429 response, are not failures.";
+    PROBE_FAILURES_BY_REASON = "rollcall_probe_failures_by_reason_total" Counter Check ["check", "service_name", "protocol", "reason"]
+        "Failed probes by reason, summed over all targets of a check.";
+    PROBE_INCONCLUSIVE = "rollcall_probe_inconclusive_total" Counter Check ["check", "service_name", "protocol", "reason"]
+        "Inconclusive probes by reason, summed over all targets of a check: probes that failed because of a local fault, or while the daemon was stalled or abstaining. They count neither as successes nor as failures. A reason other than internal gets its series when it first occurs.";
+    PROBE_DURATION = "rollcall_probe_duration_seconds" Histogram Check ["check", "service_name", "protocol"]
+        "Duration of probes, including failed ones.";
+    PROBE_PHASES = "rollcall_probe_phase_seconds_total" Counter Check ["check", "service_name", "protocol", "phase"]
+        "Time spent in each phase of the probes of a check.";
+    PROBE_HTTP_RESPONSES = "rollcall_probe_http_responses_total" Counter Check ["check", "service_name", "protocol", "code"]
+        "Responses to HTTP probes, by status code. Beyond the first 20 distinct codes, further ones are counted as other.";
+    PROBE_GRPC_RESPONSES = "rollcall_probe_grpc_responses_total" Counter Check ["check", "service_name", "protocol", "serving_status"]
+        "Responses to gRPC probes, by serving status.";
+    TARGET_HEALTHY = "rollcall_target_healthy" Gauge Target ["check", "service_name", "protocol", "target"]
+        "1 if the observed status is passing or warning, 0 if it is critical; absent while it is unknown, while the target is in maintenance, and instead of 1 while the last result is stale.";
+    TARGET_LAST_DURATION = "rollcall_target_last_probe_duration_seconds" Gauge Target ["check", "service_name", "protocol", "target"]
+        "Duration of the last probe.";
+    TARGET_LAST_PROBE = "rollcall_target_last_probe_timestamp_seconds" Gauge Target ["check", "service_name", "protocol", "target"]
+        "Start time of the last probe, in seconds since the Unix epoch.";
+    TARGET_LAST_CHANGE = "rollcall_target_last_state_change_timestamp_seconds" Gauge Target ["check", "service_name", "protocol", "target"]
+        "Time of the last status change, in seconds since the Unix epoch.";
+    TARGET_CHANGES = "rollcall_target_state_changes_total" Counter Target ["check", "service_name", "protocol", "target"]
+        "Status changes.";
+    TARGET_CONSECUTIVE_FAILURES = "rollcall_target_consecutive_failures" Gauge Target ["check", "service_name", "protocol", "target"]
+        "Current number of consecutive failed probes.";
+    TARGET_CERT_EXPIRY = "rollcall_target_cert_expiry_timestamp_seconds" Gauge Target ["check", "service_name", "protocol", "target"]
+        "Expiry time of the certificate presented by the target, even if it was rejected, in seconds since the Unix epoch.";
+    TARGET_CERT_CHAIN_EXPIRY = "rollcall_target_cert_chain_expiry_timestamp_seconds" Gauge Target ["check", "service_name", "protocol", "target"]
+        "Earliest expiry time in the certificate chain presented by the target, even if it was rejected, in seconds since the Unix epoch.";
+    TARGET_INFO = "rollcall_target_info" Gauge Target ["check", "service_name", "protocol", "target", "address"]
+        "Always 1; the labels carry the address and the configured metadata of the target.";
+    TARGETS = "rollcall_targets" Gauge Check ["check", "service_name", "protocol", "state"]
+        "Targets of a check, by observed status. Passing and warning ones whose last result is stale count as stale instead.";
+    CHECK_INTERVAL = "rollcall_check_interval_seconds" Gauge Check ["check", "service_name", "protocol"]
+        "Configured interval.";
+    CHECK_TIMEOUT = "rollcall_check_timeout_seconds" Gauge Check ["check", "service_name", "protocol"]
+        "Configured timeout.";
+    CHECK_SLO = "rollcall_check_slo_objective_ratio" Gauge Check ["check", "service_name"]
+        "Configured objective: the share of probes that should succeed.";
+
+    SCHEDULER_LAG = "rollcall_scheduler_lag_seconds" Histogram Process []
+        "Delay between the scheduled and the actual start of probes.";
+    SCHEDULER_SKIPPED = "rollcall_scheduler_skipped_runs_total" Counter Process ["reason"]
+        "Skipped probe runs, by reason: the previous run had not finished (overrun), too many probes were in flight in total (saturated) or to the same host (destination), the run was already too late (late), or the daemon was stopping (shutdown).";
+    EXTRA_PROBES = "rollcall_scheduler_extra_probes_total" Counter Process ["reason"]
+        "Probes outside the regular schedule, by reason: the first of a check with a long interval after its registration or a restart (new), instead of a run that could not take place when it was due (late), to confirm a failure (confirm), at the request of the target (asked), because the target closed an idle connection or announced a change (tripwire), or at the request of an operator (operator).";
+    TRIPWIRES = "rollcall_tripwires" Gauge Process []
+        "Idle connections held to targets to detect immediately when a process dies.";
+    TRIPWIRE_CUTS = "rollcall_tripwire_cuts_total" Counter Process ["result"]
+        "Tripwire connections closed by targets, by the result of the probe that followed: well or failed.";
+    DETECTION = "rollcall_detection_seconds" Histogram Process ["stage"]
+        "Time from the last sign of life of a target until it was critical, as observed by this daemon (observed) and as published to consumers (published). The last sign of life is the last successful probe or, if later, the moment the target closed an idle connection. For a process that dies while such a connection is held this is the actual detection time, otherwise an upper bound.";
+    SCHEDULER_QUEUE = "rollcall_scheduler_queue_length" Gauge Process []
+        "Checks waiting for their next run.";
+    PROBES_IN_FLIGHT = "rollcall_probes_in_flight" Gauge Process ["protocol"]
+        "Probes in flight.";
+    PROBES_IN_FLIGHT_LIMIT = "rollcall_probes_in_flight_limit" Gauge Process ["protocol"]
+        "Maximum number of probes in flight, shared by all protocols (any).";
+    PROBE_PANICS = "rollcall_probe_panics_total" Counter Process []
+        "Probes that panicked because of a bug in rollcall. They do not count against the target.";
+    LOCAL_HEALTH_SCORE = "rollcall_local_health_score" Gauge Process []
+        "Health of the daemon itself, from 0 (healthy) to 8 (worst).";
+    ABSTAINING = "rollcall_abstaining" Gauge Process []
+        "1 while the daemon ignores failures because it does not trust itself or its network, otherwise 0.";
+    SELF_SYMPTOMS = "rollcall_self_symptom" Gauge Process ["symptom"]
+        "1 while the daemon itself shows the symptom, otherwise 0.";
+    PROBE_FAILURES_VOID = "rollcall_probe_failures_void_total" Counter Process ["cause"]
+        "Failures that were ignored because the daemon was stalled during the probe (stalled) or abstaining (abstaining).";
+    CANARY_DURATION = "rollcall_canary_duration_seconds" Histogram Process []
+        "Duration of the successful probes of the daemon's own listener.";
+    CANARY_FAILURES = "rollcall_canary_failures_total" Counter Process []
+        "Failed probes of the daemon's own listener, for example for lack of file descriptors or ports.";
+    ANCHORS = "rollcall_anchors" Gauge Process ["state"]
+        "Anchors, which are reference targets known to be healthy, by whether they respond.";
+    EVENTS = "rollcall_transitions_total" Counter Process ["from", "to"]
+        "Status changes of all checks, by old and new status.";
+
+    DISCOVERY_REFRESHES = "rollcall_discovery_refreshes_total" Counter Process ["source", "result"]
+        "Refreshes of instance sources, by result.";
+    DISCOVERY_LAST_SUCCESS = "rollcall_discovery_last_success_timestamp_seconds" Gauge Process ["source"]
+        "Time of the last successful refresh of an instance source, in seconds since the Unix epoch.";
+    REGISTRATIONS = "rollcall_registrations_total" Counter Process ["action"]
+        "Instances registered (register), deregistered (deregister), deregistered for being critical too long (expire), and restored after that (restore).";
+    DEREGISTRATIONS_HELD = "rollcall_deregistrations_held" Gauge Process []
+        "Instances that have been critical long enough to be deregistered, but are kept because too much of their service is critical at once.";
+    PUBLISHED_HELD = "rollcall_published_held" Gauge Process ["by"]
+        "Checks whose published status differs from the observed one: critical checks that the guard holds at their previous status (guard), and healthy ones that are kept critical because they are flapping (damping).";
+    GUARD_ACTIVE = "rollcall_guard_active" Gauge Process []
+        "1 while the mass-failure guard holds any check at its previous status, otherwise 0. Nothing is deregistered in the meantime.";
+    GUARD_HOLDS = "rollcall_guard_holds_total" Counter Process ["limit"]
+        "Failures held back by the mass-failure guard, by the limit reached: too many of all instances (all), of the service (service) or of the zone (zone), or the daemon doubts itself (doubt).";
+    CHECKS_FLAPPING = "rollcall_checks_flapping" Gauge Process []
+        "Checks that are flapping.";
+    CHECKS_STALE = "rollcall_checks_stale" Gauge Process []
+        "Checks whose last result is stale: older than three intervals, unless configured otherwise, plus the timeout.";
+    REGISTRATION_CONFLICTS = "rollcall_registration_conflicts_total" Counter Process []
+        "Registrations that reused the id of another owner's instance, whether accepted or rejected.";
+    CONFIG_RELOAD_SUCCESSFUL = "rollcall_config_last_reload_successful" Gauge Process []
+        "1 if the last configuration reload succeeded and its changes are on disk, otherwise 0.";
+    CONFIG_RELOAD_TIME = "rollcall_config_last_reload_success_timestamp_seconds" Gauge Process []
+        "Time of the last successful configuration reload, in seconds since the Unix epoch.";
+    STATE_SAVES = "rollcall_state_saves_total" Counter Process ["result"]
+        "Attempts to save the state of all checks to the data directory, by result.";
+
+    REGISTRY_INDEX = "rollcall_registry_index" Gauge Process []
+        "Index of the last registry change, as used in `X-Consul-Index`.";
+    REGISTRY_ROWS = "rollcall_registry_rows" Gauge Process ["kind"]
+        "Nodes, service instances, checks, keys and sessions in the registry, including the daemon's own node, service and check.";
+    REGISTRY_CHANGES = "rollcall_registry_changes_total" Counter Process []
+        "Registry changes written to disk, including internal ones that clients do not see.";
+    REGISTRY_COMMIT_DURATION = "rollcall_registry_commit_duration_seconds" Histogram Process []
+        "Time to commit a batch of registry changes to disk with one write and one sync.";
+    REGISTRY_COMMIT_FAILURES = "rollcall_registry_commit_failures_total" Counter Process []
+        "Commits of registry changes that failed. The changes were rolled back and the clients received an error. Also grows while the files of the registry are missing.";
+    REGISTRY_LOG_BYTES = "rollcall_registry_log_bytes" Gauge Process []
+        "Size of the log written since the last snapshot, which a restart has to replay; updated on every commit.";
+    REGISTRY_SNAPSHOTS = "rollcall_registry_snapshots_total" Counter Process ["result"]
+        "Snapshots of the registry, by result. Each one makes older log segments obsolete.";
+    SESSIONS_EXPIRED = "rollcall_sessions_expired_total" Counter Process []
+        "Sessions that expired because they were not renewed.";
+    HEARTBEATS = "rollcall_heartbeats_total" Counter Process []
+        "Results received for TTL checks.";
+    HEARTBEATS_MISSED = "rollcall_heartbeats_missed_total" Counter Process []
+        "TTL checks that expired without a heartbeat.";
+
+    BLOCKING_QUERIES = "rollcall_blocking_queries" Gauge Process []
+        "Blocking queries currently waiting for a change.";
+    BLOCKING_QUERIES_LIMIT = "rollcall_blocking_queries_limit" Gauge Process []
+        "Maximum number of blocking queries waiting at once.";
+    BLOCKING_QUERIES_REFUSED = "rollcall_blocking_queries_refused_total" Counter Process ["limit"]
+        "Blocking queries rejected because too many were waiting, in total (all) or from one client address (client).";
+
+    CONNECTIONS_REFUSED = "rollcall_connections_refused_total" Counter Process []
+        "Connections to the HTTP and gRPC ports that were closed at once because their client address had too many.";
+    HTTP_REQUESTS = "rollcall_http_requests_total" Counter Process ["handler", "method", "code"]
+        "HTTP API requests, by route, method and status code.";
+    HTTP_DURATION = "rollcall_http_request_duration_seconds" Histogram Process ["handler"]
+        "Time until the response headers of an HTTP API request are sent, by route.";
+
+    DNS_REQUESTS = "rollcall_dns_requests_total" Counter Process ["query_type", "rcode", "transport"]
+        "DNS queries, by query type, response code and transport.";
+    DNS_DURATION = "rollcall_dns_request_duration_seconds" Histogram Process ["transport"]
+        "Time to answer a DNS query, excluding the network.";
+
+    SERIES = "rollcall_series" Gauge Process ["metric"]
+        "Series in this response, by metric; only metrics that grow with the number of checks or targets.";
+    SERIES_DROPPED = "rollcall_series_dropped_total" Counter Process ["metric"]
+        "Series omitted from responses because their metric reached the configured limit.";
+    BUILD_INFO = "rollcall_build_info" Gauge Process ["version", "revision", "rustversion"]
+        "Always 1; the labels describe the running build.";
+
+    PROCESS_CPU = "process_cpu_seconds_total" Counter Process []
+        "Total user and system CPU time spent in seconds.";
+    PROCESS_RESIDENT = "process_resident_memory_bytes" Gauge Process []
+        "Resident memory size in bytes.";
+    PROCESS_VIRTUAL = "process_virtual_memory_bytes" Gauge Process []
+        "Virtual memory size in bytes.";
+    PROCESS_FDS = "process_open_fds" Gauge Process []
+        "Number of open file descriptors.";
+    PROCESS_MAX_FDS = "process_max_fds" Gauge Process []
+        "Maximum number of open file descriptors.";
+    PROCESS_START = "process_start_time_seconds" Gauge Process []
+        "Start time of the process since unix epoch in seconds.";
+    PROCESS_THREADS = "process_threads" Gauge Process []
+        "Number of OS threads in the process.";
+}
+
+/// Renders the table as Markdown, for `docs/metrics.md`.
+pub fn markdown() -> String {
+    let mut out = String::from(
+        "# Metrics\n\n\
+         All metrics exposed at `/metrics`. The *Series* column shows what the number of series \
+         grows with. This file is generated from `src/runtime/metrics/catalogue.rs`.\n\n",
+    );
+    table(ALL, &mut out);
+    out.push_str(
+        "\n## In Kubernetes\n\n\
+         An agent also has these metrics, and [more labels](kubernetes.md#names-and-labels) on the \
+         series of what it discovers.\n\n",
+    );
+    table(KUBERNETES, &mut out);
+    out
+}
+
+fn table(families: &[&Family], out: &mut String) {
+    out.push_str("| Metric | Type | Labels | Series | Description |\n|---|---|---|---|---|\n");
+    for family in families {
+        let labels = family.labels.iter().map(|l| format!("`{l}`")).collect::<Vec<_>>().join(" ");
+        writeln!(
+            out,
+            "| `{}` | {} | {labels} | {} | {} |",
+            family.name,
+            family.kind.as_str(),
+            family.class.as_str(),
+            family.help
+        )
+        .expect("a String takes all that is written to it");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Labels that Prometheus adds to targets. If a series has one of them, it is renamed on
+    /// scrape.
+    const RESERVED: &[&str] = &[
+        "job",
+        "instance",
+        "service",
+        "namespace",
+        "pod",
+        "container",
+        "endpoint",
+        "node",
+        "le",
+        "quantile",
+        "region",
+        "zone",
+        "cluster",
+        "env",
+        "environment",
+        "type",
+        "dc",
+        "owner",
+    ];
+
+    #[test]
+    fn names_follow_the_rules_of_promlint() {
+        for family in ALL.iter().chain(KUBERNETES) {
+            let counter = family.kind == Kind::Counter;
+            assert_eq!(counter, family.name.ends_with("_total"), "{}", family.name);
+            assert!(family.help.ends_with('.'), "{}", family.name);
+            assert!(
+                family.name.bytes().all(|b| b.is_ascii_lowercase() || b == b'_'),
+                "{}",
+                family.name
+            );
+        }
+    }
+
+    #[test]
+    fn names_are_unique() {
+        let mut names: Vec<_> = ALL.iter().chain(KUBERNETES).map(|family| family.name).collect();
+        names.sort_unstable();
+        names.dedup();
+        assert_eq!(names.len(), ALL.len() + KUBERNETES.len());
+    }
+
+    #[test]
+    fn no_label_collides_with_a_target_label() {
+        for family in ALL.iter().chain(KUBERNETES) {
+            for label in family.labels {
+                assert!(!RESERVED.contains(label), "{} has label {label}", family.name);
+            }
+        }
+    }
+
+    #[test]
+    fn histograms_never_carry_the_target() {
+        for family in ALL.iter().filter(|family| family.kind == Kind::Histogram) {
+            assert!(!family.labels.contains(&"target"), "{}", family.name);
+        }
+    }
+}

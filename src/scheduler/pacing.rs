@@ -1,0 +1,291 @@
+//! How a check's results affect its schedule: extra probes outside the grid, and runs that are left
+//! out. Pure.
+//!
+//! - When a passing or new check fails, it is probed again a few times in quick succession. A dead
+//!   target is thus detected within about a second of the first failure instead of several intervals
+//!   later, and a lost packet is forgiven just as quickly.
+//! - A target that has been critical for long is probed less and less often.
+//! - A target may say when it wants to be probed again. This is respected, within limits.
+//!
+//! The grid itself never moves. Extra probes have a budget: over time at most one per interval,
+//! with a burst large enough to confirm one failure. A target is therefore never probed more than
+//! twice as often as its interval says. The budget is a generic cell rate algorithm (ITU-T I.371),
+//! whose only state is the time at which it is fully replenished.
+
+use std::time::Duration;
+
+use super::plan::{Grid, Micros, micros};
+use crate::{
+    judge::{Machine, Thresholds, Verdict},
+    model::{Extra, Outcome, Pace, Reason, Schedule, Status},
+};
+
+/// Each time a critical target has failed this many more times in a row, it is probed half as
+/// often.
+const EASE_AFTER: u32 = 10;
+
+/// The timeout of a confirming probe, as a multiple of the usual duration of a success...
+const PATIENCE: u32 = 4;
+
+/// ...but at least this long: a lost packet is retransmitted after 200 ms (the minimum in Linux,
+/// `TCP_RTO_MIN`), and scheduling takes some time as well.
+const LEAST_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The shortest delay that a target can request before the next probe.
+const SOONEST: Duration = Duration::from_millis(100);
+
+/// When a check without a status is probed again if its name was not resolved in time. With two name
+/// servers down, the system's resolver has the answer of the third after ten seconds.
+const RESOLVED_AFTER: Duration = Duration::from_secs(15);
+
+/// What is remembered of a check's results, besides its status.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Rhythm {
+    /// When the budget is fully replenished.
+    whole: Micros,
+    /// How long successes on new connections have recently taken, in microseconds. It rises
+    /// immediately and falls slowly. Zero before the first success.
+    usual: u32,
+    /// Failures in a row that are ignored when backing off.
+    forgiven: u32,
+    /// Whether the target has asked to leave out the next run.
+    rests: bool,
+    /// Whether the target has been probed early at its own request since the last run.
+    indulged: bool,
+    /// Whether the last probe ended without an answer.
+    silent: bool,
+}
+
+/// A finished probe and its effect.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Ended<'a> {
+    pub(super) started: Micros,
+    pub(super) now: Micros,
+    /// When the next run on the grid is due.
+    pub(super) next: Micros,
+    pub(super) outcome: Outcome,
+    pub(super) took: Duration,
+    /// Whether it reused the connection of an earlier probe. A probe that confirms a timeout has to
+    /// open a new one, and needs enough time for that.
+    pub(super) was_connected: bool,
+    pub(super) ask_again: Option<Duration>,
+    /// The machine after this result.
+    pub(super) machine: &'a Machine,
+}
+
+impl Rhythm {
+    /// The rhythm of a check whose successes take `usual` microseconds, and that is otherwise as new.
+    pub(super) fn at_rest(usual: u32) -> Self {
+        Self { usual, ..Self::default() }
+    }
+
+    /// What [`Rhythm::at_rest`] needs, if that behaves like this one from `now` on.
+    pub(super) fn calm(&self, now: Micros) -> Option<u32> {
+        let is_calm = self.whole <= now && Self { whole: 0, ..*self } == Self::at_rest(self.usual);
+        is_calm.then_some(self.usual)
+    }
+
+    /// Processes a finished probe. Returns when to probe outside the grid, and why, if necessary.
+    pub(super) fn after(
+        &mut self,
+        ended: &Ended<'_>,
+        (schedule, thresholds): (&Schedule, &Thresholds),
+    ) -> Option<(Micros, Extra)> {
+        if ended.outcome == Outcome::Success && !ended.was_connected {
+            let took = u32::try_from(ended.took.as_micros()).unwrap_or(u32::MAX).max(1);
+            self.usual = took.max(self.usual - self.usual / 8);
+        }
+        if ended.machine.streak().failures() == 0 {
+            self.forgiven = 0;
+        }
+        self.silent = is_timeout(ended.outcome);
+        let wish = ended.ask_again.filter(|_| schedule.pace.heeds_wishes);
+        let confirmation = confirmation(ended, &schedule.pace, thresholds);
+        let (start, why) = match wish {
+            Some(wish) => return self.heed(wish, ended, (schedule, confirmation.is_some())),
+            None => confirmation.or_else(|| self.retry(ended, &schedule.pace))?,
+        };
+        let is_worth_it = start + spacing(&schedule.pace) <= ended.next;
+        (is_worth_it && self.spend(start, schedule)).then_some((start, why))
+    }
+
+    /// When to probe a check that has no status because its name was not resolved in time. Only with
+    /// a full budget, so that enough is left to confirm a failure.
+    fn retry(&self, ended: &Ended<'_>, pace: &Pace) -> Option<(Micros, Extra)> {
+        let is_due = ended.outcome == Outcome::Inconclusive(Reason::Dns)
+            && ended.machine.status() == Status::Unknown
+            && pace.confirm_probes > 0
+            && self.whole <= ended.now;
+        is_due.then(|| (ended.now + micros(RESOLVED_AFTER), Extra::New))
+    }
+
+    /// Handles a target's request for the time of the next probe. If that is later than the next
+    /// run, the run is left out. The probe then takes place at the requested time or with the run
+    /// after that, whichever comes first, so a target is probed at the latest two intervals later.
+    ///
+    /// While a failure is unconfirmed, no run is left out: a server that answers 503 and asks for
+    /// patience would otherwise be detected later than one that is silent.
+    fn heed(
+        &mut self,
+        wish: Duration,
+        ended: &Ended<'_>,
+        (schedule, is_unconfirmed): (&Schedule, bool),
+    ) -> Option<(Micros, Extra)> {
+        let start = ended.now.max(ended.started + micros(wish.max(SOONEST)));
+        let near = spacing(&schedule.pace);
+        self.rests = start > ended.next && !is_unconfirmed;
+        let takes_place = if is_unconfirmed {
+            start + near <= ended.next && self.spend(start, schedule)
+        } else if self.rests {
+            // This probe replaces the run that is left out.
+            start + near <= ended.next + micros(schedule.interval)
+        } else {
+            // If a run is due soon anyway, no extra probe is needed.
+            start + near <= ended.next && self.indulge(start)
+        };
+        takes_place.then_some((start, Extra::Asked))
+    }
+
+    /// Handles a tripwire, which suggests that the target's state has changed. Returns when to
+    /// probe, if that is within the budget.
+    pub(super) fn tripped(&mut self, now: Micros, schedule: &Schedule) -> Option<(Micros, Extra)> {
+        self.spend(now, schedule).then_some((now, Extra::Tripwire))
+    }
+
+    /// Probes now at an operator's request, and resets the back-off.
+    pub(super) fn recheck(&mut self, now: Micros, machine: &Machine) -> (Micros, Extra) {
+        self.forgive(machine);
+        (now, Extra::Operator)
+    }
+
+    /// Resets the back-off.
+    pub(super) fn forgive(&mut self, machine: &Machine) {
+        self.forgiven = machine.streak().failures();
+        self.rests = false;
+    }
+
+    /// Takes one probe from the budget, if possible.
+    fn spend(&mut self, start: Micros, schedule: &Schedule) -> bool {
+        let interval = micros(schedule.interval);
+        let burst = Micros::from(schedule.pace.confirm_probes.max(1));
+        if self.whole - start > (burst - 1) * interval {
+            return false;
+        }
+        self.whole = self.whole.max(start) + interval;
+        true
+    }
+
+    /// Grants a target one early probe per run while the budget is full. It takes nothing from the
+    /// budget, which has to suffice to confirm a failure at any time. The long-term limit holds all
+    /// the same, because no request is granted while confirmations are being paid off.
+    fn indulge(&mut self, start: Micros) -> bool {
+        let is_granted = !self.indulged && self.whole <= start;
+        self.indulged |= is_granted;
+        is_granted
+    }
+
+    /// How many intervals currently pass between runs: one, or more if the check has been critical
+    /// for long.
+    pub(super) fn stretch(
+        &self,
+        machine: &Machine,
+        (schedule, thresholds): (&Schedule, &Thresholds),
+    ) -> u32 {
+        if machine.verdict() != Verdict::Critical {
+            return 1;
+        }
+        let counted = self.forgiven.max(thresholds.failures_before_critical());
+        let beyond = machine.streak().failures().saturating_sub(counted);
+        let doubled = 1_u32.checked_shl(beyond / EASE_AFTER).unwrap_or(u32::MAX);
+        doubled.clamp(1, u32::from(schedule.pace.max_backoff.max(1)))
+    }
+
+    /// Whether to leave out run `number`. A request by the target to leave out a run is thereby
+    /// used up. Run numbers differ between checks, so that those probed every fourth interval do
+    /// not all run at once.
+    pub(super) fn leaves_out(
+        &mut self,
+        number: i64,
+        machine: &Machine,
+        rules: (&Schedule, &Thresholds),
+    ) -> bool {
+        self.indulged = false;
+        std::mem::take(&mut self.rests) || !is_taken(number, self.stretch(machine, rules))
+    }
+
+    /// How many runs are left out, starting with `number`.
+    pub(super) fn left_out(
+        &self,
+        number: i64,
+        machine: &Machine,
+        rules: (&Schedule, &Thresholds),
+    ) -> i64 {
+        let stretch = i64::from(self.stretch(machine, rules));
+        let rests = i64::from(self.rests);
+        rests + (-(number + rests)).rem_euclid(stretch)
+    }
+
+    /// The timeout of a probe. It is shorter for a confirming probe if the target is usually fast and
+    /// has just let a probe time out, so that a target that does not respond is detected almost as
+    /// quickly as one that refuses connections. After any other failure, such as a reset during a
+    /// restart, the target has the configured time to respond.
+    pub(super) fn timeout(&self, why: Option<Extra>, schedule: &Schedule) -> Duration {
+        if why != Some(Extra::Confirm) || self.usual == 0 || !self.silent {
+            return schedule.timeout;
+        }
+        let usual = Duration::from_micros(u64::from(self.usual));
+        schedule.timeout.min(LEAST_TIMEOUT.max(usual * PATIENCE))
+    }
+}
+
+/// Whether the target did not answer in time.
+const fn is_timeout(outcome: Outcome) -> bool {
+    use crate::model::Reason::{TimeoutConnect, TimeoutResponse, TimeoutTls};
+    matches!(outcome, Outcome::Failure(TimeoutConnect | TimeoutTls | TimeoutResponse))
+}
+
+/// Whether this run takes place if only every `stretch`-th one does.
+fn is_taken(number: i64, stretch: u32) -> bool {
+    number.rem_euclid(i64::from(stretch.max(1))) == 0
+}
+
+/// The time between two confirming probes.
+fn spacing(pace: &Pace) -> Micros {
+    micros(pace.confirm_within) / Micros::from(pace.confirm_probes.max(1))
+}
+
+/// When to confirm a failure.
+fn confirmation(
+    ended: &Ended<'_>,
+    pace: &Pace,
+    thresholds: &Thresholds,
+) -> Option<(Micros, Extra)> {
+    let is_due = matches!(ended.outcome, Outcome::Failure(_))
+        && is_unconfirmed(ended.machine, pace, thresholds);
+    is_due.then(|| (ended.now.max(ended.started + spacing(pace)), Extra::Confirm))
+}
+
+/// Whether the last failure is to be confirmed: only if the check was healthy or is new, and this
+/// failure alone does not decide.
+fn is_unconfirmed(machine: &Machine, pace: &Pace, thresholds: &Thresholds) -> bool {
+    let failures = machine.streak().since_gap().failures();
+    failures > 0
+        && matches!(machine.status(), Status::Unknown | Status::Passing | Status::Warning)
+        && failures <= u32::from(pace.confirm_probes)
+        && failures < thresholds.failures_before_critical()
+}
+
+/// When the probe after the last one was due at the latest, if that one was due by `last`.
+pub(super) fn due_after(
+    last: Micros,
+    machine: &Machine,
+    grid: &Grid,
+    (schedule, thresholds): (&Schedule, &Thresholds),
+) -> Micros {
+    let (_, run) = grid.next_from(last);
+    if is_unconfirmed(machine, &schedule.pace, thresholds) {
+        run.min(last + spacing(&schedule.pace))
+    } else {
+        run
+    }
+}

@@ -1,0 +1,187 @@
+//! The consequences of a result besides its judgement: probes outside the grid, and tripwires.
+
+use std::cmp::Reverse;
+
+use tracing::debug;
+
+use super::Shard;
+use crate::{
+    model::{Extra, Observation, Phase, Status, clock},
+    probe::Prober,
+    runtime::metrics::Skip,
+    scheduler::{
+        pacing::Ended,
+        plan::Micros,
+        row::Row,
+        tripwire::{End, Then},
+    },
+};
+
+/// How soon an urgent probe for which there was no place is tried again.
+const RETRY: Micros = 50_000;
+
+/// How soon a check is probed whose next run is long in coming, or, with many checks, how long it takes
+/// for each of them.
+const SOON: Micros = 10_000_000;
+const SPACE: Micros = 1000;
+
+/// The number of different lots.
+const LOTS: Micros = 1 << 16;
+
+impl<P: Prober> Shard<P> {
+    /// Schedules a probe outside the grid, unless an earlier one is already pending.
+    pub(super) fn add(&mut self, index: u32, extra: (Micros, Extra)) {
+        let row = self.rows.wake(index);
+        if row.extra.is_some_and(|(due, _)| due <= extra.0) {
+            return;
+        }
+        row.extra = Some(extra);
+        self.extras.push(Reverse((extra.0, index)));
+        let check = row.check.clone();
+        if let Some(check) = check {
+            check.slot.plan(Some(self.wall(extra.0)), extra.1.into());
+        }
+    }
+
+    /// Starts the probes outside the grid that are due.
+    pub(super) fn fire_extras(&mut self, now: Micros) {
+        while let Some(Reverse((due, index))) = self.extras.peek().copied()
+            && due <= now
+        {
+            self.extras.pop();
+            let row = self.rows.wake(index);
+            let Some((_, why)) = row.extra.filter(|(at, _)| *at == due) else { continue };
+            let is_flying = row.flight.is_some();
+            if is_flying && is_news(why) {
+                // Wait for the probe in flight, which started before the event and may not reflect
+                // it.
+                continue;
+            }
+            row.extra = None;
+            // Otherwise the probe in flight provides the answer.
+            if let Some(check) = row.check.clone().filter(|_| !is_flying) {
+                self.start(index, check, due, Some(why));
+            }
+        }
+    }
+
+    /// Whether a probe that cannot start now does so later. An urgent one that only lacks a place is
+    /// tried again shortly, if no regular run is due before: when a host dies, all its checks want to be
+    /// probed at once. Any other is made up for if the next run is long in coming, at a leisurely pace,
+    /// since very many may be waiting.
+    pub(super) fn postpones(
+        &mut self,
+        index: u32,
+        now: Micros,
+        (why, skip): (Option<Extra>, Skip),
+    ) -> bool {
+        let (row, again) = (self.rows.get(index), now + RETRY);
+        let is_urgent = why.is_some_and(is_urgent) && again < row.due;
+        let again = match skip {
+            Skip::Saturated | Skip::Destination if is_urgent => Some(again),
+            Skip::Saturated | Skip::Destination | Skip::Late => self.soon(&row, again),
+            Skip::Overrun | Skip::Shutdown => None,
+        };
+        let Some(again) = again else { return false };
+        self.add(index, (again, why.unwrap_or(Extra::Late)));
+        true
+    }
+
+    /// Starts an extra probe that was waiting for the one that has just finished.
+    pub(super) fn wake_extra(&mut self, index: u32) {
+        if self.rows.wake(index).extra.is_none() {
+            return;
+        }
+        let now = self.now();
+        let waits = |(due, why): &&mut (Micros, Extra)| *due <= now && is_news(*why);
+        if let Some((due, _)) = self.rows.wake(index).extra.as_mut().filter(waits) {
+            // It only becomes due now, so waiting does not make it late.
+            *due = now;
+            self.extras.push(Reverse((now, index)));
+        }
+    }
+
+    /// Passes on an observation to be judged, and schedules an extra probe if necessary.
+    pub(super) fn judge(
+        &mut self,
+        index: u32,
+        (started, now): (Micros, Micros),
+        observation: Observation,
+    ) {
+        let row = self.rows.wake(index);
+        let Some(check) = row.check.clone() else { return };
+        row.delay(now, &check.definition.schedule);
+        let (outcome, took) = (observation.outcome, observation.duration);
+        let ask_again = observation.ask_again;
+        let was_connected = check.definition.probe.keeps_connections()
+            && observation.phases.get(Phase::Connect).is_zero();
+        self.partners.monitor.observe(&check, &mut row.machine, observation);
+        let (next, machine) = (row.due, &row.machine);
+        let ended = Ended { started, now, next, outcome, took, was_connected, ask_again, machine };
+        let rules = (&check.definition.schedule, &check.definition.thresholds);
+        let status = row.machine.status();
+        let extra = row.rhythm.after(&ended, rules);
+        // A probe that started before a connection was cut says nothing about the cut.
+        let is_older = row.extra.is_some_and(|(due, why)| due <= now && why == Extra::Tripwire);
+        if !is_older {
+            let result = (outcome, took, status);
+            self.wires.judged((index, &check), result, now, &self.partners.prober);
+        }
+        let row = self.rows.get(index);
+        if let Some(extra) = extra {
+            self.add(index, extra);
+        } else {
+            let (next, turn) = row.next(&check);
+            check.slot.plan(Some(self.wall(next)), turn);
+        }
+    }
+
+    /// When to probe a check because its next run is long in coming; `None` if it is not. A new check
+    /// without a result counts as critical, which takes its instance out of service, and one with
+    /// another target shows the status of the former. Many of them are spread over a longer time.
+    pub(super) fn soon(&self, row: &Row, from: Micros) -> Option<Micros> {
+        let window = SOON.max(Micros::from(self.rows.positions().end) * SPACE);
+        (row.due - from > window).then(|| from + row.phase.lot() * (window / LOTS))
+    }
+
+    /// Handles the end of a tripwire, whether cut by the target or expired.
+    pub(super) fn hear(&mut self, end: &End) {
+        let now = self.now();
+        match self.wires.ended(end, now) {
+            Some(Then::Ask(index)) => {
+                let row = self.rows.wake(index);
+                let Some(check) = &row.check else { return };
+                debug!(check = %check.key(), "Target closed an idle connection");
+                check.slot.hinted(clock::now());
+                if let Some(extra) = row.rhythm.tripped(now, &check.definition.schedule) {
+                    self.add(index, extra);
+                }
+            }
+            Some(Then::Renew(index)) => {
+                let row = self.rows.get(index);
+                if let Some(check) = row.check.clone()
+                    && row.machine.status() == Status::Passing
+                {
+                    self.wires.renew(index, &check, &self.partners.prober);
+                }
+            }
+            None => {}
+        }
+    }
+}
+
+/// Whether the probe is a reaction to something that has just happened.
+const fn is_news(why: Extra) -> bool {
+    match why {
+        Extra::Tripwire | Extra::Operator => true,
+        Extra::New | Extra::Late | Extra::Confirm | Extra::Asked => false,
+    }
+}
+
+/// Whether the probe is about a status that may be wrong now.
+const fn is_urgent(why: Extra) -> bool {
+    match why {
+        Extra::Confirm | Extra::Asked | Extra::Tripwire | Extra::Operator => true,
+        Extra::New | Extra::Late => false,
+    }
+}
