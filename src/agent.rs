@@ -19,21 +19,7 @@ use arcstr::ArcStr;
 use tokio::sync::{RwLock, mpsc, watch};
 use tracing::warn;
 
-use crate::{
-    judge::{Verdict, self_health::Doubt},
-    model::{Cause, CheckKey, Registered, Schedule, Status, Transition, clock},
-    monitor::{
-        checks::{Registration, Registry, checkpoint::Known},
-        events,
-    },
-    probe::egress,
-    runtime::{metrics, tasks::Progress},
-    source::{SourceId, consul::Programs},
-    store::{
-        CheckRef, Key, Store, Tables, Tx, Unwritten, folded,
-        row::{Check, Coordinate, Health, Index, Note, Service, Session, Tombstone},
-    },
-};
+use crate::{judge::{Verdict, self_health::SelfHealth}, model::{Cause, CheckKey, Registered, Schedule, Status, Transition, clock}, monitor::{checks::{Registration, CheckTable, checkpoint::Known}, events}, probe::egress, runtime::{metrics, tasks::Progress}, source::{SourceId, consul::Programs}, store::{CheckRef, Key, Store, Tables, Tx, WriteError, folded, row::{Check, Coordinate, Health, Index, Note, Service, Session, Tombstone}}};
 
 mod alias;
 mod census;
@@ -60,11 +46,14 @@ mod tests;
 mod ttl_clock;
 mod validate;
 
-use holds::Brakes;
-pub use holds::{Standing, Standstill};
+use holds::Holds;
+pub use holds::{Standing, Hold};
 #[doc(hidden)]
 pub use passive as pushed;
-use ttl_clock::Silence;
+use ttl_clock::TtlClock;
+
+#[doc(hidden)]
+pub use self::{Hold as Standstill};
 
 /// The only data centre.
 pub const DATACENTER: &str = "dc1";
@@ -87,31 +76,31 @@ pub const NODE_MAINTENANCE: &str = "_node_maintenance";
 /// The prefix of the ids of checks that put an instance into maintenance.
 pub const SERVICE_MAINTENANCE: &str = "_service_maintenance:";
 
-/// Manages the daemon's own registrations, in the store and in the registry.
+/// Manages the daemon's own registrations, in the store and in the check table.
 #[derive(Debug)]
 pub struct Agent {
     node: ArcStr,
     store: Arc<Store>,
-    registry: Arc<Registry>,
+    check_table: Arc<CheckTable>,
     metrics: metrics::Daemon,
     events: events::Log,
-    pushed: mpsc::Sender<passive::Heard>,
+    pushed: mpsc::Sender<passive::Heartbeat>,
     /// Whether checks registered through the API may run programs.
     programs: AtomicBool,
     /// After how many intervals without a result a check is stale.
     stale_after: AtomicU32,
     /// Decides how much of the observed state is published.
-    brakes: Brakes,
-    silence: Silence,
+    holds: Holds,
+    ttl_clock: TtlClock,
     /// Where checks registered through the API may connect to. Until it is set, anywhere.
     egress: OnceLock<egress::Policy>,
-    /// Shared by tasks that update the registry from an instance's rows. Exclusive for tasks that
+    /// Shared by tasks that update the check table from an instance's rows. Exclusive for tasks that
     /// update it with something not yet in the rows, or written to them in several steps.
     turn: RwLock<()>,
-    /// Held from reading an instance's rows until the registry has them, so that it ends up with
+    /// Held from reading an instance's rows until the check table has them, so that it ends up with
     /// the latest ones.
     latest: std::sync::Mutex<()>,
-    /// The instances of which something was deregistered, and the index of that, until the registry
+    /// The instances of which something was deregistered, and the index of that, until the check table
     /// has their rows again. What is registered later under the same ids is not the same.
     dropped: std::sync::Mutex<HashMap<ArcStr, Index>>,
     /// The configured instances whose rows could not be written.
@@ -130,22 +119,22 @@ impl Agent {
     pub fn new(
         node: ArcStr,
         store: Arc<Store>,
-        registry: Arc<Registry>,
+        check_table: Arc<CheckTable>,
         (metrics, events): (metrics::Daemon, events::Log),
-    ) -> (Self, mpsc::Receiver<passive::Heard>) {
+    ) -> (Self, mpsc::Receiver<passive::Heartbeat>) {
         let (pushed, heard) = mpsc::channel(passive::DEPTH);
         (
             Self {
                 node,
                 store,
-                registry,
+                check_table,
                 metrics,
                 events,
                 pushed,
                 programs: AtomicBool::new(false),
                 stale_after: AtomicU32::new(Schedule::STALE_AFTER.get()),
-                brakes: Brakes::default(),
-                silence: Silence::default(),
+                holds: Holds::default(),
+                ttl_clock: TtlClock::default(),
                 egress: OnceLock::new(),
                 turn: RwLock::default(),
                 latest: std::sync::Mutex::default(),
@@ -161,8 +150,8 @@ impl Agent {
 
     /// Returns the agent with a source of self-doubt, which limits what it publishes.
     #[must_use]
-    pub fn trusting(self, doubt: Doubt) -> Self {
-        Self { brakes: holds::trusting(doubt), ..self }
+    pub fn trusting(self, self_health: SelfHealth) -> Self {
+        Self { holds: holds::trusting(self_health), ..self }
     }
 
     /// Allows or forbids checks registered through the API to run programs. For existing checks
@@ -185,13 +174,13 @@ impl Agent {
     /// Waits until everything that was observed so far outlives a kill of the daemon: statuses,
     /// outputs, consecutive results and transitions. Whoever shows them waits for this first, so
     /// that nothing that was seen is undone. After a second, it gives up.
-    pub async fn kept(&self) {
-        let recent = self.registry.recent();
+    pub async fn flushed(&self) {
+        let recent = self.check_table.recent();
         // A result that is just being recorded is in here, and so are the changes it leads to.
         let recorded = recent.recorded();
         tokio::join!(
-            recent.kept(recorded),
-            self.registry.news().told(),
+            recent.flushed(recorded),
+            self.check_table.dirty().published(),
             self.history.wait_for(self.events.last()),
         );
     }
@@ -206,9 +195,9 @@ impl Agent {
     }
 
     /// Writes the daemon's own node to the store. From then on the registry can be read.
-    pub async fn start(&self, address: IpAddr) -> Result<(), Unwritten> {
+    pub async fn start(&self, address: IpAddr) -> Result<(), WriteError> {
         self.restore_maintenance();
-        let maintenance = self.registry.node_maintenance();
+        let maintenance = self.check_table.node_maintenance();
         self.store
             .write(|tx| {
                 let id = tx.note(rows::NODE_ID).map(|note| note.text.clone());
@@ -222,26 +211,26 @@ impl Agent {
                 }
                 tx.put(rows::own_service(&self.node));
                 let alive = rows::alive(&self.node, tx.now());
-                let since = tx.check(&self.node, ALIVE).map_or(alive.since, |held| held.since);
+                let since = tx.check(&self.node, ALIVE).map_or(alive.since, |existing| existing.since);
                 tx.put(Check { since, ..alive });
                 self.put_maintenance(tx, "", maintenance.as_ref());
                 self.drop_stray_marks(tx);
-                self.publish_said(tx);
-                self.recall_silence(tx);
-                Ok::<_, Unwritten>(())
+                self.publish_pending_output(tx);
+                self.recall_ttl_clock(tx);
+                Ok::<_, WriteError>(())
             })
             .await?;
-        self.brakes.recall(&self.store.read(), &self.node);
+        self.holds.recall(&self.store.read(), &self.node);
         Ok(())
     }
 
     /// The observed status of a check and its latest output, which may not have been published yet;
     /// `None` if its row tells all there is.
     pub fn freshest(&self, row: CheckRef<'_>) -> Option<(Health, ArcStr)> {
-        let check = self.registry.check(&key(row)?)?;
-        let facts = check.slot.read();
-        let output = publish::worded(self.said(&check, &facts), &facts, &row.output(), None);
-        Some((rows::health(facts.verdict)?, output))
+        let check = self.check_table.check(&key(row)?)?;
+        let stats = check.slot.read();
+        let output = publish::worded(self.output(&check, &stats), &stats, &row.output(), None);
+        Some((rows::health(stats.verdict)?, output))
     }
 
     /// After the daemon has been renamed, moves everything registered under its former name.
@@ -279,7 +268,7 @@ impl Agent {
 
     /// Deletes notes about checks that no longer exist.
     fn drop_stray_marks(&self, tx: &mut Tx<'_>) {
-        for kind in [rows::MARK, ttl_clock::HEARD, pending_output::SAID] {
+        for kind in [rows::MARK, ttl_clock::HEARD, pending_output::PENDING_OUTPUT] {
             let marks = tx.notes(kind).map(|mark| mark.name.clone());
             let stray = marks.filter(|name| {
                 let id = name.strip_prefix(kind).unwrap_or_default();
@@ -308,7 +297,7 @@ impl Agent {
 
     /// The status of an instance.
     fn status_of(&self, id: &str) -> Status {
-        self.registry.instance(id).map_or(Status::Unknown, |listed| listed.status())
+        self.check_table.instance(id).map_or(Status::Unknown, |listed| listed.status())
     }
 
     /// Records what happened to a registration as an event.
@@ -323,11 +312,11 @@ impl Agent {
             at: clock::now(),
             cause: Cause::Registration { what, detail: detail.into() },
         });
-        self.registry.touch();
+        self.check_table.touch();
     }
 }
 
-/// The key of a check in the registry; `None` if it does not run here.
+/// The key of a check in the check table; `None` if it does not run here.
 fn key(check: CheckRef<'_>) -> Option<CheckKey> {
     Some(CheckKey {
         instance: match &**check.service() {
@@ -350,7 +339,7 @@ fn known(tables: &Tables, check: CheckRef<'_>) -> Option<Known> {
     // the row.
     let is_shown = verdict != Some(Verdict::Passing) || rows::is_told(check);
     let output = check.output();
-    let output = Some(rows::without_note(&output)).filter(|said| is_shown && !said.is_empty());
+    let output = Some(rows::without_note(&output)).filter(|text| is_shown && !text.is_empty());
     let output = output.map(Box::from);
     let since = verdict.is_some().then(|| check.since());
     Some(Known {

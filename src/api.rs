@@ -1,7 +1,7 @@
 //! The HTTP and gRPC listeners and everything they serve.
 //!
 //! Handlers read from the [`View`] and never probe themselves; a probe requested by a client runs
-//! through [`Asking`], which the daemon provides. They change state only through the agent
+//! through [`OnDemand`], which the daemon provides. They change state only through the agent
 //! (registrations with this daemon), the store (entries that others are responsible for) and the
 //! daemon's own controls ([`ReloadHandle`], [`View::leave`]).
 //!
@@ -15,14 +15,7 @@ use serde::Deserialize;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
-use crate::{
-    agent::Agent,
-    judge::self_health::Doubt,
-    model::clock::Timestamp,
-    monitor::{checks::Registry, events},
-    runtime::{log::Streams, metrics},
-    store::{Store, expiry::Renewer},
-};
+use crate::{agent::Agent, judge::self_health::SelfHealth, model::clock::Timestamp, monitor::{checks::CheckTable, events}, runtime::{log::Streams, metrics}, store::{Store, expiry::Renewer}};
 
 mod clients;
 mod consul;
@@ -45,7 +38,10 @@ mod socket;
 mod tests;
 
 pub use listen::{Binding, Listen};
-pub use on_demand::{Asked, Asking};
+pub use on_demand::{PendingProbe, OnDemand};
+
+#[doc(hidden)]
+pub use self::{OnDemand as Asking, PendingProbe as Asked};
 
 /// Limits on connections and requests.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
@@ -121,7 +117,7 @@ pub struct View {
     /// Renews sessions.
     pub leases: Renewer,
     /// The known instances and their observed statuses.
-    pub registry: Arc<Registry>,
+    pub registry: Arc<CheckTable>,
     /// Recent transitions.
     pub events: events::Log,
     /// Live streams of the daemon's own log.
@@ -129,9 +125,9 @@ pub struct View {
     /// Metrics about the daemon itself.
     pub metrics: metrics::Daemon,
     /// How far the daemon trusts itself.
-    pub doubt: Doubt,
+    pub doubt: SelfHealth,
     /// Runs single probes requested through the API.
-    pub asking: Asking,
+    pub asking: OnDemand,
     /// Settings of `/metrics`.
     pub metrics_config: metrics::Config,
     /// Whether the daemon is ready.

@@ -19,13 +19,7 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 
-use crate::{
-    api::{self, Binding, Readiness},
-    daemon::config::Config,
-    monitor::checks::checkpoint::{self, Snapshot},
-    runtime::tasks::{Ended, How, Tasks},
-    store::{self, Keeper, Store, Unwritten},
-};
+use crate::{api::{self, Binding, Readiness}, daemon::config::Config, monitor::checks::checkpoint::{self, Checkpoint}, runtime::tasks::{Ended, How, Tasks}, store::{self, Writer, Store, WriteError}};
 
 pub mod config;
 mod core;
@@ -39,7 +33,7 @@ mod state;
 mod stops;
 mod systemd;
 
-use self::core::{Core, Ordered};
+use self::core::{Core, Receivers};
 pub use reload::Reloader;
 use signal::Stop;
 pub(crate) use signal::hang_up;
@@ -50,8 +44,8 @@ use stops::Stops;
 /// The store's folder within the data directory.
 const REGISTRY: &str = "registry";
 
-/// Maximum number of order batches waiting between the registry and the scheduler.
-const ORDER_DEPTH: usize = 16;
+/// Maximum number of command batches waiting between the check table and the scheduler.
+const COMMAND_DEPTH: usize = 16;
 
 /// Why the daemon could not start.
 #[derive(Debug, thiserror::Error)]
@@ -107,7 +101,7 @@ pub enum Fault {
     },
     /// This node cannot be written to the store at startup.
     #[error("cannot write this node to the registry")]
-    Store(#[source] Unwritten),
+    Store(#[source] WriteError),
     /// The state of the checks, as saved before the restart, cannot be read.
     #[error("cannot read the saved state")]
     Saved(#[source] checkpoint::Error),
@@ -178,14 +172,14 @@ impl Daemon {
         self.announce();
         let metrics_port = self.metrics_address().map(|address| address.port());
         let Self { config, mut reloader, http, grpc, dns, metrics, data, mut stop, hang_up } = self;
-        let DataDir { store, mut keeper, _lock } = data;
+        let DataDir { store, mut store_writer, _lock } = data;
         let stops = Stops::default();
         let mut tasks = Tasks::default();
-        let (core, orders) = Core::new(&config, store).await?;
-        let Ordered { probed, pushed, heard, sessions } = orders;
+        let (core, commands) = Core::new(&config, store).await?;
+        let Receivers { probed, pushed, heard, sessions } = commands;
         let pulse = core.start_scheduler(&config, probed, &stops, &mut tasks)?;
-        core.start_vantage(&config, stops.listening.clone(), &mut tasks)?;
-        core.start_agent(&config, (pushed, heard), &mut keeper, (&stops, &mut tasks)).await?;
+        core.start_canary(&config, stops.listening.clone(), &mut tasks)?;
+        core.start_agent(&config, (pushed, heard), &mut store_writer, (&stops, &mut tasks)).await?;
         let (reload, requests) = api::reload_channel();
         let (view, limits) =
             (core.view(&config, reloader.streams(), reload), config.limits.clone());
@@ -199,7 +193,7 @@ impl Daemon {
             sockets.start(responder, config.limits.connections(), &mut tasks, &end());
         }
         tasks.spawn("sessions", sessions.run(end()));
-        let saver = Saver::new(&config.data_dir, &core.registry, &core.metrics);
+        let saver = Saver::new(&config.data_dir, &core.check_table, &core.metrics);
         let saver = saver.map_err(Fault::Saved)?;
         tasks.spawn("results", saver.clone().log_results());
         core.resume(&config.data_dir, (&stops, &mut tasks)).await?;
@@ -209,7 +203,7 @@ impl Daemon {
         let grace = config.grace_period;
         let mut sources = Sources::start(&core, &config, metrics_port, &end(), &mut tasks).await?;
         reloader.share_by(sources.sharding.take(), core.leave.clone());
-        reloader.begin((&core.agent, &core.registry), &core.metrics, config).await;
+        reloader.begin((&core.agent, &core.check_table), &core.metrics, config).await;
         let (agent, metrics) = (Arc::clone(&core.agent), core.metrics.clone());
         tasks.spawn("reloader", reloader.run((agent, metrics), requests, hang_up, end()));
         sources.await_lists(&core, end(), &mut tasks);
@@ -289,7 +283,7 @@ async fn listen_for_metrics(binding: Binding) -> Result<Option<TcpListener>, Bin
 #[derive(Debug)]
 struct DataDir {
     store: Arc<Store>,
-    keeper: Keeper,
+    store_writer: Writer,
     _lock: fs::File,
 }
 
@@ -305,9 +299,9 @@ impl DataDir {
             Err(fs::TryLockError::WouldBlock) => return Err(BindError::InUse(path.to_owned())),
             Err(fs::TryLockError::Error(source)) => return Err(refused(source)),
         }
-        Snapshot::ensure_readable(path).map_err(BindError::State)?;
-        let (store, keeper) = Store::open(&path.join(REGISTRY)).map_err(BindError::Store)?;
-        Ok(Self { store, keeper, _lock: lock })
+        Checkpoint::ensure_readable(path).map_err(BindError::State)?;
+        let (store, store_writer) = Store::open(&path.join(REGISTRY)).map_err(BindError::Store)?;
+        Ok(Self { store, store_writer, _lock: lock })
     }
 }
 

@@ -39,7 +39,7 @@ pub enum IdError {
     Control(char),
 }
 
-fn vet_id(text: &str) -> Result<(), IdError> {
+fn validate_id(text: &str) -> Result<(), IdError> {
     if text.is_empty() {
         return Err(IdError::Empty);
     }
@@ -73,7 +73,7 @@ macro_rules! id {
         impl TryFrom<ArcStr> for $name {
             type Error = IdError;
             fn try_from(text: ArcStr) -> Result<Self, IdError> {
-                vet_id(&text)?;
+                validate_id(&text)?;
                 Ok(Self(text))
             }
         }
@@ -81,7 +81,7 @@ macro_rules! id {
         impl FromStr for $name {
             type Err = IdError;
             fn from_str(text: &str) -> Result<Self, IdError> {
-                vet_id(text)?;
+                validate_id(text)?;
                 Ok(Self(text.into()))
             }
         }

@@ -1,7 +1,7 @@
 //! Processes observations: counts them, judges them, and passes on what has changed.
 //!
 //! Prober threads call the monitor once per finished probe. It does not fail and hardly ever waits:
-//! counting takes a few stores into the check's slots, and only a change of status, which is rare, is
+//! counting takes a few stores into the check's state, and only a change of status, which is rare, is
 //! written to the event log and wakes subscribers. Meanwhile the result is being recorded, so that
 //! nobody sees a part of it and none of it is lost.
 
@@ -10,19 +10,7 @@ use std::sync::Arc;
 use arcstr::ArcStr;
 use tracing::{debug, info};
 
-use crate::{
-    judge::{Change, Machine, Maintenance},
-    model::{
-        Cause, Observation, Outcome, Status, Transition,
-        clock::{self, Timestamp},
-    },
-    monitor::{
-        checks::{Check, Registry, checkpoint::log::Recording},
-        events::Log,
-        state::Kept,
-    },
-    runtime::metrics::Daemon,
-};
+use crate::{judge::{Change, Machine, Maintenance}, model::{Cause, Observation, Outcome, Status, Transition, clock::{self, Timestamp}}, monitor::{checks::{Check, CheckTable, checkpoint::log::Recording}, events::Log, state::Kept}, runtime::metrics::Daemon};
 
 pub mod checks;
 pub mod events;
@@ -31,7 +19,7 @@ pub mod state;
 /// Processes observations and maintenance, and reports changes of status.
 #[derive(Debug, Clone)]
 pub struct Monitor {
-    registry: Arc<Registry>,
+    check_table: Arc<CheckTable>,
     events: Log,
     metrics: Daemon,
     attempts: usize,
@@ -39,8 +27,8 @@ pub struct Monitor {
 
 impl Monitor {
     /// Creates a monitor that reports to these, and keeps the default number of attempts.
-    pub fn new(registry: Arc<Registry>, events: Log, metrics: Daemon) -> Self {
-        Self { registry, events, metrics, attempts: Kept::default().get() }
+    pub fn new(check_table: Arc<CheckTable>, events: Log, metrics: Daemon) -> Self {
+        Self { check_table, events, metrics, attempts: Kept::default().get() }
     }
 
     /// Returns the monitor with another number of attempts to keep for each check.
@@ -53,7 +41,7 @@ impl Monitor {
     /// nothing about the target.
     pub fn observe(&self, check: &Check, machine: &mut Machine, mut observation: Observation) {
         let is_excused = matches!(observation.outcome, Outcome::Failure(_))
-            && self.registry.graces().excuse(check, &mut observation);
+            && self.check_table.graces().excuse(check, &mut observation);
         debug!(
             check = %check.key(),
             outcome = ?observation.outcome,
@@ -61,12 +49,12 @@ impl Monitor {
             detail = observation.detail.as_deref(),
             "Probe finished"
         );
-        let mut recording = self.registry.recent().begin();
+        let mut recording = self.check_table.recent().begin();
         let (verdict, was_wavering) = (machine.verdict(), machine.is_wavering());
         let change = machine.observe(&check.definition.thresholds, observation.outcome);
         // Consumers read the last output in favour of the status, which this result may replace.
         let agrees = machine.agrees(&check.definition.thresholds, observation.outcome);
-        let said = if agrees { None } else { check.said(&check.slot.read()) };
+        let output = if agrees { None } else { check.current_output(&check.slot.read()) };
         let says_otherwise = check.slot.record(&observation, self.attempts);
         if !is_excused {
             check.class.slot.record(&observation);
@@ -76,8 +64,8 @@ impl Monitor {
             recording.changed(check);
         }
         if matches!(observation.outcome, Outcome::Inconclusive(_)) {
-            if let Some(said) = said {
-                self.registry.news().keep(&check.key(), said);
+            if let Some(output) = output {
+                self.check_table.dirty().keep(&check.key(), output);
             }
             return;
         }
@@ -88,12 +76,12 @@ impl Monitor {
         }
         // Progress towards another verdict is published too, so that it survives a restart. Recorded
         // before the event, whose readers wait for its publication.
-        if let Some(said) = said {
-            self.registry.news().keep(&check.key(), said);
+        if let Some(output) = output {
+            self.check_table.dirty().keep(&check.key(), output);
         } else if machine.verdict() != verdict || was_wavering || machine.is_wavering() {
-            self.registry.news().changed(&check.key());
+            self.check_table.dirty().changed(&check.key());
         } else if says_otherwise {
-            self.registry.news().said(&check.key());
+            self.check_table.dirty().output_changed(&check.key());
         }
         let (Some(change), Some(at)) = (change, at) else { return };
         if change.to == Status::Critical
@@ -109,7 +97,7 @@ impl Monitor {
     /// Lets a check continue from the state of the one it replaces. That state was copied earlier,
     /// and there may have been results since; if so, they are published.
     pub fn hand_over(&self, before: &Check, check: &Check, machine: &Machine) {
-        let mut recording = self.registry.recent().begin();
+        let mut recording = self.check_table.recent().begin();
         let copied = check.slot.read();
         check.continue_from(before);
         check.slot.judged(machine);
@@ -120,11 +108,11 @@ impl Monitor {
             recording.changed(check);
         }
         if now.verdict != copied.verdict || was_wavering || machine.is_wavering() {
-            self.registry.news().changed(&check.key());
+            self.check_table.dirty().changed(&check.key());
         } else if (now.last_outcome, now.answer) != (copied.last_outcome, copied.answer)
             || now.detail != copied.detail
         {
-            self.registry.news().said(&check.key());
+            self.check_table.dirty().output_changed(&check.key());
         }
     }
 
@@ -136,7 +124,7 @@ impl Monitor {
         maintenance: Maintenance,
         reason: ArcStr,
     ) {
-        let mut recording = self.registry.recent().begin();
+        let mut recording = self.check_table.recent().begin();
         let change = machine.maintain(maintenance);
         check.slot.judged(machine);
         if let Some(change) = change {
@@ -164,7 +152,7 @@ impl Monitor {
             at,
             cause,
         });
-        self.registry.touch();
+        self.check_table.touch();
         drop(recording);
         let Transition { service, key, from, to, cause, .. } = &event.transition;
         info!(

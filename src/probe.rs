@@ -50,24 +50,13 @@ mod tests;
 
 use std::{future::Future, io, sync::Arc, time::Duration};
 
-pub use self::{
-    dialect::Form,
-    endpoint::{Endpoint, Host, HostError},
-    hold::Held,
-    malformed::Malformed,
-    network::Network,
-    passive::{Alias, Pushed},
-    pattern::{Pattern, PatternError},
-    poller::{Detour, Plain, ReuseSockets, Ticket},
-    prepare::PrepareError,
-    protocol::Protocol,
-    resolve::Close,
-    short::parse_url,
-    url::{HttpUrl, UrlError},
-};
-use self::{egress::Origin, fault::Fault, target_cache::Memory, trace::Trace};
+pub use self::{dialect::Dialect, endpoint::{Endpoint, Host, HostError}, hold::Held, malformed::Malformed, network::Network, passive::{Alias, Passive}, pattern::{Pattern, PatternError}, poller::{Detour, Poller, ReuseSockets, Ticket}, prepare::PrepareError, protocol::Protocol, resolve::Close, short::parse_url, url::{HttpUrl, UrlError}};
+use self::{egress::Origin, fault::Fault, target_cache::TargetCache, trace::Trace};
 pub(crate) use self::{hold::Holding, resolve::ephemeral_ports};
 use crate::model::Observation;
+
+#[doc(hidden)]
+pub use self::{Dialect as Form, Passive as Pushed, Poller as Plain};
 
 /// Runs probes. Tests substitute their own implementation.
 pub trait Prober: Clone + Send + Sync + 'static {
@@ -98,7 +87,7 @@ pub trait Prober: Clone + Send + Sync + 'static {
 
     /// Creates the runner of a thread's plain probes, which do not need a task each; `None` if all
     /// probes go through [`Prober::probe`]. Must be called on that thread, within its runtime.
-    fn plain<T: Ticket>(&self) -> Option<io::Result<Plain<T>>> {
+    fn plain<T: Ticket>(&self) -> Option<io::Result<Poller<T>>> {
         None
     }
 }
@@ -109,7 +98,7 @@ pub struct Target {
     probe: Arc<Probe>,
     endpoint: Endpoint,
     /// Boxed because most checks keep nothing.
-    memory: Option<Box<Memory>>,
+    memory: Option<Box<TargetCache>>,
 }
 
 /// What a check probes, as configured.
@@ -178,7 +167,7 @@ enum Kind {
 impl Target {
     /// Aims `probe` at `endpoint`.
     pub fn new(probe: Arc<Probe>, endpoint: Endpoint) -> Self {
-        let memory = Memory::of(&probe).map(Box::new);
+        let memory = TargetCache::of(&probe).map(Box::new);
         Self { probe, endpoint, memory }
     }
 
@@ -214,13 +203,13 @@ impl Target {
     /// Probes one address; for a name, the first address that accepts the connection.
     async fn ask_one(
         &self,
-        memory: Option<&Memory>,
+        memory: Option<&TargetCache>,
         network: &Network,
         trace: &mut Trace,
     ) -> Result<(), Fault> {
         match &self.probe.0 {
             Kind::Http(probe) => {
-                let kept = memory.and_then(Memory::http).map(|kept| (kept, &network.places));
+                let kept = memory.and_then(TargetCache::http).map(|kept| (kept, &network.places));
                 http::probe(probe, &self.endpoint, kept, trace).await
             }
             Kind::Tcp(probe) => {
@@ -229,7 +218,7 @@ impl Target {
             }
             // Boxed: far larger than the others, which would all have its size.
             Kind::Grpc(probe) => {
-                let kept = memory.and_then(Memory::grpc).map(|kept| (kept, &network.places));
+                let kept = memory.and_then(TargetCache::grpc).map(|kept| (kept, &network.places));
                 Box::pin(grpc::probe(probe, &self.endpoint, kept, trace)).await
             }
             Kind::Udp(probe) => udp::probe(probe, &self.endpoint, trace).await,
@@ -299,7 +288,7 @@ impl Spec {
     }
 
     /// Sets the form of requests and messages; no effect on types that have only one.
-    pub fn speak_as(&mut self, form: Form) {
+    pub fn speak_as(&mut self, form: Dialect) {
         match self {
             Self::Http(spec) => spec.form = form,
             Self::Grpc(spec) => spec.form = form,
@@ -409,7 +398,7 @@ impl Probe {
     }
 
     /// Where results come from, if the check is not probed.
-    pub fn pushed(&self) -> Option<Pushed<'_>> {
+    pub fn pushed(&self) -> Option<Passive<'_>> {
         match &self.0 {
             Kind::Http(_)
             | Kind::Tcp(_)
@@ -422,8 +411,8 @@ impl Probe {
             | Kind::Dns(_)
             | Kind::Exec(_)
             | Kind::Malformed(_) => None,
-            Kind::Ttl(ttl) => Some(Pushed::Ttl(*ttl)),
-            Kind::Alias(alias) => Some(Pushed::Alias(alias)),
+            Kind::Ttl(ttl) => Some(Passive::Ttl(*ttl)),
+            Kind::Alias(alias) => Some(Passive::Alias(alias)),
         }
     }
 

@@ -13,19 +13,7 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
-use crate::{
-    judge::self_health::Doubt,
-    model::{CheckKey, Schedule, clock::Anchor, duration::Period},
-    monitor::{
-        Monitor,
-        checks::{Intake, Order},
-    },
-    probe::{Prober, ReuseSockets},
-    runtime::{
-        metrics::Daemon,
-        tasks::{self, Tasks},
-    },
-};
+use crate::{judge::self_health::SelfHealth, model::{CheckKey, Schedule, clock::Anchor, duration::Period}, monitor::{Monitor, checks::{Intake, Command}}, probe::{Prober, ReuseSockets}, runtime::{metrics::Daemon, tasks::{self, Tasks}}};
 
 pub mod canary;
 mod pacing;
@@ -43,11 +31,11 @@ mod wheel;
 pub use pulse::Pulse;
 use shard::{Partners, Settings, Shard};
 
-/// Batches of orders that may be queued for a prober thread before the registry has to wait.
-const ORDER_DEPTH: usize = 64;
+/// Batches of commands that may be queued for a prober thread before the check table has to wait.
+const COMMAND_DEPTH: usize = 64;
 
-/// Most orders per batch. A prober thread starts no probes while it processes a batch.
-const ORDER_BATCH: usize = 1024;
+/// Most commands per batch. A prober thread starts no probes while it processes a batch.
+const COMMAND_BATCH: usize = 1024;
 
 /// How probes are scheduled.
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
@@ -143,17 +131,17 @@ pub struct Scheduler<P> {
     /// The daemon's metrics.
     pub metrics: Daemon,
     /// How far the daemon trusts itself.
-    pub doubt: Doubt,
+    pub doubt: SelfHealth,
 }
 
 impl<P: Prober> Scheduler<P> {
-    /// Starts the prober threads, and the task that distributes orders among them. They end when
-    /// `orders` closes or `stop` is cancelled: no more probes start, and those in flight may finish
+    /// Starts the prober threads, and the task that distributes commands among them. They end when
+    /// `commands` closes or `stop` is cancelled: no more probes start, and those in flight may finish
     /// until `cut` is cancelled. The returned pulse tells whether the threads are alive.
     pub fn start(
         self,
         config: &Config,
-        orders: mpsc::Receiver<Vec<Order>>,
+        commands: mpsc::Receiver<Vec<Command>>,
         (stop, cut): (CancellationToken, &CancellationToken),
         tasks: &mut Tasks,
     ) -> std::io::Result<Pulse> {
@@ -170,7 +158,7 @@ impl<P: Prober> Scheduler<P> {
         let pulse = Pulse::new(anchor, threads);
         let mut shards = Vec::new();
         for beat in pulse.beats().iter().cloned() {
-            let (sender, receiver) = mpsc::channel(ORDER_DEPTH);
+            let (sender, receiver) = mpsc::channel(COMMAND_DEPTH);
             let partners = Partners {
                 prober: self.prober.clone(),
                 monitor: self.monitor.clone(),
@@ -186,32 +174,32 @@ impl<P: Prober> Scheduler<P> {
             })?;
             shards.push(sender);
         }
-        tasks.spawn("dealer", deal(orders, shards, stop));
+        tasks.spawn("dealer", deal(commands, shards, stop));
         Ok(pulse)
     }
 }
 
 /// Passes every order to the prober thread of its check, in batches of limited size.
 async fn deal(
-    orders: mpsc::Receiver<Vec<Order>>,
-    shards: Vec<mpsc::Sender<Vec<Order>>>,
+    commands: mpsc::Receiver<Vec<Command>>,
+    shards: Vec<mpsc::Sender<Vec<Command>>>,
     stop: CancellationToken,
 ) {
-    let mut orders = Intake::new(orders);
+    let mut commands = Intake::new(commands);
     loop {
         let some = tokio::select! {
             biased;
             () = stop.cancelled() => return,
-            some = orders.next() => match some {
+            some = commands.next() => match some {
                 Some(some) => some,
                 None => return,
             },
         };
-        let mut dealt: Vec<Vec<Order>> = shards.iter().map(|_| Vec::new()).collect();
-        for order in some {
-            let shard = shard_of(&key_of(&order), shards.len());
-            dealt[shard].push(order);
-            if dealt[shard].len() >= ORDER_BATCH {
+        let mut dealt: Vec<Vec<Command>> = shards.iter().map(|_| Vec::new()).collect();
+        for command in some {
+            let shard = shard_of(&key_of(&command), shards.len());
+            dealt[shard].push(command);
+            if dealt[shard].len() >= COMMAND_BATCH {
                 hand_over(&shards[shard], &mut dealt[shard]).await;
             }
         }
@@ -221,17 +209,17 @@ async fn deal(
     }
 }
 
-async fn hand_over(shard: &mpsc::Sender<Vec<Order>>, orders: &mut Vec<Order>) {
-    if !orders.is_empty() {
+async fn hand_over(shard: &mpsc::Sender<Vec<Command>>, commands: &mut Vec<Command>) {
+    if !commands.is_empty() {
         // If a prober thread has ended, the supervisor handles it.
-        drop(shard.send(std::mem::take(orders)).await);
+        drop(shard.send(std::mem::take(commands)).await);
     }
 }
 
-fn key_of(order: &Order) -> CheckKey {
-    match order {
-        Order::Run(check, _) => check.key(),
-        Order::Stop(key) | Order::Maintain { key, .. } | Order::Recheck(key) => key.clone(),
+fn key_of(command: &Command) -> CheckKey {
+    match command {
+        Command::Run(check, _) => check.key(),
+        Command::Stop(key) | Command::Maintain { key, .. } | Command::Recheck(key) => key.clone(),
     }
 }
 

@@ -57,6 +57,9 @@ pub use self::{
 };
 use crate::model::clock::Anchor;
 
+#[doc(hidden)]
+pub use self::{Compacted as Gone, WriteError as Unwritten, Writer as Keeper};
+
 /// The lowest index of a new store, as in Consul.
 const FIRST_INDEX: Index = 10;
 
@@ -66,21 +69,21 @@ const SUBSCRIBER_DEPTH: usize = 1024;
 
 /// The change could not be written to disk and has been rolled back.
 #[derive(Debug, Clone)]
-pub struct Unwritten(pub Arc<dyn Error + Send + Sync>);
+pub struct WriteError(pub Arc<dyn Error + Send + Sync>);
 
-impl fmt::Display for Unwritten {
+impl fmt::Display for WriteError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("the change could not be written to disk and was rolled back")
     }
 }
 
-impl Error for Unwritten {
+impl Error for WriteError {
     fn source(&self) -> Option<&(dyn Error + 'static)> {
         Some(&*self.0)
     }
 }
 
-impl Unwritten {
+impl WriteError {
     /// The cause in human-readable form.
     pub fn cause(&self) -> String {
         with_causes(&*self.0)
@@ -126,7 +129,7 @@ pub struct Delta {
 /// The changes since this index are no longer available: read everything again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the changes since then are no longer available")]
-pub struct Gone;
+pub struct Compacted;
 
 /// Deltas that were written with one fsync, in order.
 pub type Deltas = Arc<[Arc<Delta>]>;
@@ -141,10 +144,10 @@ pub struct Subscription {
 
 impl Subscription {
     /// Waits for the next deltas. Fails if some were missed: read everything again and resubscribe.
-    pub async fn next(&mut self) -> Result<Deltas, Gone> {
+    pub async fn next(&mut self) -> Result<Deltas, Compacted> {
         match self.past.take() {
             Some(past) => Ok(past),
-            None => self.future.recv().await.map_err(|_| Gone),
+            None => self.future.recv().await.map_err(|_| Compacted),
         }
     }
 }
@@ -158,7 +161,7 @@ struct Settled {
 }
 
 /// Resolves once a change has been written to disk, or could not be.
-type Written = oneshot::Receiver<Result<Leftovers, Unwritten>>;
+type Written = oneshot::Receiver<Result<Leftovers, WriteError>>;
 
 /// What a transaction has to wait for.
 #[derive(Debug)]
@@ -189,13 +192,13 @@ pub struct Store {
 /// Keeps the store on disk. Dropping it closes the store for writing and waits until all earlier
 /// writes are on disk.
 #[derive(Debug)]
-pub struct Keeper {
+pub struct Writer {
     queue: Arc<Queue>,
     thread: Option<thread::JoinHandle<()>>,
     ended: Option<oneshot::Receiver<()>>,
 }
 
-impl Keeper {
+impl Writer {
     /// Resolves when the store can no longer be written to, which should not happen while this
     /// value exists. Only the first call returns a future that resolves.
     pub fn ended(&mut self) -> impl Future<Output = ()> + use<> {
@@ -209,7 +212,7 @@ impl Keeper {
     }
 }
 
-impl Drop for Keeper {
+impl Drop for Writer {
     fn drop(&mut self) {
         self.queue.end();
         if let Some(thread) = self.thread.take() {
@@ -226,7 +229,7 @@ impl Store {
     }
 
     /// Opens the store in a directory, which is created if absent, and starts the writer thread.
-    pub fn open(directory: &Path) -> Result<(Arc<Self>, Keeper), OpenError> {
+    pub fn open(directory: &Path) -> Result<(Arc<Self>, Writer), OpenError> {
         let (log, tables) =
             replay::open(|each| log::open(directory, log::Options::default(), each))?;
         Self::on(log, tables, journal::SNAPSHOT_AFTER)
@@ -237,7 +240,7 @@ impl Store {
         log: log::Log,
         mut tables: Tables,
         snapshot_after: u64,
-    ) -> Result<(Arc<Self>, Keeper), OpenError> {
+    ) -> Result<(Arc<Self>, Writer), OpenError> {
         // Some clients treat very small indexes as if there were none.
         tables.index = tables.index.max(FIRST_INDEX);
         tables.resume_delays(Anchor::read());
@@ -250,12 +253,12 @@ impl Store {
             let _end: oneshot::Sender<()> = end;
             journal::run((&weak, &queue), log, snapshot_after);
         });
-        let keeper = Keeper {
+        let store_writer = Writer {
             queue: Arc::clone(&store.queue),
             thread: Some(thread.map_err(OpenError::Thread)?),
             ended: Some(ended),
         };
-        Ok((store, keeper))
+        Ok((store, store_writer))
     }
 
     fn of(tables: Tables, is_durable: bool) -> Self {
@@ -287,7 +290,7 @@ impl Store {
 
     /// Runs a transaction: keeps everything that `change` writes and deletes, or nothing if it
     /// fails. Returns once the changes are on disk.
-    pub async fn write<T, E: From<Unwritten>>(
+    pub async fn write<T, E: From<WriteError>>(
         &self,
         change: impl FnOnce(&mut Tx<'_>) -> Result<T, E>,
     ) -> Result<T, E> {
@@ -305,7 +308,7 @@ impl Store {
     }
 
     /// Runs a transaction in memory. If it fails, returns the state it has read with the error.
-    fn apply<T, E: From<Unwritten>>(
+    fn apply<T, E: From<WriteError>>(
         &self,
         change: impl FnOnce(&mut Tx<'_>) -> Result<T, E>,
     ) -> Result<(T, Outcome), (E, Seen)> {
@@ -315,7 +318,7 @@ impl Store {
             #[cfg(test)]
             Ok(_) if self.is_failing.load(std::sync::atomic::Ordering::Relaxed) => {
                 tx.abandon();
-                Err((Unwritten(Arc::new(Closed)).into(), tables.seen()))
+                Err((WriteError(Arc::new(Closed)).into(), tables.seen()))
             }
             Ok(value) => {
                 let queued = self.enter(tx.finish());
@@ -331,14 +334,14 @@ impl Store {
     }
 
     /// Waits until a transaction is on disk, with everything it has read.
-    async fn await_disk(&self, outcome: Outcome) -> Result<(), Unwritten> {
+    async fn await_disk(&self, outcome: Outcome) -> Result<(), WriteError> {
         match outcome {
             Outcome::Unchanged(_) if !self.is_durable => Ok(()),
             Outcome::Unchanged(seen) if self.settled(seen).await => Ok(()),
-            Outcome::Unchanged(_) => Err(Unwritten(Arc::new(TakenBack))),
+            Outcome::Unchanged(_) => Err(WriteError(Arc::new(TakenBack))),
             Outcome::Queued(written) => match written.await {
                 Ok(written) => written.map(drop),
-                Err(_) => Err(Unwritten(Arc::new(Closed))),
+                Err(_) => Err(WriteError(Arc::new(Closed))),
             },
         }
     }
@@ -359,7 +362,7 @@ impl Store {
     }
 
     /// Rolls back changes that could not be written, and all later ones.
-    fn take_back(&self, entries: &mut Vec<journal::Entry>, unwritten: &Unwritten) {
+    fn take_back(&self, entries: &mut Vec<journal::Entry>, write_error: &WriteError) {
         let mut tables = self.tables.write().unwrap_or_else(PoisonError::into_inner);
         self.queue.take(entries);
         // Nobody outside has seen the indexes of these changes.
@@ -375,7 +378,7 @@ impl Store {
         self.topics.wake(&touched);
         for entry in entries.drain(..) {
             // The writer may have stopped waiting.
-            drop(entry.written.send(Err(unwritten.clone())));
+            drop(entry.written.send(Err(write_error.clone())));
         }
     }
 
@@ -396,10 +399,10 @@ impl Store {
     }
 
     /// Subscribes to the deltas after an index. Fails if some of them are no longer available.
-    pub fn subscribe(&self, after: Index) -> Result<Subscription, Gone> {
+    pub fn subscribe(&self, after: Index) -> Result<Subscription, Compacted> {
         let history = self.history();
         let last = self.settled.borrow().index;
-        let past = Some(history.after(after, last).ok_or(Gone)?).filter(|past| !past.is_empty());
+        let past = Some(history.after(after, last).ok_or(Compacted)?).filter(|past| !past.is_empty());
         Ok(Subscription { past, future: self.deltas.subscribe() })
     }
 

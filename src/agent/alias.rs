@@ -1,4 +1,4 @@
-//! What an alias mirrors: the checks of an instance and of its node, or of a node alone.
+//! What an alias follows: the checks of an instance and of its node, or of a node alone.
 //!
 //! If one of these is an alias too, its target counts in its place. Were its status to count, aliases
 //! that are on each other's list, as all aliases of a node are, would keep each other critical after
@@ -21,8 +21,8 @@ use crate::{
 /// The aliases among the checks that run here.
 pub(super) type Aliases = HashMap<CheckKey, Alias, foldhash::fast::RandomState>;
 
-/// Finds out what aliases mirror.
-pub(super) struct Mirror<'a> {
+/// Finds out what aliases follow.
+pub(super) struct AliasResolver<'a> {
     pub(super) tables: &'a Tables,
     /// The name of the daemon's own node.
     pub(super) own: &'a ArcStr,
@@ -43,8 +43,8 @@ struct Worst<'a> {
     step: usize,
 }
 
-impl<'a> Mirror<'a> {
-    /// The worst status of what the alias mirrors, and an explanation as Consul words it.
+impl<'a> AliasResolver<'a> {
+    /// The worst status of what the alias follows, and an explanation as Consul words it.
     pub(super) fn look(&self, alias: &'a Alias) -> (Health, String) {
         let mut steps = vec![Step { alias, by: None }];
         let mut seen = HashSet::from([self.target(alias)]);
@@ -84,7 +84,7 @@ impl<'a> Mirror<'a> {
         }
     }
 
-    /// The checks that an alias mirrors, with or without those of the node; `None` if there is no such
+    /// The checks that an alias follows, with or without those of the node; `None` if there is no such
     /// instance. As in Consul, the check that reports our own node as alive does not count.
     fn checks(
         &self,

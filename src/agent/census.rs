@@ -8,13 +8,7 @@ use foldhash::fast::RandomState;
 use tokio::time::Instant;
 
 use super::rows;
-use crate::{
-    judge::{
-        Verdict,
-        policy::{Crowd, Place},
-    },
-    store::{Checked, Tables},
-};
+use crate::{judge::{Verdict, policy::{Crowd, Groups}}, store::{Checked, Tables}};
 
 /// The minimum age at which a count is repeated.
 const CENSUS: Duration = Duration::from_secs(1);
@@ -72,7 +66,7 @@ impl<T> Counted<T> {
 
 impl Census {
     /// The recent numbers of instances: in total, in the same service and in the same zone.
-    pub(super) fn crowd(&mut self, place: &Place, tables: &Tables, node: &str) -> Crowd {
+    pub(super) fn crowd(&mut self, place: &Groups, tables: &Tables, node: &str) -> Crowd {
         let OfService { all: service, critical: service_out } = place
             .service
             .as_ref()

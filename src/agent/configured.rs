@@ -14,15 +14,7 @@ use futures_util::{StreamExt as _, stream::FuturesOrdered};
 use tracing::error;
 
 use super::{Agent, reconcile::again, register::free, rows, sources::Scope};
-use crate::{
-    model::compact::Pairs,
-    monitor::checks::{self, Difference, Registration},
-    probe::Pushed,
-    store::{
-        CheckRef, Key, Tables, Tx, Unwritten,
-        row::{CheckShape, Origin, Service},
-    },
-};
+use crate::{model::compact::Pairs, monitor::checks::{self, Difference, Registration}, probe::Passive, store::{CheckRef, Key, Tables, Tx, WriteError, row::{CheckShape, Origin, Service}}};
 
 /// Instances whose rows are written in one transaction.
 const CHUNK: usize = 500;
@@ -42,8 +34,8 @@ impl Agent {
         let begun = self.begin(&registrations).await;
         let (losers, owed) = match self.keep(&registrations).await {
             Ok(losers) => (losers, None),
-            Err(unwritten) => {
-                let error = &unwritten as &dyn std::error::Error;
+            Err(write_error) => {
+                let error = &write_error as &dyn std::error::Error;
                 error!(error, "Configured instances not stored; will retry");
                 (BTreeSet::new(), Some(registrations.clone()))
             }
@@ -55,12 +47,12 @@ impl Agent {
             self.join_all(&mut registrations);
             let scope = self.configuration();
             let contains = |id: &str, meta: &Pairs| scope.contains(id, meta);
-            self.registry.replace_within(contains, registrations).await
+            self.check_table.replace_within(contains, registrations).await
         };
         for instance in losers {
-            self.take_over(&instance);
+            self.reconcile(&instance);
         }
-        self.registry.flush().await;
+        self.check_table.flush().await;
         self.say_what_is_known();
         self.configured.send_replace(true);
         difference
@@ -80,15 +72,15 @@ impl Agent {
     }
 
     /// Writes the rows that could not be written before, if there are any.
-    pub async fn settle(&self) -> Result<(), Unwritten> {
+    pub async fn settle(&self) -> Result<(), WriteError> {
         let _turn = self.turn.write().await;
         let Some(owed) = self.owed().clone() else { return Ok(()) };
         let losers = self.keep(&owed).await?;
         *self.owed() = None;
         for instance in losers {
-            self.take_over(&instance);
+            self.reconcile(&instance);
         }
-        self.registry.flush().await;
+        self.check_table.flush().await;
         self.say_what_is_known();
         Ok(())
     }
@@ -106,12 +98,12 @@ impl Agent {
             let mut rows = registrations.iter().flat_map(|registration| {
                 tables.instance_checks(&self.node, registration.instance.id.as_str())
             });
-            !self.registry.is_configured() && !rows.any(|row| is_added(&row))
+            !self.check_table.is_configured() && !rows.any(|row| is_added(&row))
         };
         if !is_simple {
             return None;
         }
-        Some(self.registry.replace(registrations.iter().cloned()).await)
+        Some(self.check_table.replace(registrations.iter().cloned()).await)
     }
 
     /// Makes the rows of the configured instances match these. Returns the instances that have lost
@@ -119,7 +111,7 @@ impl Agent {
     pub(super) async fn keep(
         &self,
         registrations: &[Registration],
-    ) -> Result<BTreeSet<ArcStr>, Unwritten> {
+    ) -> Result<BTreeSet<ArcStr>, WriteError> {
         self.keep_within(self.configuration(), registrations).await
     }
 
@@ -128,10 +120,10 @@ impl Agent {
         &self,
         scope: Scope<'_>,
         registrations: &[Registration],
-    ) -> Result<BTreeSet<ArcStr>, Unwritten> {
+    ) -> Result<BTreeSet<ArcStr>, WriteError> {
         let mut gone = self.configured(scope);
-        let held: &[Registration] = if gone.is_empty() { &[] } else { registrations };
-        for Registration { instance, checks } in held {
+        let existing: &[Registration] = if gone.is_empty() { &[] } else { registrations };
+        for Registration { instance, checks } in existing {
             gone.remove(&Key::Service(self.node.clone(), instance.id.shared()));
             for check in checks {
                 let id = rows::public_id(instance, check);
@@ -143,7 +135,7 @@ impl Agent {
         for keys in gone.chunks(CHUNK) {
             let dropped = self.store.write(|tx| {
                 let dropped = keys.iter().filter_map(|key| self.drop_configured(tx, key));
-                Ok::<_, Unwritten>(dropped.collect::<Vec<_>>())
+                Ok::<_, WriteError>(dropped.collect::<Vec<_>>())
             });
             losers.extend(dropped.await?);
         }
@@ -161,7 +153,7 @@ impl Agent {
     }
 
     /// Writes the rows of some instances in one transaction.
-    async fn keep_some(&self, some: &[Registration]) -> Result<BTreeSet<ArcStr>, Unwritten> {
+    async fn keep_some(&self, some: &[Registration]) -> Result<BTreeSet<ArcStr>, WriteError> {
         let written = self.store.write(|tx| {
             let (mut losers, mut conflicts) = (BTreeSet::new(), Vec::new());
             for one in some {
@@ -179,13 +171,13 @@ impl Agent {
 
     /// The new row of an instance whose id another owner has registered, and where both are.
     fn taken_over(&self, tx: &Tx<'_>, one: &Registration) -> Option<(Service, [String; 2])> {
-        let held = tx.instance(&self.node, &one.instance.id.shared())?;
-        if held.origin == Origin::Config {
+        let existing = tx.instance(&self.node, &one.instance.id.shared())?;
+        if existing.origin == Origin::Config {
             return None;
         }
         let (node, row) = (tx.node(&self.node)?, rows::service(&self.node, &one.instance));
-        let places = [rows::place(node, held), rows::place(node, &row)];
-        (!rows::same_owner(node, held, &row)).then_some((row, places))
+        let places = [rows::place(node, existing), rows::place(node, &row)];
+        (!rows::same_owner(node, existing, &row)).then_some((row, places))
     }
 
     /// Deletes a row that is no longer configured. Returns the instance that has lost a check, if a
@@ -227,7 +219,7 @@ impl Agent {
             let before = held.as_ref().map(|held| held.service.clone());
             losers.extend(before.filter(|before| *before != row.service));
             if held.is_none()
-                && let Some(Pushed::Ttl(ttl)) = assigned.definition.probe.pushed()
+                && let Some(Passive::Ttl(ttl)) = assigned.definition.probe.pushed()
             {
                 self.store_heard(tx, &row.id, ttl);
             }
@@ -240,7 +232,7 @@ impl Agent {
             taken.insert(run.clone());
             tx.put(row.run_as(run));
         }
-        let maintenance = self.registry.maintenance(&instance.id);
+        let maintenance = self.check_table.maintenance(&instance.id);
         self.put_maintenance(tx, instance.id.as_str(), maintenance.as_ref());
     }
 
@@ -257,9 +249,9 @@ impl Agent {
         let added = tables.instance_checks(&self.node, instance.id.as_str());
         let added: Vec<_> = added.filter(|row| is_added(row)).collect();
         self.remind(tables, added.iter().copied());
-        for assigned in added.into_iter().filter_map(|row| again(row, self.programs())) {
-            if checks.iter().all(|check| check.definition.id != assigned.definition.id) {
-                checks.push(assigned);
+        for check_spec in added.into_iter().filter_map(|row| again(row, self.programs())) {
+            if checks.iter().all(|check| check.definition.id != check_spec.definition.id) {
+                checks.push(check_spec);
             }
         }
     }
@@ -284,25 +276,25 @@ impl Agent {
     /// saved before the store existed.
     pub(super) fn say_what_is_known(&self) {
         let tables = self.store.read();
-        self.registry.each_check(|check| self.say_if_unsaid(&tables, check));
+        self.check_table.each_check(|check| self.say_if_unsaid(&tables, check));
     }
 
     /// Queues a check for publication if its row and its mark do not show its current state.
     pub(super) fn say_if_unsaid(&self, tables: &Tables, check: &checks::Check) {
-        let (id, facts) = (check.public_id(), check.slot.read_numbers());
+        let (id, stats) = (check.public_id(), check.slot.read_numbers());
         let row = tables.check_ref(&self.node, &id);
         let row = row.filter(|row| {
             *row.run == *check.definition.id.as_str()
                 && rows::instance_id(row.service()) == check.instance.as_str()
         });
         let is_published = |row: CheckRef<'_>| {
-            let status = rows::health(facts.verdict);
+            let status = rows::health(stats.verdict);
             let is_marked = tables.note(&rows::mark_name(&id)).is_some();
             status.is_none_or(|status| row.judged && status == row.status)
-                && is_marked == rows::mark(&facts).is_some()
+                && is_marked == rows::mark(&stats).is_some()
         };
         if row.is_some_and(|row| !is_published(row)) {
-            self.registry.news().changed(&check.key());
+            self.check_table.dirty().changed(&check.key());
         }
     }
 }

@@ -10,14 +10,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::Agent;
-use crate::{
-    model::{
-        Answer, Cause, CheckKey, Observation, Outcome, Phase, Phases, Publication, Reason,
-        Registered, Serving, Status, Transition, clock::Timestamp,
-    },
-    monitor::events::{self, Event},
-    store::{Key, Unwritten, row::Note},
-};
+use crate::{model::{Answer, Cause, CheckKey, Observation, Outcome, Phase, Phases, Publication, Reason, Registered, Serving, Status, Transition, clock::Timestamp}, monitor::events::{self, Event}, store::{Key, WriteError, row::Note}};
 
 /// The prefix of the notes' names.
 const NAME: &str = "event/";
@@ -33,11 +26,11 @@ impl Agent {
     pub fn recall(&self, events: &events::Log) {
         let kept: Vec<Event> = {
             let tables = self.store.read();
-            let kept = tables.notes(NAME).map(|note| serde_json::from_str::<Kept>(&note.text));
+            let kept = tables.notes(NAME).map(|note| serde_json::from_str::<Stored>(&note.text));
             kept.filter_map(|kept| kept.ok()?.read()).collect()
         };
         events.resume(kept);
-        self.brakes.relive(&events.after(0));
+        self.holds.relive(&events.after(0));
     }
 
     /// Stores all transitions after this sequence number until `stop`, and then those that remain.
@@ -102,12 +95,12 @@ impl Agent {
         }
     }
 
-    async fn write_down(&self, events: &[Arc<Event>], capacity: usize) -> Result<(), Unwritten> {
+    async fn write_down(&self, events: &[Arc<Event>], capacity: usize) -> Result<(), WriteError> {
         self.store
             .write(|tx| {
                 for event in events {
                     let place = event.sequence % u64::try_from(capacity).unwrap_or(u64::MAX);
-                    let text = serde_json::to_string(&Kept::of(event)).unwrap_or_default().into();
+                    let text = serde_json::to_string(&Stored::of(event)).unwrap_or_default().into();
                     tx.put(Note {
                         name: format!("{NAME}{place:08}").into(),
                         text,
@@ -120,7 +113,7 @@ impl Agent {
     }
 
     /// Deletes transitions beyond the capacity, which may have been reduced.
-    async fn trim_history(&self, capacity: usize) -> Result<(), Unwritten> {
+    async fn trim_history(&self, capacity: usize) -> Result<(), WriteError> {
         let end = format!("{NAME}{capacity:08}");
         self.store
             .write(|tx| {
@@ -137,7 +130,7 @@ impl Agent {
 
 /// A transition as stored.
 #[derive(Debug, Serialize, Deserialize)]
-struct Kept {
+struct Stored {
     sequence: u64,
     service: String,
     instance: String,
@@ -175,7 +168,7 @@ struct Probe {
     phases: Vec<u64>,
 }
 
-impl Kept {
+impl Stored {
     fn of(event: &Event) -> Self {
         let transition = &event.transition;
         let (mut operator, mut probe, mut registered, mut published) = (None, None, None, None);

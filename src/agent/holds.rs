@@ -1,4 +1,4 @@
-//! Feeds the board that decides what consumers see, and reports its decisions.
+//! Feeds the policy that decides what consumers see, and reports its decisions.
 
 use std::{
     cell::RefCell,
@@ -19,40 +19,20 @@ use super::{
     key, rows,
     survey::{self, Surveyor},
 };
-use crate::{
-    judge::{
-        Verdict,
-        policy::{
-            Board, Brake, Decision, Evidence, Held, Place, Sight, damping, guard, survey::Context,
-        },
-        self_health::{Confidence, Doubt},
-    },
-    model::{
-        Cause, CheckKey, InstanceId, Outcome, Publication, Reason, Status, Transition,
-        clock::{self, Timestamp},
-    },
-    monitor::{
-        checks::{self, Registry},
-        events::Event,
-        state::Facts,
-    },
-    probe::{Protocol, Pushed},
-    source::consul::type_word,
-    store::{CheckRef, Tables, row::Check},
-};
+use crate::{judge::{Verdict, policy::{Policy, HeldBy, Decision, Evidence, Held, Groups, Input, damping, guard, survey::Context}, self_health::{Confidence, SelfHealth}}, model::{Cause, CheckKey, InstanceId, Outcome, Publication, Reason, Status, Transition, clock::{self, Timestamp}}, monitor::{checks::{self, CheckTable}, events::Event, state::Stats}, probe::{Protocol, Passive}, source::consul::type_word, store::{CheckRef, Tables, row::Check}};
 
-/// The board that decides what is held back from consumers, with the state it needs.
+/// The policy that decides what is held back from consumers, with the state it needs.
 #[derive(Debug)]
-pub(super) struct Brakes {
+pub(super) struct Holds {
     state: Mutex<State>,
-    doubt: Doubt,
+    self_health: SelfHealth,
     /// Whether all clients are on this host, so that no network can keep back their heartbeats.
-    hears_locally: AtomicBool,
-    /// When the board's clock was at [`PAST`].
+    has_local_clients: AtomicBool,
+    /// When the policy's clock was at [`PAST`].
     began: Instant,
 }
 
-/// The board's time at the start. Changes from before the start have times too, up to this long ago.
+/// The policy's time at the start. Changes from before the start have times too, up to this long ago.
 const PAST: Duration = Duration::from_secs(86_400);
 
 /// The most held checks that are probed ahead of their schedule in one review.
@@ -60,14 +40,14 @@ const MAX_OVERDUE: usize = 100;
 
 #[derive(Debug)]
 pub(super) struct State {
-    board: Board,
+    policy: Policy,
     census: Census,
     surveyor: RefCell<Surveyor>,
 }
 
-/// A decision of the board, to be reported once it has been written.
+/// A decision of the policy, to be reported once it has been written.
 #[derive(Debug)]
-pub(super) struct Told {
+pub(super) struct Report {
     transition: Transition,
     limit: Option<guard::Limit>,
 }
@@ -78,7 +58,7 @@ pub struct Standing {
     /// The published status.
     pub published: Verdict,
     /// Why it differs from the observed status, if it is being held.
-    pub held: Option<Standstill>,
+    pub held: Option<Hold>,
     /// The penalty for flapping: 1000 points for each change, decaying over time.
     pub penalty: f64,
     /// Whether it is flapping.
@@ -87,9 +67,9 @@ pub struct Standing {
 
 /// A hold, in wall-clock time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Standstill {
+pub struct Hold {
     /// What holds the status.
-    pub by: Brake,
+    pub by: HeldBy,
     /// The limit that was reached, if it is held by the guard.
     pub limit: Option<guard::Limit>,
     /// When the hold began.
@@ -98,23 +78,23 @@ pub struct Standstill {
     pub until: Timestamp,
 }
 
-impl Default for Brakes {
+impl Default for Holds {
     fn default() -> Self {
-        let board = Board::new(guard::Config::default(), damping::Config::default());
+        let policy = Policy::new(guard::Config::default(), damping::Config::default());
         Self {
             state: Mutex::new(State {
-                board,
+                policy,
                 census: Census::default(),
                 surveyor: RefCell::default(),
             }),
-            doubt: Doubt::default(),
-            hears_locally: AtomicBool::new(false),
+            self_health: SelfHealth::default(),
+            has_local_clients: AtomicBool::new(false),
             began: Instant::now(),
         }
     }
 }
 
-impl Brakes {
+impl Holds {
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -126,36 +106,36 @@ impl Brakes {
     /// Starts a round of decisions.
     pub(super) fn begin(&self) {
         let mut state = self.lock();
-        state.board.begin(self.now(), self.doubt.confidence());
+        state.policy.begin(self.now(), self.self_health.confidence());
         state.surveyor.get_mut().begin();
     }
 
     /// Held checks to probe now, because only their next result is missing for a decision.
     pub(super) fn overdue(&self) -> Vec<CheckKey> {
-        self.lock().board.overdue(self.now(), MAX_OVERDUE)
+        self.lock().policy.overdue(self.now(), MAX_OVERDUE)
     }
 
     /// The checks whose decisions have to be reviewed as time passes.
     pub(super) fn pending(&self) -> Vec<CheckKey> {
-        self.lock().board.pending()
+        self.lock().policy.pending()
     }
 
     /// Whether no decision has to be reviewed.
     pub(super) fn is_idle(&self) -> bool {
-        self.lock().board.is_idle()
+        self.lock().policy.is_idle()
     }
 
     /// Whether nothing should be deregistered for being critical, because observations are in
     /// doubt.
     pub(super) fn is_in_doubt(&self) -> bool {
-        self.lock().board.is_guarding() || self.doubt.confidence() == Confidence::Doubtful
+        self.lock().policy.is_guarding() || self.self_health.confidence() == Confidence::Doubtful
     }
 
     /// Restores what was published and held back before a restart. Otherwise a restart would allow
     /// more instances to be taken out.
     pub(super) fn recall(&self, tables: &Tables, node: &str) {
         let mut state = self.lock();
-        let window = state.board.window();
+        let window = state.policy.window();
         let now = clock::now();
         let is_holding = tables.each_check_on(node).any(rows::is_guarded);
         let outs = tables.each_check_on(node).filter_map(|row| {
@@ -166,10 +146,10 @@ impl Brakes {
             let is_out = is_late && is_seen && rows::verdict(row) == Some(Verdict::Critical);
             let instance = row.instance.filter(|_| is_out)?;
             let service = Some(instance.name.clone().try_into().ok()?);
-            let place = Place { service, zone: zone(&instance.meta).cloned() };
+            let place = Groups { service, zone: zone(&instance.meta).cloned() };
             Some((instance.id.clone().try_into().ok()?, place))
         });
-        state.board.recall(self.now(), outs, is_holding);
+        state.policy.recall(self.now(), outs, is_holding);
     }
 
     /// Restores how often checks have changed lately, from the events before a restart. Otherwise a
@@ -188,59 +168,59 @@ impl Brakes {
                 && is_critical != (*from == Status::Critical)
                 && latest.insert(key, is_critical) != Some(is_critical)
             {
-                state.board.relive(then, key, !is_critical, 0);
-                state.board.relive(then, key, is_critical, 1);
+                state.policy.relive(then, key, !is_critical, 0);
+                state.policy.relive(then, key, is_critical, 1);
             }
         }
         for (key, is_critical) in latest {
-            state.board.relive(now, key, is_critical, 0);
+            state.policy.relive(now, key, is_critical, 0);
         }
     }
 
     /// Forgets a check that no longer exists.
     pub(super) fn forget(&self, key: &CheckKey) {
-        self.lock().board.forget(self.now(), key);
+        self.lock().policy.forget(self.now(), key);
     }
 
     /// Forgets instances that no longer exist.
     pub(super) fn bury(&self, is_gone: impl Fn(&InstanceId) -> bool) {
-        self.lock().board.bury(is_gone);
+        self.lock().policy.bury(is_gone);
     }
 
     /// Decides what is published for a check, given its current row.
     pub(super) fn decide(
         &self,
-        (tables, registry): (&Tables, &Registry),
-        (check, facts): (&checks::Check, &Facts),
+        (tables, check_table): (&Tables, &CheckTable),
+        (check, stats): (&checks::Check, &Stats),
         row: &Check,
-        told: &mut Vec<Told>,
+        told: &mut Vec<Report>,
     ) -> Decision {
         let place = place(check, row);
-        let sight = Sight {
+        let input = Input {
             key: &check.key(),
             place: &place,
-            observed: facts.verdict,
+            observed: stats.verdict,
             published: rows::told(row.status),
             flips: check.slot.take_flips(),
-            evidence: evidence(check, facts, self.hears_locally.load(Relaxed)),
+            evidence: evidence(check, stats, self.has_local_clients.load(Relaxed)),
             is_out: is_out(tables, row),
         };
         let mut state = self.lock();
-        let State { board, census, surveyor } = &mut *state;
+        let State { policy, census, surveyor } = &mut *state;
         let crowd = || census.crowd(&place, tables, &row.node);
         let now = self.now();
         let context = Context {
             path: survey::path(check),
-            failed_at: survey::failed_at(now, check, facts),
-            survey: &|| surveyor.borrow_mut().survey(now, registry),
+            failed_at: survey::failed_at(now, check, stats),
+            survey: &|| surveyor.borrow_mut().survey(now, check_table),
         };
-        let decision = board.decide_in(now, (&sight, context), crowd);
-        let limit = board.limit(&check.key());
-        told.extend(decision.told.iter().map(|(what, detail)| Told {
+        let decision = policy.decide_in(now, (&input, context), crowd);
+        let limit = policy.limit(&check.key());
+        told.extend(decision.told.iter().map(|(what, detail)| Report {
             transition: Transition {
                 service: check.service.clone(),
                 key: check.key(),
-                from: status(sight.published),
+                from: status(input.published),
                 to: status(decision.status),
                 at: clock::now(),
                 cause: Cause::Publication { what: *what, detail: detail.as_str().into() },
@@ -253,32 +233,32 @@ impl Brakes {
 
 impl Agent {
     /// Sets the limits of the guard and the damping.
-    pub fn brake_by(&self, guard: guard::Config, damping: damping::Config) {
-        self.brakes.lock().board.configure(guard, damping);
+    pub fn configure_holds(&self, guard: guard::Config, damping: damping::Config) {
+        self.holds.lock().policy.configure(guard, damping);
     }
 
     /// Whether all clients are on this host. Then a missed heartbeat is published at once, however
     /// many there are: it was not lost on the way.
-    pub fn hears_locally(&self, is_so: bool) {
-        self.brakes.hears_locally.store(is_so, Relaxed);
+    pub fn set_local_clients(&self, is_so: bool) {
+        self.holds.has_local_clients.store(is_so, Relaxed);
     }
 
     /// How consumers see all checks that are held back or flapping.
     pub fn standings(&self) -> HashMap<CheckKey, Standing> {
-        let keys = self.brakes.pending();
+        let keys = self.holds.pending();
         keys.into_iter().filter_map(|key| Some((key.clone(), self.standing(&key)?))).collect()
     }
 
     /// How consumers see a check; `None` if there is no such check.
     pub fn standing(&self, of: &CheckKey) -> Option<Standing> {
-        let check = self.registry.check(of)?;
+        let check = self.check_table.check(of)?;
         let published = {
             let tables = self.store.read();
             let row = tables.check_ref(&self.node, &check.public_id())?;
             (key(row).as_ref() == Some(of)).then(|| rows::told(row.status))?
         };
-        let now = self.brakes.now();
-        let standing = self.brakes.lock().board.standing(now, of);
+        let now = self.holds.now();
+        let standing = self.holds.lock().policy.standing(now, of);
         let wall = clock::now().millis();
         let at = |moment: Duration| {
             let ahead = moment.saturating_sub(now).as_millis();
@@ -286,7 +266,7 @@ impl Agent {
             let millis = |time| i64::try_from(time).unwrap_or(i64::MAX);
             Timestamp::from_millis(wall.saturating_add(millis(ahead)).saturating_sub(millis(ago)))
         };
-        let wall_held = |held: Held| Standstill {
+        let wall_held = |held: Held| Hold {
             by: held.by,
             limit: held.limit,
             since: at(held.since),
@@ -301,7 +281,7 @@ impl Agent {
     }
 
     /// The published status of an instance.
-    pub fn published(&self, listed: &checks::Listed) -> Status {
+    pub fn published(&self, listed: &checks::InstanceView) -> Status {
         if listed.maintenance.is_some() {
             return Status::Maintenance;
         }
@@ -312,9 +292,9 @@ impl Agent {
         }))
     }
 
-    /// Reports decisions of the board as log messages, events and metrics.
-    pub(super) fn tell_of_brakes(&self, told: Vec<Told>) {
-        for Told { transition, limit } in told {
+    /// Reports decisions of the policy as log messages, events and metrics.
+    pub(super) fn report_holds(&self, told: Vec<Report>) {
+        for Report { transition, limit } in told {
             let Cause::Publication { what, detail } = &transition.cause else { continue };
             match what {
                 Publication::Held => {
@@ -334,21 +314,21 @@ impl Agent {
             self.events.push(transition);
         }
         let (counts, is_guarding) = {
-            let state = self.brakes.lock();
-            (state.board.counts(), state.board.is_guarding())
+            let state = self.holds.lock();
+            (state.policy.counts(), state.policy.is_guarding())
         };
         let gauge = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
-        let held = |by: Brake| self.metrics.published_held.with_label_values(&[by.as_str()]);
-        held(Brake::Guard).set(gauge(counts.guarded));
-        held(Brake::Damping).set(gauge(counts.damped));
+        let held = |by: HeldBy| self.metrics.published_held.with_label_values(&[by.as_str()]);
+        held(HeldBy::Guard).set(gauge(counts.guarded));
+        held(HeldBy::Damping).set(gauge(counts.damped));
         self.metrics.checks_flapping.set(gauge(counts.flapping));
         self.metrics.guard_active.set(i64::from(is_guarding));
     }
 }
 
 /// The service and zone of a check's instance.
-fn place(check: &checks::Check, row: &Check) -> Place {
-    Place {
+fn place(check: &checks::Check, row: &Check) -> Groups {
+    Groups {
         service: (!row.service.is_empty()).then(|| check.service.clone()),
         zone: zone(&check.meta).cloned(),
     }
@@ -367,15 +347,15 @@ fn is_out(tables: &Tables, row: &Check) -> bool {
 /// The evidence for a check's last result. For pushed results, only silence is observed by this
 /// daemon itself, and that of a client on the same host is as good as its word. An alias follows the
 /// published status, which has been decided already.
-fn evidence(check: &checks::Check, facts: &Facts, hears_locally: bool) -> Evidence {
-    let reason = facts.last_outcome.and_then(Outcome::reason);
+fn evidence(check: &checks::Check, stats: &Stats, has_local_clients: bool) -> Evidence {
+    let reason = stats.last_outcome.and_then(Outcome::reason);
     match check.definition.probe.pushed() {
         // It was probed before it got a time to live.
-        Some(Pushed::Ttl(_)) if facts.last_outcome.is_none() => Evidence::Nothing,
-        Some(Pushed::Ttl(_)) if reason == Some(Reason::TimeoutResponse) && !hears_locally => {
+        Some(Passive::Ttl(_)) if stats.last_outcome.is_none() => Evidence::Nothing,
+        Some(Passive::Ttl(_)) if reason == Some(Reason::TimeoutResponse) && !has_local_clients => {
             Evidence::Silence
         }
-        Some(Pushed::Ttl(_) | Pushed::Alias(_)) => Evidence::Word,
+        Some(Passive::Ttl(_) | Passive::Alias(_)) => Evidence::Word,
         None => Evidence::of_last(reason),
     }
 }
@@ -389,7 +369,7 @@ const fn status(verdict: Verdict) -> Status {
     }
 }
 
-/// Brakes that take the daemon's self-doubt into account.
-pub(super) fn trusting(doubt: Doubt) -> Brakes {
-    Brakes { doubt, ..Brakes::default() }
+/// Holds that take the daemon's self-doubt into account.
+pub(super) fn trusting(self_health: SelfHealth) -> Holds {
+    Holds { self_health, ..Holds::default() }
 }

@@ -1,19 +1,12 @@
 //! Maintenance: operators take instances or the whole node out of service and put them back.
 //!
 //! As in Consul, maintenance is a critical check of the instance or node, stored beside the checks
-//! that are run. This way it survives a restart. The registry keeps a copy for the observed status.
+//! that are run. This way it survives a restart. The check table keeps a copy for the observed status.
 
 use arcstr::ArcStr;
 
 use super::{Agent, NODE_MAINTENANCE, SERVICE_MAINTENANCE, refused::Refused, rows};
-use crate::{
-    model::{InstanceId, clock::Timestamp},
-    monitor::checks::UnknownInstance,
-    store::{
-        CheckRef, Key, Tables, Tx, Unwritten,
-        row::{Check, CheckShape, Health, Origin},
-    },
-};
+use crate::{model::{InstanceId, clock::Timestamp}, monitor::checks::UnknownInstance, store::{CheckRef, Key, Tables, Tx, WriteError, row::{Check, CheckShape, Health, Origin}}};
 
 /// The default reason for maintenance of an instance.
 pub const NO_SERVICE_REASON: &str = "Maintenance mode is enabled for this service, but no reason \
@@ -31,21 +24,21 @@ pub enum Unmaintained {
     Unknown(#[from] UnknownInstance),
     /// The change could not be written to disk.
     #[error(transparent)]
-    Unwritten(#[from] Unwritten),
+    Unwritten(#[from] WriteError),
 }
 
 impl Agent {
     /// Puts an instance into maintenance with a reason, or ends its maintenance with `None`. As in
     /// Consul, the first reason stays until the maintenance ends.
     pub async fn maintain(&self, id: &str, reason: Option<ArcStr>) -> Result<(), Unmaintained> {
-        let held = self.store.read().instance(&self.node, id).map(|row| row.origin);
-        if let Some(origin) = held.filter(|_| self.registry.instance(id).is_none()) {
+        let existing = self.store.read().instance(&self.node, id).map(|row| row.origin);
+        if let Some(origin) = existing.filter(|_| self.check_table.instance(id).is_none()) {
             self.awake(id, origin).await;
         }
         let _turn = self.turn.write().await;
         let written = self.store.write(|tx| {
-            let held = tx.instance(&self.node, id).filter(|row| row.origin.is_local());
-            if held.is_none() {
+            let existing = tx.instance(&self.node, id).filter(|row| row.origin.is_local());
+            if existing.is_none() {
                 return Err(UnknownInstance(id.to_owned()).into());
             }
             let reason = self.first_reason(tx, id, reason);
@@ -53,27 +46,27 @@ impl Agent {
             Ok::<_, Unmaintained>(reason)
         });
         let reason = written.await?;
-        // If the registry does not know the instance, there is nothing to update.
-        drop(self.registry.maintain(id, reason).await);
+        // If the check table does not know the instance, there is nothing to update.
+        drop(self.check_table.maintain(id, reason).await);
         Ok(())
     }
 
     /// Puts the whole node into maintenance with a reason, or ends it with `None`. The first reason
     /// stays until then.
-    pub async fn maintain_node(&self, reason: Option<ArcStr>) -> Result<(), Unwritten> {
+    pub async fn maintain_node(&self, reason: Option<ArcStr>) -> Result<(), WriteError> {
         let _turn = self.turn.write().await;
         let written = self.store.write(|tx| {
             let reason = self.first_reason(tx, "", reason);
             self.put_maintenance(tx, "", reason.as_ref());
-            Ok::<_, Unwritten>(reason)
+            Ok::<_, WriteError>(reason)
         });
         let reason = written.await?;
-        self.registry.maintain_node(reason).await;
+        self.check_table.maintain_node(reason).await;
         Ok(())
     }
 
     /// Ends the maintenance of an instance, if it is in maintenance by itself.
-    pub async fn relieve(&self, instance: &str) -> Result<(), Refused> {
+    pub async fn end_instance_maintenance(&self, instance: &str) -> Result<(), Refused> {
         let check = check_id(instance);
         let is_out = self.store.read().check(&self.node, &check).is_some();
         match if is_out { self.end_maintenance(&check).await } else { Ok(()) } {
@@ -85,8 +78,8 @@ impl Agent {
 
     /// The reason of maintenance that has begun already, or else this one.
     fn first_reason(&self, tx: &Tx<'_>, id: &str, reason: Option<ArcStr>) -> Option<ArcStr> {
-        let held = tx.check(&self.node, &check_id(id));
-        reason.map(|reason| held.map_or(reason, |held| held.notes.clone()))
+        let existing = tx.check(&self.node, &check_id(id));
+        reason.map(|reason| existing.map_or(reason, |existing| existing.notes.clone()))
     }
 
     /// Ends the maintenance that this check stands for.
@@ -96,16 +89,16 @@ impl Agent {
         };
         self.maintain(instance, None).await.map_err(|error| match error {
             Unmaintained::Unknown(_) => Refused::UnknownCheck(check.to_owned()),
-            Unmaintained::Unwritten(unwritten) => unwritten.into(),
+            Unmaintained::Unwritten(write_error) => write_error.into(),
         })
     }
 
-    /// Restores the registry's copy from the rows. Call it before anything is registered.
+    /// Restores the check table's copy from the rows. Call it before anything is registered.
     pub(super) fn restore_maintenance(&self) {
         let tables = self.store.read();
         // Once there are rows, they replace what the state file says, which may be out of date.
         if tables.note(rows::NODE_ID).is_some() {
-            self.registry.forget_maintenance();
+            self.check_table.forget_maintenance();
         }
         // The daemon may have had another name, under which its rows still are.
         let id = tables.note(rows::NODE_ID).map(|note| &note.text);
@@ -116,7 +109,7 @@ impl Agent {
         let checks = names.iter().flat_map(|name| tables.each_check_on(name));
         let instances: Vec<_> = taken_out(checks).collect();
         drop(tables);
-        self.registry.take_out(node, instances);
+        self.check_table.take_out(node, instances);
     }
 
     /// Writes or deletes the maintenance check of an instance, or of the node if the id is empty.
@@ -127,7 +120,7 @@ impl Agent {
             return;
         };
         let row = self.maintenance(id, reason, tx.now());
-        let since = tx.check(&self.node, &row.id).map_or(row.since, |held| held.since);
+        let since = tx.check(&self.node, &row.id).map_or(row.since, |existing| existing.since);
         tx.put(Check { since, ..row });
     }
 

@@ -2,7 +2,7 @@
 //!
 //! One task handles all of them. A heartbeat sets a check's status and restarts its time to live;
 //! if that ends without another heartbeat, the check turns critical, once. An alias follows the
-//! checks it mirrors as soon as they change. Results are judged, counted and published like those
+//! checks it follows as soon as they change. Results are judged, counted and published like those
 //! of probes.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -19,20 +19,11 @@ use tokio_util::{
 };
 use tracing::warn;
 
-use super::{
-    Agent,
-    alias::{Aliases, Mirror},
-};
-use crate::{
-    judge::{Machine, Verdict},
-    model::{CheckKey, Observation, Outcome, Reason, clock},
-    monitor::{
-        Monitor,
-        checks::{Check, Intake, Order, Start},
-    },
-    probe::Pushed,
-    store::{Key, Subscription, row::Health},
-};
+use super::{Agent, alias::{Aliases, AliasResolver}};
+use crate::{judge::{Machine, Verdict}, model::{CheckKey, Observation, Outcome, Reason, clock}, monitor::{Monitor, checks::{Check, Intake, Command, Start}}, probe::Passive, store::{Key, Subscription, row::Health}};
+
+#[doc(hidden)]
+pub use self::{Heartbeat as Heard};
 
 /// Most heartbeats that may be queued. Further senders wait until there is room.
 pub(super) const DEPTH: usize = 1024;
@@ -49,7 +40,7 @@ pub const MAX_OUTPUT: usize = 4096;
 
 /// A heartbeat, or the renewal of a check's time to live.
 #[derive(Debug)]
-pub struct Heard {
+pub struct Heartbeat {
     key: CheckKey,
     /// The status and the output; `None` for a renewal.
     said: Option<(Health, Box<str>)>,
@@ -57,7 +48,7 @@ pub struct Heard {
     taken: oneshot::Sender<()>,
 }
 
-impl Heard {
+impl Heartbeat {
     /// Creates a heartbeat, and a receiver that is notified when it has been recorded.
     pub(super) fn new(
         key: CheckKey,
@@ -98,7 +89,7 @@ struct Entry {
 impl Entry {
     /// How long the check has been silent; zero if its time to live is not running.
     fn silence(&self) -> Duration {
-        let (Some(alarm), Some(Pushed::Ttl(ttl))) =
+        let (Some(alarm), Some(Passive::Ttl(ttl))) =
             (self.alarm, self.check.definition.probe.pushed())
         else {
             return Duration::ZERO;
@@ -137,14 +128,14 @@ impl Engine {
         }
     }
 
-    /// Runs until `stop`, or until the channel of orders is closed.
+    /// Runs until `stop`, or until the channel of commands is closed.
     pub async fn run(
         mut self,
-        orders: mpsc::Receiver<Vec<Order>>,
-        mut heard: mpsc::Receiver<Heard>,
+        commands: mpsc::Receiver<Vec<Command>>,
+        mut heard: mpsc::Receiver<Heartbeat>,
         stop: CancellationToken,
     ) {
-        let mut orders = Intake::new(orders);
+        let mut commands = Intake::new(commands);
         let mut deltas: Option<Subscription> = None;
         loop {
             // Most daemons have no aliases, and should not wake up for every change.
@@ -154,22 +145,22 @@ impl Engine {
             tokio::select! {
                 biased;
                 () = stop.cancelled() => return,
-                some = orders.next() => match some {
-                    Some(some) => some.into_iter().for_each(|order| self.take(order)),
+                some = commands.next() => match some {
+                    Some(some) => some.into_iter().for_each(|command| self.take(command)),
                     None => return,
                 },
                 Some(heard) = heard.recv() => {
                     // It may be about a check whose order has come since they were looked at.
-                    for order in orders.arrived() {
-                        self.take(order);
+                    for command in commands.arrived() {
+                        self.take(command);
                     }
-                    self.hear(heard);
+                    self.heartbeat(heard);
                 }
                 Some(expired) = self.alarms.next() => self.ring(&expired.into_inner()),
                 Some(next) = OptionFuture::from(deltas.as_mut().map(Subscription::next)) => {
                     if let Ok(next) = next {
                         let changes = next.iter().flat_map(|delta| &delta.changes);
-                        self.mirror(changes.map(|change| &change.key));
+                        self.resolver(changes.map(|change| &change.key));
                     } else {
                         deltas = self.follow();
                     }
@@ -181,21 +172,21 @@ impl Engine {
     /// Subscribes to changes of the store if there are aliases, and brings them up to date.
     fn follow(&mut self) -> Option<Subscription> {
         let deltas = (!self.aliases.is_empty()).then(|| self.agent.store.subscribe_now());
-        self.mirror_all();
+        self.update_aliases();
         deltas
     }
 
-    fn take(&mut self, order: Order) {
-        match order {
-            Order::Run(check, start) => self.admit(&check, start),
-            Order::Stop(key) => drop(self.dismiss(&key)),
-            Order::Maintain { key, maintenance, reason } => {
+    fn take(&mut self, command: Command) {
+        match command {
+            Command::Run(check, start) => self.admit(&check, start),
+            Command::Stop(key) => drop(self.dismiss(&key)),
+            Command::Maintain { key, maintenance, reason } => {
                 if let Some(entry) = self.entries.get_mut(&key) {
                     self.monitor.maintain(&entry.check, &mut entry.machine, maintenance, reason);
                 }
             }
             // These checks cannot be probed on demand.
-            Order::Recheck(_) => {}
+            Command::Recheck(_) => {}
         }
     }
 
@@ -225,15 +216,15 @@ impl Engine {
     /// Adds a check, or replaces it. Its time to live goes on, unless another is given: a change of
     /// something else about the instance, or a reload, says nothing about the check.
     fn admit(&mut self, check: &Arc<Check>, start: Start) {
-        let held = self.dismiss(&check.key());
+        let existing = self.dismiss(&check.key());
         let pushed = check.definition.probe.pushed();
-        let same = held.as_ref().filter(|held| held.check.definition.probe.pushed() == pushed);
+        let same = existing.as_ref().filter(|existing| existing.check.definition.probe.pushed() == pushed);
         let silence = same.map(Entry::silence);
-        let machine = match (start, held) {
+        let machine = match (start, existing) {
             (Start::Afresh(machine), _) => machine,
-            (Start::InPlace, Some(held)) => {
-                self.monitor.hand_over(&held.check, check, &held.machine);
-                held.machine
+            (Start::InPlace, Some(existing)) => {
+                self.monitor.hand_over(&existing.check, check, &existing.machine);
+                existing.machine
             }
             (Start::InPlace, None) => Machine::default(),
         };
@@ -242,17 +233,17 @@ impl Engine {
         let entry = Entry { check: Arc::clone(check), machine, alarm: None };
         self.entries.insert(key.clone(), entry);
         match pushed {
-            Some(Pushed::Ttl(ttl)) => {
+            Some(Passive::Ttl(ttl)) => {
                 let left = match silence {
                     Some(silence) => ttl.saturating_sub(silence),
-                    None => self.agent.silence.left(&check.public_id(), ttl),
+                    None => self.agent.ttl_clock.left(&check.public_id(), ttl),
                 };
                 // A check that has expired already remains so until the next heartbeat.
                 if machine.verdict() != Verdict::Critical {
                     self.arm(&key, Instant::now() + left);
                 }
             }
-            Some(Pushed::Alias(of)) => {
+            Some(Passive::Alias(of)) => {
                 self.aliases.insert(key.clone(), of.clone());
                 self.reflect(&key);
             }
@@ -260,10 +251,10 @@ impl Engine {
         }
     }
 
-    fn hear(&mut self, heard: Heard) {
-        let Heard { key, said, taken } = heard;
+    fn heartbeat(&mut self, heard: Heartbeat) {
+        let Heartbeat { key, said, taken } = heard;
         let Some(entry) = self.entries.get_mut(&key) else { return };
-        let Some(Pushed::Ttl(ttl)) = entry.check.definition.probe.pushed() else { return };
+        let Some(Passive::Ttl(ttl)) = entry.check.definition.probe.pushed() else { return };
         if let Some((status, output)) = said {
             observe(&self.monitor, entry, status, output);
             self.agent.metrics.heartbeats.inc();
@@ -298,8 +289,8 @@ impl Engine {
         let running = self.entries.iter().filter(|(_, entry)| entry.alarm.is_some());
         let until =
             running.filter_map(|(key, entry)| match entry.check.definition.probe.pushed() {
-                Some(Pushed::Ttl(ttl)) => Some((key.clone(), now + ttl)),
-                Some(Pushed::Alias(_)) | None => None,
+                Some(Passive::Ttl(ttl)) => Some((key.clone(), now + ttl)),
+                Some(Passive::Alias(_)) | None => None,
             });
         for (key, at) in until.collect::<Vec<_>>() {
             self.arm(&key, at);
@@ -320,7 +311,7 @@ impl Engine {
     }
 
     /// Updates the aliases on which these changes may have an effect.
-    fn mirror<'a>(&mut self, changed: impl Iterator<Item = &'a Key>) {
+    fn resolver<'a>(&mut self, changed: impl Iterator<Item = &'a Key>) {
         if self.aliases.is_empty() {
             return;
         }
@@ -350,26 +341,26 @@ impl Engine {
         }
     }
 
-    fn mirror_all(&mut self) {
+    fn update_aliases(&mut self) {
         let keys: Vec<CheckKey> = self.aliases.keys().cloned().collect();
         for key in &keys {
             self.reflect(key);
         }
     }
 
-    /// Updates an alias if it differs from what it mirrors.
+    /// Updates an alias if it differs from what it follows.
     fn reflect(&mut self, key: &CheckKey) {
         let (Some(alias), Some(entry)) = (self.aliases.get(key), self.entries.get_mut(key)) else {
             return;
         };
         let (status, output) = {
             let tables = self.agent.store.read();
-            Mirror { tables: &tables, own: self.agent.node(), aliases: &self.aliases }.look(alias)
+            AliasResolver { tables: &tables, own: self.agent.node(), aliases: &self.aliases }.look(alias)
         };
-        let facts = entry.check.slot.read();
-        let is_same = super::rows::health(facts.verdict).as_ref() == Some(&status);
+        let stats = entry.check.slot.read();
+        let is_same = super::rows::health(stats.verdict).as_ref() == Some(&status);
         let output = bounded(&output, MAX_OUTPUT);
-        if !is_same || facts.detail.as_deref() != Some(&*output) {
+        if !is_same || stats.detail.as_deref() != Some(&*output) {
             observe(&self.monitor, entry, status, output);
         }
     }

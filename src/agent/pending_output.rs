@@ -10,19 +10,13 @@ use std::time::Duration;
 use arcstr::ArcStr;
 
 use super::{Agent, rows};
-use crate::{
-    model::CheckKey,
-    store::{
-        Key, Tx, Unwritten,
-        row::{Check, Note},
-    },
-};
+use crate::{model::CheckKey, store::{Key, Tx, WriteError, row::{Check, Note}}};
 
 /// The prefix of notes with the output of a heartbeat.
-pub(super) const SAID: &str = "said/";
+pub(super) const PENDING_OUTPUT: &str = "said/";
 
 fn name(check: &str) -> ArcStr {
-    format!("{SAID}{check}").into()
+    format!("{PENDING_OUTPUT}{check}").into()
 }
 
 /// Forgets the output of a heartbeat, because consumers see it or because the check is gone.
@@ -44,18 +38,18 @@ impl Agent {
         id: &str,
         key: &CheckKey,
         ttl: Duration,
-    ) -> Result<(), Unwritten> {
+    ) -> Result<(), WriteError> {
         let written = self.store.write(|tx| {
             let row = tx.check(&self.node, id);
             // Read here, since there may have been later heartbeats.
-            let said =
-                self.registry.check(key).and_then(|check| self.said(&check, &check.slot.read()));
-            if let (Some(row), Some(said)) = (row, said) {
+            let output =
+                self.check_table.check(key).and_then(|check| self.output(&check, &check.slot.read()));
+            if let (Some(row), Some(output)) = (row, output) {
                 // An equal note may still be on its way to the disk. Replacing it makes this a change
                 // of its own, which is waited for.
                 forget(tx, id);
-                if rows::without_note(&row.output) != said {
-                    keep(tx, id, &said);
+                if rows::without_note(&row.output) != output {
+                    keep(tx, id, &output);
                 }
             }
             self.store_heard(tx, id, ttl);
@@ -65,12 +59,12 @@ impl Agent {
     }
 
     /// Publishes what was reported before a restart and not published any more.
-    pub(super) fn publish_said(&self, tx: &mut Tx<'_>) {
-        let said: Vec<_> = tx.notes(SAID).cloned().collect();
-        for note in said {
-            let id = note.name.strip_prefix(SAID).unwrap_or_default();
+    pub(super) fn publish_pending_output(&self, tx: &mut Tx<'_>) {
+        let text: Vec<_> = tx.notes(PENDING_OUTPUT).cloned().collect();
+        for note in text {
+            let id = note.name.strip_prefix(PENDING_OUTPUT).unwrap_or_default();
             if let Some(row) = tx.check(&self.node, id) {
-                let output = rows::with_said(&row.output, &note.text).into();
+                let output = rows::with_text(&row.output, &note.text).into();
                 tx.put(Check { output, ..Check::clone(&row) });
             }
             tx.delete(Key::Note(note.name.clone()));

@@ -1,6 +1,6 @@
 //! Publishes the observed state, so that consumers see it.
 //!
-//! Prober threads record which checks have changed ([`crate::monitor::checks::News`]). Their rows are
+//! Prober threads record which checks have changed ([`crate::monitor::checks::DirtySet`]). Their rows are
 //! updated here, many in one transaction. A change of status is published immediately. Output alone
 //! is published every [`SAY_EVERY`], so that a check with different output each time does not wake
 //! all readers each time.
@@ -15,16 +15,8 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use super::{Agent, holds::Told, key, pending_output, rows};
-use crate::{
-    judge::{Verdict, policy::Brake},
-    model::{CheckKey, Status, clock},
-    monitor::{checks, state::Facts},
-    store::{
-        Key, Tx, Unwritten,
-        row::{Check, Health, Note},
-    },
-};
+use super::{Agent, holds::Report, key, pending_output, rows};
+use crate::{judge::{Verdict, policy::HeldBy}, model::{CheckKey, Status, clock}, monitor::{checks, state::Stats}, store::{Key, Tx, WriteError, row::{Check, Health, Note}}};
 
 /// How often output is published for checks whose status has not changed.
 pub const SAY_EVERY: Duration = Duration::from_secs(5);
@@ -51,28 +43,28 @@ impl Agent {
     pub async fn publish(self: Arc<Self>, stop: CancellationToken) {
         let (mut say, mut reconsider) = (interval(SAY_EVERY), interval(RECONSIDER));
         reconsider.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let news = self.registry.news();
+        let dirty = self.check_table.dirty();
         loop {
-            let (said, mut changed, is_over) = tokio::select! {
+            let (output, mut changed, is_over) = tokio::select! {
                 biased;
-                () = stop.cancelled() => (news.take_said(), Vec::new(), true),
-                _ = say.tick() => (news.take_said(), Vec::new(), false),
+                () = stop.cancelled() => (dirty.take_outputs(), Vec::new(), true),
+                _ = say.tick() => (dirty.take_outputs(), Vec::new(), false),
                 // Comes before new changes, which may arrive without pause, so that no hold exceeds
                 // its limit.
-                _ = reconsider.tick(), if !self.brakes.is_idle() => {
+                _ = reconsider.tick(), if !self.holds.is_idle() => {
                     self.probe_overdue().await;
                     (Vec::new(), self.pending(), false)
                 }
-                () = news.wait() => (Vec::new(), Vec::new(), false),
+                () = dirty.wait() => (Vec::new(), Vec::new(), false),
             };
-            changed.append(&mut news.take_changed());
+            changed.append(&mut dirty.take_changed());
             let later = if is_over { Output::Now } else { Output::Later };
-            let is_written = self.tell_or_recall(changed, later).await
-                & self.tell_or_recall(said, Output::Now).await;
+            let is_written = self.publish_or_retry(changed, later).await
+                & self.publish_or_retry(output, Output::Now).await;
             if is_written {
-                news.done();
+                dirty.done();
             } else {
-                news.failed();
+                dirty.failed();
             }
             if is_over {
                 return;
@@ -86,41 +78,41 @@ impl Agent {
 
     /// Probes the held checks whose next result is long in coming.
     async fn probe_overdue(&self) {
-        for key in self.brakes.overdue() {
-            self.registry.recheck(&key).await;
+        for key in self.holds.overdue() {
+            self.check_table.recheck(&key).await;
         }
     }
 
     /// Publishes the current state of these checks. What cannot be written counts as changed again.
     /// Returns whether all of it was written.
-    async fn tell_or_recall(&self, keys: Vec<CheckKey>, output: Output) -> bool {
-        let Err((error, left)) = self.tell_with(keys, output).await else { return true };
+    async fn publish_or_retry(&self, keys: Vec<CheckKey>, output: Output) -> bool {
+        let Err((error, left)) = self.publish_with(keys, output).await else { return true };
         let error = &error as &dyn std::error::Error;
         warn!(error, "Status not published; will retry");
         for key in &left {
-            self.registry.news().changed(key);
+            self.check_table.dirty().changed(key);
         }
         false
     }
 
     /// Publishes the current state of these checks, output included. On failure, returns those that
     /// are left.
-    pub async fn tell(&self, keys: Vec<CheckKey>) -> Result<(), (Unwritten, Vec<CheckKey>)> {
-        self.tell_with(keys, Output::Now).await
+    pub async fn publish_now(&self, keys: Vec<CheckKey>) -> Result<(), (WriteError, Vec<CheckKey>)> {
+        self.publish_with(keys, Output::Now).await
     }
 
-    async fn tell_with(
+    async fn publish_with(
         &self,
         keys: Vec<CheckKey>,
         output: Output,
-    ) -> Result<(), (Unwritten, Vec<CheckKey>)> {
-        self.brakes.begin();
+    ) -> Result<(), (WriteError, Vec<CheckKey>)> {
+        self.holds.begin();
         for (done, some) in keys.chunks(CHUNK).enumerate() {
             let (mut told, mut dead) = (Vec::new(), Vec::new());
             let written = self.store.write(|tx| {
                 // Looked up inside the transaction, so that nobody can register another check under
                 // the same key in the meantime.
-                let checks = some.iter().filter_map(|key| self.registry.check(key));
+                let checks = some.iter().filter_map(|key| self.check_table.check(key));
                 let mut changed = 0;
                 for check in checks {
                     let Some(status) = self.update(tx, &check, &mut told, output) else {
@@ -131,12 +123,12 @@ impl Agent {
                         dead.extend(check.slot.last_sign());
                     }
                 }
-                Ok::<_, Unwritten>(changed)
+                Ok::<_, WriteError>(changed)
             });
             let written = written.await;
-            self.tell_of_brakes(told);
+            self.report_holds(told);
             if written.as_ref().is_ok_and(|changed| *changed > 0) {
-                self.registry.touch();
+                self.check_table.touch();
                 let now = clock::now();
                 for last in dead {
                     self.metrics.told(now.since(last));
@@ -152,24 +144,24 @@ impl Agent {
     /// The checks that are held back or flapping, to be decided again. Forgets those that are gone,
     /// once everything from before a restart is scheduled again.
     fn pending(&self) -> Vec<CheckKey> {
-        self.brakes.begin();
+        self.holds.begin();
         let (there, missing): (Vec<_>, Vec<_>) =
-            (self.brakes.pending().into_iter()).partition(|key| self.registry.check(key).is_some());
+            (self.holds.pending().into_iter()).partition(|key| self.check_table.check(key).is_some());
         if *self.configured.borrow() {
             for key in &missing {
-                self.brakes.forget(key);
+                self.holds.forget(key);
             }
-            self.brakes.bury(|instance| !self.registry.has(instance));
+            self.holds.bury(|instance| !self.check_table.has(instance));
         }
-        self.tell_of_brakes(Vec::new());
+        self.report_holds(Vec::new());
         there
     }
 
     /// What consumers should read as a check's output; `None` if that stays as it is. While results
     /// point to another status, it is that of the last one in favour of the current status, as in
     /// Consul.
-    pub(super) fn said(&self, check: &checks::Check, facts: &Facts) -> Option<String> {
-        check.said(facts).or_else(|| self.registry.news().kept(&check.key()))
+    pub(super) fn output(&self, check: &checks::Check, stats: &Stats) -> Option<String> {
+        check.current_output(stats).or_else(|| self.check_table.dirty().kept(&check.key()))
     }
 
     /// Updates a check's row with its current state, as far as consumers may see it. Returns the
@@ -178,61 +170,61 @@ impl Agent {
         &self,
         tx: &mut Tx<'_>,
         check: &checks::Check,
-        told: &mut Vec<Told>,
+        told: &mut Vec<Report>,
         when: Output,
     ) -> Option<Health> {
-        let (news, facts) = (self.registry.news(), check.slot.read());
-        let held = tx.check_ref(&self.node, &check.public_id());
+        let (dirty, stats) = (self.check_table.dirty(), check.slot.read());
+        let existing = tx.check_ref(&self.node, &check.public_id());
         // If the id now belongs to a check of another instance, that check updates the row.
-        let held = held.filter(|held| key(*held).as_ref() == Some(&check.key()))?.unpack();
-        let name: ArcStr = rows::mark_name(&held.id).into();
-        let said = self.said(check, &facts);
-        match rows::mark(&facts) {
+        let existing = existing.filter(|existing| key(*existing).as_ref() == Some(&check.key()))?.unpack();
+        let name: ArcStr = rows::mark_name(&existing.id).into();
+        let reported = self.output(check, &stats);
+        match rows::mark(&stats) {
             Some(mark) => drop(tx.put(Note { name, text: mark.into(), ..Note::default() })),
             None => drop(tx.delete(Key::Note(name))),
         }
-        if facts.verdict == Verdict::Unknown {
+        if stats.verdict == Verdict::Unknown {
             // Any hold under this key was for another check.
-            self.brakes.forget(&check.key());
+            self.holds.forget(&check.key());
             return None;
         }
-        let decision = self.brakes.decide((tx, &self.registry), (check, &facts), &held, told);
+        let decision = self.holds.decide((tx, &self.check_table), (check, &stats), &existing, told);
         let status = rows::health(decision.status)?;
-        let is_said = said.is_some();
-        let mut output = worded(said, &facts, &held.output, decision.held);
+        let has_output = reported.is_some();
+        let mut output = worded(reported, &stats, &existing.output, decision.held);
         // A check that has never been judged remains so while its status is held back.
-        let judged = held.judged || decision.held.is_none();
-        let is_alone = (status, judged) == (held.status, held.judged);
+        let judged = existing.judged || decision.held.is_none();
+        let is_alone = (status, judged) == (existing.status, existing.judged);
         let may_wait = when == Output::Later && is_alone;
-        if may_wait && rows::differ_in_text(&held.output, &output) {
-            news.said(&check.key());
-            if check.said(&facts).is_none() {
-                pending_output::keep(tx, &held.id, rows::without_note(&output));
+        if may_wait && rows::differ_in_text(&existing.output, &output) {
+            dirty.output_changed(&check.key());
+            if check.current_output(&stats).is_none() {
+                pending_output::keep(tx, &existing.id, rows::without_note(&output));
             }
-            output = held.output.clone();
-        } else if is_said {
-            pending_output::forget(tx, &held.id);
+            output = existing.output.clone();
+        } else if has_output {
+            pending_output::forget(tx, &existing.id);
         }
-        let since = match status == held.status {
-            true => held.since,
+        let since = match status == existing.status {
+            true => existing.since,
             // During maintenance the verdict can change without a change of status.
-            false if facts.status == Status::Maintenance => tx.now().millis(),
-            false => facts.changed.unwrap_or_else(|| tx.now()).millis(),
+            false if stats.status == Status::Maintenance => tx.now().millis(),
+            false => stats.changed.unwrap_or_else(|| tx.now()).millis(),
         };
-        let changed = (status != held.status).then_some(status);
-        tx.put(Check { status, judged, since, output, ..held });
+        let changed = (status != existing.status).then_some(status);
+        tx.put(Check { status, judged, since, output, ..existing });
         changed
     }
 }
 
 /// The output to publish: what was said last, with notes if it is stale or its status is held back.
 pub(super) fn worded(
-    said: Option<String>,
-    facts: &Facts,
+    output: Option<String>,
+    stats: &Stats,
     published: &str,
-    brake: Option<Brake>,
+    held_by: Option<HeldBy>,
 ) -> ArcStr {
-    let said = said.unwrap_or_else(|| rows::without_note(published).to_owned());
-    let said = if facts.stale { rows::with_note(&said, facts.last_conclusive) } else { said };
-    brake.map_or_else(|| said.as_str().into(), |brake| rows::with_hold(&said, brake).into())
+    let output = output.unwrap_or_else(|| rows::without_note(published).to_owned());
+    let output = if stats.stale { rows::with_note(&output, stats.last_conclusive) } else { output };
+    held_by.map_or_else(|| output.as_str().into(), |held_by| rows::with_hold(&output, held_by).into())
 }

@@ -27,17 +27,7 @@ use super::{
     refused::Refused,
     sidecar,
 };
-use crate::{
-    judge::Verdict,
-    model::{
-        Registered, Status,
-        clock::{self, Ages, Timestamp},
-    },
-    store::{
-        CheckRef, Checked, Key, Tables, Tx, Unwritten, folded,
-        row::{Check, Health, Tombstone},
-    },
-};
+use crate::{judge::Verdict, model::{Registered, Status, clock::{self, Ages, Timestamp}}, store::{CheckRef, Checked, Key, Tables, Tx, WriteError, folded, row::{Check, Health, Tombstone}}};
 
 /// How often instances are examined, as in Consul.
 const EVERY: Duration = Duration::from_secs(30);
@@ -88,13 +78,13 @@ impl Agent {
 
     /// Runs one round. Time before `started` does not count, since a recovery would have gone
     /// unnoticed while the daemon was not running.
-    pub(super) async fn reap_once(&self, started: Timestamp, ages: &Ages) -> Result<(), Unwritten> {
+    pub(super) async fn reap_once(&self, started: Timestamp, ages: &Ages) -> Result<(), WriteError> {
         let round = {
             let tables = self.store.read();
             let observed = |check: CheckRef<'_>| self.critical_since(check, ages);
             plan((&tables, &self.node), started, ages, observed)
         };
-        let round = if self.brakes.is_in_doubt() { round.paused() } else { round };
+        let round = if self.holds.is_in_doubt() { round.paused() } else { round };
         let held = i64::try_from(round.held).unwrap_or(i64::MAX);
         if held > self.metrics.deregistrations_held.get() {
             warn!(
@@ -111,12 +101,12 @@ impl Agent {
                 for id in forgotten {
                     tx.delete(Key::Tombstone(id));
                 }
-                Ok::<_, Unwritten>(())
+                Ok::<_, WriteError>(())
             })
             .await?;
         for id in round.due {
             // Each of them waits for the disk, and everything may change in the meantime.
-            if self.brakes.is_in_doubt() {
+            if self.holds.is_in_doubt() {
                 break;
             }
             self.expire(&id, started, ages).await?;
@@ -127,23 +117,23 @@ impl Agent {
     /// Since when a check has been observed as critical. `None` if it is not critical, or if its
     /// last result is stale, since it may have recovered.
     fn critical_since(&self, row: CheckRef<'_>, ages: &Ages) -> Option<Timestamp> {
-        let Some(check) = key(row).and_then(|key| self.registry.check(&key)) else {
+        let Some(check) = key(row).and_then(|key| self.check_table.check(&key)) else {
             return Some(row.since());
         };
-        let facts = check.slot.read_numbers();
-        match facts.verdict {
+        let stats = check.slot.read_numbers();
+        match stats.verdict {
             // Without a heartbeat, a pushed check keeps its registered status. One that has not
             // been probed yet may be fine.
             Verdict::Unknown => check.definition.probe.pushed().map(|_| row.since()),
             Verdict::Critical if self.is_stale(&check, ages) => None,
             // The last change may also be the end of maintenance, or another target.
-            Verdict::Critical => Some(row.since().max(facts.changed.unwrap_or(row.since()))),
+            Verdict::Critical => Some(row.since().max(stats.changed.unwrap_or(row.since()))),
             Verdict::Passing | Verdict::Warning => None,
         }
     }
 
     /// Deregisters an instance and its proxy, if it has still been critical for too long.
-    async fn expire(&self, id: &ArcStr, started: Timestamp, ages: &Ages) -> Result<(), Unwritten> {
+    async fn expire(&self, id: &ArcStr, started: Timestamp, ages: &Ages) -> Result<(), WriteError> {
         let gone = self
             .store
             .write(|tx| {
@@ -158,7 +148,7 @@ impl Agent {
                 for id in [Some(&**id), sidecar.as_deref()].into_iter().flatten() {
                     self.bury(tx, id, ages.now());
                 }
-                Ok::<_, Unwritten>(Some((service, sidecar)))
+                Ok::<_, WriteError>(Some((service, sidecar)))
             })
             .await?;
         if let Some((service, sidecar)) = gone {
@@ -203,7 +193,7 @@ impl Agent {
             })
             .await?;
         let checks = back.iter().flat_map(|one| &one.checks);
-        self.registry.take_out(None, checks.filter_map(|check| takes_out(&check.id, check)));
+        self.check_table.take_out(None, checks.filter_map(|check| takes_out(&check.id, check)));
         drop(turn);
         for Tombstone { service, .. } in back.iter().map(|one| &**one) {
             self.metrics.registrations.with_label_values(&["restore"]).inc();
@@ -354,7 +344,7 @@ mod tests {
                     ..Check::default()
                 });
             }
-            Ok::<_, Unwritten>(())
+            Ok::<_, WriteError>(())
         });
         written.await.unwrap();
         store
@@ -388,7 +378,7 @@ mod tests {
                 let at = -minutes * 60_000;
                 tx.put(Tombstone { service, at, ..Tombstone::default() });
             }
-            Ok::<_, Unwritten>(())
+            Ok::<_, WriteError>(())
         });
         written.await.unwrap();
     }

@@ -1,4 +1,4 @@
-//! Keeps the registry, from which checks are scheduled, in step with the rows of the store.
+//! Keeps the check table, from which checks are scheduled, in step with the rows of the store.
 
 use std::{
     cell::LazyCell,
@@ -8,38 +8,29 @@ use std::{
 use arcstr::ArcStr;
 
 use super::{Agent, key, known, maintain::taken_out, refused::Refused, rows};
-use crate::{
-    model::InstanceId,
-    monitor::checks::{self, Assigned, Registration, Source},
-    probe::egress::Origin as Wanted,
-    source::consul::{CheckDefinition, Kind, Naming, Programs},
-    store::{
-        CheckRef, Tables, Tx,
-        row::{Origin, Stamp},
-    },
-};
+use crate::{model::InstanceId, monitor::checks::{self, CheckSpec, Registration, Source}, probe::egress::Origin as Wanted, source::consul::{CheckDefinition, Kind, Naming, Programs}, store::{CheckRef, Tables, Tx, row::{Origin, Stamp}}};
 
 impl Agent {
     /// Records that a transaction deregisters something of an instance. Call it when nothing can refuse
-    /// that any more. The registry follows only later, and may find that a client has registered the same
+    /// that any more. The check table follows only later, and may find that a client has registered the same
     /// again meanwhile.
     pub(super) fn drops(&self, tx: &Tx<'_>, id: &str) {
         let mut dropped = self.dropped.lock().unwrap_or_else(PoisonError::into_inner);
         dropped.entry(id.into()).or_insert_with(|| tx.next_index());
     }
 
-    /// Removes from the registry what has been deregistered and registered again since it was last
+    /// Removes from the check table what has been deregistered and registered again since it was last
     /// updated, so that it does not continue what clients have said of the former: the status of a TTL
     /// check, and maintenance. Checks that are probed go on, since they know their target.
     fn forget_dropped(&self, tables: &Tables, service: &str, id: &InstanceId) {
         let dropped = self.dropped.lock().unwrap_or_else(PoisonError::into_inner).remove(service);
         let Some(dropped) = dropped else { return };
-        let Some(held) = self.registry.instance(id.as_str()) else { return };
+        let Some(existing) = self.check_table.instance(id.as_str()) else { return };
         let is_new = |stamp: Stamp| stamp.create >= dropped;
         let is_new_instance =
             tables.instance(&self.node, service).is_some_and(|row| is_new(row.stamp));
-        if is_new_instance && self.registry.maintenance(id).is_some() {
-            self.registry.remove(id);
+        if is_new_instance && self.check_table.maintenance(id).is_some() {
+            self.check_table.remove(id);
             return;
         }
         let goes_on = |check: &&Arc<checks::Check>| {
@@ -47,22 +38,22 @@ impl Agent {
             check.definition.probe.pushed().is_none() || row.is_none_or(|row| !is_new(row.stamp))
         };
         let checks: Vec<_> =
-            held.checks.iter().filter(goes_on).map(|check| as_assigned(check)).collect();
-        if checks.len() < held.checks.len() {
-            self.registry.put(Registration { instance: held.instance, checks }, held.source);
+            existing.checks.iter().filter(goes_on).map(|check| as_assigned(check)).collect();
+        if checks.len() < existing.checks.len() {
+            self.check_table.put(Registration { instance: existing.instance, checks }, existing.source);
         }
     }
 
     /// Schedules an instance as described by its rows; the node itself if the id is empty.
     pub(super) async fn schedule(&self, service: &str) {
         let _turn = self.turn.read().await;
-        self.take_over(service);
-        self.registry.flush().await;
+        self.reconcile(service);
+        self.check_table.flush().await;
     }
 
-    /// Updates an instance in the registry from its rows. Since this depends on nothing else, the
+    /// Updates an instance in the check table from its rows. Since this depends on nothing else, the
     /// last caller applies the latest rows, whoever wrote them.
-    pub(super) fn take_over(&self, service: &str) {
+    pub(super) fn reconcile(&self, service: &str) {
         let _latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
         self.apply_rows(service);
     }
@@ -72,16 +63,16 @@ impl Agent {
         let Ok(id) = rows::instance_id(service).parse::<InstanceId>() else { return };
         let found = {
             let tables = self.store.read();
-            // Before anything is removed from the registry: only there are the definitions of
+            // Before anything is removed from the check table: only there are the definitions of
             // configured checks.
             let found = self.registration(&tables, service);
             self.forget_dropped(&tables, service, &id);
             if found.is_some() {
                 let checks = tables.instance_checks(&self.node, service);
                 let out: Vec<_> = taken_out(checks).collect();
-                // It may have been put into maintenance while the registry did not have it.
-                if !out.is_empty() && self.registry.instance(id.as_str()).is_none() {
-                    self.registry.take_out(None, out);
+                // It may have been put into maintenance while the check table did not have it.
+                if !out.is_empty() && self.check_table.instance(id.as_str()).is_none() {
+                    self.check_table.take_out(None, out);
                 }
                 self.remind(&tables, run_for(&tables, &self.node, service));
             }
@@ -90,34 +81,34 @@ impl Agent {
         match found {
             Some((registration, source)) => {
                 let has_checks = !registration.checks.is_empty();
-                self.registry.put(registration, source);
+                self.check_table.put(registration, source);
                 if has_checks {
                     self.say_what_rows_do_not(&id);
                 }
             }
-            None => self.registry.remove(&id),
+            None => self.check_table.remove(&id),
         }
     }
 
     /// Queues an instance's checks for publication if their rows do not show their current state.
     /// This happens if a row is deleted and created again while its check continues.
     fn say_what_rows_do_not(&self, id: &InstanceId) {
-        let Some(listed) = self.registry.instance(id.as_str()) else { return };
+        let Some(listed) = self.check_table.instance(id.as_str()) else { return };
         let tables = self.store.read();
         for check in listed.checks {
             self.say_if_unsaid(&tables, &check);
         }
     }
 
-    /// Lets checks that are new to the registry continue from their state in the store.
+    /// Lets checks that are new to the check table continue from their state in the store.
     pub(super) fn remind<'a>(&self, tables: &Tables, rows: impl IntoIterator<Item = CheckRef<'a>>) {
         let new = rows.into_iter().filter_map(|row| {
             let key = key(row)?;
-            let held = self.registry.check(&key);
-            let is_held = held.is_some_and(|held| *held.public_id() == *row.id());
+            let existing = self.check_table.check(&key);
+            let is_held = existing.is_some_and(|existing| *existing.public_id() == *row.id());
             (!is_held).then(|| (key, known(tables, row)))
         });
-        self.registry.remember(new.collect::<Vec<_>>());
+        self.check_table.remember(new.collect::<Vec<_>>());
     }
 
     /// The registration described by an instance's rows, and its source; `None` if there is no such
@@ -135,12 +126,12 @@ impl Agent {
             let source = if is_configured { Source::Config } else { Source::Api };
             (rows::instance(row, tables.node(&self.node)?)?, source)
         };
-        let held = LazyCell::new(|| self.registry.instance(instance.id.as_str()));
-        let checks: Vec<Assigned> = run_for(tables, &self.node, service)
+        let existing = LazyCell::new(|| self.check_table.instance(instance.id.as_str()));
+        let checks: Vec<CheckSpec> = run_for(tables, &self.node, service)
             .into_iter()
-            .filter_map(|row| again(row, self.programs()).or_else(|| from(held.as_ref()?, row)))
+            .filter_map(|row| again(row, self.programs()).or_else(|| from(existing.as_ref()?, row)))
             .collect();
-        drop(held);
+        drop(existing);
         if service.is_empty() && checks.is_empty() {
             return None;
         }
@@ -154,7 +145,7 @@ pub(super) fn assigned(
     definition: &CheckDefinition,
     naming: &Naming,
     programs: Programs,
-) -> Result<Assigned, Refused> {
+) -> Result<CheckSpec, Refused> {
     if definition.kind() == Some(Kind::Script) && programs == Programs::Refused {
         return Err(Refused::Scripts);
     }
@@ -166,7 +157,7 @@ pub(super) fn assigned(
 
 /// Restores a registered check from its row. A program that is no longer allowed does not run, and the
 /// check's status becomes stale.
-pub(super) fn again(row: CheckRef<'_>, programs: Programs) -> Option<Assigned> {
+pub(super) fn again(row: CheckRef<'_>, programs: Programs) -> Option<CheckSpec> {
     let programs = if programs == Programs::Refused { Programs::Stopped } else { programs };
     let definition: CheckDefinition = serde_json::from_str(&row.definition()).ok()?;
     let naming = Naming { id: row.id().into_owned(), name: row.name.to_string() };
@@ -176,15 +167,15 @@ pub(super) fn again(row: CheckRef<'_>, programs: Programs) -> Option<Assigned> {
     Some(assigned)
 }
 
-/// A check from the configuration, taken from the registry since its row has no definition.
-fn from(held: &checks::Listed, row: CheckRef<'_>) -> Option<Assigned> {
-    let check = held.checks.iter().find(|check| check.definition.id.as_str() == &*row.run)?;
+/// A check from the configuration, taken from the check table since its row has no definition.
+fn from(existing: &checks::InstanceView, row: CheckRef<'_>) -> Option<CheckSpec> {
+    let check = existing.checks.iter().find(|check| check.definition.id.as_str() == &*row.run)?;
     Some(as_assigned(check))
 }
 
-/// The definition of a check in the registry, as it was registered.
-fn as_assigned(check: &checks::Check) -> Assigned {
-    Assigned {
+/// The definition of a check in the check table, as it was registered.
+fn as_assigned(check: &checks::Check) -> CheckSpec {
+    CheckSpec {
         definition: Arc::clone(&check.definition),
         endpoint: Some(check.target.endpoint().clone()),
         consul_id: check.consul_id().map(ArcStr::from),

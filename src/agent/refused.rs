@@ -1,6 +1,6 @@
 //! The reasons why the agent rejects a request.
 
-use crate::{probe::egress, store::Unwritten};
+use crate::{probe::egress, store::WriteError};
 
 /// Why a request was rejected. Messages are taken from Consul where it has one.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -64,11 +64,11 @@ pub enum Refused {
     },
     /// The change could not be written to disk.
     #[error(transparent)]
-    Unwritten(#[from] Unwritten),
+    Unwritten(#[from] WriteError),
     /// A pushed result counts, but could not be written to disk.
     #[error(
         "the result has been taken, but could not be written to disk; a restart forgets it: {}",
         .0.cause()
     )]
-    Forgettable(Unwritten),
+    Forgettable(WriteError),
 }

@@ -14,23 +14,8 @@ use std::{
 use arcstr::ArcStr;
 
 pub use super::refused::Refused;
-use super::{
-    Agent, key,
-    passive::{Heard, bounded},
-    pending_output,
-    reconcile::{assigned, run_for},
-    rows::{self, Given},
-    sidecar, validate,
-};
-use crate::{
-    model::{CheckId, CheckKey, InstanceId},
-    probe::Pushed,
-    source::consul::{self, CheckDefinition, Naming, ServiceDefinition},
-    store::{
-        Key, Tables, Tx,
-        row::{Health, Service},
-    },
-};
+use super::{Agent, key, passive::{Heartbeat, bounded}, pending_output, reconcile::{assigned, run_for}, rows::{self, Given}, sidecar, validate};
+use crate::{model::{CheckId, CheckKey, InstanceId}, probe::Passive, source::consul::{self, CheckDefinition, Naming, ServiceDefinition}, store::{Key, Tables, Tx, row::{Health, Service}}};
 
 /// How to handle a registration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -44,7 +29,7 @@ pub struct Terms {
 }
 
 /// A valid instance, and its checks with their ids and names.
-struct Vetted<'a> {
+struct Validated<'a> {
     row: Service,
     checks: Vec<(&'a CheckDefinition, Naming)>,
 }
@@ -70,21 +55,21 @@ impl Agent {
         definition: &ServiceDefinition,
         terms: Terms,
     ) -> Result<(), Refused> {
-        let vetted = self.vetted(definition, terms)?;
+        let validated = self.validated(definition, terms)?;
         let all = self
             .store
             .write(|tx| {
-                let mut all = vec![self.put_instance(tx, vetted, terms)?];
+                let mut all = vec![self.put_instance(tx, validated, terms)?];
                 let sidecar = definition
                     .sidecar(|id| sidecar::port(tx, &self.node, id))
                     .map_err(|error| Refused::Invalid(error.to_string()))?;
                 if let Some(sidecar) = &sidecar {
-                    let mut vetted = self.vetted(sidecar, terms)?;
-                    Arc::make_mut(&mut vetted.row.shape)
+                    let mut validated = self.validated(sidecar, terms)?;
+                    Arc::make_mut(&mut validated.row.shape)
                         .extras
                         .get_or_insert_default()
                         .is_sidecar = true;
-                    all.push(self.put_instance(tx, vetted, terms)?);
+                    all.push(self.put_instance(tx, validated, terms)?);
                 }
                 for put in all.iter().filter(|_| terms.replaces_checks) {
                     self.drops(tx, &put.row.id);
@@ -103,23 +88,23 @@ impl Agent {
         Ok(())
     }
 
-    fn vetted<'a>(
+    fn validated<'a>(
         &self,
         definition: &'a ServiceDefinition,
         terms: Terms,
-    ) -> Result<Vetted<'a>, Refused> {
+    ) -> Result<Validated<'a>, Refused> {
         validate::service(definition)?;
         let row = rows::registered(&self.node, definition, terms.token)
             .ok_or_else(|| Refused::Invalid("Missing service name".to_owned()))?;
         let checks = validate::checks(definition, &row, self.programs())?;
-        Ok(Vetted { row, checks })
+        Ok(Validated { row, checks })
     }
 
     /// Writes the rows of an instance and its checks.
     fn put_instance(
         &self,
         tx: &mut Tx<'_>,
-        Vetted { row, checks }: Vetted<'_>,
+        Validated { row, checks }: Validated<'_>,
         terms: Terms,
     ) -> Result<Put, Refused> {
         let held = tx.instance(&self.node, &row.id).cloned();
@@ -193,7 +178,7 @@ impl Agent {
         let sidecar = self
             .store
             .write(|tx| {
-                if !tx.instance(&self.node, id).is_some_and(|held| held.origin.is_local()) {
+                if !tx.instance(&self.node, id).is_some_and(|existing| existing.origin.is_local()) {
                     return Err(Refused::UnknownService(id.to_owned()));
                 }
                 let sidecar = sidecar::of(tx, &self.node, id);
@@ -214,16 +199,16 @@ impl Agent {
 
     /// Deregisters a check. If it stands for maintenance, that ends.
     pub async fn deregister_check(&self, id: &str) -> Result<(), Refused> {
-        let held = self.store.read().check(&self.node, id);
-        if held.is_some_and(|held| held.origin.is_local() && &*held.kind == rows::MAINTENANCE) {
+        let existing = self.store.read().check(&self.node, id);
+        if existing.is_some_and(|existing| existing.origin.is_local() && &*existing.kind == rows::MAINTENANCE) {
             return self.end_maintenance(id).await;
         }
         let service = self
             .store
             .write(|tx| {
-                let held = tx.check(&self.node, id).filter(|held| held.origin.is_local());
-                let held = held.ok_or_else(|| Refused::UnknownCheck(id.to_owned()))?;
-                let service = held.service.clone();
+                let existing = tx.check(&self.node, id).filter(|existing| existing.origin.is_local());
+                let existing = existing.ok_or_else(|| Refused::UnknownCheck(id.to_owned()))?;
+                let service = existing.service.clone();
                 self.drops(tx, &service);
                 self.drop_check(tx, id);
                 Ok::<_, Refused>(service)
@@ -234,32 +219,32 @@ impl Agent {
     }
 
     /// Records a pushed result. Returns once it is on disk.
-    pub async fn hear(&self, id: &str, status: Health, output: &str) -> Result<(), Refused> {
+    pub async fn heartbeat(&self, id: &str, status: Health, output: &str) -> Result<(), Refused> {
         let untimed = || Refused::NoTtl(id.to_owned());
         let (key, service, origin, output) = {
             let tables = self.store.read();
-            let held = tables.check_ref(&self.node, id).filter(|held| held.origin.is_local());
-            let held = held.ok_or_else(|| Refused::UnknownCheck(id.to_owned()))?;
-            let output = bounded(output, rows::max_output(held));
-            (key(held).ok_or_else(untimed)?, held.service().clone(), held.origin, output)
+            let existing = tables.check_ref(&self.node, id).filter(|existing| existing.origin.is_local());
+            let existing = existing.ok_or_else(|| Refused::UnknownCheck(id.to_owned()))?;
+            let output = bounded(output, rows::max_output(existing));
+            (key(existing).ok_or_else(untimed)?, existing.service().clone(), existing.origin, output)
         };
-        if self.registry.check(&key).is_none() {
+        if self.check_table.check(&key).is_none() {
             self.awake(&service, origin).await;
         }
         let ttl = self.ttl(&key).ok_or_else(untimed)?;
-        // The order to run the check must arrive before its heartbeat.
-        self.registry.sent().await;
-        let (heard, taken) = Heard::new(key.clone(), status, output);
+        // The command to run the check must arrive before its heartbeat.
+        self.check_table.sent().await;
+        let (heard, taken) = Heartbeat::new(key.clone(), status, output);
         let gone = || Refused::UnknownCheck(id.to_owned());
         self.pushed.send(heard).await.map_err(|_| gone())?;
         taken.await.map_err(|_| gone())?;
         let is_told = {
             let tables = self.store.read();
-            tables.check_ref(&self.node, id).is_none_or(|held| held.judged && held.status == status)
+            tables.check_ref(&self.node, id).is_none_or(|existing| existing.judged && existing.status == status)
         };
         if !is_told {
-            let told = self.tell(vec![key.clone()]).await;
-            told.map_err(|(unwritten, _)| Refused::Forgettable(unwritten))?;
+            let told = self.publish_now(vec![key.clone()]).await;
+            told.map_err(|(write_error, _)| Refused::Forgettable(write_error))?;
         }
         self.keep_heartbeat(id, &key, ttl).await.map_err(Refused::Forgettable)
     }
@@ -273,27 +258,27 @@ impl Agent {
         service: &str,
         taken: &mut HashSet<ArcStr>,
     ) -> Result<Option<ArcStr>, Refused> {
-        let held = tx.check(&self.node, &given.naming.id);
+        let existing = tx.check(&self.node, &given.naming.id);
         let assigned = assigned(given.definition, given.naming, self.programs())?;
         validate::destination(&assigned, self.egress.get())?;
-        let run = match held.as_ref().filter(|held| *held.service == *service) {
-            Some(held) if !held.run.is_empty() => held.run.clone(),
+        let run = match existing.as_ref().filter(|existing| *existing.service == *service) {
+            Some(existing) if !existing.run.is_empty() => existing.run.clone(),
             _ => free(assigned.definition.id.as_str(), taken),
         };
         taken.insert(run.clone());
         let row = rows::registered_check(&self.node, (service, run), given, tx.now());
-        tx.put(rows::going_on(row, held.as_ref()));
-        if let Some(Pushed::Ttl(ttl)) = assigned.definition.probe.pushed() {
+        tx.put(rows::going_on(row, existing.as_ref()));
+        if let Some(Passive::Ttl(ttl)) = assigned.definition.probe.pushed() {
             self.store_heard(tx, &given.naming.id, ttl);
         }
-        Ok(held.map(|held| held.service.clone()).filter(|before| **before != *service))
+        Ok(existing.map(|existing| existing.service.clone()).filter(|before| **before != *service))
     }
 
     /// The time to live of a check; `None` if it has none.
     fn ttl(&self, key: &CheckKey) -> Option<Duration> {
-        match self.registry.check(key)?.definition.probe.pushed()? {
-            Pushed::Ttl(ttl) => Some(ttl),
-            Pushed::Alias(_) => None,
+        match self.check_table.check(key)?.definition.probe.pushed()? {
+            Passive::Ttl(ttl) => Some(ttl),
+            Passive::Alias(_) => None,
         }
     }
 
@@ -305,10 +290,10 @@ impl Agent {
         };
         for key in keys {
             if self.ttl(&key).is_some() {
-                // The order to run the check must arrive before its renewal.
-                self.registry.sent().await;
+                // The command to run the check must arrive before its renewal.
+                self.check_table.sent().await;
                 // The channel closes only when the daemon stops.
-                drop(self.pushed.send(Heard::renewal(key)).await);
+                drop(self.pushed.send(Heartbeat::renewal(key)).await);
             }
         }
     }
@@ -333,7 +318,7 @@ impl Agent {
     }
 
     pub(super) fn drop_check(&self, tx: &mut Tx<'_>, id: &str) {
-        self.forget_silence(tx, id);
+        self.forget_heard(tx, id);
         pending_output::forget(tx, id);
         tx.delete(Key::Note(rows::mark_name(id).into()));
         tx.delete(Key::Check(self.node.clone(), id.into()));

@@ -34,7 +34,7 @@ impl Agent {
         let reading = spawn_blocking(move || agent.describe_all(&to));
         while let Some(some) = described.recv().await {
             self.resume_some(some);
-            self.registry.flush().await;
+            self.check_table.flush().await;
         }
         if let Err(error) = reading.await
             && let Ok(panicked) = error.try_into_panic()
@@ -52,7 +52,7 @@ impl Agent {
                 let tables = self.store.read();
                 let here = tables.each_instance_on(&self.node);
                 let rest = here.filter(|row| {
-                    row.origin == Origin::Agent && self.registry.instance(&row.id).is_none()
+                    row.origin == Origin::Agent && self.check_table.instance(&row.id).is_none()
                 });
                 (tables.seen(), rest.map(|row| row.id.clone()).collect())
             };
@@ -96,17 +96,17 @@ impl Agent {
         let _latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
         let (still, changed) = {
             let tables = self.store.read();
-            let yet = some.into_iter().filter(|(row, _)| self.registry.instance(&row.id).is_none());
+            let yet = some.into_iter().filter(|(row, _)| self.check_table.instance(&row.id).is_none());
             let (still, changed): (Vec<Described>, Vec<Described>) = yet.partition(|(row, _)| {
-                let held = tables.instance(&self.node, &row.id);
-                held.is_some_and(|held| held.stamp == row.stamp)
+                let existing = tables.instance(&self.node, &row.id);
+                existing.is_some_and(|existing| existing.stamp == row.stamp)
             });
             let ids = still.iter().map(|(row, _)| &row.id);
             self.remind(&tables, ids.flat_map(|id| run_for(&tables, &self.node, id)));
             (still, changed)
         };
         for (_, registration) in still {
-            self.registry.put(registration, Source::Api);
+            self.check_table.put(registration, Source::Api);
         }
         for (row, _) in changed {
             self.apply_rows(&row.id);

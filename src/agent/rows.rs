@@ -1,4 +1,4 @@
-//! Conversions between rows of the store and the types of the registry and the configuration.
+//! Conversions between rows of the store and the types of the check table and the configuration.
 
 use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 
@@ -6,28 +6,12 @@ use arcstr::ArcStr;
 use ecow::{EcoString, eco_format};
 
 use super::{ALIVE, CONSUL, CONSUL_VERSION, SERVER_PORT, passive::MAX_OUTPUT};
-use crate::{
-    judge::{Machine, Maintenance, Streak, Verdict, policy::Brake},
-    model::clock::Timestamp,
-    monitor::{
-        checks::{self, Assigned},
-        state::Facts,
-    },
-    probe::{Endpoint, Host, Protocol},
-    source::consul::{CheckDefinition, Naming, ServiceDefinition, Status, Time, mesh, type_word},
-    store::{
-        CheckRef,
-        row::{
-            Check, CheckShape, Extras, Health, Map, Node, Origin, Place, Service, ServiceShape,
-            Weights,
-        },
-    },
-};
+use crate::{judge::{Machine, Maintenance, Streak, Verdict, policy::HeldBy}, model::clock::Timestamp, monitor::{checks::{self, CheckSpec}, state::Stats}, probe::{Endpoint, Host, Protocol}, source::consul::{CheckDefinition, Naming, ServiceDefinition, Status, Time, mesh, type_word}, store::{CheckRef, row::{Check, CheckShape, Extras, Health, Map, Node, Origin, TaggedAddress, Service, ServiceShape, Weights}}};
 
 /// The note that contains the id of the daemon's own node.
 pub(super) const NODE_ID: &str = "node-id";
 
-/// The id under which the registry keeps checks of the node itself.
+/// The id under which the check table keeps checks of the node itself.
 pub(super) const NODE_INSTANCE: &str = "_node";
 
 /// The kind of the checks that represent maintenance.
@@ -92,10 +76,10 @@ pub(super) fn service(node: &ArcStr, instance: &checks::Instance) -> Service {
 }
 
 /// The id of a check from the configuration, as shown in the Consul API.
-pub(super) fn public_id(instance: &checks::Instance, assigned: &Assigned) -> ArcStr {
-    match &assigned.consul_id {
+pub(super) fn public_id(instance: &checks::Instance, check_spec: &CheckSpec) -> ArcStr {
+    match &check_spec.consul_id {
         Some(id) => id.clone(),
-        None => format!("{}:{}", instance.id, assigned.definition.id).into(),
+        None => format!("{}:{}", instance.id, check_spec.definition.id).into(),
     }
 }
 
@@ -103,10 +87,10 @@ pub(super) fn public_id(instance: &checks::Instance, assigned: &Assigned) -> Arc
 pub(super) fn check(
     node: &ArcStr,
     instance: &checks::Instance,
-    assigned: &Assigned,
+    check_spec: &CheckSpec,
     now: Timestamp,
 ) -> Check {
-    let (definition, service) = (&assigned.definition, instance.service.as_str());
+    let (definition, service) = (&check_spec.definition, instance.service.as_str());
     let is_asked = definition.probe.pushed().is_none();
     let shown = |time| if is_asked { Time(time).to_string().into() } else { ArcStr::new() };
     let shape = CheckShape {
@@ -124,9 +108,9 @@ pub(super) fn check(
         ..CheckShape::default()
     };
     Check {
-        id: public_id(instance, assigned),
+        id: public_id(instance, check_spec),
         service: instance.id.shared(),
-        status: health(assigned.definition.initial).unwrap_or_default(),
+        status: health(check_spec.definition.initial).unwrap_or_default(),
         since: now.millis(),
         output: if is_asked { NOTHING_YET.into() } else { ArcStr::new() },
         shape: shape.into(),
@@ -148,7 +132,7 @@ pub(super) fn registered(
             .tagged_addresses
             .iter()
             .map(|(kind, at)| {
-                (kind.as_str().into(), Place { address: at.address.as_str().into(), port: at.port })
+                (kind.as_str().into(), TaggedAddress { address: at.address.as_str().into(), port: at.port })
             })
             .collect(),
         kind: text(&definition.kind),
@@ -245,13 +229,13 @@ pub(super) fn max_output(check: CheckRef<'_>) -> usize {
 /// Whether two registrations of the same id on a node have the same owner: they share a token or the
 /// meta key `owner`, or address and port. Any number of instances can be without a port, so there it
 /// only counts if they do not name two owners.
-pub(super) fn same_owner(node: &Node, held: &Service, new: &Service) -> bool {
+pub(super) fn same_owner(node: &Node, existing: &Service, new: &Service) -> bool {
     let token = |row: &Service| row.extras.as_ref().map_or(0, |extras| extras.token);
-    let is_same_place = held.port == new.port && address(held, node) == address(new, node);
-    let owners = held.meta.get("owner").zip(new.meta.get("owner"));
-    let are_two = owners.is_some_and(|(held, new)| held != new);
+    let is_same_place = existing.port == new.port && address(existing, node) == address(new, node);
+    let owners = existing.meta.get("owner").zip(new.meta.get("owner"));
+    let are_two = owners.is_some_and(|(existing, new)| existing != new);
     (owners.is_some() && !are_two)
-        || (token(held) != 0 && token(held) == token(new))
+        || (token(existing) != 0 && token(existing) == token(new))
         || (is_same_place && (new.port > 0 || !are_two))
 }
 
@@ -268,12 +252,12 @@ fn address<'a>(row: &'a Service, node: &'a Node) -> &'a str {
     if row.address.is_empty() { &node.address } else { &row.address }
 }
 
-/// The registry's id for an instance, or for the node if the id is empty.
+/// The check table's id for an instance, or for the node if the id is empty.
 pub(super) fn instance_id(service: &str) -> &str {
     if service.is_empty() { NODE_INSTANCE } else { service }
 }
 
-/// Converts an instance for the registry; `None` if its id or names are not valid there.
+/// Converts an instance for the check table; `None` if its id or names are not valid there.
 pub(super) fn instance(row: &Service, node: &Node) -> Option<checks::Instance> {
     Some(checks::Instance {
         id: row.id.clone().try_into().ok()?,
@@ -284,7 +268,7 @@ pub(super) fn instance(row: &Service, node: &Node) -> Option<checks::Instance> {
     })
 }
 
-/// The pseudo-instance that represents the node in the registry.
+/// The pseudo-instance that represents the node in the check table.
 pub(super) fn node_instance(node: &Node) -> Option<checks::Instance> {
     Some(checks::Instance {
         id: NODE_INSTANCE.parse().ok()?,
@@ -306,13 +290,13 @@ fn host(host: &Host) -> EcoString {
 const NOTHING_YET: &str = "No probe has finished yet.";
 
 /// Keeps the status and output of a check that is registered again.
-pub(super) fn going_on(row: Check, held: Option<&Check>) -> Check {
-    match held {
-        Some(held) => Check {
-            status: if held.status == Health::Other { Health::Critical } else { held.status },
-            judged: held.judged,
-            since: held.since,
-            output: held.output.clone(),
+pub(super) fn going_on(row: Check, existing: Option<&Check>) -> Check {
+    match existing {
+        Some(existing) => Check {
+            status: if existing.status == Health::Other { Health::Critical } else { existing.status },
+            judged: existing.judged,
+            since: existing.since,
+            output: existing.output.clone(),
             ..row
         },
         None => row,
@@ -358,10 +342,10 @@ pub(super) fn mark_name(check: &str) -> String {
 
 /// Encodes the results that point to another verdict: how many there are in a row, when the last of
 /// them started, and where there is a gap. `None` if there are none.
-pub(super) fn mark(facts: &Facts) -> Option<String> {
-    let Facts { verdict, streak, .. } = *facts;
+pub(super) fn mark(stats: &Stats) -> Option<String> {
+    let Stats { verdict, streak, .. } = *stats;
     let is_wavering = Machine::restore(verdict, streak, Maintenance::Off).is_wavering();
-    let last = facts.last_conclusive.filter(|_| is_wavering)?;
+    let last = stats.last_conclusive.filter(|_| is_wavering)?;
     Some(format!("{verdict} {:+} {} {}", streak.signed(), last.millis(), streak.gap()))
 }
 
@@ -393,10 +377,10 @@ pub(super) fn with_note(output: &str, last: Option<Timestamp>) -> String {
 const HELD: &str = "\n(held: ";
 
 /// Appends the note that the published status differs from the observed one.
-pub(super) fn with_hold(output: &str, brake: Brake) -> String {
-    let why = match brake {
-        Brake::Guard => "it is critical, but too many checks turned critical at once",
-        Brake::Damping => "it has recovered, but it is flapping",
+pub(super) fn with_hold(output: &str, held_by: HeldBy) -> String {
+    let why = match held_by {
+        HeldBy::Guard => "it is critical, but too many checks turned critical at once",
+        HeldBy::Damping => "it has recovered, but it is flapping",
     };
     format!("{output}{HELD}{why})")
 }
@@ -419,13 +403,13 @@ pub(super) fn differ_in_text(one: &str, other: &str) -> bool {
 
 /// Removes both notes from an output.
 pub(super) fn without_note(output: &str) -> &str {
-    let output = output.split_once(HELD).map_or(output, |(said, _)| said);
-    output.split_once(STALE).map_or(output, |(said, _)| said)
+    let output = output.split_once(HELD).map_or(output, |(text, _)| text);
+    output.split_once(STALE).map_or(output, |(text, _)| text)
 }
 
 /// Replaces an output, but leaves its notes.
-pub(super) fn with_said(output: &str, said: &str) -> String {
-    format!("{said}{}", &output[without_note(output).len()..])
+pub(super) fn with_text(output: &str, text: &str) -> String {
+    format!("{text}{}", &output[without_note(output).len()..])
 }
 
 #[cfg(test)]
@@ -445,8 +429,8 @@ mod tests {
             tags: Arc::default(),
             meta: Arc::default(),
         };
-        let assigned = definition.assigned(&naming, Programs::Allowed).unwrap();
-        check(&"here".into(), &instance, &assigned, Timestamp::from_seconds(7))
+        let check_spec = definition.assigned(&naming, Programs::Allowed).unwrap();
+        check(&"here".into(), &instance, &check_spec, Timestamp::from_seconds(7))
     }
 
     #[test]

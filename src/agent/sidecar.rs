@@ -13,9 +13,9 @@ const PORTS: std::ops::RangeInclusive<u16> = 21_000..=21_255;
 /// The port of a proxy: its current one, or the first in Consul's range that no instance uses. Call
 /// it in the transaction that registers the proxy, or another one may get the same port.
 pub(super) fn port(tables: &Tables, node: &str, id: &str) -> u16 {
-    let held = tables.instance(node, id).map(|held| held.port);
+    let existing = tables.instance(node, id).map(|existing| existing.port);
     let taken: HashSet<u16> = tables.each_instance_on(node).map(|row| row.port).collect();
-    held.or_else(|| PORTS.into_iter().find(|port| !taken.contains(port))).unwrap_or(0)
+    existing.or_else(|| PORTS.into_iter().find(|port| !taken.contains(port))).unwrap_or(0)
 }
 
 /// The id of the proxy that was registered along with an instance, if it is still there.
@@ -27,8 +27,8 @@ pub(super) fn of(tables: &Tables, node: &str, id: &str) -> Option<String> {
 /// The same for an instance that has been deregistered for being critical.
 pub(super) fn buried_with(tables: &Tables, id: &str) -> Option<String> {
     let sidecar = sidecar_id(id);
-    let tombstone = tables.tombstone(&sidecar).filter(|held| !held.is_spent);
-    tombstone.is_some_and(|held| is_marked(&held.service)).then_some(sidecar)
+    let tombstone = tables.tombstone(&sidecar).filter(|existing| !existing.is_spent);
+    tombstone.is_some_and(|existing| is_marked(&existing.service)).then_some(sidecar)
 }
 
 fn is_marked(row: &Service) -> bool {

@@ -7,16 +7,7 @@
 use tracing::error;
 
 use super::Agent;
-use crate::{
-    judge::Verdict,
-    model::{CheckKey, InstanceId, Outcome, compact::Pairs},
-    monitor::checks::{
-        Registration,
-        discovered::{self, UID},
-    },
-    source::{Change, Discovered, SourceId},
-    store::Unwritten,
-};
+use crate::{judge::Verdict, model::{CheckKey, InstanceId, Outcome, compact::Pairs}, monitor::checks::{Registration, discovered::{self, UID}}, source::{Change, Discovered, SourceId}, store::WriteError};
 
 /// The instances that a list replaces.
 #[derive(Debug, Clone, Copy)]
@@ -58,7 +49,7 @@ impl Agent {
 
     /// Applies a change of a source. Probing follows it even if the rows cannot be written; the
     /// source should then send a [`Change::Reset`] later.
-    pub(crate) async fn apply(&self, source: SourceId, change: Change) -> Result<(), Unwritten> {
+    pub(crate) async fn apply(&self, source: SourceId, change: Change) -> Result<(), WriteError> {
         // The first configuration restores the state of all checks. The sender is our own.
         drop(self.configured.subscribe().wait_for(|is_configured| *is_configured).await);
         let result = match change {
@@ -69,9 +60,9 @@ impl Agent {
             }
             Change::Remove(id) => self.replace(Scope::Instance(source, &id), Vec::new()).await,
             Change::Recheck(id) => {
-                let checks = self.registry.instance(id.as_str()).map(|listed| listed.checks);
+                let checks = self.check_table.instance(id.as_str()).map(|listed| listed.checks);
                 for check in checks.unwrap_or_default() {
-                    self.registry.recheck(&check.key()).await;
+                    self.check_table.recheck(&check.key()).await;
                 }
                 Ok(())
             }
@@ -88,17 +79,17 @@ impl Agent {
         source: SourceId,
         scope: Scope<'_>,
         found: Vec<Discovered>,
-    ) -> Result<(), Unwritten> {
+    ) -> Result<(), WriteError> {
         let mut removed = Ok(());
         for one in found.iter().filter(|one| self.is_successor(one) || self.was_misjudged(one)) {
             removed =
                 removed.and(self.replace(Scope::Instance(source, one.id()), Vec::new()).await);
-            self.registry.remember(one.registration.checks.iter().map(|check| {
+            self.check_table.remember(one.registration.checks.iter().map(|check| {
                 (CheckKey { instance: one.id().clone(), check: check.definition.id.clone() }, None)
             }));
         }
         for one in &found {
-            self.registry.graces().set(one.id(), &one.graces);
+            self.check_table.graces().set(one.id(), &one.graces);
         }
         let registrations = found.into_iter().map(|one| one.registration).collect();
         removed.and(self.replace(scope, registrations).await)
@@ -116,39 +107,39 @@ impl Agent {
     fn was_misjudged(&self, one: &Discovered) -> bool {
         one.graces.iter().any(|(check, grace)| {
             let key = CheckKey { instance: one.id().clone(), check: check.clone() };
-            let Some(check) = self.registry.check(&key) else { return false };
-            let facts = check.slot.read_numbers();
+            let Some(check) = self.check_table.check(&key) else { return false };
+            let stats = check.slot.read_numbers();
             let is_covered = matches!(
-                facts.last_outcome,
+                stats.last_outcome,
                 Some(Outcome::Failure(reason)) if grace.covers(reason)
             );
-            is_covered && facts.last_success.is_none() && facts.verdict != Verdict::Passing
+            is_covered && stats.last_success.is_none() && stats.verdict != Verdict::Passing
         })
     }
 
-    /// Makes these the only instances in a scope, in the store and in the registry.
+    /// Makes these the only instances in a scope, in the store and in the check table.
     async fn replace(
         &self,
         scope: Scope<'_>,
         mut registrations: Vec<Registration>,
-    ) -> Result<(), Unwritten> {
+    ) -> Result<(), WriteError> {
         let _turn = self.turn.write().await;
         let stored = self.keep_within(scope, &registrations).await;
         self.join_all(&mut registrations);
         let contains = |id: &str, meta: &Pairs| scope.contains(id, meta);
-        let difference = self.registry.replace_within(contains, registrations).await;
+        let difference = self.check_table.replace_within(contains, registrations).await;
         let counts = [("register", difference.registered), ("deregister", difference.deregistered)];
         for (action, count) in counts {
             self.metrics.registrations.with_label_values(&[action]).inc_by(count as u64);
         }
-        let graces = self.registry.graces();
-        for gone in graces.keys().iter().filter(|key| !self.registry.has(&key.instance)) {
+        let graces = self.check_table.graces();
+        for gone in graces.keys().iter().filter(|key| !self.check_table.has(&key.instance)) {
             graces.set(&gone.instance, &[]);
         }
         for instance in stored? {
-            self.take_over(&instance);
+            self.reconcile(&instance);
         }
-        self.registry.flush().await;
+        self.check_table.flush().await;
         self.say_what_is_known();
         Ok(())
     }

@@ -71,23 +71,23 @@ impl Agent {
         if check.definition.probe.pushed().is_some() {
             return false;
         }
-        let facts = check.slot.read_numbers();
+        let stats = check.slot.read_numbers();
         let intervals = self.stale_after.load(Relaxed);
-        let bound = bound(&check.definition.schedule, facts.verdict, intervals);
+        let bound = bound(&check.definition.schedule, stats.verdict, intervals);
         let is_old =
-            facts.last_conclusive.is_none_or(|last| ages.of(last) > bound.saturating_add(by));
-        facts.verdict != Verdict::Unknown && is_old
+            stats.last_conclusive.is_none_or(|last| ages.of(last) > bound.saturating_add(by));
+        stats.verdict != Verdict::Unknown && is_old
     }
 
     pub(super) async fn mark_stale_once(&self, ages: &Ages) {
         let mut count = 0;
         let mut began = Instant::now();
-        for part in self.registry.walk() {
+        for part in self.check_table.walk() {
             for check in part {
                 if self.is_shown_stale(&check, ages) {
                     count += 1;
                     if check.slot.grow_stale() {
-                        self.registry.news().said(&check.key());
+                        self.check_table.dirty().output_changed(&check.key());
                     }
                 }
             }

@@ -5,21 +5,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::{
-    judge::policy::{
-        Evidence,
-        survey::{MIN_ADDRESSES, Path, Survey},
-    },
-    model::{
-        Outcome, Reason,
-        clock::{self, Timestamp},
-    },
-    monitor::{
-        checks::{Check, Registry},
-        state::Facts,
-    },
-    probe::{Host, Pushed},
-};
+use crate::{judge::policy::{Evidence, survey::{MIN_ADDRESSES, Path, Survey}}, model::{Outcome, Reason, clock::{self, Timestamp}}, monitor::{checks::{Check, CheckTable}, state::Stats}, probe::{Host, Passive}};
 
 /// A response over the network that is at most this old ends a survey: it would learn nothing more.
 const FRESH: Duration = Duration::from_secs(1);
@@ -38,15 +24,15 @@ pub(crate) struct Surveyor {
     keep_until: Option<Instant>,
 }
 
-/// The same moment by the board's clock and by the wall clock, which results carry.
+/// The same moment by the policy's clock and by the wall clock, which results carry.
 #[derive(Debug, Clone, Copy)]
 struct Now(Duration, Timestamp);
 
 impl Now {
-    /// When the last probe started, by the board's clock. One from before the wall clock was set back
+    /// When the last probe started, by the policy's clock. One from before the wall clock was set back
     /// counts as very old.
-    fn started(self, facts: &Facts) -> Duration {
-        let started = facts.last_started.filter(|started| *started <= self.1);
+    fn started(self, stats: &Stats) -> Duration {
+        let started = stats.last_started.filter(|started| *started <= self.1);
         started.map_or(Duration::ZERO, |started| self.0.saturating_sub(self.1.since(started)))
     }
 }
@@ -59,11 +45,11 @@ impl Surveyor {
         }
     }
 
-    /// The survey for this round. `now` is the time of the board.
-    pub(crate) fn survey(&mut self, now: Duration, registry: &Registry) -> Survey {
+    /// The survey for this round. `now` is the time of the policy.
+    pub(crate) fn survey(&mut self, now: Duration, check_table: &CheckTable) -> Survey {
         *self.latest.get_or_insert_with(|| {
             let began = Instant::now();
-            let survey = survey(now, registry);
+            let survey = survey(now, check_table);
             let took = began.elapsed();
             self.keep_until = (took > QUICK).then(|| began + took * SHARE);
             survey
@@ -71,13 +57,13 @@ impl Surveyor {
     }
 }
 
-fn survey(now: Duration, registry: &Registry) -> Survey {
+fn survey(now: Duration, check_table: &CheckTable) -> Survey {
     let (mut survey, mut failing) = (Survey::default(), Vec::<Host>::new());
     let began = Instant::now();
-    for check in registry.walk().flatten() {
+    for check in check_table.walk().flatten() {
         let Some(host) = peer(&check) else { continue };
-        let facts = check.slot.read_numbers();
-        let is_response = match facts.last_outcome {
+        let stats = check.slot.read_numbers();
+        let is_response = match stats.last_outcome {
             None | Some(Outcome::Inconclusive(_)) => continue,
             Some(Outcome::Success) if check.definition.probe.passes_in_silence() => continue,
             Some(Outcome::Success | Outcome::Warning(_)) => true,
@@ -88,7 +74,7 @@ fn survey(now: Duration, registry: &Registry) -> Survey {
             Some(Outcome::Failure(reason)) => Evidence::of(reason) == Evidence::Answer,
         };
         if is_response {
-            let at = Now(now + began.elapsed(), clock::now()).started(&facts);
+            let at = Now(now + began.elapsed(), clock::now()).started(&stats);
             survey.add_response(path(&check), at);
             if survey.response(Path::Network).is_some_and(|at| at + FRESH > now) {
                 break;
@@ -104,8 +90,8 @@ fn survey(now: Duration, registry: &Registry) -> Survey {
 /// The host that a check's results come from; `None` for programs and aliases.
 fn peer(check: &Check) -> Option<&Host> {
     match check.definition.probe.pushed() {
-        Some(Pushed::Ttl(_)) => Some(&check.target.endpoint().host),
-        Some(Pushed::Alias(_)) => None,
+        Some(Passive::Ttl(_)) => Some(&check.target.endpoint().host),
+        Some(Passive::Alias(_)) => None,
         None => check.target.destination().map(|endpoint| &endpoint.host),
     }
 }
@@ -125,12 +111,12 @@ pub(crate) fn path(check: &Check) -> Path {
     }
 }
 
-/// When the last probe of a check started, by the board's clock, if it failed. For missing heartbeats
+/// When the last probe of a check started, by the policy's clock, if it failed. For missing heartbeats
 /// that is a time to live ago: a client that has been silent since then has missed another one.
-pub(crate) fn failed_at(now: Duration, check: &Check, facts: &Facts) -> Option<Duration> {
-    let Some(Outcome::Failure(_)) = facts.last_outcome else { return None };
+pub(crate) fn failed_at(now: Duration, check: &Check, stats: &Stats) -> Option<Duration> {
+    let Some(Outcome::Failure(_)) = stats.last_outcome else { return None };
     match check.definition.probe.pushed() {
-        Some(Pushed::Ttl(ttl)) => now.checked_sub(ttl),
-        Some(Pushed::Alias(_)) | None => Some(Now(now, clock::now()).started(facts)),
+        Some(Passive::Ttl(ttl)) => now.checked_sub(ttl),
+        Some(Passive::Alias(_)) | None => Some(Now(now, clock::now()).started(stats)),
     }
 }

@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use super::{ALIVE, Agent, CONSUL};
-use crate::store::{Key, Tables, Tx, Unwritten, row::Origin};
+use crate::store::{Key, Tables, Tx, WriteError, row::Origin};
 
 /// The time between sweeps.
 pub const SWEEP_EVERY: Duration = Duration::from_secs(60);
@@ -41,7 +41,7 @@ impl Agent {
     }
 
     /// Removes instances and checks that others have put on this node. Returns their number.
-    pub async fn sweep_foreign(&self) -> Result<usize, Unwritten> {
+    pub async fn sweep_foreign(&self) -> Result<usize, WriteError> {
         if self.foreign(&self.store.read()).is_empty() {
             return Ok(0);
         }

@@ -10,21 +10,7 @@ use super::{
     register::{Refused, Terms},
     *,
 };
-use crate::{
-    judge::{Machine, Maintenance},
-    model::{
-        Observation, Outcome, Reason, Transition,
-        clock::{self, Ages, Timestamp},
-    },
-    monitor::{
-        Monitor,
-        checks::{Assigned, Order, Orders, Registration, checkpoint::Snapshot},
-        events::Log,
-    },
-    runtime::{metrics::Daemon, tasks::Tasks},
-    source::consul,
-    store::{Keeper, Store, row::Health},
-};
+use crate::{judge::{Machine, Maintenance}, model::{Observation, Outcome, Reason, Transition, clock::{self, Ages, Timestamp}}, monitor::{Monitor, checks::{CheckSpec, Command, CommandSenders, Registration, checkpoint::Checkpoint}, events::Log}, runtime::{metrics::Daemon, tasks::Tasks}, source::consul, store::{Writer, Store, row::Health}};
 
 mod aging;
 mod agree;
@@ -47,11 +33,11 @@ fn as_of(now: Timestamp) -> Ages {
 struct Rig {
     agent: Arc<Agent>,
     store: Arc<Store>,
-    registry: Arc<Registry>,
+    check_table: Arc<CheckTable>,
     events: Log,
     metrics: Daemon,
     monitor: Monitor,
-    orders: mpsc::Receiver<Vec<Order>>,
+    commands: mpsc::Receiver<Vec<Command>>,
     stop: CancellationToken,
     tasks: Tasks,
 }
@@ -63,10 +49,10 @@ impl Rig {
 
     /// A daemon of this name that finds what is in the store.
     async fn over(store: Arc<Store>, node: &str) -> Self {
-        Self::remembering(store, node, Snapshot::default()).await
+        Self::remembering(store, node, Checkpoint::default()).await
     }
 
-    async fn remembering(store: Arc<Store>, node: &str, snapshot: Snapshot) -> Self {
+    async fn remembering(store: Arc<Store>, node: &str, snapshot: Checkpoint) -> Self {
         let rig = Self::waking(store, node, snapshot).await;
         rig.agent.resume().await;
         rig.settle().await;
@@ -74,31 +60,31 @@ impl Rig {
     }
 
     /// A daemon that has not scheduled yet what is in the store.
-    async fn waking(store: Arc<Store>, node: &str, snapshot: Snapshot) -> Self {
-        let (probed, orders) = mpsc::channel(1 << 20);
+    async fn waking(store: Arc<Store>, node: &str, snapshot: Checkpoint) -> Self {
+        let (probed, commands) = mpsc::channel(1 << 20);
         let (pushed, told) = mpsc::channel(1 << 20);
-        let registry = Arc::new(Registry::new(snapshot, Orders { probed, pushed }));
+        let check_table = Arc::new(CheckTable::new(snapshot, CommandSenders { probed, pushed }));
         let (events, metrics) = (Log::new(1000), Daemon::new());
         let (agent, heard) = Agent::new(
             node.into(),
             Arc::clone(&store),
-            Arc::clone(&registry),
+            Arc::clone(&check_table),
             (metrics.clone(), events.clone()),
         );
         let agent = Arc::new(agent);
-        let monitor = Monitor::new(Arc::clone(&registry), events.clone(), metrics.clone());
+        let monitor = Monitor::new(Arc::clone(&check_table), events.clone(), metrics.clone());
         let (mut tasks, stop) = (Tasks::default(), CancellationToken::new());
         let engine = Engine::new(Arc::clone(&agent), monitor.clone());
         tasks.spawn("heartbeats", engine.run(told, heard, stop.clone()));
         tasks.spawn("uptime", Arc::clone(&agent).keep_uptime(stop.clone()));
         agent.start(Ipv4Addr::LOCALHOST.into()).await.unwrap();
-        Self { agent, store, registry, events, metrics, monitor, orders, stop, tasks }
+        Self { agent, store, check_table, events, metrics, monitor, commands, stop, tasks }
     }
 
     /// Has whatever is critical published at once.
     fn without_guard(self) -> Self {
         let off = crate::judge::policy::guard::Config { enabled: false, ..Default::default() };
-        self.agent.brake_by(off, crate::judge::policy::damping::Config::default());
+        self.agent.configure_holds(off, crate::judge::policy::damping::Config::default());
         self
     }
 
@@ -134,7 +120,7 @@ impl Rig {
         while self.tasks.next_ended().await.is_some() {}
     }
 
-    /// Lets the engine do what there is to do, after it has gathered its orders.
+    /// Lets the engine do what there is to do, after it has gathered its commands.
     async fn settle(&self) {
         tokio::time::advance(Duration::from_millis(1)).await;
         for _ in 0..20 {
@@ -146,9 +132,9 @@ impl Rig {
     async fn publish(&self) {
         for _ in 0..4 {
             self.settle().await;
-            let mut news = self.registry.news().take_said();
-            news.append(&mut self.registry.news().take_changed());
-            self.agent.tell(news).await.unwrap();
+            let mut dirty = self.check_table.dirty().take_outputs();
+            dirty.append(&mut self.check_table.dirty().take_changed());
+            self.agent.publish_now(dirty).await.unwrap();
         }
     }
 
@@ -168,8 +154,8 @@ impl Rig {
         self.agent.register_check(&definition).await
     }
 
-    async fn hear(&self, check: &str, status: &str, output: &str) {
-        self.agent.hear(check, Health::from(status), output).await.unwrap();
+    async fn heartbeat(&self, check: &str, status: &str, output: &str) {
+        self.agent.heartbeat(check, Health::from(status), output).await.unwrap();
     }
 
     /// Lets probes of an instance's check end like this.
@@ -177,9 +163,9 @@ impl Rig {
         for outcome in outcomes {
             let key =
                 CheckKey { instance: instance.parse().unwrap(), check: check.parse().unwrap() };
-            let check = self.registry.check(&key).unwrap();
-            let facts = check.slot.read();
-            let mut machine = Machine::restore(facts.verdict, facts.streak, Maintenance::Off);
+            let check = self.check_table.check(&key).unwrap();
+            let stats = check.slot.read();
+            let mut machine = Machine::restore(stats.verdict, stats.streak, Maintenance::Off);
             self.monitor.observe(&check, &mut machine, observation(*outcome));
         }
         self.publish().await;
@@ -227,14 +213,14 @@ impl Rig {
         self.events.after(0).iter().map(|event| event.transition.clone()).collect()
     }
 
-    /// What the registry has, against what the rows say.
+    /// What the check table has, against what the rows say.
     #[track_caller]
     fn agrees(&self) {
-        assert_eq!(self.in_registry(), self.in_rows());
+        assert_eq!(self.in_check_table(), self.in_rows());
     }
 
-    fn in_registry(&self) -> BTreeMap<String, Vec<String>> {
-        let listed = self.registry.list().into_iter();
+    fn in_check_table(&self) -> BTreeMap<String, Vec<String>> {
+        let listed = self.check_table.list().into_iter();
         listed
             .map(|listed| {
                 let place = &listed.instance.endpoint;
@@ -257,7 +243,7 @@ impl Rig {
             .collect()
     }
 
-    /// What should be in the registry: worked out from the rows alone.
+    /// What should be in the check table: worked out from the rows alone.
     fn in_rows(&self) -> BTreeMap<String, Vec<String>> {
         let tables = self.store.read();
         let mut all = BTreeMap::new();
@@ -268,8 +254,8 @@ impl Rig {
                 .iter()
                 .filter(|row| row.service() == of)
                 .map(|row| {
-                    let assigned = reconcile::again(*row, self.agent.programs()).unwrap();
-                    format!("{} {} {}", row.run, row.id(), described(&assigned.definition))
+                    let check_spec = reconcile::again(*row, self.agent.programs()).unwrap();
+                    format!("{} {} {}", row.run, row.id(), described(&check_spec.definition))
                 })
                 .collect();
             checks.sort();
@@ -324,6 +310,6 @@ async fn still<T>(work: impl Future<Output = T>) -> T {
 }
 
 /// Opens the store in a directory.
-fn opened(directory: &Path) -> (Arc<Store>, Keeper) {
+fn opened(directory: &Path) -> (Arc<Store>, Writer) {
     Store::open(directory).unwrap()
 }

@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::Agent;
-use crate::store::{Key, Tables, Tx, Unwritten, row::Note};
+use crate::store::{Key, Tables, Tx, WriteError, row::Note};
 
 /// The prefix of notes that say when a check was last heard of.
 pub(super) const HEARD: &str = "heard/";
@@ -43,7 +43,7 @@ const PRECISION: Duration = Duration::from_secs(1);
 
 /// How long checks have been silent, and the clock by which this is measured.
 #[derive(Debug)]
-pub(super) struct Silence(Mutex<State>);
+pub(super) struct TtlClock(Mutex<State>);
 
 #[derive(Debug)]
 struct State {
@@ -55,14 +55,14 @@ struct State {
     before: HashMap<ArcStr, Duration>,
 }
 
-impl Default for Silence {
+impl Default for TtlClock {
     fn default() -> Self {
         let (uptime, since) = (Duration::ZERO, Instant::now());
         Self(Mutex::new(State { uptime, since, before: HashMap::new() }))
     }
 }
 
-impl Silence {
+impl TtlClock {
     fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -83,7 +83,7 @@ impl State {
 
 impl Agent {
     /// Reads how long checks had been silent when the daemon stopped.
-    pub(super) fn recall_silence(&self, tx: &Tx<'_>) {
+    pub(super) fn recall_ttl_clock(&self, tx: &Tx<'_>) {
         let uptime = time(tx, UPTIME).unwrap_or_default();
         let mut before: HashMap<ArcStr, _> = HashMap::new();
         for note in tx.notes(HEARD) {
@@ -91,12 +91,12 @@ impl Agent {
             before.insert(check.into(), uptime.saturating_sub(parsed(note)));
         }
         before.retain(|check, _| tx.check_ref(&self.node, check).is_some());
-        *self.silence.state() = State { uptime, since: Instant::now(), before };
+        *self.ttl_clock.state() = State { uptime, since: Instant::now(), before };
     }
 
     /// Stores that a check was heard of, or registered, if its time to live is long.
     pub(super) fn store_heard(&self, tx: &mut Tx<'_>, check: &str, ttl: Duration) {
-        let (name, now) = (format!("{HEARD}{check}"), self.silence.state().now());
+        let (name, now) = (format!("{HEARD}{check}"), self.ttl_clock.state().now());
         if ttl <= SHORT {
             // It may have been longer before.
             tx.delete(Key::Note(name.into()));
@@ -107,9 +107,9 @@ impl Agent {
     }
 
     /// Forgets how long a check has been silent.
-    pub(super) fn forget_silence(&self, tx: &mut Tx<'_>, check: &str) {
+    pub(super) fn forget_heard(&self, tx: &mut Tx<'_>, check: &str) {
         tx.delete(Key::Note(format!("{HEARD}{check}").into()));
-        self.silence.state().before.remove(check);
+        self.ttl_clock.state().before.remove(check);
     }
 
     /// Keeps the clock running until `stop`.
@@ -121,12 +121,12 @@ impl Agent {
         while runs {
             runs = stop.run_until_cancelled(ticks.tick()).await.is_some();
             {
-                let mut state = self.silence.state();
+                let mut state = self.ttl_clock.state();
                 (state.uptime, state.since) = (state.now(), Instant::now());
             }
             let written = self.store.write(|tx| {
                 self.store_uptime(tx);
-                Ok::<_, Unwritten>(())
+                Ok::<_, WriteError>(())
             });
             if let Err(error) = written.await {
                 warn!(error = &error as &dyn std::error::Error, "Cannot store the uptime");
@@ -136,7 +136,7 @@ impl Agent {
 
     /// Stores the clock's time if any heartbeat is measured by it.
     fn store_uptime(&self, tx: &mut Tx<'_>) {
-        let now = self.silence.state().now();
+        let now = self.ttl_clock.state().now();
         let is_old = time(tx, UPTIME).is_none_or(|stored| now.abs_diff(stored) >= PRECISION);
         if is_old && tx.notes(HEARD).next().is_some() {
             put(tx, UPTIME.to_owned(), now.as_millis().to_string());

@@ -3,12 +3,7 @@
 use super::{
     ALIVE, CONSUL, NODE_MAINTENANCE, SERVICE_MAINTENANCE, register::Refused, rows::NODE_INSTANCE,
 };
-use crate::{
-    monitor::checks::Assigned,
-    probe::{Host, egress::Policy},
-    source::consul::{self, CheckDefinition, Kind, Naming, Programs, ServiceDefinition, Weights},
-    store::row::Service,
-};
+use crate::{monitor::checks::CheckSpec, probe::{Host, egress::Policy}, source::consul::{self, CheckDefinition, Kind, Naming, Programs, ServiceDefinition, Weights}, store::row::Service};
 
 pub(super) fn service(definition: &ServiceDefinition) -> Result<(), Refused> {
     let refuse = |text: String| Err(Refused::Invalid(text));
@@ -28,14 +23,14 @@ pub(super) fn service(definition: &ServiceDefinition) -> Result<(), Refused> {
         return refuse("Invalid service address".to_owned());
     }
     if let Some(weights) = &definition.weights {
-        vet_weights(weights)
+        validate_weights(weights)
             .map_err(|text| Refused::Invalid(format!("Invalid Weights: {text}")))?;
     }
-    consul::vet_meta(&definition.meta)
+    consul::validate_meta(&definition.meta)
         .map_err(|text| Refused::Invalid(format!("Invalid Service Meta: {text}")))
 }
 
-fn vet_weights(weights: &Weights) -> Result<(), &'static str> {
+fn validate_weights(weights: &Weights) -> Result<(), &'static str> {
     match (weights.passing, weights.warning) {
         (..1, _) => Err("Passing must be greater than 0"),
         (_, ..0) => Err("Warning must be greater or equal than 0"),
@@ -89,12 +84,12 @@ pub(super) fn checks<'a>(
 
 /// Rejects a check if all its probes would be denied because of their destination or their content.
 /// A destination that is a name is only judged once the name is resolved.
-pub(super) fn destination(assigned: &Assigned, egress: Option<&Policy>) -> Result<(), Refused> {
-    let probe = &assigned.definition.probe;
+pub(super) fn destination(check_spec: &CheckSpec, egress: Option<&Policy>) -> Result<(), Refused> {
+    let probe = &check_spec.definition.probe;
     egress.map_or(Ok(()), |egress| probe.is_proper(egress)).map_err(Refused::Improper)?;
-    let destination = assigned.endpoint.as_ref().and_then(|at| probe.destination(at));
+    let destination = check_spec.endpoint.as_ref().and_then(|at| probe.destination(at));
     match (destination.map(|at| &at.host), egress) {
-        (Some(Host::Ip(ip)), Some(egress)) => egress.vet(*ip).map_err(Refused::Denied),
+        (Some(Host::Ip(ip)), Some(egress)) => egress.validate(*ip).map_err(Refused::Denied),
         (Some(Host::Ip(_) | Host::Name(_)) | None, _) => Ok(()),
     }
 }

@@ -24,15 +24,15 @@ pub(super) struct Held {
 }
 
 impl Clients {
-    /// Gives one more to a client, unless `vet` refuses, given how many all clients and this one
+    /// Gives one more to a client, unless `validate` refuses, given how many all clients and this one
     /// hold.
     pub(super) fn give<E>(
         &self,
         client: IpAddr,
-        vet: impl FnOnce(u32, u32) -> Result<(), E>,
+        validate: impl FnOnce(u32, u32) -> Result<(), E>,
     ) -> Result<Held, E> {
         let mut counts = self.lock();
-        vet(counts.all, counts.each.get(&client).copied().unwrap_or_default())?;
+        validate(counts.all, counts.each.get(&client).copied().unwrap_or_default())?;
         *counts.each.entry(client).or_default() += 1;
         counts.all += 1;
         Ok(Held { clients: self.clone(), client })

@@ -15,10 +15,7 @@ use axum::{
 use http::{HeaderName, HeaderValue, header};
 use serde::{Serialize, de::DeserializeOwned};
 
-use super::{
-    params::Params,
-    router::{App, Refusal, get, only, put},
-};
+use super::{params::Params, router::{App, ApiError, get, only, put}};
 
 mod agent;
 mod catalog;
@@ -128,38 +125,38 @@ fn event_routes() -> Router<Arc<App>> {
         .route("/v1/event/list", get(event::list))
 }
 
-async fn missing_service_id() -> Refusal {
-    Refusal::bad("Missing service ID")
+async fn missing_service_id() -> ApiError {
+    ApiError::bad("Missing service ID")
 }
 
-async fn missing_check_id() -> Refusal {
-    Refusal::bad("Missing check ID")
+async fn missing_check_id() -> ApiError {
+    ApiError::bad("Missing check ID")
 }
 
-async fn missing_service() -> Refusal {
-    Refusal::bad("Missing service name")
+async fn missing_service() -> ApiError {
+    ApiError::bad("Missing service name")
 }
 
-async fn missing_node() -> Refusal {
-    Refusal::bad("Missing node name")
+async fn missing_node() -> ApiError {
+    ApiError::bad("Missing node name")
 }
 
-async fn missing_gateway() -> Refusal {
-    Refusal::bad("Missing gateway name")
+async fn missing_gateway() -> ApiError {
+    ApiError::bad("Missing gateway name")
 }
 
-async fn missing_state() -> Refusal {
-    Refusal::bad("Missing check state")
+async fn missing_state() -> ApiError {
+    ApiError::bad("Missing check state")
 }
 
 const DEFAULT_POLICY: (HeaderName, HeaderValue) =
     (HeaderName::from_static("x-consul-default-acl-policy"), HeaderValue::from_static("allow"));
 
 /// Parses the `?filter=` parameter, which selects the objects to show.
-fn filter_of(params: &Params, fields: Fields) -> Result<Filter, Refusal> {
+fn filter_of(params: &Params, fields: Fields) -> Result<Filter, ApiError> {
     let filter = Filter::parse(params.get("filter").unwrap_or_default(), fields);
     filter.map_err(|error| {
-        Refusal::bad(format!("Failed to create boolean expression evaluator: {error}"))
+        ApiError::bad(format!("Failed to create boolean expression evaluator: {error}"))
     })
 }
 
@@ -178,8 +175,8 @@ fn encode(params: &Params, value: &impl Serialize) -> Vec<u8> {
 }
 
 /// Decodes a request body by Consul's rules.
-fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, Refusal> {
-    crate::source::consul::decode_json(body).map_err(|error| Refusal::bad(error.to_string()))
+fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
+    crate::source::consul::decode_json(body).map_err(|error| ApiError::bad(error.to_string()))
 }
 
 /// A JSON response without an index.

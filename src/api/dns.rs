@@ -30,7 +30,7 @@ pub mod serve;
 mod tests;
 mod zone;
 
-pub use answer::{Answered, Asking, Transport, answer};
+pub use answer::{Answered, Incoming, Transport, answer};
 pub use zone::Zone;
 
 /// Settings of the DNS server.

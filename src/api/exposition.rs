@@ -1,4 +1,4 @@
-//! `/metrics`, rendered in chunks straight from the slots.
+//! `/metrics`, rendered in chunks straight from the states.
 //!
 //! A scrape of 100,000 targets is a million lines. It is written family by family, in chunks that
 //! the connection takes at its own pace. Memory is therefore bounded by one chunk plus a hundred
@@ -18,19 +18,7 @@ mod registry;
 mod target;
 
 use self::{class::Row, target::Targets};
-use crate::{
-    model::Status,
-    monitor::{
-        checks::{Check, Class, Registry, discovered},
-        state::Glance,
-    },
-    runtime::metrics::{
-        Config, Daemon, PerTarget,
-        catalogue::{self, Family},
-        text::{Value, Writer, push_label, push_label_of},
-    },
-    store::Store,
-};
+use crate::{model::Status, monitor::{checks::{Check, Class, CheckTable, discovered}, state::Sample}, runtime::metrics::{Config, Daemon, PerTarget, catalogue::{self, Family}, text::{Value, Writer, push_label, push_label_of}}, store::Store};
 pub(super) use answer::answer;
 
 /// Size in bytes from which a chunk is sent. The last target or class in it may exceed this.
@@ -42,7 +30,7 @@ const MAX_LABEL_VALUE: usize = 256;
 /// A metric family, or the end of the response.
 enum Section {
     /// At most one sample per target.
-    Target(&'static Family, fn(&Glance) -> Option<Value>),
+    Target(&'static Family, fn(&Sample) -> Option<Value>),
     /// One sample per target, with labels of its own.
     Info(&'static Family),
     /// The same samples for each class of checks.
@@ -125,7 +113,7 @@ struct Opened {
 
 impl Scrape {
     /// Starts a scrape of the current targets.
-    pub fn new(registry: &Registry, store: Arc<Store>, daemon: Daemon, config: &Config) -> Self {
+    pub fn new(registry: &CheckTable, store: Arc<Store>, daemon: Daemon, config: &Config) -> Self {
         let (rows, checks) = match config.per_target {
             PerTarget::Off => (class::rows(registry.walk().flatten()), Vec::new()),
             PerTarget::State | PerTarget::Full => {
@@ -207,7 +195,7 @@ impl Scrape {
         self.item += 1;
     }
 
-    fn write_targets(&mut self, value: fn(&Glance) -> Option<Value>) {
+    fn write_targets(&mut self, value: fn(&Sample) -> Option<Value>) {
         for (seen, class, name) in self.targets.starting_at(self.item) {
             if self.out.writer.len() >= CHUNK {
                 return;

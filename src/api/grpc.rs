@@ -5,7 +5,7 @@
 //! warning. `Check` answers `NOT_FOUND` for unknown names, whereas `Watch` reports
 //! `SERVICE_UNKNOWN` until the name appears:
 //! <https://github.com/grpc/grpc/blob/master/doc/health-checking.md>. A watch is woken by every
-//! change to the registry, but only reports changes of its own status.
+//! change to the check table, but only reports changes of its own status.
 
 use std::{pin::Pin, sync::Arc, time::Duration};
 
@@ -20,12 +20,9 @@ use tonic_health::pb::{
 };
 
 use super::{Limits, Readiness, View, middleware::Rate, serve::Peer};
-use crate::{
-    model::Status,
-    monitor::checks::{Changes, Listed},
-};
+use crate::{model::Status, monitor::checks::{Changes, InstanceView}};
 
-/// Maximum number of concurrent watches. Each costs a lookup on every change to the registry.
+/// Maximum number of concurrent watches. Each costs a lookup on every change to the check table.
 const MAX_WATCHES: usize = 10_000;
 
 /// Maximum size of a request, in bytes. Names of services and instances are far shorter.
@@ -182,7 +179,7 @@ fn answer(view: &View, name: &str) -> ServingStatus {
 }
 
 /// The instance named by `service/id`. Both parts may contain slashes.
-fn instance(view: &View, name: &str) -> Option<Listed> {
+fn instance(view: &View, name: &str) -> Option<InstanceView> {
     name.match_indices('/').find_map(|(at, _)| {
         let (service, id) = (&name[..at], &name[at + 1..]);
         view.registry.instance(id).filter(|listed| listed.instance.service.as_str() == service)

@@ -30,7 +30,7 @@ use http_body::Body as _;
 use tokio::{sync::watch, time::Instant};
 use tower::Service as _;
 
-use super::{consul::register::token, native, params::Params, router::Refusal};
+use super::{consul::register::token, native, params::Params, router::ApiError};
 use crate::runtime::tasks;
 
 /// How long a response is remembered.
@@ -241,13 +241,13 @@ pub(super) fn idempotent(
     match name(request.uri(), request.headers()) {
         Ok(None) => tasks::finish(run(route, request)).boxed(),
         Ok(Some(name)) if name.is_key || is_registration(&request) => {
-            once(answers, name, request, route).unwrap_or_else(Refusal::into_response).boxed()
+            once(answers, name, request, route).unwrap_or_else(ApiError::into_response).boxed()
         }
         Ok(Some(name)) => {
             answers.lock().forget(&name);
             tasks::finish(run(route, request)).boxed()
         }
-        Err(refusal) => ready(refusal.into_response()).boxed(),
+        Err(api_error) => ready(api_error.into_response()).boxed(),
     }
 }
 
@@ -260,7 +260,7 @@ fn is_registration(request: &Request) -> bool {
 }
 
 /// The identifier of a request, if it has one.
-fn name(uri: &Uri, headers: &HeaderMap) -> Result<Option<Name>, Refusal> {
+fn name(uri: &Uri, headers: &HeaderMap) -> Result<Option<Name>, ApiError> {
     let fits = |text: &&HeaderValue| (1..=MAX_NAME).contains(&text.len());
     let name = |text: &HeaderValue, is_key| {
         let token = token(&Params::parse(uri.query()), headers);
@@ -268,7 +268,7 @@ fn name(uri: &Uri, headers: &HeaderMap) -> Result<Option<Name>, Refusal> {
     };
     if let Some(key) = headers.get(KEY) {
         let key = Some(key).filter(fits).ok_or_else(|| {
-            Refusal::bad(format!("Idempotency-Key must have 1 to {MAX_NAME} characters"))
+            ApiError::bad(format!("Idempotency-Key must have 1 to {MAX_NAME} characters"))
         })?;
         return Ok(name(key, true));
     }
@@ -281,7 +281,7 @@ async fn once(
     name: Name,
     request: Request,
     route: Route,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ApiError> {
     let (head, body) = request.into_parts();
     let body = match Bytes::from_request(Request::from_parts(head.clone(), body), &()).await {
         Ok(body) => body,
@@ -298,7 +298,7 @@ async fn once(
             Begun::Taken => {
                 let text = "this Idempotency-Key was used for a different request less than 5 \
                             minutes ago; use a new key for each request";
-                return Err(Refusal::new(StatusCode::UNPROCESSABLE_ENTITY, text));
+                return Err(ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, text));
             }
         }
     };

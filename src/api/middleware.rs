@@ -31,13 +31,7 @@ use tokio::time::Instant;
 use tower::{layer::layer_fn, service_fn};
 use tracing::error;
 
-use super::{
-    Limits, Readiness,
-    drain::{self, Rest},
-    idempotency, native,
-    router::{App, Refusal},
-    serve::Peer,
-};
+use super::{Limits, Readiness, drain::{self, Rest}, idempotency, native, router::{App, ApiError}, serve::Peer};
 
 /// Maximum size in bytes of a request body on routes without a [limit](max_body) of their own.
 const MAX_BODY: usize = 64 * 1024;
@@ -180,12 +174,12 @@ async fn guard(app: Arc<App>, mut request: Request, route: Route) -> Response {
             let work = idempotency::idempotent(&app.answers, request, route);
             (answer(&handler, work).await, true)
         }
-        Err(refusal) => {
+        Err(api_error) => {
             // Who has asked first whether to send the body has not sent it.
             if !request.headers().contains_key(header::EXPECT) {
                 Box::pin(drain::read_out(request.into_body())).await;
             }
-            (refusal.into_response(), false)
+            (api_error.into_response(), false)
         }
     };
     if let Some(rest) = rest
@@ -209,18 +203,18 @@ async fn guard(app: Arc<App>, mut request: Request, route: Route) -> Response {
     response
 }
 
-fn admit(app: &App, handler: &str, request: &Request) -> Result<(), Refusal> {
+fn admit(app: &App, handler: &str, request: &Request) -> Result<(), ApiError> {
     if let Some(peer) = request.extensions().get::<Peer>()
         && !is_exempt(handler)
     {
-        app.rate.take(*peer).map_err(Refusal::too_many)?;
+        app.rate.take(*peer).map_err(ApiError::too_many)?;
     }
     let length = request.headers().get(header::CONTENT_LENGTH);
     let length = length.and_then(|length| length.to_str().ok()?.parse::<u64>().ok());
     let most = max_body(handler);
     if length.is_some_and(|length| length > most as u64) {
         let text = format!("the body is larger than {most} bytes");
-        return Err(Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, text));
+        return Err(ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, text));
     }
     Ok(())
 }
@@ -257,7 +251,7 @@ async fn answer(handler: &str, work: BoxFuture<'_, Response>) -> Response {
     }
     // The panic hook has already logged the message and the location.
     error!(handler, "Request handler panicked");
-    Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, "internal error").into_response()
+    ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, "internal error").into_response()
 }
 
 #[cfg(test)]

@@ -17,17 +17,8 @@ use axum::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{
-    consul,
-    params::Params,
-    router::{App, Refusal, get, only, put},
-};
-use crate::{
-    agent::Standing,
-    judge,
-    model::{CheckKey, Outcome, Status},
-    monitor::checks::{self, Listed},
-};
+use super::{consul, params::Params, router::{App, ApiError, get, only, put}};
+use crate::{agent::Standing, judge, model::{CheckKey, Outcome, Status}, monitor::checks::{self, InstanceView}};
 
 mod events;
 mod explain;
@@ -166,7 +157,7 @@ pub(super) fn routes() -> Router<Arc<App>> {
 async fn recheck(
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
-) -> Result<Json<Vec<String>>, Refusal> {
+) -> Result<Json<Vec<String>>, ApiError> {
     let found = explain::find::checks(&app.view.registry, &id)?;
     let mut asked = Vec::new();
     for check in found {
@@ -175,7 +166,7 @@ async fn recheck(
         }
     }
     if asked.is_empty() {
-        return Err(Refusal::bad(format!(
+        return Err(ApiError::bad(format!(
             "{id:?} cannot be probed: its results are reported to rollcall"
         )));
     }
@@ -189,13 +180,13 @@ async fn services(State(app): State<Arc<App>>, RawQuery(query): RawQuery) -> Res
         None => app.view.registry.list(),
     };
     let services = group(&listed, &app.view.agent.standings());
-    app.view.agent.kept().await;
+    app.view.agent.flushed().await;
     Json(services).into_response()
 }
 
 /// Groups instances by service. They must be sorted by service.
-fn group(listed: &[Listed], standings: &Standings) -> Vec<Service> {
-    let same = |a: &Listed, b: &Listed| a.instance.service == b.instance.service;
+fn group(listed: &[InstanceView], standings: &Standings) -> Vec<Service> {
+    let same = |a: &InstanceView, b: &InstanceView| a.instance.service == b.instance.service;
     listed
         .chunk_by(same)
         .map(|group| Service {
@@ -208,8 +199,8 @@ fn group(listed: &[Listed], standings: &Standings) -> Vec<Service> {
 
 /// The status of a service: passing or warning if an instance is, else unknown if none has a
 /// verdict yet, else the worst.
-fn best(group: &[Listed]) -> Status {
-    let statuses = || group.iter().map(Listed::status);
+fn best(group: &[InstanceView]) -> Status {
+    let statuses = || group.iter().map(InstanceView::status);
     [Status::Passing, Status::Warning]
         .into_iter()
         .find(|wanted| statuses().any(|status| status == *wanted))
@@ -217,7 +208,7 @@ fn best(group: &[Listed]) -> Status {
 }
 
 impl Instance {
-    fn of(listed: &Listed, standings: &Standings) -> Self {
+    fn of(listed: &InstanceView, standings: &Standings) -> Self {
         let instance = &listed.instance;
         Self {
             id: instance.id.to_string(),
@@ -233,26 +224,26 @@ impl Instance {
 
 impl Check {
     fn of(check: &checks::Check, standings: &Standings) -> Self {
-        let facts = check.slot.read();
+        let stats = check.slot.read();
         let standing = standings.get(&check.key());
         Self {
             id: check.definition.id.to_string(),
             protocol: check.definition.probe.protocol().to_string(),
             target: check.target.url(),
-            status: facts.status.to_string(),
-            since: facts.changed.map(|at| at.to_string()),
-            last_probe: facts.last_started.map(|at| at.to_string()),
-            latency_seconds: facts.last_started.map(|_| facts.last_duration.as_secs_f64()),
-            reason: facts.last_outcome.and_then(Outcome::reason).map(|reason| reason.to_string()),
-            detail: facts.detail.map(Into::into),
-            code: code(facts.answer),
-            consecutive_failures: facts.streak.failures(),
-            stale: facts.stale,
+            status: stats.status.to_string(),
+            since: stats.changed.map(|at| at.to_string()),
+            last_probe: stats.last_started.map(|at| at.to_string()),
+            latency_seconds: stats.last_started.map(|_| stats.last_duration.as_secs_f64()),
+            reason: stats.last_outcome.and_then(Outcome::reason).map(|reason| reason.to_string()),
+            detail: stats.detail.map(Into::into),
+            code: code(stats.answer),
+            consecutive_failures: stats.streak.failures(),
+            stale: stats.stale,
             published: standing
                 .filter(|standing| standing.held.is_some())
                 .map(|standing| standing.published.to_string()),
             flapping: standing.is_some_and(|standing| standing.is_flapping),
-            certificate_expiry: facts.certificate_expiry.map(|at| at.to_string()),
+            certificate_expiry: stats.certificate_expiry.map(|at| at.to_string()),
             interval_seconds: check.definition.schedule.interval.as_secs_f64(),
         }
     }

@@ -21,7 +21,7 @@ use tokio::{
     time::timeout,
 };
 
-use super::router::Refusal;
+use super::router::ApiError;
 use crate::store::{
     PackedCheck,
     row::{Coordinate, Node, Pair, Service, Session},
@@ -41,14 +41,14 @@ const PATIENCE: Duration = Duration::from_secs(10);
 
 /// Where large responses are built.
 #[derive(Debug)]
-pub(super) struct Aside {
+pub(super) struct Offload {
     turns: Semaphore,
     room: Arc<Semaphore>,
     /// What is left of each client's share. Ends with the last response to the client.
     shares: Mutex<HashMap<IpAddr, Weak<Semaphore>>>,
 }
 
-impl Default for Aside {
+impl Default for Offload {
     fn default() -> Self {
         Self {
             turns: Semaphore::new(AT_ONCE),
@@ -60,14 +60,14 @@ impl Default for Aside {
 
 /// Memory for a large response.
 #[derive(Debug)]
-pub(super) struct Room(
+pub(super) struct Reservation(
     #[expect(dead_code, reason = "free again when dropped")] [OwnedSemaphorePermit; 2],
 );
 
 /// A body that keeps its room until it is sent.
 struct Roomed {
     body: Bytes,
-    _room: Room,
+    _room: Reservation,
 }
 
 impl AsRef<[u8]> for Roomed {
@@ -76,14 +76,14 @@ impl AsRef<[u8]> for Roomed {
     }
 }
 
-impl Room {
+impl Reservation {
     /// Keeps the room for as long as the body exists.
     pub(super) fn of(self, body: Bytes) -> Bytes {
         Bytes::from_owner(Roomed { body, _room: self })
     }
 }
 
-impl Aside {
+impl Offload {
     /// Does the work for a response of about this size, in bytes.
     pub(super) async fn run<T>(&self, size: usize, work: impl FnOnce() -> T) -> T {
         if size < LARGE {
@@ -97,7 +97,7 @@ impl Aside {
     }
 
     /// Memory for a response of about this size to a client; `None` if it is small.
-    pub(super) async fn room(&self, client: IpAddr, size: usize) -> Result<Option<Room>, Refusal> {
+    pub(super) async fn room(&self, client: IpAddr, size: usize) -> Result<Option<Reservation>, ApiError> {
         if size < LARGE {
             return Ok(None);
         }
@@ -107,11 +107,11 @@ impl Aside {
             let own = self.share(client).acquire_many_owned(part(SHARE)).await.ok()?;
             // One that is larger is sent alone, and leaves room for smaller ones.
             let all = Arc::clone(&self.room).acquire_many_owned(part(ROOM - SHARE)).await.ok()?;
-            Some(Room([own, all]))
+            Some(Reservation([own, all]))
         };
         timeout(PATIENCE, wait).await.ok().flatten().map(Some).ok_or_else(|| {
             let text = "too many large responses are waiting for their clients; retry later";
-            Refusal::new(StatusCode::TOO_MANY_REQUESTS, text).closing()
+            ApiError::new(StatusCode::TOO_MANY_REQUESTS, text).closing()
         })
     }
 
@@ -218,10 +218,10 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
     async fn what_takes_long_delays_nobody_else() {
-        let aside = Aside::default();
+        let offload = Offload::default();
         let (go, wait) = std::sync::mpsc::channel::<()>();
         let small = async {
-            let small = aside.run(1, || "small").await;
+            let small = offload.run(1, || "small").await;
             // The only thread has another one take its place.
             tokio::task::yield_now().await;
             small
@@ -231,7 +231,7 @@ mod tests {
             tokio::time::sleep(Duration::from_millis(1)).await;
             go.send(()).unwrap();
         });
-        let large = aside.run(LARGE, || wait.recv_timeout(Duration::from_secs(10)));
+        let large = offload.run(LARGE, || wait.recv_timeout(Duration::from_secs(10)));
         assert!(large.await.is_ok(), "the other task had no thread");
         assert_eq!(small.await, "small");
     }
@@ -240,23 +240,23 @@ mod tests {
     async fn who_does_not_read_keeps_a_share_and_leaves_the_rest() {
         const ALL: usize = ROOM << 11;
         let [idle, busy] = [1, 2].map(|n| IpAddr::from([10, 0, 0, n]));
-        let aside = Aside::default();
-        assert!(aside.room(idle, LARGE - 1).await.unwrap().is_none());
-        let body = aside.room(idle, ALL).await.unwrap().unwrap().of(Bytes::from_static(b"huge"));
+        let offload = Offload::default();
+        assert!(offload.room(idle, LARGE - 1).await.unwrap().is_none());
+        let body = offload.room(idle, ALL).await.unwrap().unwrap().of(Bytes::from_static(b"huge"));
         let copy = body.clone();
         drop(body);
-        assert!(aside.room(idle, LARGE).await.unwrap_err().text().contains("retry later"));
-        assert!(aside.room(idle, 1).await.is_ok());
+        assert!(offload.room(idle, LARGE).await.unwrap_err().text().contains("retry later"));
+        assert!(offload.room(idle, 1).await.is_ok());
         // Even while the former waits.
-        let waiting = aside.room(idle, LARGE);
-        let (refused, served) = tokio::join!(waiting, aside.room(busy, SHARE << 10));
+        let waiting = offload.room(idle, LARGE);
+        let (refused, served) = tokio::join!(waiting, offload.room(busy, SHARE << 10));
         assert!(refused.is_err() && served.is_ok());
         drop(served);
-        assert!(aside.room(busy, ALL).await.is_err(), "two as large would be too much");
+        assert!(offload.room(busy, ALL).await.is_err(), "two as large would be too much");
         assert_eq!(&*copy, b"huge");
         drop(copy);
-        assert!(aside.room(idle, LARGE).await.unwrap().is_some());
-        assert!(aside.room(busy, ALL).await.unwrap().is_some());
-        assert!(aside.shares.lock().unwrap().len() <= 2);
+        assert!(offload.room(idle, LARGE).await.unwrap().is_some());
+        assert!(offload.room(busy, ALL).await.unwrap().is_some());
+        assert!(offload.shares.lock().unwrap().len() <= 2);
     }
 }

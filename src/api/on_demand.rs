@@ -14,14 +14,14 @@ use crate::{model::Observation, probe::Target};
 const MOST: usize = 4;
 
 /// A probe in flight.
-pub type Asked = Pin<Box<dyn Future<Output = Observation> + Send>>;
+pub type PendingProbe = Pin<Box<dyn Future<Output = Observation> + Send>>;
 
 /// Probes a target and finishes within the given timeout.
-type Ask = dyn Fn(Target, Duration) -> Asked + Send + Sync;
+type Ask = dyn Fn(Target, Duration) -> PendingProbe + Send + Sync;
 
 /// Runs single probes. Clones share the limit on probes in flight.
 #[derive(Clone)]
-pub struct Asking {
+pub struct OnDemand {
     ask: Arc<Ask>,
     places: Arc<Semaphore>,
 }
@@ -30,9 +30,9 @@ pub struct Asking {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Busy;
 
-impl Asking {
+impl OnDemand {
     /// Creates a handle that probes by calling `ask`.
-    pub fn new(ask: impl Fn(Target, Duration) -> Asked + Send + Sync + 'static) -> Self {
+    pub fn new(ask: impl Fn(Target, Duration) -> PendingProbe + Send + Sync + 'static) -> Self {
         Self { ask: Arc::new(ask), places: Arc::new(Semaphore::new(MOST)) }
     }
 
@@ -45,12 +45,12 @@ impl Asking {
         let _place = self.places.try_acquire().map_err(|_| Busy)?;
         // Use a separate target: the original's kept connection belongs to its prober thread, and
         // the state it compares successive probes with must not be affected.
-        let target = Target::new(target.probe().aside(), target.endpoint().clone());
+        let target = Target::new(target.probe().detached(), target.endpoint().clone());
         Ok((self.ask)(target, timeout).await)
     }
 }
 
-impl fmt::Debug for Asking {
+impl fmt::Debug for OnDemand {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Asking").field("places", &self.places).finish_non_exhaustive()
     }

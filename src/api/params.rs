@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use http::StatusCode;
 
-use super::router::Refusal;
+use super::router::ApiError;
 use crate::model::duration::Period;
 
 /// The decoded query parameters of a request, in order.
@@ -48,39 +48,39 @@ impl Params {
     }
 
     /// An integer; zero if it is missing or empty.
-    pub(super) fn number(&self, name: &str) -> Result<u64, Refusal> {
+    pub(super) fn number(&self, name: &str) -> Result<u64, ApiError> {
         match self.get(name) {
             None | Some("") => Ok(0),
-            Some(text) => text.parse().map_err(|_| Refusal::bad(format!("Invalid {name}"))),
+            Some(text) => text.parse().map_err(|_| ApiError::bad(format!("Invalid {name}"))),
         }
     }
 
     /// A flag, which is also on if it is present without a value.
-    pub(super) fn flag(&self, name: &str) -> Result<bool, Refusal> {
+    pub(super) fn flag(&self, name: &str) -> Result<bool, ApiError> {
         match self.get(name) {
             None => Ok(false),
             Some("") => Ok(true),
             Some(text) => {
-                truth(text).ok_or_else(|| Refusal::bad(format!("Invalid value for ?{name}")))
+                truth(text).ok_or_else(|| ApiError::bad(format!("Invalid value for ?{name}")))
             }
         }
     }
 
     /// The value of `?enable=`, which is required.
-    pub(super) fn enable(&self) -> Result<bool, Refusal> {
+    pub(super) fn enable(&self) -> Result<bool, ApiError> {
         match self.get("enable") {
-            None | Some("") => Err(Refusal::bad("Missing value for enable")),
+            None | Some("") => Err(ApiError::bad("Missing value for enable")),
             Some(text) => truth(text)
-                .ok_or_else(|| Refusal::bad(format!("Invalid value for enable: {text:?}"))),
+                .ok_or_else(|| ApiError::bad(format!("Invalid value for enable: {text:?}"))),
         }
     }
 
     /// How long a blocking query may wait, with Consul's limits. Up to a sixteenth is added to
     /// spread the waits; `now` determines how much.
-    pub(super) fn wait(&self, now: u64) -> Result<Duration, Refusal> {
+    pub(super) fn wait(&self, now: u64) -> Result<Duration, ApiError> {
         const DEFAULT: Duration = Duration::from_secs(300);
         const LONGEST: Duration = Duration::from_secs(600);
-        let invalid = || Refusal::bad("Invalid wait time");
+        let invalid = || ApiError::bad("Invalid wait time");
         let wait = match self.get("wait") {
             None | Some("") => DEFAULT,
             Some(text) => {
@@ -95,27 +95,27 @@ impl Params {
     }
 
     /// Rejects contradictory or invalid parameters, and datacenters other than ours.
-    pub(super) fn vet_read(&self, datacenter: &str) -> Result<(), Refusal> {
+    pub(super) fn validate_read(&self, datacenter: &str) -> Result<(), ApiError> {
         if self.is_stale() && self.has("consistent") {
-            return Err(Refusal::bad(
+            return Err(ApiError::bad(
                 "Cannot specify ?stale with ?consistent, conflicting semantics.",
             ));
         }
         if self.has("cached") && self.has("consistent") {
-            return Err(Refusal::bad(
+            return Err(ApiError::bad(
                 "Cannot specify ?cached with ?consistent, conflicting semantics.",
             ));
         }
         if let Some(longest) = self.get("max_stale").filter(|text| !text.is_empty())
             && longest.parse::<Period>().is_err()
         {
-            return Err(Refusal::bad(format!("Invalid max_stale value {longest:?}")));
+            return Err(ApiError::bad(format!("Invalid max_stale value {longest:?}")));
         }
         match self.get("dc") {
             None | Some("") => Ok(()),
             Some(dc) if dc == datacenter => Ok(()),
             Some(_) => {
-                Err(Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, "No path to datacenter"))
+                Err(ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, "No path to datacenter"))
             }
         }
     }

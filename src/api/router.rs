@@ -13,10 +13,8 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header};
 use tokio_util::sync::CancellationToken;
 use tracing::error;
 
-use super::{
-    Limits, Readiness, View, consul, exposition, idempotency, middleware, native, offload::Aside,
-};
-use crate::{runtime::build, store::Unwritten};
+use super::{Limits, Readiness, View, consul, exposition, idempotency, middleware, native, offload::Offload};
+use crate::{runtime::build, store::WriteError};
 
 const TEXT: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
 
@@ -26,8 +24,8 @@ pub(super) struct App {
     pub(super) view: View,
     pub(super) rate: middleware::Rate,
     pub(super) waiters: consul::read::Waiters,
-    pub(super) kept: consul::read::Kept,
-    pub(super) aside: Aside,
+    pub(super) kept: consul::read::ResponseCache,
+    pub(super) offload: Offload,
     pub(super) fired: consul::event::Fired,
     pub(super) answers: Arc<idempotency::Answers>,
     pub(super) stop: CancellationToken,
@@ -39,8 +37,8 @@ impl App {
             waiters: consul::read::Waiters::new(limits, &view.metrics),
             view,
             rate: middleware::Rate::new(limits),
-            kept: consul::read::Kept::default(),
-            aside: Aside::default(),
+            kept: consul::read::ResponseCache::default(),
+            offload: Offload::default(),
             fired: consul::event::Fired::default(),
             answers: Arc::default(),
             stop,
@@ -50,13 +48,13 @@ impl App {
 
 /// An error response: a status and a human-readable message.
 #[derive(Debug)]
-pub(super) struct Refusal {
+pub(super) struct ApiError {
     status: StatusCode,
     text: String,
     header: Option<(HeaderName, HeaderValue)>,
 }
 
-impl Refusal {
+impl ApiError {
     pub(super) fn new(status: StatusCode, text: impl Into<String>) -> Self {
         Self { status, text: text.into(), header: None }
     }
@@ -88,15 +86,15 @@ impl Refusal {
     }
 }
 
-impl From<Unwritten> for Refusal {
-    fn from(unwritten: Unwritten) -> Self {
-        let text = format!("{unwritten}: {}", unwritten.cause());
+impl From<WriteError> for ApiError {
+    fn from(write_error: WriteError) -> Self {
+        let text = format!("{write_error}: {}", write_error.cause());
         error!(error = text, "Cannot write change to disk");
         Self::new(StatusCode::INTERNAL_SERVER_ERROR, text)
     }
 }
 
-impl IntoResponse for Refusal {
+impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
         let mut response = (self.status, [(header::CONTENT_TYPE, TEXT)], self.text).into_response();
         response.headers_mut().extend(self.header);
@@ -121,7 +119,7 @@ pub(super) fn monitoring_router(view: View, limits: &Limits, stop: CancellationT
     let app = Arc::new(App::new(view, limits, stop));
     let text = "this port serves only /metrics, /-/healthy and /-/ready\n";
     let routes =
-        monitoring_routes().fallback(async move || Refusal::new(StatusCode::NOT_FOUND, text));
+        monitoring_routes().fallback(async move || ApiError::new(StatusCode::NOT_FOUND, text));
     middleware::around(routes, &app).with_state(app)
 }
 
@@ -159,7 +157,7 @@ pub(super) fn only(allow: &'static str, route: MethodRouter<Arc<App>>) -> Method
             return (allow, ()).into_response();
         }
         let text = format!("method {method} not allowed");
-        (allow, Refusal::new(StatusCode::METHOD_NOT_ALLOWED, text)).into_response()
+        (allow, ApiError::new(StatusCode::METHOD_NOT_ALLOWED, text)).into_response()
     })
 }
 
@@ -172,7 +170,7 @@ async fn unknown(uri: Uri) -> Response {
         return Redirect::temporary(&(clean + &query)).into_response();
     }
     let text = "no such endpoint; GET / lists them\n";
-    Refusal::new(StatusCode::NOT_FOUND, text).into_response()
+    ApiError::new(StatusCode::NOT_FOUND, text).into_response()
 }
 
 fn cleaned(path: &str) -> String {
@@ -235,7 +233,7 @@ async fn index(State(app): State<Arc<App>>) -> String {
 }
 
 async fn ready(State(app): State<Arc<App>>) -> Response {
-    let unready = |text| Refusal::new(StatusCode::SERVICE_UNAVAILABLE, text).into_response();
+    let unready = |text| ApiError::new(StatusCode::SERVICE_UNAVAILABLE, text).into_response();
     let readiness = *app.view.readiness.borrow();
     match readiness {
         Readiness::Ready => "rollcall is ready\n".into_response(),
@@ -247,14 +245,14 @@ async fn ready(State(app): State<Arc<App>>) -> Response {
     }
 }
 
-async fn reload(State(app): State<Arc<App>>) -> Result<String, Refusal> {
+async fn reload(State(app): State<Arc<App>>) -> Result<String, ApiError> {
     let report = app.view.reload.reload().await;
-    report.map_err(|text| Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, text))
+    report.map_err(|text| ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, text))
 }
 
 async fn metrics(State(app): State<Arc<App>>, headers: HeaderMap) -> Response {
     // What it tells of each target is read at once.
     let answer = exposition::answer(&app.view, &headers);
-    app.view.agent.kept().await;
+    app.view.agent.flushed().await;
     answer
 }

@@ -78,7 +78,7 @@ pub(super) struct Peer(pub(super) IpAddr);
 
 /// Serves the HTTP API and `/metrics` until `stop`, and then until the last request is answered.
 pub async fn http(listener: TcpListener, view: View, limits: Limits, stop: CancellationToken) {
-    let room = Room::new(&limits, &view, TOO_MANY);
+    let room = ConnectionLimit::new(&limits, &view, TOO_MANY);
     http1(listener, room, router::router(view, &limits, stop.clone()), stop).await;
 }
 
@@ -89,11 +89,11 @@ pub(crate) async fn metrics(
     limits: Limits,
     stop: CancellationToken,
 ) {
-    let room = Room::new(&limits, &view, TOO_MANY);
+    let room = ConnectionLimit::new(&limits, &view, TOO_MANY);
     http1(listener, room, router::monitoring_router(view, &limits, stop.clone()), stop).await;
 }
 
-async fn http1(listener: TcpListener, room: Room, router: axum::Router, stop: CancellationToken) {
+async fn http1(listener: TcpListener, room: ConnectionLimit, router: axum::Router, stop: CancellationToken) {
     let mut builder = auto::Builder::new(TokioExecutor::new()).http1_only();
     builder
         .http1()
@@ -106,7 +106,7 @@ async fn http1(listener: TcpListener, room: Room, router: axum::Router, stop: Ca
 
 /// Serves the gRPC health service until `stop`, and then until the last call has ended.
 pub async fn grpc(listener: TcpListener, view: View, limits: Limits, stop: CancellationToken) {
-    let room = Room::new(&limits, &view, b"");
+    let room = ConnectionLimit::new(&limits, &view, b"");
     let service = grpc::service(view, &limits, stop.clone());
     let mut builder = auto::Builder::new(TokioExecutor::new()).http2_only();
     builder
@@ -122,7 +122,7 @@ type Builder = Arc<auto::Builder<TokioExecutor>>;
 
 async fn run<S, B>(
     listener: TcpListener,
-    room: Room,
+    room: ConnectionLimit,
     stop: CancellationToken,
     builder: Builder,
     service: S,
@@ -157,23 +157,23 @@ async fn run<S, B>(
 }
 
 /// The places for a listener's connections.
-struct Room {
+struct ConnectionLimit {
     free: Arc<Semaphore>,
     clients: Clients,
     refused: IntCounter,
-    refusal: &'static [u8],
+    api_error: &'static [u8],
 }
 
 /// The place of one connection.
-type Place = (OwnedSemaphorePermit, Held);
+type ConnectionPermit = (OwnedSemaphorePermit, Held);
 
-impl Room {
-    fn new(limits: &Limits, view: &View, refusal: &'static [u8]) -> Self {
+impl ConnectionLimit {
+    fn new(limits: &Limits, view: &View, api_error: &'static [u8]) -> Self {
         Self {
             free: Arc::new(Semaphore::new(limits.connections().min(Semaphore::MAX_PERMITS))),
             clients: Clients::default(),
             refused: view.metrics.connections_refused.clone(),
-            refusal,
+            api_error,
         }
     }
 
@@ -185,14 +185,14 @@ impl Room {
         let held = self.clients.give(client, fits).ok();
         if held.is_none() {
             self.refused.inc();
-            drop(SockRef::from(stream).send(self.refusal));
+            drop(SockRef::from(stream).send(self.api_error));
         }
         held
     }
 }
 
 /// Waits for a free place, then for a connection; `None` if there is none to serve.
-async fn accept(listener: &TcpListener, room: &Room) -> Option<(TcpStream, Peer, Place)> {
+async fn accept(listener: &TcpListener, room: &ConnectionLimit) -> Option<(TcpStream, Peer, ConnectionPermit)> {
     let free = Arc::clone(&room.free).acquire_owned().await.expect("the semaphore is never closed");
     match listener.accept().await {
         Ok((stream, address)) => {

@@ -18,21 +18,7 @@ use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 
 use super::*;
-use crate::{
-    agent::passive::Engine,
-    judge::{Machine, Maintenance, Streak, Thresholds, Verdict, policy},
-    model::{Answer, Observation, Outcome, Pace, Phase, Phases, Reason, Schedule, Serving},
-    monitor::{
-        Monitor,
-        checks::{
-            Assigned, Check, Definition, Instance, Order, Orders, Registration,
-            checkpoint::Snapshot,
-        },
-    },
-    probe::{self, Probe},
-    runtime::{log::Streams, tasks::Tasks},
-    store::{Unwritten, row::Note},
-};
+use crate::{agent::passive::Engine, judge::{Machine, Maintenance, Streak, Thresholds, Verdict, policy}, model::{Answer, Observation, Outcome, Pace, Phase, Phases, Reason, Schedule, Serving}, monitor::{Monitor, checks::{CheckSpec, Check, Definition, Instance, Command, CommandSenders, Registration, checkpoint::Checkpoint}}, probe::{self, Probe}, runtime::{log::Streams, tasks::Tasks}, store::{WriteError, row::Note}};
 
 mod accepted;
 mod agent;
@@ -60,10 +46,10 @@ mod txn;
 struct Rig {
     view: View,
     monitor: Monitor,
-    orders: mpsc::Receiver<Vec<Order>>,
+    orders: mpsc::Receiver<Vec<Command>>,
     readiness: watch::Sender<Readiness>,
     reloads: ReloadRequests,
-    keeper: Option<crate::store::expiry::Keeper>,
+    keeper: Option<crate::store::expiry::Expirer>,
     limits: Limits,
     stop: CancellationToken,
     _tasks: Tasks,
@@ -92,10 +78,10 @@ impl Rig {
         let (pushed, told) = mpsc::channel(1000);
         let (reload, reloads) = reload_channel();
         let registry =
-            Arc::new(Registry::new(Snapshot::default(), Orders { probed: sender, pushed }));
+            Arc::new(CheckTable::new(Checkpoint::default(), CommandSenders { probed: sender, pushed }));
         let (readiness, ready) = watch::channel(Readiness::Ready);
         let store = Arc::new(Store::in_memory());
-        let put = store.write(|tx| Ok::<_, Unwritten>(tx.put(node_id())));
+        let put = store.write(|tx| Ok::<_, WriteError>(tx.put(node_id())));
         put.now_or_never().unwrap().unwrap();
         let metrics = crate::runtime::metrics::Daemon::new();
         let events = crate::monitor::events::Log::new(100);
@@ -108,7 +94,7 @@ impl Rig {
         // What is published is what is observed, and nothing is told beside that.
         let off = policy::guard::Config { enabled: false, ..Default::default() };
         let never = policy::damping::Config { suppress: u32::MAX, ..Default::default() };
-        agent.brake_by(off, never);
+        agent.configure_holds(off, never);
         let agent = Arc::new(agent);
         let (leases, keeper) = crate::store::expiry::leases(Arc::clone(&store), metrics.clone());
         let view = View {
@@ -121,8 +107,8 @@ impl Rig {
             events,
             log: Streams::default(),
             metrics,
-            doubt: Doubt::default(),
-            asking: Asking::new(|_, _| Box::pin(std::future::pending())),
+            doubt: SelfHealth::default(),
+            asking: OnDemand::new(|_, _| Box::pin(std::future::pending())),
             metrics_config: crate::runtime::metrics::Config::default(),
             readiness: ready,
             leave: CancellationToken::new(),
@@ -194,15 +180,15 @@ impl Rig {
     /// Lets a probe of the first check of an instance end like this.
     fn probed(&self, instance: &str, outcome: Outcome, answer: Answer) {
         let check = self.check(instance);
-        let facts = check.slot.read();
-        let mut machine = Machine::restore(facts.verdict, facts.streak, Maintenance::Off);
+        let stats = check.slot.read();
+        let mut machine = Machine::restore(stats.verdict, stats.streak, Maintenance::Off);
         self.monitor.observe(&check, &mut machine, observation(outcome, answer));
     }
 
     fn publish(&self) {
-        let news = self.view.registry.news();
-        self.view.agent.tell(news.take_changed()).now_or_never().unwrap().unwrap();
-        news.done();
+        let dirty = self.view.registry.dirty();
+        self.view.agent.publish_now(dirty.take_changed()).now_or_never().unwrap().unwrap();
+        dirty.done();
     }
 
     fn pass(&self, instance: &str) {
@@ -217,15 +203,15 @@ impl Rig {
     fn obey(&mut self) {
         while let Ok(orders) = self.orders.try_recv() {
             for order in orders {
-                if let Order::Maintain { key, maintenance, reason } = order {
+                if let Command::Maintain { key, maintenance, reason } = order {
                     let check = self.check(key.instance.as_str());
-                    let facts = check.slot.read();
-                    let before = if facts.status == crate::model::Status::Maintenance {
+                    let stats = check.slot.read();
+                    let before = if stats.status == crate::model::Status::Maintenance {
                         Maintenance::On
                     } else {
                         Maintenance::Off
                     };
-                    let mut machine = Machine::restore(facts.verdict, facts.streak, before);
+                    let mut machine = Machine::restore(stats.verdict, stats.streak, before);
                     self.monitor.maintain(&check, &mut machine, maintenance, reason);
                 }
             }
@@ -288,7 +274,7 @@ fn registration(text: &str) -> Registration {
             tags: ["Blue".into()].into(),
             meta: Arc::new([("team".into(), "shop".into())].into()),
         },
-        checks: vec![Assigned { definition: definition.into(), endpoint: None, consul_id: None }],
+        checks: vec![CheckSpec { definition: definition.into(), endpoint: None, consul_id: None }],
     }
 }
 

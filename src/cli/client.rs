@@ -327,8 +327,8 @@ mod tests {
         let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
         let client = Client { address: free.to_string().parse().unwrap() };
         let error = client.json::<()>("/").await.unwrap_err().to_string();
-        let said =
+        let text =
             format!("cannot reach rollcall at {free}: connection refused; is the daemon running?");
-        assert_eq!(error, said);
+        assert_eq!(error, text);
     }
 }

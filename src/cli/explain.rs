@@ -70,7 +70,7 @@ pub(super) async fn ask(client: &Client, id: &str) -> anyhow::Result<Vec<Explana
 
 fn show(explained: &Explanation, now: Timestamp, colour: bool) -> String {
     let mut text = format!("{}\n\n", verdict(explained, now, colour));
-    let facts = [
+    let stats = [
         ("probe", vec![asked(explained)]),
         ("published", vec![published(explained, now)]),
         (
@@ -81,7 +81,7 @@ fn show(explained: &Explanation, now: Timestamp, colour: bool) -> String {
         ("certificate", certificate(explained, now)),
         ("totals", vec![counted(explained)]),
     ];
-    for (name, lines) in facts {
+    for (name, lines) in stats {
         for (at, line) in lines.iter().filter(|line| !line.is_empty()).enumerate() {
             let name = if at == 0 { name } else { "" };
             text.extend([format!("  {name:<12} {line}\n")]);

@@ -366,7 +366,7 @@ mod tests {
 
     #[test]
     fn an_option_that_does_not_fit_the_url_is_refused() {
-        for (words, said) in [
+        for (words, text) in [
             (&["tcp://h:1", "--expect", "200"][..], "--expect is for http:// and https:// only"),
             (
                 &["http://h/", "-k"],
@@ -375,7 +375,7 @@ mod tests {
             (&["http://h/", "-H", "x"], "--header \"x\" is not of the form 'Name: value'"),
         ] {
             let (spec, _) = probe::parse_url(words[0]).unwrap();
-            assert_eq!(args(words).refine(spec).unwrap_err().to_string(), said);
+            assert_eq!(args(words).refine(spec).unwrap_err().to_string(), text);
         }
     }
 

@@ -7,16 +7,7 @@ use comfy_table::{CellAlignment, Table, presets};
 use serde::Serialize;
 
 use super::{Exit, many, show};
-use crate::{
-    daemon::config::{
-        self, Config, Loaded, Overrides,
-        budget::{Budget, Busiest, Means},
-        detection_time::{self, Manner},
-        diagnostic::{Place, Problem, Report, Severity},
-    },
-    model::duration::Period,
-    monitor::checks::Definition,
-};
+use crate::{daemon::config::{self, Config, Loaded, Overrides, budget::{Budget, Busiest, Means}, detection_time::{self, Manner}, diagnostic::{Location, Problem, Report, Severity}}, model::duration::Period, monitor::checks::Definition};
 
 /// Maximum number of rows in the table; the totals below it count all checks.
 const MAX_ROWS: usize = 50;
@@ -300,7 +291,7 @@ impl<'a> Answer<'a> {
 
 impl<'a> Found<'a> {
     fn new(problem: &'a Problem) -> Self {
-        let position = problem.place.as_ref().map(Place::position);
+        let position = problem.place.as_ref().map(Location::position);
         Self {
             severity: match problem.severity {
                 Severity::Error => "error",

@@ -41,13 +41,7 @@ use serde::Deserialize;
 
 #[doc(hidden)]
 pub use self::detection_time as noticed;
-use self::{
-    check::{Check, CheckDefaults, Common},
-    diagnostic::{Place, Problem, Report, Severity, Source},
-    read::{Dialect, May, Reader},
-    service::{Roll, Service},
-    tree::{Node, Value},
-};
+use self::{check::{Check, CheckDefaults, Common}, diagnostic::{Location, Problem, Report, Severity, Source}, read::{Dialect, May, Reader}, service::{Roll, Service}, tree::{Node, Value}};
 use crate::{
     api::{self, dns},
     judge::policy,
@@ -313,10 +307,10 @@ fn open(path: &Path, problems: &mut Vec<Problem>) -> Option<Arc<Source>> {
         Err(error) => {
             let valid = error.utf8_error().valid_up_to();
             let text = String::from_utf8_lossy(&error.as_bytes()[..valid]).into_owned();
-            let place = Place::new(&Source::new(name, text), valid..valid);
+            let location = Location::new(&Source::new(name, text), valid..valid);
             problems.push(
                 Problem::error("the file is not valid UTF-8")
-                    .at(place, "first invalid byte")
+                    .at(location, "first invalid byte")
                     .help("save the file as UTF-8"),
             );
             None

@@ -5,41 +5,16 @@ use std::{path::Path, sync::Arc};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
-use super::{Fault, ORDER_DEPTH, state, stops::Stops};
-use crate::{
-    agent::{
-        Agent,
-        passive::{Engine, Heard},
-    },
-    api::{Asking, Readiness, ReloadHandle, View},
-    daemon::config::Config,
-    judge::self_health::Doubt,
-    model::clock,
-    monitor::{
-        Monitor,
-        checks::{Order, Orders, Registry},
-        events,
-    },
-    probe::{Network, Prober as _, egress::Policy},
-    runtime::{
-        log::Streams,
-        metrics,
-        tasks::{Tasks, step_ahead},
-    },
-    scheduler::{Pulse, Scheduler, canary::Vantage},
-    store::{
-        Keeper, Store,
-        expiry::{self, Renewer},
-    },
-};
+use super::{Fault, COMMAND_DEPTH, state, stops::Stops};
+use crate::{agent::{Agent, passive::{Engine, Heartbeat}}, api::{OnDemand, Readiness, ReloadHandle, View}, daemon::config::Config, judge::self_health::SelfHealth, model::clock, monitor::{Monitor, checks::{Command, CommandSenders, CheckTable}, events}, probe::{Network, Prober as _, egress::Policy}, runtime::{log::Streams, metrics, tasks::{Tasks, step_ahead}}, scheduler::{Pulse, Scheduler, canary::Canary}, store::{Writer, Store, expiry::{self, Renewer}}};
 
-/// The receiving ends of the registry's channels.
+/// The receiving ends of the check table's channels.
 #[derive(Debug)]
-pub(super) struct Ordered {
-    pub(super) probed: mpsc::Receiver<Vec<Order>>,
-    pub(super) pushed: mpsc::Receiver<Vec<Order>>,
-    pub(super) heard: mpsc::Receiver<Heard>,
-    pub(super) sessions: expiry::Keeper,
+pub(super) struct Receivers {
+    pub(super) probed: mpsc::Receiver<Vec<Command>>,
+    pub(super) pushed: mpsc::Receiver<Vec<Command>>,
+    pub(super) heard: mpsc::Receiver<Heartbeat>,
+    pub(super) sessions: expiry::Expirer,
 }
 
 /// The shared state.
@@ -48,10 +23,10 @@ pub(super) struct Core {
     pub(super) store: Arc<Store>,
     pub(super) agent: Arc<Agent>,
     pub(super) leases: Renewer,
-    pub(super) registry: Arc<Registry>,
+    pub(super) check_table: Arc<CheckTable>,
     pub(super) events: events::Log,
     pub(super) metrics: metrics::Daemon,
-    pub(super) doubt: Doubt,
+    pub(super) doubt: SelfHealth,
     pub(super) readiness: watch::Sender<Readiness>,
     /// Cancelled by the API to stop the daemon.
     pub(super) leave: CancellationToken,
@@ -60,24 +35,24 @@ pub(super) struct Core {
 }
 
 impl Core {
-    pub(super) async fn new(config: &Config, store: Arc<Store>) -> Result<(Self, Ordered), Fault> {
+    pub(super) async fn new(config: &Config, store: Arc<Store>) -> Result<(Self, Receivers), Fault> {
         let remembered = state::needed_at_once(&store, &config.data_dir).await?;
-        let (probed, orders) = mpsc::channel(ORDER_DEPTH);
-        let (pushed, told) = mpsc::channel(ORDER_DEPTH);
-        let registry = Arc::new(Registry::new(remembered, Orders { probed, pushed }));
+        let (probed, commands) = mpsc::channel(COMMAND_DEPTH);
+        let (pushed, told) = mpsc::channel(COMMAND_DEPTH);
+        let check_table = Arc::new(CheckTable::new(remembered, CommandSenders { probed, pushed }));
         let node = config.node_name.as_str().into();
         let metrics = metrics::Daemon::new();
         let events = events::Log::new(config.event_history);
-        let doubt = Doubt::new(config.self_health.abstain_at);
+        let doubt = SelfHealth::new(config.self_health.abstain_at);
         let (agent, heard) = Agent::new(
             node,
             Arc::clone(&store),
-            Arc::clone(&registry),
+            Arc::clone(&check_table),
             (metrics.clone(), events.clone()),
         );
         let agent = agent.trusting(doubt.clone());
-        agent.brake_by(config.guard.clone(), config.damping.clone());
-        agent.hears_locally(config.listen.http.ip().is_loopback());
+        agent.configure_holds(config.guard.clone(), config.damping.clone());
+        agent.set_local_clients(config.listen.http.ip().is_loopback());
         let (leases, sessions) = expiry::leases(Arc::clone(&store), metrics.clone());
         let network = Network::new(Policy::new(&config.egress))
             .with_api_egress(config.api_egress())
@@ -87,7 +62,7 @@ impl Core {
             agent: Arc::new(agent),
             store,
             leases,
-            registry,
+            check_table,
             events,
             metrics,
             doubt,
@@ -96,56 +71,56 @@ impl Core {
             attempts: config.explain_attempts,
             network,
         };
-        Ok((core, Ordered { probed: orders, pushed: told, heard, sessions }))
+        Ok((core, Receivers { probed: commands, pushed: told, heard, sessions }))
     }
 
     pub(super) fn monitor(&self) -> Monitor {
-        Monitor::new(Arc::clone(&self.registry), self.events.clone(), self.metrics.clone())
+        Monitor::new(Arc::clone(&self.check_table), self.events.clone(), self.metrics.clone())
             .keeping(self.attempts)
     }
 
     pub(super) fn start_scheduler(
         &self,
         config: &Config,
-        orders: mpsc::Receiver<Vec<Order>>,
+        commands: mpsc::Receiver<Vec<Command>>,
         stops: &Stops,
         tasks: &mut Tasks,
     ) -> Result<Pulse, Fault> {
         let (monitor, metrics) = (self.monitor(), self.metrics.clone());
         let doubt = self.doubt.clone();
         Scheduler { prober: self.network.clone(), monitor, metrics, doubt }
-            .start(&config.scheduler, orders, (stops.probing.clone(), &stops.cut), tasks)
+            .start(&config.scheduler, commands, (stops.probing.clone(), &stops.cut), tasks)
             .map_err(Fault::Thread)
     }
 
     /// Starts the daemon's self-monitoring on its own thread.
-    pub(super) fn start_vantage(
+    pub(super) fn start_canary(
         &self,
         config: &Config,
         stop: CancellationToken,
         tasks: &mut Tasks,
     ) -> Result<(), Fault> {
-        let vantage = Vantage {
+        let canary = Canary {
             own: Network::new(Policy::unrestricted()),
             prober: Network::new(Policy::new(&config.egress)),
             doubt: self.doubt.clone(),
             metrics: self.metrics.clone(),
         };
         let config = config.self_health.clone();
-        tasks.spawn_thread("vantage", move || vantage.run(config, stop)).map_err(Fault::Thread)
+        tasks.spawn_thread("vantage", move || canary.run(config, stop)).map_err(Fault::Thread)
     }
 
     /// Starts the agent: the registry can be read.
     pub(super) async fn start_agent(
         &self,
         config: &Config,
-        (pushed, heard): (mpsc::Receiver<Vec<Order>>, mpsc::Receiver<Heard>),
-        keeper: &mut Keeper,
+        (pushed, heard): (mpsc::Receiver<Vec<Command>>, mpsc::Receiver<Heartbeat>),
+        store_writer: &mut Writer,
         (stops, tasks): (&Stops, &mut Tasks),
     ) -> Result<(), Fault> {
         let end = || stops.listening.clone();
         let agent = || Arc::clone(&self.agent);
-        let (ended, stop) = (keeper.ended(), end());
+        let (ended, stop) = (store_writer.ended(), end());
         tasks.spawn("store", async move {
             tokio::select! {
                 () = ended => {}
@@ -177,7 +152,7 @@ impl Core {
         (stops, tasks): (&Stops, &mut Tasks),
     ) -> Result<(), Fault> {
         let (agent, end) = (|| Arc::clone(&self.agent), || stops.listening.clone());
-        self.registry.continue_from(state::load(data_dir).await?);
+        self.check_table.continue_from(state::load(data_dir).await?);
         self.readiness.send_replace(Readiness::Resuming);
         self.agent.resume().await;
         tasks.spawn("uptime", agent().keep_uptime(end()));
@@ -189,9 +164,9 @@ impl Core {
     }
 
     /// Lets the API probe a target, with the same egress policy and limits as regular probes.
-    fn asking(&self) -> Asking {
+    fn asking(&self) -> OnDemand {
         let network = self.network.clone();
-        Asking::new(move |target, timeout| {
+        OnDemand::new(move |target, timeout| {
             let network = network.clone();
             Box::pin(async move { network.probe(&target, timeout).await })
         })
@@ -204,7 +179,7 @@ impl Core {
             agent: Arc::clone(&self.agent),
             store: Arc::clone(&self.store),
             leases: self.leases.clone(),
-            registry: Arc::clone(&self.registry),
+            registry: Arc::clone(&self.check_table),
             events: self.events.clone(),
             log,
             metrics: self.metrics.clone(),

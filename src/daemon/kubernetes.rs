@@ -36,7 +36,7 @@ pub(super) async fn start(
             pods: client.clone(),
             node: node.clone(),
             store: Arc::clone(&core.store),
-            registry: Arc::clone(&core.registry),
+            check_table: Arc::clone(&core.check_table),
             metrics: metrics.clone(),
         };
         let gate = stop.clone().run_until_cancelled_owned(gate.run(gated_pods));

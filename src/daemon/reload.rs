@@ -18,15 +18,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 
-use crate::{
-    agent::Agent,
-    api::ReloadRequests,
-    daemon::config::{self, Config, Loaded, Overrides, Rejected, files::Files},
-    model::clock,
-    monitor::checks::{Difference, Registration, Registry},
-    runtime::{log, metrics},
-    source::sharding::{self, Sharding},
-};
+use crate::{agent::Agent, api::ReloadRequests, daemon::config::{self, Config, Loaded, Overrides, Rejected, files::Files}, model::clock, monitor::checks::{Difference, Registration, CheckTable}, runtime::{log, metrics}, source::sharding::{self, Sharding}};
 
 /// Identifies the configuration as a source of instances.
 const SOURCE: &str = "config";
@@ -123,7 +115,7 @@ impl Reloader {
     /// Applies the configuration that the daemon was started with.
     pub(super) async fn begin(
         &mut self,
-        (agent, registry): (&Agent, &Registry),
+        (agent, check_table): (&Agent, &CheckTable),
         metrics: &metrics::Daemon,
         mut config: Config,
     ) {
@@ -133,15 +125,15 @@ impl Reloader {
         let registrations = self.own(&mut config);
         let configured = registrations.len();
         let difference = agent.configure(registrations).await;
-        if registry.services().is_empty() && !config.kubernetes.enabled {
+        if check_table.services().is_empty() && !config.kubernetes.enabled {
             info!(
                 "Started with an empty registry; to fill it, define services in a file, check it \
                  with `rollcall validate FILE` and start with `--config FILE`"
             );
         } else {
             let mut checks = 0;
-            registry.each_check(|_| checks += 1);
-            info!(services = registry.services().len(), configured, checks, "Started");
+            check_table.each_check(|_| checks += 1);
+            info!(services = check_table.services().len(), configured, checks, "Started");
         }
         self.current = Some(config);
         succeeded(metrics, difference);
@@ -213,7 +205,7 @@ impl Reloader {
         warnings.log();
         let registrations = self.own(&mut config);
         agent.allow_programs(config.checks.exec.allows_api());
-        agent.brake_by(config.guard.clone(), config.damping.clone());
+        agent.configure_holds(config.guard.clone(), config.damping.clone());
         let difference = agent.configure(registrations).await;
         if let Some(log) = &self.log
             && let Err(error) = log.set_filter(&config.log.filter)

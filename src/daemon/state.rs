@@ -16,14 +16,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{error, warn};
 
 use super::Fault;
-use crate::{
-    monitor::checks::{
-        Registry,
-        checkpoint::{self, Snapshot, log::Log},
-    },
-    runtime::metrics,
-    store::Store,
-};
+use crate::{monitor::checks::{CheckTable, checkpoint::{self, Checkpoint, log::Log}}, runtime::metrics, store::Store};
 
 /// How soon a status change is saved.
 const CHANGED: Duration = Duration::from_secs(5);
@@ -47,12 +40,12 @@ fn pause_after(results: usize, last: Duration) -> Duration {
 
 /// The saved state, if the registry is empty: then nothing else tells what is in maintenance.
 /// Otherwise it is needed only when checks are scheduled, and would delay the start.
-pub(super) async fn needed_at_once(store: &Store, directory: &Path) -> Result<Snapshot, Fault> {
+pub(super) async fn needed_at_once(store: &Store, directory: &Path) -> Result<Checkpoint, Fault> {
     let is_empty = store.read().nodes().next().is_none();
     if !is_empty {
-        return Ok(Snapshot::default());
+        return Ok(Checkpoint::default());
     }
-    if Snapshot::exists(directory) {
+    if Checkpoint::exists(directory) {
         warn!(
             data_dir = %directory.display(),
             "The registry is empty, although this data directory has been used before: \
@@ -65,13 +58,13 @@ pub(super) async fn needed_at_once(store: &Store, directory: &Path) -> Result<Sn
 
 /// Loads the saved state from a data directory. Damaged state must not keep the daemon from
 /// starting: it is set aside, reported, and ignored.
-pub(super) async fn load(directory: &Path) -> Result<Snapshot, Fault> {
+pub(super) async fn load(directory: &Path) -> Result<Checkpoint, Fault> {
     let directory = directory.to_owned();
-    let loading = tokio::task::spawn_blocking(move || Snapshot::load(&directory));
+    let loading = tokio::task::spawn_blocking(move || Checkpoint::load(&directory));
     match loading.await.unwrap_or_else(|panicked| resume_unwind(panicked.into_panic())) {
         Err(damaged @ checkpoint::Error::Damaged { .. }) => {
             error!(error = &damaged as &dyn Error, "Starting without the saved state");
-            Ok(Snapshot::default())
+            Ok(Checkpoint::default())
         }
         loaded => loaded.map_err(Fault::Saved),
     }
@@ -81,7 +74,7 @@ pub(super) async fn load(directory: &Path) -> Result<Snapshot, Fault> {
 #[derive(Debug, Clone)]
 pub(super) struct Saver {
     directory: PathBuf,
-    registry: Arc<Registry>,
+    check_table: Arc<CheckTable>,
     metrics: metrics::Daemon,
     /// Locked while saving, since there is only one file to write.
     saving: Arc<Mutex<()>>,
@@ -93,13 +86,13 @@ pub(super) struct Saver {
 impl Saver {
     pub(super) fn new(
         directory: &Path,
-        registry: &Arc<Registry>,
+        check_table: &Arc<CheckTable>,
         metrics: &metrics::Daemon,
     ) -> Result<Self, checkpoint::Error> {
         Ok(Self {
             log: Arc::new(std::sync::Mutex::new(Log::open(directory)?)),
             directory: directory.to_owned(),
-            registry: Arc::clone(registry),
+            check_table: Arc::clone(check_table),
             metrics: metrics.clone(),
             saving: Arc::default(),
             last: CancellationToken::new(),
@@ -115,12 +108,12 @@ impl Saver {
 
     async fn save(&self) -> Result<(), checkpoint::Error> {
         let _saving = self.saving.lock().await;
-        let (registry, directory) = (Arc::clone(&self.registry), self.directory.clone());
+        let (check_table, directory) = (Arc::clone(&self.check_table), self.directory.clone());
         let (last, log) = (self.last.clone(), Arc::clone(&self.log));
         let saving = tokio::task::spawn_blocking(move || {
             let old = lock(&log).end();
             let mut since = Instant::now();
-            registry.save(&directory, || {
+            check_table.save(&directory, || {
                 if !last.is_cancelled() {
                     std::thread::sleep(since.elapsed() * SHARE);
                 }
@@ -140,7 +133,7 @@ impl Saver {
     /// Saves soon after each change, and occasionally without one, until [`Saver::finish`]. Failures
     /// are logged and retried.
     pub(super) async fn run(self) {
-        let mut changes = self.registry.changes();
+        let mut changes = self.check_table.changes();
         let mut ticks = interval(CHANGED);
         let mut saved = Instant::now();
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -163,7 +156,7 @@ impl Saver {
 
     /// Writes results to their logs soon after each, until [`Saver::finish`].
     pub(super) async fn log_results(self) {
-        let recent = self.registry.recent();
+        let recent = self.check_table.recent();
         recent.done();
         let (mut is_working, mut pause) = (true, PAUSE);
         loop {
@@ -174,8 +167,8 @@ impl Saver {
             };
             let batch = recent.take();
             pause = pause_after(batch.results(), pause);
-            let (log, registry) = (Arc::clone(&self.log), Arc::clone(&self.registry));
-            let writing = tokio::task::spawn_blocking(move || lock(&log).append(&batch, &registry));
+            let (log, check_table) = (Arc::clone(&self.log), Arc::clone(&self.check_table));
+            let writing = tokio::task::spawn_blocking(move || lock(&log).append(&batch, &check_table));
             let written =
                 writing.await.unwrap_or_else(|panicked| resume_unwind(panicked.into_panic()));
             recent.done();
@@ -204,11 +197,7 @@ mod tests {
     use tokio::sync::mpsc;
 
     use super::*;
-    use crate::{
-        monitor::checks::Orders,
-        runtime::tasks::Tasks,
-        store::{Unwritten, row::Node},
-    };
+    use crate::{monitor::checks::CommandSenders, runtime::tasks::Tasks, store::{WriteError, row::Node}};
 
     #[test]
     fn the_pause_depends_on_the_rate_of_results_whatever_it_was_before() {
@@ -223,7 +212,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let text = r#"{"version":1,"node_maintenance":"disk","maintenance":{},"checks":[]}"#;
         std::fs::write(folder.path().join("state.json"), text).unwrap();
-        let (store, _keeper) = Store::open(&folder.path().join("registry")).unwrap();
+        let (store, _store_writer) = Store::open(&folder.path().join("registry")).unwrap();
         let known = async || {
             let saved = needed_at_once(&store, folder.path()).await.unwrap();
             saved.maintenance().node.clone()
@@ -231,7 +220,7 @@ mod tests {
         assert_eq!(known().await.as_deref(), Some("disk"));
         let written = store.write(|tx| {
             tx.put(Node { name: "node-1".into(), ..Node::default() });
-            Ok::<_, Unwritten>(())
+            Ok::<_, WriteError>(())
         });
         written.await.unwrap();
         assert_eq!(known().await, None, "the registry knows better");
@@ -240,9 +229,9 @@ mod tests {
     #[tokio::test]
     async fn the_last_save_ends_the_regular_ones() {
         let folder = tempfile::tempdir().unwrap();
-        let orders = Orders { probed: mpsc::channel(1).0, pushed: mpsc::channel(1).0 };
-        let registry = Arc::new(Registry::new(Snapshot::default(), orders));
-        let saver = Saver::new(folder.path(), &registry, &metrics::Daemon::new()).unwrap();
+        let commands = CommandSenders { probed: mpsc::channel(1).0, pushed: mpsc::channel(1).0 };
+        let check_table = Arc::new(CheckTable::new(Checkpoint::default(), commands));
+        let saver = Saver::new(folder.path(), &check_table, &metrics::Daemon::new()).unwrap();
         let mut tasks = Tasks::default();
         tasks.spawn("saver", saver.clone().run());
         saver.finish().await.unwrap();

@@ -38,7 +38,7 @@ use survey::{Context, Path, Survey};
 
 /// The groups that an instance belongs to.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct Place {
+pub struct Groups {
     /// The service; `None` for the node itself, which hosts all instances.
     pub service: Option<ServiceName>,
     /// The zone, if known.
@@ -106,11 +106,11 @@ impl Evidence {
 
 /// A check whose status is to be published.
 #[derive(Debug)]
-pub struct Sight<'a> {
+pub struct Input<'a> {
     /// The check.
     pub key: &'a CheckKey,
     /// The groups that its instance belongs to.
-    pub place: &'a Place,
+    pub place: &'a Groups,
     /// The observed verdict; never unknown.
     pub observed: Verdict,
     /// The currently published verdict.
@@ -125,7 +125,7 @@ pub struct Sight<'a> {
 
 closed_set! {
     /// What holds back a status.
-    Brake {
+    HeldBy {
         /// The guard: the check is critical, but its previous status stays published.
         Guard = "guard",
         /// Damping: the check has recovered, but stays published as critical.
@@ -139,7 +139,7 @@ pub struct Decision {
     /// The status to publish.
     pub status: Verdict,
     /// What holds back the observed status, if it differs.
-    pub held: Option<Brake>,
+    pub held: Option<HeldBy>,
     /// Events to report, with human-readable descriptions.
     pub told: Vec<(Publication, String)>,
 }
@@ -148,7 +148,7 @@ pub struct Decision {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Held {
     /// What holds it back.
-    pub by: Brake,
+    pub by: HeldBy,
     /// The start of the hold.
     pub since: Duration,
     /// The latest end of the hold, if the check's status stays the same.
@@ -181,13 +181,13 @@ pub struct Counts {
 
 /// Decides what to publish for all checks of a daemon.
 #[derive(Debug)]
-pub struct Board {
+pub struct Policy {
     guard: Guard,
     damper: Damper,
 }
 
-impl Board {
-    /// Creates a board without any history.
+impl Policy {
+    /// Creates a policy without any history.
     pub fn new(guard: guard::Config, damping: damping::Config) -> Self {
         Self { guard: Guard::new(guard), damper: Damper::new(damping) }
     }
@@ -202,7 +202,7 @@ impl Board {
     pub fn recall(
         &mut self,
         now: Duration,
-        outs: impl IntoIterator<Item = (InstanceId, Place)>,
+        outs: impl IntoIterator<Item = (InstanceId, Groups)>,
         is_holding: bool,
     ) {
         self.guard.recall(now, outs, is_holding);
@@ -232,55 +232,55 @@ impl Board {
     pub fn decide(
         &mut self,
         now: Duration,
-        sight: &Sight<'_>,
+        input: &Input<'_>,
         crowd: impl FnOnce() -> Crowd,
     ) -> Decision {
-        let failed_at = (sight.evidence != Evidence::Nothing).then_some(now);
+        let failed_at = (input.evidence != Evidence::Nothing).then_some(now);
         let context = Context { path: Path::Network, failed_at, survey: &Survey::default };
-        self.decide_in(now, (sight, context), crowd)
+        self.decide_in(now, (input, context), crowd)
     }
 
-    /// Like [`Board::decide`], with what is known about the results of other checks.
+    /// Like [`Policy::decide`], with what is known about the results of other checks.
     pub(crate) fn decide_in(
         &mut self,
         now: Duration,
-        (sight, context): (&Sight<'_>, Context<'_>),
+        (input, context): (&Input<'_>, Context<'_>),
         crowd: impl FnOnce() -> Crowd,
     ) -> Decision {
         let mut told = Vec::new();
-        let is_critical = sight.observed == Verdict::Critical;
-        match self.damper.observe(now, sight.key, (sight.flips, is_critical)) {
+        let is_critical = input.observed == Verdict::Critical;
+        match self.damper.observe(now, input.key, (input.flips, is_critical)) {
             Some(Mark::Flapping) => {
-                let points = self.damper.penalty(sight.key, now);
+                let points = self.damper.penalty(input.key, now);
                 told.push((Publication::Flapping, format!("flapping: {points:.0} points")));
             }
             Some(Mark::Steady) => told.push((Publication::Steady, "stable again".to_owned())),
             None => {}
         }
         let held = if is_critical {
-            self.fail(now, (sight, context), crowd, &mut told)
+            self.fail(now, (input, context), crowd, &mut told)
         } else {
-            self.recover(now, sight, crowd, &mut told)
+            self.recover(now, input, crowd, &mut told)
         };
-        let status = if held.is_some() { sight.published } else { sight.observed };
+        let status = if held.is_some() { input.published } else { input.observed };
         Decision { status, held, told }
     }
 
     fn fail(
         &mut self,
         now: Duration,
-        (sight, context): (&Sight<'_>, Context<'_>),
+        (input, context): (&Input<'_>, Context<'_>),
         crowd: impl FnOnce() -> Crowd,
         told: &mut Vec<(Publication, String)>,
-    ) -> Option<Brake> {
-        if self.damper.release(sight.key) {
-            self.guard.undamped(now, &sight.key.instance);
+    ) -> Option<HeldBy> {
+        if self.damper.release(input.key) {
+            self.guard.undamped(now, &input.key.instance);
         }
-        if sight.published == Verdict::Critical {
-            self.guard.forget(sight.key);
+        if input.published == Verdict::Critical {
+            self.guard.forget(input.key);
             return None;
         }
-        match self.guard.rule(now, (sight, context), crowd) {
+        match self.guard.rule(now, (input, context), crowd) {
             Ruling::Pass(release) => {
                 let release = release.map(|release| (Publication::Released, release_text(release)));
                 told.extend(release);
@@ -290,7 +290,7 @@ impl Board {
                 if is_new {
                     told.push((Publication::Held, self.hold_text(limit)));
                 }
-                Some(Brake::Guard)
+                Some(HeldBy::Guard)
             }
         }
     }
@@ -298,29 +298,29 @@ impl Board {
     fn recover(
         &mut self,
         now: Duration,
-        sight: &Sight<'_>,
+        input: &Input<'_>,
         crowd: impl FnOnce() -> Crowd,
         told: &mut Vec<(Publication, String)>,
-    ) -> Option<Brake> {
+    ) -> Option<HeldBy> {
         let may_damp = self.damper.config.enabled
-            && sight.published == Verdict::Critical
-            && sight.evidence != Evidence::Word
-            && self.damper.is_flapping(sight.key);
+            && input.published == Verdict::Critical
+            && input.evidence != Evidence::Word
+            && self.damper.is_flapping(input.key);
         if may_damp {
             let crowd = crowd();
-            if self.guard.lets_damp(sight, &crowd) {
-                if self.damper.hold(now, sight.key) {
-                    self.guard.damped(now, sight, &crowd);
+            if self.guard.lets_damp(input, &crowd) {
+                if self.damper.hold(now, input.key) {
+                    self.guard.damped(now, input, &crowd);
                     told.push((Publication::Damped, self.damp_text()));
                 }
-                return Some(Brake::Damping);
+                return Some(HeldBy::Damping);
             }
         }
-        if self.damper.release(sight.key) {
-            self.guard.undamped(now, &sight.key.instance);
+        if self.damper.release(input.key) {
+            self.guard.undamped(now, &input.key.instance);
             told.push((Publication::Released, "the observed status is published again".to_owned()));
         }
-        self.guard.recovered(sight);
+        self.guard.recovered(input);
         None
     }
 
@@ -388,13 +388,13 @@ impl Board {
     /// The current state of a check.
     pub fn standing(&self, now: Duration, key: &CheckKey) -> Standing {
         let guarded = self.guard.holds().get(key).map(|hold| Held {
-            by: Brake::Guard,
+            by: HeldBy::Guard,
             since: hold.since,
             until: self.guard.until(now, hold),
             limit: Some(hold.limit),
         });
         let damped = self.damper.held(key).map(|(since, until)| Held {
-            by: Brake::Damping,
+            by: HeldBy::Damping,
             since,
             until,
             limit: None,

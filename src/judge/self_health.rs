@@ -8,7 +8,7 @@
 //! failure, never create one.
 //!
 //! ```text
-//!  prober threads ──evidence──▶ Doubt ◀──review, every second── vantage (canary, anchors)
+//!  prober threads ──evidence──▶ SelfHealth ◀──review, every second── scheduler::canary
 //!                                 │
 //!             confidence, abstains, stretch, report ──▶ prober threads · whoever judges · api
 //! ```
@@ -33,7 +33,7 @@ use tokio::time::Instant;
 
 use crate::model::{Outcome, closed_set};
 use evidence::Evidence;
-pub use headroom::{Room, Taken};
+pub use headroom::{Headroom, Taken};
 pub use score::{DEFAULT_ABSTAIN_AT, MAX_SCORE, Symptoms};
 use score::{Score, Sights};
 
@@ -117,7 +117,7 @@ pub struct Report {
     /// The current symptoms.
     pub symptoms: Symptoms,
     /// The remaining resources that every probe needs.
-    pub room: Room,
+    pub room: Headroom,
     /// The daemon's connection to itself.
     pub canary: Seen,
     /// The targets that should be reachable whenever the network is.
@@ -135,7 +135,7 @@ pub enum Change {
 
 /// A handle to the daemon's trust in itself; clones share the same state.
 #[derive(Debug, Clone, Default)]
-pub struct Doubt {
+pub struct SelfHealth {
     shared: Arc<Shared>,
 }
 
@@ -155,7 +155,7 @@ struct Shared {
 struct State {
     score: Score,
     since: Option<Instant>,
-    room: Room,
+    room: Headroom,
     canary: Seen,
     anchors: Vec<Seen>,
     /// Since when most anchors, but not all, have been failing.
@@ -172,7 +172,7 @@ impl Default for Shared {
             state: Mutex::new(State {
                 score: Score::new(DEFAULT_ABSTAIN_AT),
                 since: None,
-                room: Room::default(),
+                room: Headroom::default(),
                 canary: Seen::default(),
                 anchors: Vec::new(),
                 partly_cut_off: None,
@@ -181,7 +181,7 @@ impl Default for Shared {
     }
 }
 
-impl Doubt {
+impl SelfHealth {
     /// Creates a handle that abstains at this score, 1 to [`MAX_SCORE`].
     pub fn new(abstain_at: u8) -> Self {
         let doubt = Self::default();
@@ -230,7 +230,7 @@ impl Doubt {
     }
 
     /// Records the remaining resources for the next review.
-    pub fn has(&self, room: Room) {
+    pub fn has(&self, room: Headroom) {
         self.state().room = room;
     }
 

@@ -182,7 +182,7 @@ fn the_worst_of_none_is_passing_and_maintenance_is_worse_than_critical() {
 /// thresholds of two successes, two failures to warning, three to critical.
 #[test]
 fn the_transition_table() {
-    use Verdict::{Critical, Passing, Unknown, Warning};
+    use crate::judge::Verdict::{Critical, Passing, Unknown, Warning};
     let levels = thresholds(2, 2, 3);
     #[rustfmt::skip]
     let table = [

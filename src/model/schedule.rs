@@ -131,7 +131,7 @@ impl Schedule {
     }
 
     /// Rejects durations that are invalid for intervals and timeouts.
-    pub fn vet(time: Duration) -> Result<(), TimeError> {
+    pub fn validate(time: Duration) -> Result<(), TimeError> {
         if time < Self::SHORTEST {
             return Err(TimeError::Short);
         }

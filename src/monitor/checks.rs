@@ -1,9 +1,9 @@
-//! The registry of what is probed: services, their instances, and their checks.
+//! The check table of what is probed: services, their instances, and their checks.
 //!
-//! The set of checks changes only here. [`Registry::replace`] takes the complete list of configured
-//! instances; the differences go to the scheduler as [`Order`]s, and unchanged checks are left
+//! The set of checks changes only here. [`CheckTable::replace`] takes the complete list of configured
+//! instances; the differences go to the scheduler as [`Command`]s, and unchanged checks are left
 //! alone. Readers (the API, metrics) share the same [`Check`]s that the prober threads write into,
-//! and wait for each other only while one slot is copied.
+//! and wait for each other only while one state is copied.
 
 use std::{
     path::Path,
@@ -24,20 +24,15 @@ mod output;
 mod tests;
 mod walk;
 
-use crate::{
-    judge::{self, Thresholds, Verdict},
-    model::{CheckId, CheckKey, InstanceId, Schedule, ServiceName, Status, compact::Pairs},
-    monitor::{checks::checkpoint::log::Recent, state::ClassSlot},
-    probe::{Endpoint, Probe},
-};
+use crate::{judge::{self, Thresholds, Verdict}, model::{CheckId, CheckKey, InstanceId, Schedule, ServiceName, Status, compact::Pairs}, monitor::{checks::checkpoint::log::Recent, state::ClassState}, probe::{Endpoint, Probe}};
 use arcstr::ArcStr;
 use changes::Bell;
 pub use changes::Changes;
 pub use check::{Check, Shape};
-use checkpoint::{Known, Maintained, Snapshot};
+use checkpoint::{Known, Maintained, Checkpoint};
 use command::Outbox;
-pub use command::{Intake, Order, Orders, Start};
-pub use dirty::News;
+pub use command::{Intake, Command, CommandSenders, Start};
+pub use dirty::DirtySet;
 use grace::Graces;
 use instances::Held;
 use merge::State;
@@ -95,12 +90,12 @@ pub struct Registration {
     /// The instance.
     pub instance: Instance,
     /// Its checks; no two have the same id.
-    pub checks: Vec<Assigned>,
+    pub checks: Vec<CheckSpec>,
 }
 
 /// A definition assigned to one instance.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Assigned {
+pub struct CheckSpec {
     /// What is probed.
     pub definition: Arc<Definition>,
     /// The endpoint to probe, if not the instance's own (a Consul check has its own address).
@@ -115,7 +110,7 @@ pub struct Class {
     /// The metric labels `check`, `service_name` and `protocol`, already rendered.
     pub labels: Box<str>,
     /// Counts over all checks of the class.
-    pub slot: ClassSlot,
+    pub slot: ClassState,
 }
 
 /// How a new list of instances differs from the previous one.
@@ -146,7 +141,7 @@ pub enum Source {
 
 /// An instance with its checks, as readers see it.
 #[derive(Debug, Clone)]
-pub struct Listed {
+pub struct InstanceView {
     /// Where it was registered.
     pub source: Source,
     /// The instance.
@@ -157,7 +152,7 @@ pub struct Listed {
     pub maintenance: Option<ArcStr>,
 }
 
-impl Listed {
+impl InstanceView {
     /// Maintenance if the instance is in maintenance, otherwise the worst status of its checks. An
     /// instance without checks is passing, as in Consul.
     pub fn status(&self) -> Status {
@@ -170,35 +165,35 @@ impl Listed {
 
 /// The set of all instances and checks.
 #[derive(Debug)]
-pub struct Registry {
+pub struct CheckTable {
     state: RwLock<State>,
-    remembered: std::sync::Mutex<Snapshot>,
+    remembered: std::sync::Mutex<Checkpoint>,
     changed: Bell,
-    news: News,
+    dirty: DirtySet,
     recent: Recent,
     graces: Graces,
     outbox: Outbox,
 }
 
-impl Registry {
-    /// Creates an empty registry that sends its orders to `orders`. Checks continue from their
+impl CheckTable {
+    /// Creates an empty check table that sends its commands to `commands`. Checks continue from their
     /// state in `remembered` when they are registered again.
-    pub fn new(remembered: Snapshot, orders: Orders) -> Self {
+    pub fn new(remembered: Checkpoint, commands: CommandSenders) -> Self {
         let state = State::new(remembered.maintenance().clone());
         Self {
             state: RwLock::new(state),
             remembered: std::sync::Mutex::new(remembered),
             changed: Bell::default(),
-            news: News::default(),
+            dirty: DirtySet::default(),
             recent: Recent::default(),
             graces: Graces::default(),
-            outbox: Outbox::new(orders),
+            outbox: Outbox::new(commands),
         }
     }
 
     /// Replaces the saved state from which checks registered from now on continue. What is in
     /// maintenance remains so.
-    pub fn continue_from(&self, saved: Snapshot) {
+    pub fn continue_from(&self, saved: Checkpoint) {
         *self.remembered.lock().unwrap_or_else(PoisonError::into_inner) = saved;
     }
 
@@ -241,7 +236,7 @@ impl Registry {
         self.replace_within(|_, _| true, registrations).await
     }
 
-    /// Like [`Registry::replace`], but removes only instances for whose id and metadata `contains`
+    /// Like [`CheckTable::replace`], but removes only instances for whose id and metadata `contains`
     /// holds.
     pub(crate) async fn replace_within(
         &self,
@@ -251,9 +246,9 @@ impl Registry {
         let difference = {
             let mut remembered = self.remembered.lock().unwrap_or_else(PoisonError::into_inner);
             let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
-            let (difference, orders) = state.replace(contains, registrations, &mut remembered);
-            self.recent.begin_afresh(&orders);
-            self.outbox.leave(orders);
+            let (difference, commands) = state.replace(contains, registrations, &mut remembered);
+            self.recent.begin_afresh(&commands);
+            self.outbox.leave(commands);
             difference
         };
         self.flush().await;
@@ -264,35 +259,35 @@ impl Registry {
     /// undisturbed. An instance from the configuration is removed once the configuration no longer
     /// lists it.
     ///
-    /// Call [`Registry::flush`] afterwards to send the resulting orders.
+    /// Call [`CheckTable::flush`] afterwards to send the resulting commands.
     pub fn put(&self, registration: Registration, source: Source) {
         let mut remembered = self.remembered.lock().unwrap_or_else(PoisonError::into_inner);
         let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
-        let orders = state.put(registration, source, &mut remembered);
-        self.recent.begin_afresh(&orders);
-        self.outbox.leave(orders);
+        let commands = state.put(registration, source, &mut remembered);
+        self.recent.begin_afresh(&commands);
+        self.outbox.leave(commands);
     }
 
-    /// Deregisters an instance. Call [`Registry::flush`] afterwards to send the resulting orders.
+    /// Deregisters an instance. Call [`CheckTable::flush`] afterwards to send the resulting commands.
     pub fn remove(&self, id: &InstanceId) {
         let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
         self.outbox.leave(state.remove(id));
     }
 
-    /// Waits until the orders of all earlier changes have been sent, and announces the changes.
+    /// Waits until the commands of all earlier changes have been sent, and announces the changes.
     pub async fn flush(&self) {
         self.sent().await;
         self.touch();
     }
 
-    /// Waits until the orders of all earlier changes have been sent.
+    /// Waits until the commands of all earlier changes have been sent.
     pub async fn sent(&self) {
         self.outbox.send().await;
     }
 
     /// The checks whose latest results have not been published yet.
-    pub const fn news(&self) -> &News {
-        &self.news
+    pub const fn dirty(&self) -> &DirtySet {
+        &self.dirty
     }
 
     /// The results that have not been written to the logs yet.
@@ -316,9 +311,9 @@ impl Registry {
         let id: InstanceId = instance.parse().map_err(|_| unknown())?;
         {
             let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
-            let held = state.instances.get(id.as_str()).cloned().ok_or_else(unknown)?;
+            let existing = state.instances.get(id.as_str()).cloned().ok_or_else(unknown)?;
             state.maintenance.set(&id, reason.clone());
-            self.outbox.leave(state.maintenance_orders([&held], reason));
+            self.outbox.leave(state.maintenance_commands([&existing], reason));
         }
         self.flush().await;
         Ok(())
@@ -329,7 +324,7 @@ impl Registry {
         {
             let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
             state.maintenance.node.clone_from(&reason);
-            self.outbox.leave(state.maintenance_orders(state.instances.values(), reason));
+            self.outbox.leave(state.maintenance_commands(state.instances.values(), reason));
         }
         self.flush().await;
     }
@@ -340,7 +335,7 @@ impl Registry {
         let is_asked =
             self.check(key).is_some_and(|check| check.definition.probe.pushed().is_none());
         if is_asked {
-            self.outbox.leave(vec![Order::Recheck(key.clone())]);
+            self.outbox.leave(vec![Command::Recheck(key.clone())]);
             self.flush().await;
         }
         is_asked
@@ -357,9 +352,9 @@ impl Registry {
     }
 
     /// All instances, ordered by service name and id.
-    pub fn list(&self) -> Vec<Listed> {
+    pub fn list(&self) -> Vec<InstanceView> {
         let state = self.read();
-        state.instances.after(None).map(|held| state.listed(held)).collect()
+        state.instances.after(None).map(|existing| state.listed(existing)).collect()
     }
 
     /// All checks, ordered by service name, instance and id.
@@ -373,21 +368,21 @@ impl Registry {
     }
 
     /// The instances of a service, ordered by id; empty if there is no such service.
-    pub fn service(&self, name: &str) -> Vec<Listed> {
+    pub fn service(&self, name: &str) -> Vec<InstanceView> {
         let Ok(name) = name.parse::<ServiceName>() else { return Vec::new() };
         let state = self.read();
-        state.instances.of(&name).map(|held| state.listed(held)).collect()
+        state.instances.of(&name).map(|existing| state.listed(existing)).collect()
     }
 
     /// The instance with this id.
-    pub fn instance(&self, id: &str) -> Option<Listed> {
+    pub fn instance(&self, id: &str) -> Option<InstanceView> {
         let state = self.read();
-        state.instances.get(id).map(|held| state.listed(held))
+        state.instances.get(id).map(|existing| state.listed(existing))
     }
 
     /// Whether any instance comes from the configuration.
     pub fn is_configured(&self) -> bool {
-        self.read().instances.values().any(|held| held.source() == Source::Config)
+        self.read().instances.values().any(|existing| existing.source() == Source::Config)
     }
 
     /// Iterates over all checks in slices, ordered by service name, instance and id, so that slow
@@ -420,7 +415,7 @@ impl Registry {
         self.changed.listen()
     }
 
-    /// Announces a change to those who listen to [`Registry::changes`].
+    /// Announces a change to those who listen to [`CheckTable::changes`].
     pub fn touch(&self) {
         self.changed.ring();
     }

@@ -1,6 +1,6 @@
-//! The slots that probes write their results into.
+//! The states that probes write their results into.
 //!
-//! A slot has one writer at a time, the prober thread responsible for its check, and any number of
+//! A state has one writer at a time, the prober thread responsible for its check, and any number of
 //! readers. Each has a lock of its own, which is only held to copy from or into it, and contended
 //! only when somebody looks at this very check. A check that is healthy needs no memory beside it.
 
@@ -30,8 +30,8 @@ mod tests;
 
 use attempts::Attempts;
 pub use attempts::Kept;
-pub use class::{ClassSlot, ClassTotals, DURATION_BUCKETS};
-pub use sample::Glance;
+pub use class::{ClassState, ClassTotals, DURATION_BUCKETS};
+pub use sample::Sample;
 
 fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
@@ -39,9 +39,9 @@ fn nanos(duration: Duration) -> u64 {
 
 /// The current state and counters of one check, without its identity.
 #[derive(Debug, Default)]
-pub struct Slot(Mutex<State>);
+pub struct CheckState(Mutex<State>);
 
-/// [`Facts`], packed. A moment of zero means "never", since no probe can have run at the epoch.
+/// [`Stats`], packed. A moment of zero means "never", since no probe can have run at the epoch.
 #[derive(Debug, Clone, Default)]
 struct State {
     /// Conclusive probes. Counts stop at their maximum, which even a check every 100 ms reaches only
@@ -53,7 +53,7 @@ struct State {
     streak: i32,
     /// Where the streak has a gap ([`Streak::gap`]).
     gap: u8,
-    /// How often the check has turned critical or recovered since [`Slot::take_flips`] was last
+    /// How often the check has turned critical or recovered since [`CheckState::take_flips`] was last
     /// called, up to 255.
     flips: u8,
     status: Status,
@@ -78,7 +78,7 @@ struct Rare {
     inconclusive: u32,
     last_success: Timestamp,
     last_conclusive: Timestamp,
-    /// See [`Slot::last_sign`].
+    /// See [`CheckState::last_sign`].
     last_sign: Timestamp,
     certificate_expiry: Timestamp,
     chain_expiry: Timestamp,
@@ -89,9 +89,9 @@ thread_local! {
     static DETAILS: RefCell<RecentTexts> = RefCell::default();
 }
 
-/// The contents of a [`Slot`].
+/// The contents of a [`CheckState`].
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Facts {
+pub struct Stats {
     /// Finished probes.
     pub probes: u64,
     /// Probes that failed.
@@ -134,16 +134,16 @@ pub struct Facts {
     pub next_turn: Turn,
 }
 
-impl Facts {
+impl Stats {
     /// Whether there has been a result that says something about the target.
     pub fn is_judged(&self) -> bool {
         self.verdict != Verdict::Unknown || self.last_conclusive.is_some()
     }
 }
 
-impl Default for Facts {
+impl Default for Stats {
     fn default() -> Self {
-        Slot::default().read()
+        CheckState::default().read()
     }
 }
 
@@ -194,9 +194,9 @@ impl State {
     }
 
     /// Everything except the detail.
-    fn numbers(&self) -> Facts {
+    fn numbers(&self) -> Stats {
         let rare = self.rare();
-        Facts {
+        Stats {
             probes: u64::from(self.conclusive) + u64::from(rare.inconclusive),
             failures: self.failures.into(),
             inconclusive: rare.inconclusive.into(),
@@ -221,41 +221,41 @@ impl State {
     }
 }
 
-impl Slot {
-    /// Replaces the contents of the slot, except for the recorded attempts.
-    pub fn overwrite(&self, facts: &Facts) {
+impl CheckState {
+    /// Replaces the contents of the state, except for the recorded attempts.
+    pub fn overwrite(&self, stats: &Stats) {
         let count = |value: u64| u32::try_from(value).unwrap_or(u32::MAX);
         let state = &mut *self.state();
         *state = State {
-            conclusive: count(facts.probes.saturating_sub(facts.inconclusive)),
-            failures: count(facts.failures),
-            changes: facts.changes,
-            streak: facts.streak.signed(),
-            gap: facts.streak.gap(),
-            status: facts.status,
-            verdict: facts.verdict,
-            changed: facts.changed.unwrap_or_default().into(),
-            stale: facts.stale,
-            last_started: facts.last_started.unwrap_or_default().into(),
-            last_nanos: nanos(facts.last_duration),
-            outcome: facts.last_outcome,
-            answer: facts.answer,
-            next_run: facts.next_run.unwrap_or_default().into(),
-            next_turn: facts.next_turn,
+            conclusive: count(stats.probes.saturating_sub(stats.inconclusive)),
+            failures: count(stats.failures),
+            changes: stats.changes,
+            streak: stats.streak.signed(),
+            gap: stats.streak.gap(),
+            status: stats.status,
+            verdict: stats.verdict,
+            changed: stats.changed.unwrap_or_default().into(),
+            stale: stats.stale,
+            last_started: stats.last_started.unwrap_or_default().into(),
+            last_nanos: nanos(stats.last_duration),
+            outcome: stats.last_outcome,
+            answer: stats.answer,
+            next_run: stats.next_run.unwrap_or_default().into(),
+            next_turn: stats.next_turn,
             ..mem::take(state)
         };
-        state.tell(facts.detail.as_deref());
+        state.tell(stats.detail.as_deref());
         state.set_rare(Rare {
-            inconclusive: count(facts.inconclusive),
-            last_success: facts.last_success.unwrap_or_default(),
-            last_conclusive: facts.last_conclusive.unwrap_or_default(),
-            last_sign: facts.last_success.unwrap_or_default(),
-            certificate_expiry: facts.certificate_expiry.unwrap_or_default(),
-            chain_expiry: facts.chain_expiry.unwrap_or_default(),
+            inconclusive: count(stats.inconclusive),
+            last_success: stats.last_success.unwrap_or_default(),
+            last_conclusive: stats.last_conclusive.unwrap_or_default(),
+            last_sign: stats.last_success.unwrap_or_default(),
+            certificate_expiry: stats.certificate_expiry.unwrap_or_default(),
+            chain_expiry: stats.chain_expiry.unwrap_or_default(),
         });
     }
 
-    /// Copies everything from the slot of the check that this one replaces.
+    /// Copies everything from the state of the check that this one replaces.
     pub fn inherit(&self, before: &Self) {
         let copy = {
             let mut before = before.state();
@@ -361,13 +361,13 @@ impl Slot {
     }
 
     /// Reads everything.
-    pub fn read(&self) -> Facts {
+    pub fn read(&self) -> Stats {
         let state = self.state();
-        Facts { detail: state.detail.as_deref().map(Into::into), ..state.numbers() }
+        Stats { detail: state.detail.as_deref().map(Into::into), ..state.numbers() }
     }
 
     /// Reads everything except the detail, without allocating.
-    pub fn read_numbers(&self) -> Facts {
+    pub fn read_numbers(&self) -> Stats {
         self.state().numbers()
     }
 

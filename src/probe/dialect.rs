@@ -5,7 +5,7 @@ use crate::model::Answer;
 
 /// Whose wording a check uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Form {
+pub enum Dialect {
     /// rollcall's own.
     #[default]
     Own,
@@ -16,7 +16,7 @@ pub enum Form {
     },
 }
 
-impl Form {
+impl Dialect {
     /// The `User-Agent` and `Accept` headers, unless the check sets its own.
     pub(super) fn headers(self) -> [(&'static str, &'static str); 2] {
         const AGENT: &str = concat!("rollcall/", env!("CARGO_PKG_VERSION"));
@@ -81,12 +81,12 @@ mod tests {
     use super::*;
 
     fn shown(most: u16, body: &[u8]) -> String {
-        Form::Consul { shown: most }.shown_of(body).unwrap()
+        Dialect::Consul { shown: most }.shown_of(body).unwrap()
     }
 
     #[test]
     fn the_end_of_a_body_is_shown_and_does_no_harm() {
-        assert_eq!(Form::Own.shown_of(b"ok"), None);
+        assert_eq!(Dialect::Own.shown_of(b"ok"), None);
         assert_eq!(shown(10, b""), "");
         assert_eq!(shown(10, b"a\tb\r\nc"), "a\tb\nc");
         assert_eq!(shown(4, b"0123456789"), "6789");

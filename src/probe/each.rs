@@ -105,11 +105,11 @@ fn judge<'a>(
         // All succeeded, but there are fewer addresses than required.
         (_, _, None) => Outcome::Failure(Reason::Dns),
     };
-    let mut said = vec![format!("{well} of {count} addresses are healthy, expected {needed}")];
+    let mut text = vec![format!("{well} of {count} addresses are healthy, expected {needed}")];
     for (ip, _, fault) in failures.iter().chain(&unknown).chain(&warnings) {
-        said.push(format!("{ip}: {}", fault.detail));
+        text.push(format!("{ip}: {}", fault.detail));
     }
-    Err(Fault { outcome, detail: said.join("; ") })
+    Err(Fault { outcome, detail: text.join("; ") })
 }
 
 /// Reports one address's trace for all of them: the slowest if the check succeeded, else the first

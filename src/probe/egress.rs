@@ -15,7 +15,10 @@ use std::{
 };
 
 use super::http::Method;
-pub use request::{Asked, Improper};
+pub use request::{RequestParts, Improper};
+
+#[doc(hidden)]
+pub use self::{RequestParts as Asked};
 
 /// Where probes may connect to. Addresses that nobody probes on purpose are denied by default:
 /// link-local addresses, the metadata services of clouds, `0.0.0.0/8` and `::`, multicast,
@@ -225,7 +228,7 @@ impl Policy {
     }
 
     /// Checks whether a probe may connect to `address`.
-    pub fn vet(&self, address: IpAddr) -> Result<(), Denied> {
+    pub fn validate(&self, address: IpAddr) -> Result<(), Denied> {
         if let IpAddr::V4(ip) = address
             && !self.suspects[usize::from(ip.octets()[0])]
         {

@@ -126,12 +126,12 @@ impl FromStr for Host {
         }
         match text.parse::<Ipv4Addr>() {
             Ok(ip) => Ok(Self::Ip(ip.into())),
-            Err(_) => vet_name(text).map(|()| Self::Name(text.into())),
+            Err(_) => validate_name(text).map(|()| Self::Name(text.into())),
         }
     }
 }
 
-fn vet_name(text: &str) -> Result<(), HostError> {
+fn validate_name(text: &str) -> Result<(), HostError> {
     let name = text.strip_suffix('.').unwrap_or(text);
     if name.len() > 253 || name.split('.').any(|label| label.len() > 63) {
         return Err(HostError::TooLong(name.len()));

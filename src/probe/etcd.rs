@@ -166,7 +166,7 @@ impl Spec {
         Ok((Self { tls, ..Self::default() }, url::endpoint_or(url, PORT)?))
     }
 
-    fn vet(&self) -> Result<(), PrepareError> {
+    fn validate(&self) -> Result<(), PrepareError> {
         let is_share = |share: f64| share > 0.0 && share <= 1.0;
         if !is_share(self.db_warning) || !is_share(self.db_failure) {
             let rule = "`db_warning` and `db_failure` must be above 0 and at most 1";
@@ -193,7 +193,7 @@ impl Spec {
 
 impl Probe {
     pub(super) fn prepare(spec: &Spec) -> Result<Self, PrepareError> {
-        spec.vet()?;
+        spec.validate()?;
         let requests = Arc::new(Requests {
             list: spec.request("POST", "/v3/cluster/member/list", "{}")?,
             status: spec.request("POST", "/v3/maintenance/status", "{}")?,
@@ -212,7 +212,7 @@ impl Probe {
     }
 
     /// A copy for one-off probes, which must not affect the latency readings of the check.
-    pub(super) fn aside(&self) -> Self {
+    pub(super) fn detached(&self) -> Self {
         let requests = Arc::clone(&self.requests);
         let (histories, rosters) = (self.histories.copy(), self.rosters.copy());
         Self { spec: self.spec.clone(), requests, histories, rosters }

@@ -31,11 +31,7 @@ use tokio::{
     task::spawn_blocking,
 };
 
-use super::{
-    Form, PrepareError,
-    fault::{self, Fault, printable},
-    trace::Trace,
-};
+use super::{Dialect, PrepareError, fault::{self, Fault, printable}, trace::Trace};
 use crate::model::{Phase, Reason, duration::Period};
 
 /// Maximum number of programs running at once. Each costs a process, and a host that is short of
@@ -71,7 +67,7 @@ pub struct Spec {
     pub args: Vec<String>,
     /// Whose wording messages use.
     #[serde(skip)]
-    pub form: Form,
+    pub form: Dialect,
     /// Whether such programs are no longer allowed to run. The check then gets no results.
     #[serde(skip)]
     pub is_stopped: bool,
@@ -133,9 +129,9 @@ pub(super) struct Probe {
 
 /// Slots for running programs, shared by all clones.
 #[derive(Debug, Clone)]
-pub(super) struct Places(Arc<Semaphore>);
+pub(super) struct Permits(Arc<Semaphore>);
 
-impl Default for Places {
+impl Default for Permits {
     fn default() -> Self {
         Self(Arc::new(Semaphore::new(MOST)))
     }
@@ -199,7 +195,7 @@ impl Probe {
 /// Runs the program until it exits.
 pub(super) async fn probe(
     Probe { spec }: &Probe,
-    Places(places): &Places,
+    Permits(places): &Permits,
     trace: &mut Trace,
 ) -> Result<(), Fault> {
     if spec.is_stopped {
@@ -245,8 +241,8 @@ pub(super) fn output(trace: &Trace) -> Option<String> {
 }
 
 fn not_started(error: &io::Error) -> Fault {
-    let said = format!("cannot be started: {error}");
-    if fault::is_shortage(error) { Fault::ours(said) } else { Fault::new(Reason::Protocol, said) }
+    let text = format!("cannot be started: {error}");
+    if fault::is_shortage(error) { Fault::ours(text) } else { Fault::new(Reason::Protocol, text) }
 }
 
 fn judge(status: ExitStatus) -> Result<(), Fault> {

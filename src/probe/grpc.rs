@@ -9,7 +9,7 @@
 //! | any other status | `status` |
 //!
 //! The connection is kept between probes, unless `keep_alive` is false, as long as there is a free
-//! slot (`Places`). A kept connection that turns out to be broken says nothing about the target (it
+//! slot (`Permits`). A kept connection that turns out to be broken says nothing about the target (it
 //! may have restarted), so the call is repeated on a new one, within the same deadline. No
 //! connection is kept forever: the name is resolved, the egress policy consulted and the
 //! certificate checked only when a connection is opened.
@@ -35,27 +35,9 @@ use ::url::Url;
 use tonic::{Code, metadata};
 use tonic_health::pb::{HealthCheckRequest, health_check_response::ServingStatus};
 
-use self::{
-    answer::{Reply, Said},
-    channel::Channel,
-    kept::Held,
-    request::Request,
-};
-pub(super) use self::{
-    call::{Connection, Lone},
-    kept::{Kept, Place, Places},
-};
-use super::{
-    PrepareError,
-    dialect::Form,
-    endpoint::Endpoint,
-    fault::Fault,
-    http::{Authority, HeaderValue},
-    resolve::Close,
-    tls,
-    trace::Trace,
-    url::{self, UrlError},
-};
+use self::{answer::{Reply, Contents}, channel::Channel, kept::Held, request::Request};
+pub(super) use self::{call::{Connection, OneShot}, kept::{Kept, Permit, Permits}};
+use super::{PrepareError, dialect::Dialect, endpoint::Endpoint, fault::Fault, http::{Authority, HeaderValue}, resolve::Close, tls, trace::Trace, url::{self, UrlError}};
 use crate::model::{Answer, Outcome, Phase, Reason, Serving};
 
 /// A gRPC check: calls the health service of the target (`grpc.health.v1`).
@@ -83,7 +65,7 @@ pub struct Spec {
     pub watch: bool,
     /// Whose wording messages use.
     #[serde(skip)]
-    pub form: Form,
+    pub form: Dialect,
 }
 
 impl Default for Spec {
@@ -95,7 +77,7 @@ impl Default for Spec {
             authority: None,
             keep_alive: true,
             watch: false,
-            form: Form::Own,
+            form: Dialect::Own,
         }
     }
 }
@@ -210,7 +192,7 @@ impl Probe {
     }
 
     /// Whether the probe is an unencrypted call on a fresh connection.
-    pub(super) fn is_lone(&self) -> bool {
+    pub(super) fn is_one_shot(&self) -> bool {
         !self.spec.keep_alive && self.tls.is_none()
     }
 
@@ -238,7 +220,7 @@ impl PartialEq for Probe {
 pub(super) async fn probe(
     probe: &Probe,
     endpoint: &Endpoint,
-    kept: Option<(&Kept, &Places)>,
+    kept: Option<(&Kept, &Permits)>,
     trace: &mut Trace,
 ) -> Result<(), Fault> {
     match kept {
@@ -271,7 +253,7 @@ pub(super) async fn open_idle(
 async fn probe_kept(
     probe: &Probe,
     endpoint: &Endpoint,
-    (kept, places): (&Kept, &Places),
+    (kept, places): (&Kept, &Permits),
     trace: &mut Trace,
 ) -> Result<(), Fault> {
     if let Some(Held::Connection(mut held)) = kept.take()
@@ -305,7 +287,7 @@ async fn probe_kept(
 async fn probe_watched(
     probe: &Probe,
     endpoint: &Endpoint,
-    (kept, places): (&Kept, &Places),
+    (kept, places): (&Kept, &Permits),
     trace: &mut Trace,
 ) -> Result<(), Fault> {
     if let Some(Held::Channel(mut held)) = kept.take()
@@ -332,7 +314,7 @@ async fn probe_watched(
 }
 
 /// Keeps a connection, and watches the target on it.
-fn keep(probe: &Probe, kept: &Kept, mut held: Box<(Channel, Place)>, reply: &Reply) {
+fn keep(probe: &Probe, kept: &Kept, mut held: Box<(Channel, Permit)>, reply: &Reply) {
     if let Some(watch) = kept.watch() {
         held.0.watch(watch, probe.request(), watch::seen(reply));
     }
@@ -342,8 +324,8 @@ fn keep(probe: &Probe, kept: &Kept, mut held: Box<(Channel, Place)>, reply: &Rep
 /// Whether the call is complete, so that nothing more will arrive for it.
 fn is_whole(reply: &Reply) -> bool {
     match reply.said {
-        Said::Status(_) | Said::Refused(..) => true,
-        Said::Broken(_) => false,
+        Contents::Status(_) | Contents::Refused(..) => true,
+        Contents::Broken(_) => false,
     }
 }
 
@@ -351,8 +333,8 @@ fn is_whole(reply: &Reply) -> bool {
 fn judge(reply: Reply, trace: &mut Trace) -> Result<(), Fault> {
     trace.ask_again = reply.ttl;
     let (serving, outcome, seen) = match reply.said {
-        Said::Status(status) => serving(status),
-        Said::Refused(code, message) => {
+        Contents::Status(status) => serving(status),
+        Contents::Refused(code, message) => {
             let (serving, reason) = refusal(code);
             let text = if message.is_empty() {
                 format!("gRPC status {code:?}")
@@ -361,7 +343,7 @@ fn judge(reply: Reply, trace: &mut Trace) -> Result<(), Fault> {
             };
             (serving, Outcome::Failure(reason), text)
         }
-        Said::Broken(problem) => return Err(Fault::new(Reason::Protocol, problem)),
+        Contents::Broken(problem) => return Err(Fault::new(Reason::Protocol, problem)),
     };
     trace.answer = serving.map_or(Answer::None, Answer::Grpc);
     match outcome {

@@ -21,7 +21,7 @@ use super::{
 use crate::model::Outcome;
 
 /// A target that sends more unsolicited bytes than this is not idle.
-const MAX_SAID: usize = 16 * 1024;
+const MAX_TEXT: usize = 16 * 1024;
 
 /// A second client has this long to be served beside a held connection, plus twice the time that the
 /// request on the held one took. Covers a retransmission.
@@ -249,17 +249,17 @@ struct Talkative;
 /// Waits until the other side closes or resets the connection. Unsolicited data, such as a banner,
 /// is discarded.
 async fn until_its_end(stream: &TcpStream) -> Result<(), Talkative> {
-    let mut said = 0;
+    let mut text = 0;
     while stream.readable().await.is_ok() {
         // Does not exist while waiting.
         let mut buffer = [0; 1024];
         match stream.try_read(&mut buffer) {
             Ok(0) => return Ok(()),
-            Ok(read) => said += read,
+            Ok(read) => text += read,
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
             Err(_) => return Ok(()),
         }
-        if said > MAX_SAID {
+        if text > MAX_TEXT {
             return Err(Talkative);
         }
     }

@@ -39,14 +39,7 @@ use std::{fmt, net::Ipv4Addr};
 use ::url::Url;
 use tracing::debug;
 
-use self::{
-    auth::Credentials,
-    body::After,
-    expected::ExpectedHeaders,
-    head::{Body, Terms},
-    request::{Headers, Place, Request},
-    session::{Outgoing, Rendering},
-};
+use self::{auth::Credentials, body::After, expected::ExpectedHeaders, head::{Body, Terms}, request::{Headers, Destination, Request}, session::{Outgoing, Rendering}};
 pub use self::{
     auth::{Auth, AuthError, Basic, User},
     expected::{AnswerHeader, HeaderExpectation},
@@ -63,19 +56,7 @@ pub(super) use self::{
     session::{Connection, open_idle},
     traceparent::Ids,
 };
-use super::{
-    PrepareError,
-    dialect::Form,
-    egress::{self, Asked, Improper},
-    endpoint::{Endpoint, Host},
-    fault::Fault,
-    grpc::Places,
-    pattern::Pattern,
-    resolve::Close,
-    tls,
-    trace::Trace,
-    url::{HttpUrl, Scheme, UrlError},
-};
+use super::{PrepareError, dialect::Dialect, egress::{self, RequestParts, Improper}, endpoint::{Endpoint, Host}, fault::Fault, grpc::Permits, pattern::Pattern, resolve::Close, tls, trace::Trace, url::{HttpUrl, Scheme, UrlError}};
 use crate::model::{Answer, Reason};
 
 /// Maximum number of expectations for a JSON body: evaluating them holds up other probes.
@@ -151,7 +132,7 @@ pub struct Spec {
     pub traceparent: Traceparent,
     /// Whose wording requests and messages use.
     #[serde(skip)]
-    pub form: Form,
+    pub form: Dialect,
 }
 
 /// A prepared HTTP check.
@@ -197,13 +178,13 @@ impl Spec {
     }
 
     /// Describes a success in Consul's wording, with the response body if that is shown.
-    pub(super) fn success(&self, url: &str, answer: Answer, said: &str) -> String {
+    pub(super) fn success(&self, url: &str, answer: Answer, text: &str) -> String {
         let status = match answer {
             Answer::Http(code) => verdict::name(code),
             Answer::None | Answer::Grpc(_) => "OK".to_owned(),
         };
         let shown = if self.form.is_consuls() { " Output: " } else { "" };
-        format!("HTTP {} {url}: {status}{shown}{said}", self.method.as_str())
+        format!("HTTP {} {url}: {status}{shown}{text}", self.method.as_str())
     }
 
     /// The URL that is probed.
@@ -219,7 +200,7 @@ impl Spec {
     pub(super) fn is_proper(&self, policy: &egress::Policy) -> Result<(), Improper> {
         let host = self.host.as_ref().map(Authority::as_str);
         let names = self.headers.keys().map(HeaderName::as_str);
-        policy.vet_request(Asked { method: &self.method, host }, names)
+        policy.validate_request(RequestParts { method: &self.method, host }, names)
     }
 
     /// The request to the configured origin.
@@ -248,7 +229,7 @@ impl Spec {
         self.body_contains.is_some() || self.body_matches.is_some() || !self.body_json.is_empty()
     }
 
-    fn vet(&self) -> Result<(), PrepareError> {
+    fn validate(&self) -> Result<(), PrepareError> {
         let conflict = |text| Err(PrepareError::Conflict(text));
         match &self.url {
             // A redirect may lead to TLS.
@@ -285,7 +266,7 @@ impl Spec {
 
 impl Probe {
     pub(super) fn prepare(spec: &Spec) -> Result<Self, PrepareError> {
-        spec.vet()?;
+        spec.validate()?;
         let credentials = spec.auth.as_ref().map(Credentials::read).transpose()?;
         let request = spec.request(credentials.as_ref());
         let scheme = spec.scheme();
@@ -300,7 +281,7 @@ impl Probe {
         if spec.version != Version::Http1 {
             // Nothing in it depends on the endpoint, except for the host.
             let endpoint = Endpoint::new(Host::Ip(Ipv4Addr::LOCALHOST.into()), 1);
-            let place = Place { scheme, endpoint: &endpoint, ids: None };
+            let place = Destination { scheme, endpoint: &endpoint, ids: None };
             if request.fields(place).is_err() {
                 return Err(PrepareError::Conflict("this path cannot be sent over HTTP/2"));
             }
@@ -322,7 +303,7 @@ impl Probe {
 
     /// Whether the probe begins with one HTTP/1.1 request. On a connection that is kept, that has to be
     /// unencrypted, and the only one.
-    pub(super) fn is_lone(&self) -> bool {
+    pub(super) fn is_one_shot(&self) -> bool {
         let is_simple = self.scheme == Scheme::Http && self.spec.follow_redirects == 0;
         self.spec.version == Version::Http1 && (is_simple || !self.spec.keep_alive)
     }
@@ -369,7 +350,7 @@ impl Probe {
         &self.spec
     }
 
-    fn render(&self, place: Place<'_>, out: &mut Vec<u8>) {
+    fn render(&self, place: Destination<'_>, out: &mut Vec<u8>) {
         /// Room for a host, and for most responses.
         const ROOM: usize = 512;
         out.reserve(self.before_host.len() + self.after_host.len() + ROOM);
@@ -391,7 +372,7 @@ impl fmt::Debug for Probe {
 pub(super) async fn probe(
     probe: &Probe,
     instance: &Endpoint,
-    kept: Option<(&Kept, &Places)>,
+    kept: Option<(&Kept, &Permits)>,
     trace: &mut Trace,
 ) -> Result<(), Fault> {
     let result = ask(probe, instance, kept, trace).await;
@@ -409,7 +390,7 @@ pub(super) fn begin(probe: &Probe, instance: &Endpoint, trace: &mut Trace) -> Re
 pub(super) fn write(probe: &Probe, instance: &Endpoint, trace: &mut Trace) {
     trace.buffer.clear();
     let endpoint = probe.spec.endpoint(instance);
-    let place = Place { scheme: probe.scheme, endpoint, ids: trace.ids.as_deref() };
+    let place = Destination { scheme: probe.scheme, endpoint, ids: trace.ids.as_deref() };
     probe.render(place, &mut trace.buffer);
 }
 
@@ -459,7 +440,7 @@ pub(super) async fn fetch(
 async fn ask(
     probe: &Probe,
     instance: &Endpoint,
-    kept: Option<(&Kept, &Places)>,
+    kept: Option<(&Kept, &Permits)>,
     trace: &mut Trace,
 ) -> Result<(), Fault> {
     let spec = &probe.spec;
@@ -474,7 +455,7 @@ async fn ask(
 async fn request(
     probe: &Probe,
     endpoint: &Endpoint,
-    kept: Option<(&Kept, &Places)>,
+    kept: Option<(&Kept, &Permits)>,
     trace: &mut Trace,
 ) -> Result<Received, Fault> {
     let spec = &probe.spec;
@@ -485,7 +466,7 @@ async fn request(
         body: probe.body(),
     };
     if probe.is_plain() {
-        let place = Place { scheme: probe.scheme, endpoint, ids: trace.ids.as_deref() };
+        let place = Destination { scheme: probe.scheme, endpoint, ids: trace.ids.as_deref() };
         probe.render(place, &mut trace.buffer);
         return exchange::ask(probe, route, trace).await;
     }

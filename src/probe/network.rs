@@ -4,17 +4,7 @@ use std::{io, sync::Arc, time::Duration};
 
 use tokio::time::timeout_at;
 
-use super::{
-    Held, Manner, Plain, Probe, Prober, Target, Ticket,
-    egress::{self, Origin},
-    exec,
-    fault::Fault,
-    grpc,
-    hold::Trial,
-    poller::{Heir, MOST_SPARES, ReuseSockets},
-    resolve::Gate,
-    trace::Trace,
-};
+use super::{Held, Manner, Poller, Probe, Prober, Target, Ticket, egress::{self, Origin}, exec, fault::Fault, grpc, hold::Trial, poller::{Heir, MOST_SPARES, ReuseSockets}, resolve::Gate, trace::Trace};
 use crate::model::{
     Observation, Outcome,
     clock::{self, Timestamp},
@@ -28,14 +18,14 @@ const MAX_SESSIONS: usize = 20_000;
 /// limits on kept connections, TLS sessions and programs.
 #[derive(Debug, Clone)]
 pub struct Network {
-    pub(super) places: grpc::Places,
+    pub(super) places: grpc::Permits,
     /// Who gets the socket of a plain probe that has ended.
     pub(super) heir: Heir,
     /// Slots for such sockets to wait in.
-    pub(super) spares: grpc::Places,
+    pub(super) spares: grpc::Permits,
     /// Slots for TLS sessions.
-    sessions: grpc::Places,
-    pub(super) programs: exec::Places,
+    sessions: grpc::Permits,
+    pub(super) programs: exec::Permits,
     /// For checks from the configuration, those registered through the API, and those whose host a
     /// Kubernetes object has chosen.
     gates: [Arc<Gate>; 3],
@@ -55,11 +45,11 @@ impl Network {
         let gate = Gate { egress, ..Gate::default() };
         let api = Arc::new(gate.for_api(gate.egress.clone()));
         Self {
-            places: grpc::Places::new(max_kept),
+            places: grpc::Permits::new(max_kept),
             heir: Heir::Nobody,
-            spares: grpc::Places::new(0),
-            sessions: grpc::Places::new(MAX_SESSIONS),
-            programs: exec::Places::default(),
+            spares: grpc::Permits::new(0),
+            sessions: grpc::Permits::new(MAX_SESSIONS),
+            programs: exec::Permits::default(),
             gates: [Arc::new(gate), Arc::clone(&api), api],
         }
     }
@@ -67,14 +57,14 @@ impl Network {
     /// A prober that keeps at most `max_sessions` TLS sessions.
     #[cfg(test)]
     pub(super) fn keeping_sessions(max_sessions: usize, egress: egress::Policy) -> Self {
-        Self { sessions: grpc::Places::new(max_sessions), ..Self::new(egress) }
+        Self { sessions: grpc::Permits::new(max_sessions), ..Self::new(egress) }
     }
 
     /// Sets whether plain probes use their sockets again. These borrow the file descriptors of probes
-    /// in flight ([`Plain::limit_spares`]), and at most a quarter of all.
+    /// in flight ([`Poller::limit_spares`]), and at most a quarter of all.
     #[must_use]
     pub fn reusing_sockets(self, reuse: ReuseSockets) -> Self {
-        let spares = grpc::Places::new(quarter_of_files().min(MOST_SPARES));
+        let spares = grpc::Permits::new(quarter_of_files().min(MOST_SPARES));
         Self { heir: Heir::of(reuse), spares, ..self }
     }
 
@@ -182,8 +172,8 @@ impl Prober for Network {
         observe(target, &mut trace, started, result)
     }
 
-    fn plain<T: Ticket>(&self) -> Option<io::Result<Plain<T>>> {
-        Some(Plain::new(self.clone()))
+    fn plain<T: Ticket>(&self) -> Option<io::Result<Poller<T>>> {
+        Some(Poller::new(self.clone()))
     }
 
     async fn hold(&self, target: &Target, within: Duration, life: Duration) -> Held {

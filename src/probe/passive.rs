@@ -8,7 +8,7 @@ use crate::model::InstanceId;
 
 /// Where the results of a check that is not probed come from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Pushed<'a> {
+pub enum Passive<'a> {
     /// From the instance, at least this often; if it is silent for longer, the check turns
     /// critical.
     Ttl(Duration),

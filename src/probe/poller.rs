@@ -4,12 +4,12 @@
 //! Nearly all checks are of this kind, so their cost is the cost of a fleet. A task, a timer and a
 //! boxed future for each would make up two thirds of what we add to the kernel's work. Here, a
 //! probe is a row with a socket and its [`Trace`]. One poller reports which sockets have events,
-//! and the thread's loop calls [`Plain::turn`] to process them all at once. Requests and responses
+//! and the thread's loop calls [`Poller::turn`] to process them all at once. Requests and responses
 //! are handled by the same code in `http` and `resolve` as for all other probes; only what drives
 //! it differs: this module instead of the futures of [`Network`]. Kept connections stay registered
 //! with the poller.
 //!
-//! The poller is itself a descriptor that the runtime waits for ([`Plain::ready`]), so nothing here
+//! The poller is itself a descriptor that the runtime waits for ([`Poller::ready`]), so nothing here
 //! blocks, and a thread without plain probes pays nothing.
 
 mod acknowledge;
@@ -33,19 +33,8 @@ use tokio::{io::unix::AsyncFd, time::Instant};
 
 pub(super) use self::spare::{Heir, MOST_SPARES};
 pub use self::{detour::Detour, spare::ReuseSockets};
-use self::{
-    flight::{Flight, News, Progress, Stage, Wire},
-    spare::{Own, Spares},
-    way::Way,
-};
-use super::{
-    Kind, Network, Target,
-    fault::Fault,
-    grpc, http, network,
-    poller::pool::{Line, Lines},
-    resolve::{self, Acknowledge, Options},
-    trace::Trace,
-};
+use self::{flight::{Flight, Readiness, Progress, Stage, Wire}, spare::{Own, Spares}, way::Way};
+use super::{Kind, Network, Target, fault::Fault, grpc, http, network, poller::pool::{Pooled, Pool}, resolve::{self, Acknowledge, Options}, trace::Trace};
 use crate::model::{
     Observation, Phase,
     clock::{self, Timestamp},
@@ -85,14 +74,14 @@ pub trait Ticket {
 }
 
 /// The plain probes in flight on one thread.
-pub struct Plain<T> {
+pub struct Poller<T> {
     network: Network,
     poll: AsyncFd<Poll>,
     events: Events,
     flights: Vec<Option<Flight<T>>>,
     free: Vec<usize>,
     spares: Spares,
-    lines: Lines,
+    lines: Pool,
     generation: usize,
     /// No deadline is earlier than this; `None` if there are no deadlines.
     earliest: Option<Instant>,
@@ -101,7 +90,7 @@ pub struct Plain<T> {
     detours: Vec<Detour<T>>,
 }
 
-impl<T: Ticket> Plain<T> {
+impl<T: Ticket> Poller<T> {
     /// A runner without any probes. Must be created on the thread, within its runtime.
     pub(super) fn new(network: Network) -> io::Result<Self> {
         #[expect(
@@ -117,7 +106,7 @@ impl<T: Ticket> Plain<T> {
             events: Events::with_capacity(BATCH),
             flights: Vec::new(),
             free: Vec::new(),
-            lines: Lines::default(),
+            lines: Pool::default(),
             generation: 0,
             earliest: None,
             pool: Vec::new(),
@@ -153,7 +142,7 @@ impl<T: Ticket> Plain<T> {
             Some((index, own)) => (index, Some(own)),
             None => (self.room(), None),
         };
-        match contained(|| self.board((index, own), ticket.target(), way, &mut trace)) {
+        match contained(|| self.admit((index, own), ticket.target(), way, &mut trace)) {
             Some(Ok((wire, call))) => {
                 let deadline = trace.deadline();
                 self.earliest = Some(self.earliest.map_or(deadline, |then| then.min(deadline)));
@@ -194,18 +183,18 @@ impl<T: Ticket> Plain<T> {
 
     /// Writes the request and finds a connection for it: the kept one if it is usable, else a new
     /// one.
-    fn board(
+    fn admit(
         &mut self,
         (index, own): (usize, Option<Own>),
         target: &Target,
         way: Way,
         trace: &mut Trace,
-    ) -> Result<(Wire, Option<Box<grpc::Lone>>), Fault> {
+    ) -> Result<(Wire, Option<Box<grpc::OneShot>>), Fault> {
         if let Some(probe) = target.over_http() {
             http::begin(probe, target.endpoint(), trace)?;
         }
         if let Kind::Grpc(probe) = &target.probe.0 {
-            let call = grpc::Lone::begin(probe, target.endpoint(), trace);
+            let call = grpc::OneShot::begin(probe, target.endpoint(), trace);
             return Ok((self.dial((index, own), way, trace)?, Some(Box::new(call))));
         }
         if let Some(kept) = target.kept()
@@ -276,12 +265,12 @@ impl<T: Ticket> Plain<T> {
         }
     }
 
-    /// When to call [`Plain::turn`] at the latest; `None` if no probe is in flight.
+    /// When to call [`Poller::turn`] at the latest; `None` if no probe is in flight.
     pub fn next_deadline(&self) -> Option<Instant> {
         if self.landed.is_empty() { self.earliest } else { Some(Instant::now()) }
     }
 
-    /// Whether to call [`Plain::turn`] now, even without events and before starting other probes: a
+    /// Whether to call [`Poller::turn`] now, even without events and before starting other probes: a
     /// deadline has passed, or there are kept connections, some of which may have ended.
     pub fn wants_a_turn(&self) -> bool {
         let is_due = |deadline| deadline <= Instant::now();
@@ -300,12 +289,12 @@ impl<T: Ticket> Plain<T> {
             }
             let (mut taken, landed) = (0, self.landed.len());
             for event in &events {
-                let news = News {
+                let readiness = Readiness {
                     may_have_failed: event.is_error() || event.is_write_closed(),
                     has_input: event.is_readable() || event.is_read_closed(),
                     has_ended: event.is_read_closed(),
                 };
-                self.hear(event.token(), news);
+                self.hear(event.token(), readiness);
                 taken += 1;
             }
             // More may have come meanwhile. A socket that was reset to be used again is an event, too.
@@ -321,32 +310,32 @@ impl<T: Ticket> Plain<T> {
         ended.append(&mut self.landed);
     }
 
-    /// Takes the probes that [`Plain::turn`] has found to be redirected. The caller has to finish them.
+    /// Takes the probes that [`Poller::turn`] has found to be redirected. The caller has to finish them.
     pub fn detours(&mut self) -> std::vec::Drain<'_, Detour<T>> {
         self.detours.drain(..)
     }
 
     /// Handles an event of a socket, if a probe still uses it.
-    fn hear(&mut self, token: Token, news: News) {
+    fn hear(&mut self, token: Token, readiness: Readiness) {
         let row = token.0 & ROW;
         let index = if row & KEPT == 0 { Some(row) } else { self.lines.user(row & !KEPT, token) };
         let Some(index) = index else {
             // The connection is idle. That it is writable does not matter.
-            if news.has_input || news.may_have_failed {
+            if readiness.has_input || readiness.may_have_failed {
                 self.lines.ended(row & !KEPT, token);
             }
             return;
         };
         let flight = self.flights.get(index).and_then(Option::as_ref);
         if flight.is_some_and(|flight| flight.wire.token() == token) {
-            self.step(index, Some(news));
+            self.step(index, Some(readiness));
         }
     }
 
     /// Advances a probe as far as possible.
-    fn step(&mut self, index: usize, news: Option<News>) {
+    fn step(&mut self, index: usize, readiness: Option<Readiness>) {
         let Some(flight) = &mut self.flights[index] else { return };
-        match contained(|| flight.advance(news)) {
+        match contained(|| flight.advance(readiness)) {
             Some(Ok(Progress::Waits)) => {}
             Some(Ok(Progress::Dismissed)) => self.try_again(index),
             Some(Err(_)) if flight.may_try_again() => self.try_again(index),
@@ -432,7 +421,7 @@ impl<T: Ticket> Plain<T> {
     fn put_away(
         &mut self,
         target: &Target,
-        (line, place): (Box<Line>, Option<grpc::Place>),
+        (line, place): (Box<Pooled>, Option<grpc::Permit>),
         is_reusable: bool,
     ) {
         let Some(kept) = target.kept() else { return };
@@ -463,7 +452,7 @@ fn contained<R>(work: impl FnOnce() -> R) -> Option<R> {
     catch_unwind(AssertUnwindSafe(work)).ok()
 }
 
-impl<T> fmt::Debug for Plain<T> {
+impl<T> fmt::Debug for Poller<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Plain").finish_non_exhaustive()
     }

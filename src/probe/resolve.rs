@@ -122,7 +122,7 @@ pub(super) async fn first(endpoint: &Endpoint, trace: &mut Trace) -> Result<Sock
     let (mut denied, mut unreachable) = (None, None);
     for ip in ips {
         let address = SocketAddr::new(ip, endpoint.port);
-        match vet(ip, trace) {
+        match validate(ip, trace) {
             Err(fault) => denied = Some(fault),
             // If it is unreachable, sending to it will tell why.
             Ok(()) if is_only => return Ok(address),
@@ -160,11 +160,11 @@ pub(super) async fn find(name: &ArcStr, trace: &mut Trace) -> Result<Vec<IpAddr>
 }
 
 /// Checks whether the egress policy allows an address.
-fn vet(ip: IpAddr, trace: &Trace) -> Result<(), Fault> {
+fn validate(ip: IpAddr, trace: &Trace) -> Result<(), Fault> {
     trace
         .gate
         .egress
-        .vet(ip)
+        .validate(ip)
         .map_err(|denied| Fault::new(Reason::Denied, format!("{denied}; {}", denied.remedy())))
 }
 
@@ -187,7 +187,7 @@ async fn connect_any(
     options: Options,
     trace: &mut Trace,
 ) -> Result<TcpStream, Fault> {
-    let allowed = |address: &&SocketAddr| vet(address.ip(), trace).is_ok();
+    let allowed = |address: &&SocketAddr| validate(address.ip(), trace).is_ok();
     let open: Vec<_> = addresses.iter().filter(allowed).copied().collect();
     // If all are denied, trying them yields the reason without connecting.
     let addresses = if open.is_empty() { addresses } else { &open };
@@ -240,7 +240,7 @@ pub(super) fn send_for(
     options: Options,
     trace: &mut Trace,
 ) -> Result<Socket, Fault> {
-    vet(address.ip(), trace)?;
+    validate(address.ip(), trace)?;
     trace.peer = Some(address);
     let source = trace.dial.as_ref().and_then(|dial| dial.source_address);
     let socket = open(address, source, options)?;
@@ -254,7 +254,7 @@ pub(super) fn send_over<'s>(
     address: SocketAddr,
     trace: &mut Trace,
 ) -> Result<(), Fault> {
-    vet(address.ip(), trace)?;
+    validate(address.ip(), trace)?;
     trace.peer = Some(address);
     begin(&socket.into(), address)
 }

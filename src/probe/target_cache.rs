@@ -6,13 +6,13 @@ use super::{Close, Kind, Probe, Target, grpc, http, tls};
 
 /// State kept for a target from one probe to the next.
 #[derive(Debug)]
-pub(super) enum Memory {
+pub(super) enum TargetCache {
     Grpc(grpc::Kept, Option<Arc<tls::Session>>),
     Http(http::Kept, Option<Arc<tls::Session>>),
     Tls(Arc<tls::Session>),
 }
 
-impl Memory {
+impl TargetCache {
     /// The initial state for a target of this check; `None` if nothing is kept.
     pub(super) fn of(probe: &Probe) -> Option<Self> {
         let session = probe.resumes().then(Arc::default);
@@ -98,9 +98,9 @@ impl Probe {
 
     /// A copy of the check for one-off probes, whose results must not affect later probes of the
     /// check.
-    pub fn aside(self: &Arc<Self>) -> Arc<Self> {
+    pub fn detached(self: &Arc<Self>) -> Arc<Self> {
         match &self.0 {
-            Kind::Etcd(probe) => Arc::new(Self(Kind::Etcd(probe.aside()), self.1.clone())),
+            Kind::Etcd(probe) => Arc::new(Self(Kind::Etcd(probe.detached()), self.1.clone())),
             Kind::Http(_)
             | Kind::Tcp(_)
             | Kind::Grpc(_)

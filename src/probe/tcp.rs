@@ -114,7 +114,7 @@ impl Probe {
     }
 
     /// Whether the probe only establishes a connection.
-    pub(super) fn is_lone(&self) -> bool {
+    pub(super) fn is_one_shot(&self) -> bool {
         self.tls.is_none() && self.dialogue.is_empty()
     }
 

@@ -17,7 +17,7 @@ use tokio::{
 
 pub(super) mod dns;
 
-use super::{Endpoint, Network, Plain, Probe, Prober, Spec, Target, Ticket};
+use super::{Endpoint, Network, Poller, Probe, Prober, Spec, Target, Ticket};
 use crate::model::{Answer, Observation, Outcome};
 
 /// A timeout long enough never to matter, for tests that do not wait for it.
@@ -202,14 +202,14 @@ async fn probe(target: &Target, timeout: Duration) -> Observation {
 }
 
 /// The plain probes that have ended by now.
-pub(super) fn turn<T: Ticket>(plain: &mut Plain<T>) -> Vec<(T, Option<Observation>)> {
+pub(super) fn turn<T: Ticket>(plain: &mut Poller<T>) -> Vec<(T, Option<Observation>)> {
     let mut landed = Vec::new();
     plain.turn(&mut landed);
     landed
 }
 
 /// Waits until some of the plain probes have ended.
-pub(super) async fn landed<T: Ticket>(plain: &mut Plain<T>) -> Vec<(T, Option<Observation>)> {
+pub(super) async fn landed<T: Ticket>(plain: &mut Poller<T>) -> Vec<(T, Option<Observation>)> {
     loop {
         let mut landed = turn(plain);
         for detour in plain.detours() {

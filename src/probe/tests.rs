@@ -81,8 +81,8 @@ fn every_field_of_every_check_is_documented() {
         let fields = schema.get("properties").and_then(|fields| fields.as_object()).unwrap();
         for (name, field) in fields {
             let text = field.get("description").and_then(|text| text.as_str()).unwrap_or_default();
-            let is_said = ["Default:", "Required."].iter().any(|word| text.contains(word));
-            assert!(is_said, "{name}: {field}");
+            let has_output = ["Default:", "Required."].iter().any(|word| text.contains(word));
+            assert!(has_output, "{name}: {field}");
         }
     }
 }
@@ -118,7 +118,7 @@ async fn a_check_whose_results_are_pushed_is_never_asked() {
     let alias = Alias { node: None, service: Some("web-1".parse().unwrap()) };
     let pushed = [Spec::Ttl(Duration::from_secs(30)), Spec::Alias(alias.clone())];
     for (spec, expected) in
-        pushed.iter().zip([Pushed::Ttl(Duration::from_secs(30)), Pushed::Alias(&alias)])
+        pushed.iter().zip([Passive::Ttl(Duration::from_secs(30)), Passive::Alias(&alias)])
     {
         let probe = Arc::new(Probe::prepare(spec).unwrap());
         assert_eq!(probe.pushed(), Some(expected));

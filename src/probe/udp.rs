@@ -42,7 +42,7 @@ use crate::model::{Phase, Reason};
 const MAX_DATAGRAM: usize = 65_507;
 
 /// Buffer size for a response whose contents do not matter.
-const GLANCE: usize = 64;
+const SAMPLE: usize = 64;
 
 /// Maximum number of bytes of a response to show.
 const SHOWN: usize = 80;
@@ -139,11 +139,11 @@ pub(super) async fn probe(
         return spec.judge(&trace.buffer);
     }
     if spec.require_answer {
-        return receive(&socket, GLANCE, trace).await;
+        return receive(&socket, SAMPLE, trace).await;
     }
     let until = silent_after(Instant::now(), trace.deadline());
     // A response that has not arrived by then is not needed.
-    timeout_at(until, receive(&socket, GLANCE, trace)).await.unwrap_or(Ok(()))
+    timeout_at(until, receive(&socket, SAMPLE, trace)).await.unwrap_or(Ok(()))
 }
 
 /// When silence becomes a success.

@@ -28,14 +28,14 @@ impl Target {
 
     /// Describes a success, for display: `HTTP GET http://10.0.0.1/: 200 OK`, with the target's own
     /// output if that is shown.
-    pub fn success(&self, answer: Answer, said: Option<&str>) -> String {
+    pub fn success(&self, answer: Answer, text: Option<&str>) -> String {
         let is_consuls = self.probe.http().is_some_and(|spec| spec.form.is_consuls());
-        if let Some(said) = said.filter(|_| !is_consuls) {
-            return said.to_owned();
+        if let Some(text) = text.filter(|_| !is_consuls) {
+            return text.to_owned();
         }
         let url = self.url();
         match &self.probe.0 {
-            Kind::Http(probe) => probe.spec().success(&url, answer, said.unwrap_or_default()),
+            Kind::Http(probe) => probe.spec().success(&url, answer, text.unwrap_or_default()),
             Kind::Tcp(probe) => probe.spec().success(&url),
             Kind::Grpc(_) => format!("gRPC check {url}: success"),
             Kind::Udp(_) => format!("UDP connect {url}: Success"),
@@ -55,7 +55,7 @@ impl Target {
     pub(super) fn remark(&self, trace: &Trace) -> Option<Box<str>> {
         match &self.probe.0 {
             Kind::Exec(_) => exec::output(trace).map(Into::into),
-            Kind::Http(probe) => probe.said(trace).filter(|said| !said.is_empty()).map(Into::into),
+            Kind::Http(probe) => probe.said(trace).filter(|text| !text.is_empty()).map(Into::into),
             Kind::Tcp(_)
             | Kind::Grpc(_)
             | Kind::Udp(_)

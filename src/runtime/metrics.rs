@@ -17,7 +17,7 @@ mod self_health;
 pub mod text;
 
 pub use daemon::{Daemon, Skip};
-pub use self_health::{Doubts, Void};
+pub use self_health::{SelfHealthMetrics, Void};
 
 /// What `/metrics` shows.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]

@@ -3,7 +3,7 @@
 //! Every second it connects to a listener of its own, the canary, in the same way as probes do:
 //! with a new socket, a descriptor and a port. This fails when those resources run out, regardless
 //! of the targets. Anchors are targets that the operator expects to be healthy whenever the network
-//! is: a gateway, a resolver, a neighbour's health page. The results of both go to [`Doubt`],
+//! is: a gateway, a resolver, a neighbour's health page. The results of both go to [`SelfHealth`],
 //! together with the numbers of descriptors and ports in use, and it updates its score every
 //! second.
 //!
@@ -34,12 +34,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 pub use self::anchor::{Anchor, AnchorError};
-use crate::{
-    judge::self_health::{Change, DEFAULT_ABSTAIN_AT, Doubt, Report, Seen, Sight, Symptom},
-    model::{Outcome, duration::Period},
-    probe::{Prober, Target},
-    runtime::metrics,
-};
+use crate::{judge::self_health::{Change, DEFAULT_ABSTAIN_AT, SelfHealth, Report, Seen, Sight, Symptom}, model::{Outcome, duration::Period}, probe::{Prober, Target}, runtime::metrics};
 
 /// The interval between reviews, and between probes of the canary.
 const REVIEW: Duration = Duration::from_secs(1);
@@ -88,13 +83,13 @@ impl Default for Config {
 
 /// The daemon's self-monitoring.
 #[derive(Debug)]
-pub struct Vantage<P> {
+pub struct Canary<P> {
     /// Probes the canary; must be allowed to connect to loopback addresses.
     pub own: P,
     /// Probes the anchors, in the same way as targets.
     pub prober: P,
     /// Receives the results.
-    pub doubt: Doubt,
+    pub doubt: SelfHealth,
     /// Exports the results.
     pub metrics: metrics::Daemon,
 }
@@ -106,14 +101,14 @@ struct Round {
     fresh: bool,
 }
 
-impl<P: Prober> Vantage<P> {
+impl<P: Prober> Canary<P> {
     /// Monitors the daemon until `stop`.
     pub async fn run(self, config: Config, stop: CancellationToken) {
         let targets: Vec<_> = config.anchors.iter().map(Anchor::target).collect();
         let unseen =
             targets.iter().map(|target| Seen { what: target.url().into(), ..Seen::default() });
         let round = Mutex::new(Round { seen: unseen.collect(), fresh: false });
-        let canary = Canary::open().await;
+        let canary = OwnListener::open().await;
         tokio::select! {
             () = stop.cancelled() => {}
             () = self.ask(&targets, &config, &round) => {}
@@ -138,15 +133,15 @@ impl<P: Prober> Vantage<P> {
     }
 
     /// Probes the canary and updates the score, every second.
-    async fn look(&self, mut canary: Canary, round: &Mutex<Round>) {
+    async fn look(&self, mut canary: OwnListener, round: &Mutex<Round>) {
         let mut ticks = interval(REVIEW);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             let due = ticks.tick().await;
             self.doubt.woke(due.elapsed());
-            if let Canary::Shut(_) = canary {
+            if let OwnListener::Shut(_) = canary {
                 // The lack of descriptors may have been temporary.
-                canary = Canary::open().await;
+                canary = OwnListener::open().await;
             }
             let canary = tokio::select! {
                 seen = canary.see(&self.own) => seen,
@@ -202,7 +197,7 @@ async fn see<P: Prober>(prober: &P, target: &Target, timeout: Duration) -> Seen 
 
 /// A listener of the daemon's own, which is probed like a target.
 #[derive(Debug)]
-enum Canary {
+enum OwnListener {
     Open {
         listener: TcpListener,
         target: Target,
@@ -211,7 +206,7 @@ enum Canary {
     Shut(ArcStr),
 }
 
-impl Canary {
+impl OwnListener {
     async fn open() -> Self {
         let opened = async {
             let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;

@@ -40,7 +40,7 @@ const RESOLVED_AFTER: Duration = Duration::from_secs(15);
 
 /// What is remembered of a check's results, besides its status.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Rhythm {
+pub(super) struct Pacing {
     /// When the budget is fully replenished.
     whole: Micros,
     /// How long successes on new connections have recently taken, in microseconds. It rises
@@ -73,13 +73,13 @@ pub(super) struct Ended<'a> {
     pub(super) machine: &'a Machine,
 }
 
-impl Rhythm {
-    /// The rhythm of a check whose successes take `usual` microseconds, and that is otherwise as new.
+impl Pacing {
+    /// The pacing of a check whose successes take `usual` microseconds, and that is otherwise as new.
     pub(super) fn at_rest(usual: u32) -> Self {
         Self { usual, ..Self::default() }
     }
 
-    /// What [`Rhythm::at_rest`] needs, if that behaves like this one from `now` on.
+    /// What [`Pacing::at_rest`] needs, if that behaves like this one from `now` on.
     pub(super) fn calm(&self, now: Micros) -> Option<u32> {
         let is_calm = self.whole <= now && Self { whole: 0, ..*self } == Self::at_rest(self.usual);
         is_calm.then_some(self.usual)

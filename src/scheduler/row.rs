@@ -2,10 +2,7 @@
 
 use std::{num::NonZeroU64, sync::Arc};
 
-use super::{
-    pacing::Rhythm,
-    plan::{Grid, Micros, Phase, interval},
-};
+use super::{pacing::Pacing, plan::{Grid, Micros, Phase, interval}};
 use crate::{
     judge::Machine,
     model::{Extra, Schedule, Turn},
@@ -21,7 +18,7 @@ pub(super) struct Row {
     pub(super) phase: Phase,
     pub(super) number: i64,
     pub(super) due: Micros,
-    pub(super) rhythm: Rhythm,
+    pub(super) pacing: Pacing,
     /// A pending probe outside the grid, which is also in the queue of such probes.
     pub(super) extra: Option<(Micros, Extra)>,
     pub(super) flight: Option<FlightId>,
@@ -63,7 +60,7 @@ impl Row {
     /// left out.
     pub(super) fn next(&self, check: &Check) -> (Micros, Turn) {
         let rules = (&check.definition.schedule, &check.definition.thresholds);
-        let left_out = self.rhythm.left_out(self.number + self.phase.lot(), &self.machine, rules);
+        let left_out = self.pacing.left_out(self.number + self.phase.lot(), &self.machine, rules);
         let run = match left_out {
             0 => (self.due, Turn::Schedule),
             _ => (self.phase.grid(rules.0).due(self.number + left_out), Turn::BackOff),

@@ -5,11 +5,7 @@
 
 use std::{borrow::Cow, hint::black_box, mem, ops::Range, sync::Arc};
 
-use super::{
-    pacing::Rhythm,
-    plan::{Micros, Phase},
-    row::Row,
-};
+use super::{pacing::Pacing, plan::{Micros, Phase}, row::Row};
 use crate::{
     judge::Machine,
     model::{
@@ -48,7 +44,7 @@ struct Resting {
 impl Resting {
     fn of(row: &Row, now: Micros) -> Option<Self> {
         let is_idle = row.flight.is_none() && row.extra.is_none();
-        let usual = row.rhythm.calm(now).filter(|_| is_idle)?;
+        let usual = row.pacing.calm(now).filter(|_| is_idle)?;
         let check = row.check.as_ref()?;
         // The first run may have been moved off the grid.
         (row.phase.grid(&check.definition.schedule).due(row.number) == row.due).then(|| Self {
@@ -69,7 +65,7 @@ impl Held {
             Self::Resting(Resting { check, machine, offset, number, usual }) => {
                 let grid = Phase::new(offset, check.stable_hash()).grid(&check.definition.schedule);
                 let row = Row::new(&grid, (number, grid.due(number)));
-                Row { check: Some(check), machine, rhythm: Rhythm::at_rest(usual), ..row }
+                Row { check: Some(check), machine, pacing: Pacing::at_rest(usual), ..row }
             }
             Self::Awake(row) => *row,
         }

@@ -1,7 +1,7 @@
 //! A prober thread, with its timing wheel, its probes in flight and the state of its checks.
 //!
-//! A single loop owns everything. It waits for orders, for finished probes, and for the next time
-//! at which something is due: a tick of the wheel, or a probe outside the grid (`rhythm`). The
+//! A single loop owns everything. It waits for commands, for finished probes, and for the next time
+//! at which something is due: a tick of the wheel, or a probe outside the grid (`pacing`). The
 //! latter are few and have their own queue. Only probes in flight are tasks, and only those that
 //! are not plain (`probe::Plain`). A run that cannot start on time is skipped and counted, never
 //! queued: late probes would distort latencies, and a queue of them would hit a recovering target
@@ -21,19 +21,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, error};
 
-use crate::{
-    judge::{Machine, self_health::Doubt},
-    model::{
-        Extra, Schedule,
-        clock::{Anchor, Timestamp},
-    },
-    monitor::{
-        Monitor,
-        checks::{Check, Order, Start},
-    },
-    probe::{Endpoint, Host, Prober},
-    runtime::metrics::{Daemon, Skip},
-};
+use crate::{judge::{Machine, self_health::SelfHealth}, model::{Extra, Schedule, clock::{Anchor, Timestamp}}, monitor::{Monitor, checks::{Check, Command, Start}}, probe::{Endpoint, Host, Prober}, runtime::metrics::{Daemon, Skip}};
 
 use super::{
     pacing::due_after,
@@ -82,7 +70,7 @@ pub(super) struct Partners<P> {
     pub(super) prober: P,
     pub(super) monitor: Monitor,
     pub(super) metrics: Daemon,
-    pub(super) doubt: Doubt,
+    pub(super) doubt: SelfHealth,
     pub(super) beat: Beat,
 }
 
@@ -124,10 +112,10 @@ impl<P: Prober> Shard<P> {
         }
     }
 
-    /// Runs until `orders` closes, then lets the probes in flight finish, until `cut`.
+    /// Runs until `commands` closes, then lets the probes in flight finish, until `cut`.
     pub(super) async fn run(
         mut self,
-        mut orders: mpsc::Receiver<Vec<Order>>,
+        mut commands: mpsc::Receiver<Vec<Command>>,
         cut: CancellationToken,
     ) {
         self.flights.open(&self.partners.prober);
@@ -145,8 +133,8 @@ impl<P: Prober> Shard<P> {
                 () = &mut wake => {}
                 () = self.flights.news() => {}
                 Some(end) = self.wires.next_end() => self.hear(&end),
-                batch = orders.recv() => match batch {
-                    Some(batch) => batch.into_iter().for_each(|order| self.take(order)),
+                batch = commands.recv() => match batch {
+                    Some(batch) => batch.into_iter().for_each(|command| self.take(command)),
                     None => break,
                 },
             }
@@ -198,28 +186,28 @@ impl<P: Prober> Shard<P> {
         self.flights.next_deadline().map_or(next, |deadline| deadline.min(next))
     }
 
-    fn take(&mut self, order: Order) {
-        match order {
-            Order::Run(check, start) => self.admit(check, start),
-            Order::Stop(key) => {
+    fn take(&mut self, command: Command) {
+        match command {
+            Command::Run(check, start) => self.admit(check, start),
+            Command::Stop(key) => {
                 if let Some(row) = self.rows.find(&key) {
                     self.retire(row);
                 }
             }
-            Order::Maintain { key, maintenance, reason } => {
+            Command::Maintain { key, maintenance, reason } => {
                 let Some(index) = self.rows.find(&key) else { return };
                 let row = self.rows.wake(index);
                 if let Some(check) = &row.check {
                     self.partners.monitor.maintain(check, &mut row.machine, maintenance, reason);
-                    row.rhythm.forgive(&row.machine);
+                    row.pacing.forgive(&row.machine);
                 }
                 self.rows.rest(index, self.now());
             }
-            Order::Recheck(key) => {
+            Command::Recheck(key) => {
                 let Some(index) = self.rows.find(&key) else { return };
                 let now = self.now();
                 let row = self.rows.wake(index);
-                let extra = row.rhythm.recheck(now, &row.machine);
+                let extra = row.pacing.recheck(now, &row.machine);
                 self.add(index, extra);
             }
         }
@@ -247,7 +235,7 @@ impl<P: Prober> Shard<P> {
                 self.resume(&mut row, &check, &grid);
             }
             (Start::InPlace, Some(held)) => self.hand_over(held, &check, &mut row),
-            // The registry and the scheduler only disagree if an order was lost, so start afresh.
+            // The check table and the scheduler only disagree if a command was lost, so start afresh.
             (Start::InPlace, None) => {}
         }
         if row.extra.is_none() && is_untried {
@@ -282,14 +270,14 @@ impl<P: Prober> Shard<P> {
         }
         let longest = plan::interval(rules.0) * Micros::from(rules.0.pace.max_backoff);
         if self.now() - last > longest || is_wrong {
-            row.rhythm.forgive(&row.machine);
+            row.pacing.forgive(&row.machine);
         }
     }
 
     fn hand_over(&self, held: u32, check: &Check, row: &mut Row) {
         let held = self.rows.get(held);
         row.machine = held.machine;
-        row.rhythm = held.rhythm;
+        row.pacing = held.pacing;
         row.extra = held.extra;
         if let Some(before) = &held.check {
             if before.definition.schedule.has_same_grid(&check.definition.schedule) {
@@ -368,7 +356,7 @@ impl<P: Prober> Shard<P> {
             let number = row.number - 1 + row.phase.lot();
             if !row.awaits_end(rules.0) {
                 self.partners.metrics.skip(Skip::Late, passed - 1);
-                if !row.rhythm.leaves_out(number, &row.machine, rules) {
+                if !row.pacing.leaves_out(number, &row.machine, rules) {
                     self.start(index, check, due, None);
                 }
             }
@@ -397,7 +385,7 @@ impl<P: Prober> Shard<P> {
         let id = self.last_flight;
         let row = self.rows.wake(index);
         row.flight = Some(id);
-        let timeout = row.rhythm.timeout(why, &check.definition.schedule);
+        let timeout = row.pacing.timeout(why, &check.definition.schedule);
         let room = Duration::from_micros((row.due - started).max(0).unsigned_abs());
         let room = room.min(check.definition.schedule.interval);
         if let Some(why) = why {

@@ -4,17 +4,13 @@
 //! whatever the targets do. The loop knows when it meant to wake up and when it did; the difference
 //! is lost time. If a probe lost too much time, or overran its own timeout, its failure proves
 //! nothing and becomes inconclusive. A success remains a success. Failures also become inconclusive
-//! while the daemon abstains ([`Doubt`]).
+//! while the daemon abstains ([`SelfHealth`]).
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::{
-    judge::self_health::Doubt,
-    model::{Observation, Outcome},
-    runtime::metrics::{Daemon, Void},
-};
+use crate::{judge::self_health::SelfHealth, model::{Observation, Outcome}, runtime::metrics::{Daemon, Void}};
 
 /// The longest sleep of the loop while probes are in flight, which limits the time that can be lost
 /// unnoticed.
@@ -54,7 +50,7 @@ impl Stall {
     }
 
     /// Returns when the loop has to wake up, given that it intends to sleep until `until`.
-    pub(super) fn doze(&mut self, until: Instant, flying: bool, doubt: &Doubt) -> Instant {
+    pub(super) fn doze(&mut self, until: Instant, flying: bool, doubt: &SelfHealth) -> Instant {
         self.wake(doubt);
         let paced = Instant::now() + PACE;
         self.expected = if flying { until.min(paced) } else { until };
@@ -62,7 +58,7 @@ impl Stall {
     }
 
     /// Records that the loop is awake.
-    pub(super) fn wake(&mut self, doubt: &Doubt) {
+    pub(super) fn wake(&mut self, doubt: &SelfHealth) {
         let now = Instant::now();
         let late = now.saturating_duration_since(self.expected);
         if late > HICCUP {
@@ -83,7 +79,7 @@ impl Stall {
         &self,
         departure: Departure,
         mut found: Observation,
-        (doubt, metrics): (&Doubt, &Daemon),
+        (doubt, metrics): (&SelfHealth, &Daemon),
     ) -> Observation {
         doubt.learnt(found.outcome);
         let Outcome::Failure(reason) = found.outcome else { return found };

@@ -20,21 +20,7 @@ use std::{
 use tokio::time::{Instant, advance, sleep};
 
 use super::*;
-use crate::{
-    judge::{Thresholds, self_health::Doubt},
-    model::{
-        Observation, Outcome, Pace, Reason, Schedule,
-        clock::{Timestamp, played},
-    },
-    monitor::{
-        checks::{
-            Assigned, Definition, Instance, Orders, Registration, Registry, checkpoint::Snapshot,
-        },
-        events::{Event, Log},
-    },
-    probe::{Endpoint, Held, Probe, Spec, Target},
-    runtime::metrics::Skip,
-};
+use crate::{judge::{Thresholds, self_health::SelfHealth}, model::{Observation, Outcome, Pace, Reason, Schedule, clock::{Timestamp, played}}, monitor::{checks::{CheckSpec, Definition, Instance, CommandSenders, Registration, CheckTable, checkpoint::Checkpoint}, events::{Event, Log}}, probe::{Endpoint, Held, Probe, Spec, Target}, runtime::metrics::Skip};
 
 mod rows;
 mod stall;
@@ -131,10 +117,10 @@ impl Prober for Scripted {
 }
 
 struct Rig {
-    registry: Arc<Registry>,
+    check_table: Arc<CheckTable>,
     events: Log,
     metrics: Daemon,
-    doubt: Doubt,
+    doubt: SelfHealth,
     prober: Scripted,
     began: Instant,
     tasks: Tasks,
@@ -153,9 +139,9 @@ impl Rig {
         script: impl Fn(u16, usize) -> Act + Send + Sync + 'static,
         lives: impl Fn(u16, usize) -> Duration + Send + Sync + 'static,
     ) -> Self {
-        let (sender, orders) = mpsc::channel(16);
-        let registry = Arc::new(Registry::new(Snapshot::default(), Orders::probed(sender)));
-        let (events, metrics, doubt) = (Log::new(100), Daemon::new(), Doubt::default());
+        let (sender, commands) = mpsc::channel(16);
+        let check_table = Arc::new(CheckTable::new(Checkpoint::default(), CommandSenders::probed(sender)));
+        let (events, metrics, doubt) = (Log::new(100), Daemon::new(), SelfHealth::default());
         let prober = Scripted {
             script: Arc::new(script),
             starts: Arc::default(),
@@ -165,7 +151,7 @@ impl Rig {
             timeouts: Arc::default(),
         };
         let (stop, cut) = (CancellationToken::new(), CancellationToken::new());
-        let monitor = Monitor::new(Arc::clone(&registry), events.clone(), metrics.clone());
+        let monitor = Monitor::new(Arc::clone(&check_table), events.clone(), metrics.clone());
         let partners = Partners {
             prober: prober.clone(),
             monitor,
@@ -177,9 +163,9 @@ impl Rig {
         let anchor = Anchor::new(Instant::now(), Timestamp::from_seconds(WALL));
         let mut tasks = Tasks::default();
         tasks.spawn("prober", Shard::new(settings, partners, anchor).run(receiver, cut.clone()));
-        tasks.spawn("dealer", deal(orders, vec![shard], stop.clone()));
+        tasks.spawn("dealer", deal(commands, vec![shard], stop.clone()));
         let began = Instant::now();
-        Self { registry, events, metrics, doubt, prober, began, tasks, stop, cut }
+        Self { check_table, events, metrics, doubt, prober, began, tasks, stop, cut }
     }
 
     fn starts(&self, port: u16) -> Vec<Instant> {
@@ -241,7 +227,7 @@ fn registration(port: u16, schedule: Schedule) -> Registration {
             tags: Arc::default(),
             meta: Arc::default(),
         },
-        checks: vec![Assigned {
+        checks: vec![CheckSpec {
             definition: Arc::new(definition),
             endpoint: None,
             consul_id: None,
@@ -258,7 +244,7 @@ fn gaps(starts: &[Instant]) -> (Duration, Duration) {
 #[tokio::test(start_paused = true)]
 async fn a_slow_target_does_not_shift_its_schedule() {
     let rig = Rig::new(SETTINGS, |_, _| Act::Finds(TEN * 7 / 10, Outcome::Success));
-    rig.registry.replace(vec![registration(1, schedule(TEN))]).await;
+    rig.check_table.replace(vec![registration(1, schedule(TEN))]).await;
     sleep(TEN * 1000).await;
     let starts = rig.starts(1);
     assert!((999..=1001).contains(&starts.len()), "{}", starts.len());
@@ -271,7 +257,7 @@ async fn a_slow_target_does_not_shift_its_schedule() {
 async fn a_mass_registration_makes_no_burst_and_all_run_within_one_interval() {
     let rig = Rig::new(SETTINGS, |_, _| OK);
     let start = Instant::now();
-    rig.registry.replace((1..=5000).map(|port| registration(port, schedule(TEN)))).await;
+    rig.check_table.replace((1..=5000).map(|port| registration(port, schedule(TEN)))).await;
     sleep(TEN * 3).await;
     let mut all = Vec::new();
     for port in 1..=5000 {
@@ -294,7 +280,7 @@ async fn the_first_run_waits_for_the_initial_delay() {
     let rig = Rig::new(SETTINGS, |_, _| OK);
     let start = Instant::now();
     let delayed = Schedule { initial_delay: TEN * 6, ..schedule(TEN) };
-    rig.registry.replace(vec![registration(1, delayed)]).await;
+    rig.check_table.replace(vec![registration(1, delayed)]).await;
     sleep(TEN * 8).await;
     let first = rig.starts(1)[0] - start;
     assert!((TEN * 6..=TEN * 7 + SETTINGS.tick).contains(&first), "{first:?}");
@@ -307,7 +293,7 @@ async fn status_changes_after_exactly_the_threshold() {
         4..=6 => FAILS,
         0 => unreachable!("counted from one"),
     });
-    rig.registry.replace(vec![registration(1, schedule(TEN))]).await;
+    rig.check_table.replace(vec![registration(1, schedule(TEN))]).await;
     sleep(TEN * 20).await;
     assert_eq!(
         rig.told(),
@@ -327,7 +313,7 @@ async fn status_changes_after_exactly_the_threshold() {
 #[tokio::test(start_paused = true)]
 async fn a_panic_is_contained_counted_and_judged_as_nothing() {
     let rig = Rig::new(SETTINGS, |_, n| if n.is_multiple_of(2) { Act::Panics } else { FAILS });
-    rig.registry.replace(vec![registration(1, schedule(TEN))]).await;
+    rig.check_table.replace(vec![registration(1, schedule(TEN))]).await;
     sleep(TEN * 6).await;
     assert_eq!(rig.metrics.panics.get(), 3);
     assert_eq!(rig.told(), ["web-1:up unknown to critical (status)"]);
@@ -338,22 +324,22 @@ async fn a_panic_is_contained_counted_and_judged_as_nothing() {
 async fn our_own_fault_says_nothing_of_the_target() {
     let ours = || Act::Finds(Duration::from_millis(1), Outcome::Inconclusive(Reason::Internal));
     let rig = Rig::new(SETTINGS, move |_, n| if n == 1 { OK } else { ours() });
-    rig.registry.replace(vec![registration(1, schedule(TEN))]).await;
+    rig.check_table.replace(vec![registration(1, schedule(TEN))]).await;
     sleep(TEN * 10).await;
     assert_eq!(rig.told(), ["web-1:up unknown to passing (ok)"]);
-    let check = &rig.registry.instance("web-1").unwrap().checks[0];
-    let facts = check.slot.read();
-    assert_eq!((facts.failures, facts.inconclusive), (0, facts.probes - 1));
+    let check = &rig.check_table.instance("web-1").unwrap().checks[0];
+    let stats = check.slot.read();
+    assert_eq!((stats.failures, stats.inconclusive), (0, stats.probes - 1));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_stopped_check_runs_no_more_and_its_last_probe_is_not_judged() {
     let rig = Rig::new(SETTINGS, |_, _| Act::Finds(TEN / 2, Outcome::Success));
-    rig.registry.replace(vec![registration(1, schedule(TEN))]).await;
+    rig.check_table.replace(vec![registration(1, schedule(TEN))]).await;
     while rig.starts(1).is_empty() {
         sleep(SETTINGS.tick).await;
     }
-    rig.registry.replace(Vec::new()).await;
+    rig.check_table.replace(Vec::new()).await;
     sleep(TEN * 5).await;
     assert_eq!(rig.starts(1).len(), 1);
     assert!(rig.told().is_empty());
@@ -363,7 +349,7 @@ async fn a_stopped_check_runs_no_more_and_its_last_probe_is_not_judged() {
 #[tokio::test(start_paused = true)]
 async fn after_a_pause_nothing_is_caught_up_with() {
     let rig = Rig::new(SETTINGS, |_, _| OK);
-    rig.registry.replace((1..=100).map(|port| registration(port, schedule(TEN)))).await;
+    rig.check_table.replace((1..=100).map(|port| registration(port, schedule(TEN)))).await;
     sleep(TEN * 2).await;
     let count = |rig: &Rig| (1..=100).map(|port| rig.starts(port).len()).sum::<usize>();
     let before = count(&rig);
@@ -379,11 +365,11 @@ async fn after_a_pause_nothing_is_caught_up_with() {
 #[tokio::test(start_paused = true)]
 async fn an_operator_takes_an_instance_out_and_puts_it_back() {
     let rig = Rig::new(SETTINGS, |_, _| OK);
-    rig.registry.replace(vec![registration(1, schedule(TEN))]).await;
+    rig.check_table.replace(vec![registration(1, schedule(TEN))]).await;
     sleep(TEN * 2).await;
-    rig.registry.maintain("web-1", Some("new disk".into())).await.unwrap();
+    rig.check_table.maintain("web-1", Some("new disk".into())).await.unwrap();
     sleep(TEN).await;
-    rig.registry.maintain("web-1", None).await.unwrap();
+    rig.check_table.maintain("web-1", None).await.unwrap();
     sleep(TEN).await;
     assert_eq!(
         rig.told(),
@@ -393,13 +379,13 @@ async fn an_operator_takes_an_instance_out_and_puts_it_back() {
             "web-1:up maintenance to passing (operator)",
         ]
     );
-    assert!(rig.registry.maintain("web-2", None).await.is_err());
+    assert!(rig.check_table.maintain("web-2", None).await.is_err());
 }
 
 #[tokio::test(start_paused = true)]
 async fn stopping_lets_probes_finish_and_starts_no_more() {
     let mut rig = Rig::new(SETTINGS, |_, _| Act::Finds(TEN / 2, Outcome::Success));
-    rig.registry.replace(vec![registration(1, schedule(TEN))]).await;
+    rig.check_table.replace(vec![registration(1, schedule(TEN))]).await;
     while rig.starts(1).is_empty() {
         sleep(SETTINGS.tick).await;
     }
@@ -413,7 +399,7 @@ async fn stopping_lets_probes_finish_and_starts_no_more() {
 #[tokio::test(start_paused = true)]
 async fn stopping_cuts_probes_that_take_too_long() {
     let mut rig = Rig::new(SETTINGS, |_, _| Act::Finds(TEN * 100, Outcome::Success));
-    rig.registry.replace(vec![registration(1, schedule(TEN))]).await;
+    rig.check_table.replace(vec![registration(1, schedule(TEN))]).await;
     sleep(TEN * 2).await;
     rig.stop.cancel();
     rig.cut.cancel();
@@ -425,7 +411,7 @@ async fn stopping_cuts_probes_that_take_too_long() {
 #[tokio::test(start_paused = true)]
 async fn every_run_that_a_pause_has_cost_is_counted() {
     let rig = Rig::new(SETTINGS, |_, _| OK);
-    rig.registry.replace(vec![registration(1, schedule(TEN / 10))]).await;
+    rig.check_table.replace(vec![registration(1, schedule(TEN / 10))]).await;
     sleep(TEN).await;
     let before = rig.starts(1).len() as u64;
     advance(TEN * 6).await;

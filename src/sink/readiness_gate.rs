@@ -22,13 +22,7 @@ use tokio::{
 use tracing::{info, warn};
 
 use self::api::{Error, Pods};
-use crate::{
-    model::InstanceId,
-    monitor::checks::{Registry, discovered::UID},
-    runtime::metrics::kubernetes::{Kubernetes as Metrics, set_count},
-    source::kubernetes::gate::{Checks, Condition, Gated},
-    store::{Store, Topic, folded, row::Health},
-};
+use crate::{model::InstanceId, monitor::checks::{CheckTable, discovered::UID}, runtime::metrics::kubernetes::{Kubernetes as Metrics, set_count}, source::kubernetes::gate::{Checks, Condition, Gated}, store::{Store, Topic, folded, row::Health}};
 
 /// How often pods are looked at whose gate is not settled. No request is made for that.
 const POLL: Duration = Duration::from_secs(1);
@@ -48,7 +42,7 @@ pub(crate) struct ReadinessGate<P> {
     pub(crate) pods: P,
     pub(crate) node: ArcStr,
     pub(crate) store: Arc<Store>,
-    pub(crate) registry: Arc<Registry>,
+    pub(crate) check_table: Arc<CheckTable>,
     pub(crate) metrics: Metrics,
 }
 
@@ -148,8 +142,8 @@ impl<P: Pods> ReadinessGate<P> {
 
     /// What the published status calls for, with a message; `None` while it is unknown.
     fn verdict(&self, instance: &InstanceId, uid: &str) -> Option<(Condition, String)> {
-        let listed = self.registry.instance(instance.as_str())?;
-        let graces = self.registry.graces();
+        let listed = self.check_table.instance(instance.as_str())?;
+        let graces = self.check_table.graces();
         let unreachable = listed.checks.iter().filter(|check| graces.is_unreachable(check));
         let unreachable: Vec<_> = unreachable.map(|check| check.definition.id.as_str()).collect();
         let tables = self.store.read();

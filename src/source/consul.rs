@@ -30,7 +30,7 @@ pub use self::{
     assign::{Naming, Programs, add, numbered},
     check::{CheckDefinition, InvalidCheck, Kind, Status, type_word},
     json::{DecodeError, decode_json, same_key},
-    meta::vet as vet_meta,
+    meta::validate as validate_meta,
     scalar::Time,
     service::{ServiceAddress, ServiceDefinition, Weights},
     sidecar::sidecar_id,

@@ -3,15 +3,7 @@
 use std::{num::NonZeroU32, sync::Arc, time::Duration};
 
 use super::{Discovered, SourceId};
-use crate::{
-    judge::{Thresholds, Verdict},
-    model::{Pace, Schedule},
-    monitor::checks::{
-        Assigned, Definition, Instance, Registration,
-        discovered::{NAMESPACE, POD, SOURCE, UID},
-    },
-    probe::{Probe, parse_url},
-};
+use crate::{judge::{Thresholds, Verdict}, model::{Pace, Schedule}, monitor::checks::{CheckSpec, Definition, Instance, Registration, discovered::{NAMESPACE, POD, SOURCE, UID}}, probe::{Probe, parse_url}};
 
 /// An instance of `web.shop` with the check `tcp`, for which a single result decides.
 pub(crate) fn discovered(source: SourceId, id: &str, uid: &str) -> Discovered {
@@ -41,7 +33,7 @@ pub(crate) fn discovered(source: SourceId, id: &str, uid: &str) -> Discovered {
         tags: Arc::default(),
         meta: Arc::new(meta.map(|(key, value)| (key.into(), value.into())).into()),
     };
-    let check = Assigned { definition: Arc::new(definition), endpoint: None, consul_id: None };
+    let check = CheckSpec { definition: Arc::new(definition), endpoint: None, consul_id: None };
     let registration = Registration { instance, checks: vec![check] };
     Discovered { registration, graces: Vec::new(), revision: 0 }
 }

@@ -18,10 +18,7 @@ use tokio_util::{
 };
 use tracing::{error, info};
 
-use crate::{
-    runtime::metrics,
-    store::{Change, Delta, Key, Row, Store, Subscription, Unwritten, row::Session},
-};
+use crate::{runtime::metrics, store::{Change, Delta, Key, Row, Store, Subscription, WriteError, row::Session}};
 
 /// Number of renewals in flight; further ones wait.
 const RENEWAL_DEPTH: usize = 256;
@@ -51,7 +48,7 @@ struct Renewal {
 
 /// Ends sessions that are not renewed.
 #[derive(Debug)]
-pub struct Keeper {
+pub struct Expirer {
     store: Arc<Store>,
     requests: mpsc::Receiver<Renewal>,
     queue: DelayQueue<ArcStr>,
@@ -60,10 +57,10 @@ pub struct Keeper {
 }
 
 /// Creates the connected pair that renews and ends sessions.
-pub fn leases(store: Arc<Store>, metrics: metrics::Daemon) -> (Renewer, Keeper) {
+pub fn leases(store: Arc<Store>, metrics: metrics::Daemon) -> (Renewer, Expirer) {
     let (sender, requests) = mpsc::channel(RENEWAL_DEPTH);
     let (queue, deadlines) = (DelayQueue::new(), HashMap::new());
-    (Renewer { requests: sender }, Keeper { store, requests, queue, deadlines, metrics })
+    (Renewer { requests: sender }, Expirer { store, requests, queue, deadlines, metrics })
 }
 
 impl Renewer {
@@ -76,7 +73,7 @@ impl Renewer {
     }
 }
 
-impl Keeper {
+impl Expirer {
     /// Ends sessions when their time is up, until told to stop.
     pub async fn run(mut self, stop: CancellationToken) {
         let mut deltas = self.list().await;
@@ -171,7 +168,7 @@ impl Keeper {
         for id in &ids {
             self.deadlines.remove(id);
         }
-        let ended: Result<usize, Unwritten> = self
+        let ended: Result<usize, WriteError> = self
             .store
             .write(|tx| {
                 let mut ended = 0;
@@ -199,7 +196,7 @@ impl Keeper {
     }
 
     async fn sweep(&self) {
-        let swept: Result<(), Unwritten> = self
+        let swept: Result<(), WriteError> = self
             .store
             .write(|tx| {
                 tx.sweep_delays();

@@ -89,7 +89,7 @@ mod tests {
         let mut history = History::default();
         (1..=5000).for_each(|index| drop(history.push(delta(index, 1))));
         assert_eq!(indexes(&history, 4998), Some(vec![4999, 5000]));
-        assert_eq!(indexes(&history, 904).map(|held| held.len()), Some(DELTAS));
+        assert_eq!(indexes(&history, 904).map(|existing| existing.len()), Some(DELTAS));
         assert_eq!(indexes(&history, 903), None);
     }
 
@@ -97,7 +97,7 @@ mod tests {
     fn of_large_deltas_few_are_remembered_and_always_the_last() {
         let mut history = History::default();
         (1..=20).for_each(|index| drop(history.push(delta(index, 1000))));
-        assert_eq!(indexes(&history, 12).map(|held| held.len()), Some(8));
+        assert_eq!(indexes(&history, 12).map(|existing| existing.len()), Some(8));
         assert_eq!(indexes(&history, 11), None);
         history.push(delta(21, 3 * CHANGES));
         assert_eq!((indexes(&history, 20), indexes(&history, 19)), (Some(vec![21]), None));
@@ -114,8 +114,8 @@ mod tests {
             let changes = vec![Change { key, before, after }];
             history.push(Arc::new(Delta { index, changes }));
         }
-        let held = indexes(&history, 1000 - 31).map(|held| held.len());
-        assert_eq!((held, indexes(&history, 1000 - 32)), (Some(31), None));
+        let existing = indexes(&history, 1000 - 31).map(|existing| existing.len());
+        assert_eq!((existing, indexes(&history, 1000 - 32)), (Some(31), None));
     }
 
     #[test]
@@ -132,7 +132,7 @@ mod tests {
     #[test]
     fn without_a_delta_only_now_is_known() {
         let history = History::default();
-        assert_eq!(history.after(7, 7).map(|held| held.len()), Some(0));
+        assert_eq!(history.after(7, 7).map(|existing| existing.len()), Some(0));
         assert!(history.after(8, 7).is_none());
         assert!(history.after(6, 7).is_some(), "nothing has been since the daemon began");
     }

@@ -15,14 +15,7 @@ use std::{
 use tokio::{sync::oneshot, time::Instant};
 use tracing::{debug, error, info, warn};
 
-use super::{
-    Delta, Store, Unwritten,
-    log::{self, Log, SnapshotWriter},
-    row::{Index, Row},
-    tables::{Mark, Trace},
-    tx::Done,
-    wire, with_causes,
-};
+use super::{Delta, Store, WriteError, log::{self, Log, SnapshotWriter}, row::{Index, Row}, tables::{Mark, Trace}, tx::Done, wire, with_causes};
 
 /// Minimum size of the log, in bytes, that justifies a new snapshot.
 pub(super) const SNAPSHOT_AFTER: u64 = 64 << 20;
@@ -51,7 +44,7 @@ const IDLE: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub(super) struct Entry {
     pub(super) done: Done,
-    pub(super) written: oneshot::Sender<Result<Leftovers, Unwritten>>,
+    pub(super) written: oneshot::Sender<Result<Leftovers, WriteError>>,
 }
 
 /// What is no longer needed once a change has been written and published. It is sent back to the
@@ -173,8 +166,8 @@ pub(super) fn run((store, queue): (&Weak<Store>, &Queue), mut log: Log, least: u
             queue.fill(&mut batch.entries);
         }
         let Some(store) = store.upgrade() else { break };
-        if let Err(unwritten) = batch.commit(&store, &mut log) {
-            store.take_back(&mut batch.entries, &unwritten);
+        if let Err(write_error) = batch.commit(&store, &mut log) {
+            store.take_back(&mut batch.entries, &write_error);
         }
         store.counts.log_is(log.bytes_since_snapshot());
         if let Some(ended) = snapshot.take_if(|snapshot| snapshot.is_finished()) {
@@ -246,7 +239,7 @@ struct Batch {
 impl Batch {
     /// Writes the changes to disk, publishes and acknowledges them. If writing fails, they stay in
     /// the batch.
-    fn commit(&mut self, store: &Store, log: &mut Log) -> Result<(), Unwritten> {
+    fn commit(&mut self, store: &Store, log: &mut Log) -> Result<(), WriteError> {
         if self.entries.is_empty() {
             return Ok(());
         }
@@ -259,9 +252,9 @@ impl Batch {
         let started = Instant::now();
         if let Err(error) = log.commit() {
             store.counts.failed();
-            let unwritten = Unwritten(Arc::new(error));
-            error!(error = unwritten.cause(), "Cannot write changes to disk");
-            return Err(unwritten);
+            let write_error = WriteError(Arc::new(error));
+            error!(error = write_error.cause(), "Cannot write changes to disk");
+            return Err(write_error);
         }
         let took = started.elapsed();
         store.counts.committed(took);
@@ -291,9 +284,9 @@ fn begin_snapshot(
         // not on disk.
         let tables = store.read();
         store.queue.take(&mut batch.entries);
-        if let Err(unwritten) = batch.commit(store, log) {
+        if let Err(write_error) = batch.commit(store, log) {
             store.queue.put_back(&mut batch.entries);
-            return Err(unwritten.into());
+            return Err(write_error.into());
         }
         (log.begin_snapshot()?, tables.all(), (tables.index(), tables.marks()))
     };

@@ -76,8 +76,8 @@ impl Tx<'_> {
     /// Releases a key if this session holds it.
     pub fn release(&mut self, entry: Entry, session: &str) -> bool {
         let holds = |pair: &&Arc<Pair>| !session.is_empty() && *pair.session == *session;
-        let Some(held) = self.pair(&entry.key).filter(holds) else { return false };
-        let now = Pair::clone(held);
+        let Some(existing) = self.pair(&entry.key).filter(holds) else { return false };
+        let now = Pair::clone(existing);
         self.put(Pair { value: entry.value, flags: entry.flags, session: "".into(), ..now });
         true
     }

@@ -82,8 +82,8 @@ pub(super) fn open(
 /// The row with the value that its key has.
 fn with_value(tables: &Tables, row: Row) -> Row {
     let Row::Pair(pair) = &row else { return row };
-    let Some(held) = tables.pair(&pair.key) else { return row };
-    Pair { value: Arc::clone(&held.value), ..Pair::clone(pair) }.into()
+    let Some(existing) = tables.pair(&pair.key) else { return row };
+    Pair { value: Arc::clone(&existing.value), ..Pair::clone(pair) }.into()
 }
 
 /// Applies the entries to empty tables.

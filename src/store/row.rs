@@ -17,6 +17,9 @@ mod kind;
 
 pub use kind::{Key, Row};
 
+#[doc(hidden)]
+pub use self::{TaggedAddress as Place};
+
 /// The sequence number of a committed change. It starts at 1 and only grows, even across restarts.
 pub type Index = u64;
 
@@ -92,7 +95,7 @@ impl Default for Weights {
 
 /// An address with a port.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
-pub struct Place {
+pub struct TaggedAddress {
     /// A name or an IP address.
     pub address: ArcStr,
     /// Zero if unknown.
@@ -105,7 +108,7 @@ pub struct Place {
 pub struct Extras {
     /// Further addresses by kind.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub tagged_addresses: BTreeMap<ArcStr, Place>,
+    pub tagged_addresses: BTreeMap<ArcStr, TaggedAddress>,
     /// The role in a service mesh; empty for a plain service.
     #[serde(skip_serializing_if = "str::is_empty")]
     pub kind: ArcStr,
@@ -155,7 +158,7 @@ pub struct Service {
     pub address: EcoString,
     /// Zero if there is none.
     pub port: u16,
-    /// Metadata, shared with the registry.
+    /// Metadata, shared with the check table.
     pub meta: Arc<Map>,
     /// When it was created and last changed.
     pub stamp: Stamp,

@@ -183,12 +183,12 @@ impl Tables {
 
     /// The instances of a service, ordered by node and id.
     pub fn service(&self, name: &str) -> impl Iterator<Item = &Service> {
-        self.checked_service(name).map(|held| &held.row)
+        self.checked_service(name).map(|existing| &existing.row)
     }
 
     /// The instances of all services, ordered by service, node and id.
     pub fn services(&self) -> impl Iterator<Item = &Service> {
-        self.groups.values().flat_map(|group| self.members(group)).map(|held| &held.row)
+        self.groups.values().flat_map(|group| self.members(group)).map(|existing| &existing.row)
     }
 
     fn members<'a>(&'a self, group: &'a Group) -> impl Iterator<Item = &'a Checked> {
@@ -217,7 +217,7 @@ impl Tables {
 
     /// The instances on a node, in no particular order.
     pub fn each_instance_on(&self, node: &str) -> impl Iterator<Item = &Service> {
-        self.each_checked_on(node).map(|held| &held.row)
+        self.each_checked_on(node).map(|existing| &existing.row)
     }
 
     /// The instances on a node with their checks, in no particular order.
@@ -321,7 +321,7 @@ impl Tables {
     pub fn coordinates_of(&self, node: &str) -> impl Iterator<Item = &Arc<Coordinate>> {
         let node: ArcStr = folded(node).into();
         let from = (node.clone(), ArcStr::new());
-        self.coordinates.range(from..).take_while(move |(key, _)| key.0 == node).map(|held| held.1)
+        self.coordinates.range(from..).take_while(move |(key, _)| key.0 == node).map(|existing| existing.1)
     }
 
     /// A row of any kind by its key.
@@ -335,8 +335,8 @@ impl Tables {
             Key::Tombstone(id) => self.tombstone(id).cloned().map(Row::Tombstone),
             Key::Note(name) => self.note(name).cloned().map(Row::Note),
             Key::Coordinate(node, segment) => {
-                let held = self.coordinates.get(&(folded(node).into(), segment.clone()));
-                held.cloned().map(Row::Coordinate)
+                let existing = self.coordinates.get(&(folded(node).into(), segment.clone()));
+                existing.cloned().map(Row::Coordinate)
             }
         }
     }

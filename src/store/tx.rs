@@ -71,16 +71,16 @@ impl<'a> Tx<'a> {
         let index = self.next_index();
         let before = self.tables.row(&key);
         let row = match &before {
-            Some(held) => {
-                let row = row.stamped(held.stamp());
-                if *held == row {
+            Some(existing) => {
+                let row = row.stamped(existing.stamp());
+                if *existing == row {
                     return false;
                 }
-                if held.looks_like(&row) {
+                if existing.looks_like(&row) {
                     self.apply(key, before, Some(row));
                     return true;
                 }
-                row.stamped(Stamp { create: held.stamp().create, modify: index })
+                row.stamped(Stamp { create: existing.stamp().create, modify: index })
             }
             None => row.stamped(Stamp { create: index, modify: index }),
         };

@@ -144,9 +144,9 @@ mod tests {
 
     #[test]
     fn a_lock_that_is_released_is_written_without_its_value() {
-        let held = pair(1, "s");
-        let free = Pair { session: "".into(), ..held.clone() };
-        let (before, after) = (Row::from(held), Row::from(free));
+        let existing = pair(1, "s");
+        let free = Pair { session: "".into(), ..existing.clone() };
+        let (before, after) = (Row::from(existing), Row::from(free));
         let mut bytes = Vec::new();
         encode(
             &[Change { key: before.key(), before: Some(before), after: Some(after) }],

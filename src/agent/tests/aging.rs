@@ -19,7 +19,7 @@ async fn in_company() -> Rig {
     let written = rig.store.write(|tx| {
         tx.put(node);
         tx.put(other);
-        Ok::<_, Unwritten>(())
+        Ok::<_, WriteError>(())
     });
     written.await.unwrap();
     rig
@@ -37,7 +37,7 @@ async fn an_instance_that_is_critical_too_long_goes_and_can_be_brought_back() {
     let rig = in_company().await;
     let check = json!({"TTL": "10s", "DeregisterCriticalServiceAfter": "30m"});
     rig.put(json!({"ID": "web-1", "Name": "web", "Port": 80, "Check": check})).await.unwrap();
-    rig.hear("service:web-1", "critical", "burnt").await;
+    rig.heartbeat("service:web-1", "critical", "burnt").await;
     let started = Timestamp::from_millis(0);
     rig.agent.reap_once(started, &as_of(clock::now())).await.unwrap();
     assert_eq!(rig.checks("web-1"), ["service:web-1"], "not before its time");
@@ -171,12 +171,12 @@ async fn a_new_target_is_not_deregistered_for_the_one_before() {
     // That was an hour ago.
     let long_ago = clock::now().millis() - HOUR;
     let age = || {
-        let page = &rig.registry.instance("web-1").unwrap().checks[0];
+        let page = &rig.check_table.instance("web-1").unwrap().checks[0];
         page.slot.changed(Timestamp::from_millis(long_ago));
     };
     age();
     let row = Check { since: long_ago, ..rig.row("service:web-1") };
-    rig.store.write(|tx| Ok::<_, Unwritten>(tx.put(row))).await.unwrap();
+    rig.store.write(|tx| Ok::<_, WriteError>(tx.put(row))).await.unwrap();
     rig.put(at(81)).await.unwrap();
     let (started, now) = (Timestamp::from_millis(0), as_of(clock::now()));
     rig.observe("web-1", "page", &failure).await;
@@ -201,8 +201,8 @@ async fn what_was_out_when_it_was_deregistered_is_out_when_it_is_brought_back() 
         Tombstone { service, checks, at, ..Default::default() }
     };
     rig.agent.deregister("web-1").await.unwrap();
-    rig.store.write(|tx| Ok::<_, Unwritten>(tx.put(tombstone))).await.unwrap();
-    let why = || rig.registry.instance("web-1").and_then(|listed| listed.maintenance);
+    rig.store.write(|tx| Ok::<_, WriteError>(tx.put(tombstone))).await.unwrap();
+    let why = || rig.check_table.instance("web-1").and_then(|listed| listed.maintenance);
     assert_eq!(why(), None);
     rig.agent.undo("web-1").await.unwrap();
     assert_eq!(rig.checks("web-1"), ["_service_maintenance:web-1", "service:web-1"]);
@@ -216,8 +216,8 @@ async fn a_window_outlasts_rounds_and_restarts() {
     let rig = Rig::new().await.without_guard();
     for n in 0..10 {
         rig.put(fleeting(&format!("web-{n}"))).await.unwrap();
-        let said = if n < 5 { "critical" } else { "passing" };
-        rig.hear(&format!("service:web-{n}"), said, "").await;
+        let output = if n < 5 { "critical" } else { "passing" };
+        rig.heartbeat(&format!("service:web-{n}"), output, "").await;
     }
     let count = |rig: &Rig| rig.store.read().service("web").count();
     let started = Timestamp::from_millis(0);
@@ -243,7 +243,7 @@ async fn a_window_outlasts_rounds_and_restarts() {
 }
 
 /// Tells of so many changes of a check.
-fn tell(rig: &Rig, changes: usize) {
+fn publish_now(rig: &Rig, changes: usize) {
     for _ in 0..changes {
         rig.events.push(Transition {
             service: "web".parse().unwrap(),
@@ -269,16 +269,16 @@ async fn what_cannot_be_written_is_kept_later_and_more_than_a_follower_is_told()
     rig.store.fail(true);
     let keeping = Arc::clone(&rig.agent).keep_history(0, 1000, rig.stop.clone());
     rig.tasks.spawn("history", keeping);
-    tell(&rig, 5);
+    publish_now(&rig, 5);
     wait(0.5).await;
-    tell(&rig, 1100);
+    publish_now(&rig, 1100);
     wait(2.0).await;
     assert_eq!(kept(&rig), [0; 0]);
     rig.store.fail(false);
     wait(2.0).await;
     assert_eq!(kept(&rig), (106..=1105).collect::<Vec<_>>(), "as many as are remembered");
     // At the end what is left is written, or tried once.
-    tell(&rig, 1);
+    publish_now(&rig, 1);
     let (store, agent, events) =
         (Arc::clone(&rig.store), Arc::clone(&rig.agent), rig.events.clone());
     rig.end().await;
@@ -307,7 +307,7 @@ async fn a_result_that_is_too_old_is_marked_until_there_is_a_new_one() {
     rig.agent.mark_stale_once(&as_of(later(1))).await;
     assert_eq!(rig.metrics.checks_stale.get(), 0, "nothing is known, so nothing is old");
     rig.observe("web-1", "page", &[Outcome::Success]).await;
-    let said = rig.said("service:web-1");
+    let output = rig.said("service:web-1");
     rig.agent.mark_stale_once(&as_of(clock::now())).await;
     assert_eq!(rig.metrics.checks_stale.get(), 0);
     rig.agent.mark_stale_once(&as_of(later(1))).await;
@@ -316,9 +316,9 @@ async fn a_result_that_is_too_old_is_marked_until_there_is_a_new_one() {
     let marked = rig.said("service:web-1");
     assert_eq!(rig.freshest("service:web-1").output, rig.row("service:web-1").output);
     // With the blank after `Output:`, where the body would be.
-    assert!(marked.starts_with(&format!("{said} \n(stale: the last result is from ")), "{marked}");
+    assert!(marked.starts_with(&format!("{output} \n(stale: the last result is from ")), "{marked}");
     rig.observe("web-1", "page", &[Outcome::Success]).await;
-    assert_eq!(rig.said("service:web-1"), said);
+    assert_eq!(rig.said("service:web-1"), output);
 }
 
 #[tokio::test(start_paused = true)]
@@ -337,7 +337,7 @@ async fn how_old_a_result_may_be_can_be_set() {
 async fn a_result_from_before_a_restart_may_be_a_minute_younger_than_was_saved() {
     let rig = with_page().await;
     rig.observe("web-1", "page", &[Outcome::Success]).await;
-    let (store, saved) = (Arc::clone(&rig.store), rig.registry.snapshot());
+    let (store, saved) = (Arc::clone(&rig.store), rig.check_table.snapshot());
     rig.end().await;
     let rig = Rig::remembering(store, "node-1", saved).await;
     for (seconds, stale) in [(90, 0), (94, 1)] {
@@ -403,7 +403,7 @@ async fn a_proxy_goes_with_its_service_and_comes_back_with_it() {
     rig.put(web).await.unwrap();
     let there = |rig: &Rig| {
         let held = |id| rig.store.read().instance("node-1", id).is_some();
-        let listed = |id| rig.registry.instance(id).is_some();
+        let listed = |id| rig.check_table.instance(id).is_some();
         ["web-1", "web-1-sidecar-proxy"].map(|id| (held(id), listed(id)))
     };
     assert_eq!(there(&rig), [(true, true); 2]);

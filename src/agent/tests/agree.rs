@@ -27,14 +27,14 @@ async fn a_hundred_registrations_of_one_id_at_once_leave_one() {
     assert_eq!(rig.store.read().instances_on("node-1").filter(|s| s.origin.is_local()).count(), 1);
     assert_eq!(rig.metrics.registrations.with_label_values(&["register"]).get(), 1);
     rig.agrees();
-    still(rig.agent.hear("beat", Health::Passing, "well")).await.unwrap();
+    still(rig.agent.heartbeat("beat", Health::Passing, "well")).await.unwrap();
     assert_eq!(rig.said("beat"), "passing well");
-    let before = rig.in_registry();
+    let before = rig.in_check_table();
     Arc::into_inner(rig).unwrap().end().await;
     drop(keeper);
     let (store, _keeper) = opened(directory.path());
     let rig = still(Rig::over(store, "node-1")).await;
-    assert_eq!(rig.in_registry(), before);
+    assert_eq!(rig.in_check_table(), before);
     rig.agrees();
 }
 
@@ -46,9 +46,9 @@ async fn what_cannot_be_published_is_published_later() {
     let (agent, stop) = (Arc::clone(&rig.agent), CancellationToken::new());
     let mut tasks = Tasks::default();
     tasks.spawn("publisher", agent.publish(stop.clone()));
-    rig.hear("service:web-2", "passing", "").await;
+    rig.heartbeat("service:web-2", "passing", "").await;
     rig.store.fail(true);
-    let refused = rig.agent.hear(WEB, Health::Passing, "well").await;
+    let refused = rig.agent.heartbeat(WEB, Health::Passing, "well").await;
     assert!(matches!(refused, Err(Refused::Forgettable(_))), "{refused:?}");
     assert!(rig.put(json!({"ID": "web-1", "Name": "other"})).await.is_err());
     assert!(rig.agent.deregister("web-1").await.is_err());
@@ -61,8 +61,8 @@ async fn what_cannot_be_published_is_published_later() {
     wait(5.0).await;
     assert_eq!(rig.row("service:web-2").status, Health::Critical);
     // What there is to say at the end is said.
-    rig.hear("service:web-2", "passing", "").await;
-    rig.agent.hear("service:web-2", Health::Passing, "last words").await.unwrap();
+    rig.heartbeat("service:web-2", "passing", "").await;
+    rig.agent.heartbeat("service:web-2", Health::Passing, "last words").await.unwrap();
     stop.cancel();
     while tasks.next_ended().await.is_some() {}
     assert_eq!(rig.said("service:web-2"), "passing last words");
@@ -72,15 +72,15 @@ async fn what_cannot_be_published_is_published_later() {
 async fn outputs_are_published_also_while_statuses_change_all_the_time() {
     let rig = Rig::new().await;
     rig.put(web()).await.unwrap();
-    rig.hear(WEB, "passing", "one").await;
-    rig.agent.hear(WEB, Health::Passing, "two").await.unwrap();
+    rig.heartbeat(WEB, "passing", "one").await;
+    rig.agent.heartbeat(WEB, Health::Passing, "two").await.unwrap();
     let mut tasks = Tasks::default();
-    let (registry, key) = (Arc::clone(&rig.registry), rig.key(WEB));
+    let (check_table, key) = (Arc::clone(&rig.check_table), rig.key(WEB));
     let other = CheckKey { check: "other".parse().unwrap(), ..key };
     tasks.spawn("publisher", Arc::clone(&rig.agent).publish(rig.stop.clone()));
     tasks.spawn("changes", async move {
         loop {
-            registry.news().changed(&other);
+            check_table.dirty().changed(&other);
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
     });
@@ -98,14 +98,14 @@ async fn outputs_alone_wake_nobody_more_than_every_five_seconds() {
         .unwrap();
     let mut tasks = Tasks::default();
     tasks.spawn("publisher", Arc::clone(&rig.agent).publish(rig.stop.clone()));
-    let check = rig.registry.check(&rig.key(WEB)).unwrap();
+    let check = rig.check_table.check(&rig.key(WEB)).unwrap();
     let mut machine = Machine::default();
     let (mut changes, mut before) = (0, 0);
     for n in 0..60 {
         // Every other probe fails, which never suffices for another status.
         let outcome = if n % 2 == 0 { Outcome::Success } else { FAILED };
-        let said = Observation { detail: Some(format!("{n}").into()), ..observation(outcome) };
-        rig.monitor.observe(&check, &mut machine, said);
+        let output = Observation { detail: Some(format!("{n}").into()), ..observation(outcome) };
+        rig.monitor.observe(&check, &mut machine, output);
         wait(1.0).await;
         let now = rig.row(WEB).stamp.modify;
         (changes, before) = (changes + u32::from(now != before), now);
@@ -125,7 +125,7 @@ async fn an_output_is_published_also_if_the_next_result_points_elsewhere() {
     let mut tasks = Tasks::default();
     tasks.spawn("publisher", Arc::clone(&rig.agent).publish(rig.stop.clone()));
     let key = rig.key(WEB);
-    let check = rig.registry.check(&key).unwrap();
+    let check = rig.check_table.check(&key).unwrap();
     let mut machine = Machine::default();
     let latest = || rig.freshest(WEB).output.rsplit(' ').next().map(str::to_owned);
     wait(0.1).await;
@@ -137,18 +137,18 @@ async fn an_output_is_published_also_if_the_next_result_points_elsewhere() {
         (Outcome::Warning(Reason::Status), "five", "two"),
         (FAILED, "six", "two"),
     ] {
-        let said = Observation { detail: Some(text.into()), ..observation(outcome) };
-        rig.monitor.observe(&check, &mut machine, said);
+        let output = Observation { detail: Some(text.into()), ..observation(outcome) };
+        rig.monitor.observe(&check, &mut machine, output);
         wait(0.1).await;
         assert_eq!(latest().as_deref(), Some(expected), "after {text}");
     }
     assert!(rig.said(WEB).ends_with("one"), "{}", rig.said(WEB));
-    let note = rig.store.read().notes(pending_output::SAID).next().map(|note| note.text.clone());
+    let note = rig.store.read().notes(pending_output::PENDING_OUTPUT).next().map(|note| note.text.clone());
     assert!(note.unwrap().ends_with("two"), "a kill does not undo it");
     wait(5.0).await;
     assert!(rig.said(WEB).ends_with("two"), "{}", rig.said(WEB));
     wait(5.0).await;
-    assert_eq!(rig.registry.news().kept(&key), None);
+    assert_eq!(rig.check_table.dirty().kept(&key), None);
     assert_eq!(latest().as_deref(), Some("two"));
     rig.stop.cancel();
 }
@@ -157,13 +157,13 @@ async fn an_output_is_published_also_if_the_next_result_points_elsewhere() {
 async fn the_time_of_a_status_below_maintenance_is_when_it_came() {
     let rig = Rig::new().await;
     rig.put(web()).await.unwrap();
-    rig.hear(WEB, "passing", "").await;
-    rig.registry.maintain("web-1", Some("because".into())).await.unwrap();
+    rig.heartbeat(WEB, "passing", "").await;
+    rig.check_table.maintain("web-1", Some("because".into())).await.unwrap();
     rig.settle().await;
-    let check = rig.registry.check(&rig.key(WEB)).unwrap();
+    let check = rig.check_table.check(&rig.key(WEB)).unwrap();
     let long_ago = Timestamp::from_seconds(1);
     check.slot.changed(long_ago);
-    rig.hear(WEB, "critical", "").await;
+    rig.heartbeat(WEB, "critical", "").await;
     assert!(rig.row(WEB).since > long_ago.millis());
 }
 
@@ -227,7 +227,7 @@ async fn take(rig: Rig, step: Step, config: &mut Vec<u8>) -> Rig {
         Step::DeregisterCheck(id) => drop(rig.agent.deregister_check(&format!("c{id}")).await),
         Step::Hear(id, status) => {
             let status = ["passing", "warning", "critical", "passing"][usize::from(status)];
-            drop(rig.agent.hear(&format!("c{id}"), Health::from(status), status).await);
+            drop(rig.agent.heartbeat(&format!("c{id}"), Health::from(status), status).await);
         }
         Step::Wait(seconds) => wait(f64::from(seconds)).await,
         Step::Configure(ids) => {
@@ -252,7 +252,7 @@ async fn configure(rig: &Rig, ids: &[u8]) {
 /// Instances with the checks they run, and what each says.
 fn outline(rig: &Rig) -> (Vec<String>, Vec<String>) {
     let mut asked: Vec<_> = rig
-        .registry
+        .check_table
         .list()
         .iter()
         .flat_map(|listed| {

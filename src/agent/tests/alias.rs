@@ -24,7 +24,7 @@ async fn an_alias_mirrors_at_once() {
         ("critical", "critical Aliased check \"Service 'web' check\" failing: so"),
         ("passing", "passing All checks passing."),
     ] {
-        rig.hear(WEB, status, "so").await;
+        rig.heartbeat(WEB, status, "so").await;
         rig.publish().await;
         assert_eq!(rig.said(ALIAS), mirrored);
     }
@@ -55,16 +55,16 @@ async fn an_alias_says_if_there_is_nothing_to_mirror() {
 async fn the_worst_of_the_instance_and_of_the_node_counts_and_not_the_alias() {
     let rig = Rig::new().await;
     rig.put(web()).await.unwrap();
-    // Beside the checks that it mirrors.
+    // Beside the checks that it follows.
     rig.put_check(json!({"ID": "me", "Name": "me", "ServiceID": "web-1", "AliasService": "web-1"}))
         .await
         .unwrap();
     rig.put_check(json!({"ID": "disk", "Name": "disk", "TTL": "1h"})).await.unwrap();
-    rig.hear(WEB, "passing", "").await;
-    rig.hear("disk", "warning", "90 %").await;
+    rig.heartbeat(WEB, "passing", "").await;
+    rig.heartbeat("disk", "warning", "90 %").await;
     rig.publish().await;
     assert_eq!(rig.said("me"), "warning Aliased check \"disk\" failing: 90 %");
-    rig.hear("disk", "passing", "").await;
+    rig.heartbeat("disk", "passing", "").await;
     rig.publish().await;
     assert_eq!(rig.said("me"), "passing All checks passing.");
 }
@@ -77,10 +77,10 @@ async fn an_alias_of_an_alias_follows_too() {
         .unwrap();
     rig.put(alias()).await.unwrap();
     rig.put(web()).await.unwrap();
-    rig.hear(WEB, "passing", "").await;
+    rig.heartbeat(WEB, "passing", "").await;
     rig.publish().await;
     assert_eq!(rig.said("service:front"), "passing All checks passing.");
-    rig.hear(WEB, "critical", "out").await;
+    rig.heartbeat(WEB, "critical", "out").await;
     rig.publish().await;
     assert_eq!(
         rig.said("service:front"),
@@ -109,12 +109,12 @@ async fn aliases_of_each_other_come_to_rest() {
 async fn aliases_of_the_same_target_recover_with_it() {
     let rig = Rig::new().await;
     rig.put_check(json!({"ID": "disk", "Name": "disk", "TTL": "1h"})).await.unwrap();
-    rig.hear("disk", "passing", "").await;
+    rig.heartbeat("disk", "passing", "").await;
     for (id, node) in [("one", "node-1"), ("two", "NODE-1")] {
         rig.put_check(json!({"ID": id, "Name": id, "AliasNode": node})).await.unwrap();
     }
     for status in ["passing", "critical", "passing"] {
-        rig.hear("disk", status, "so").await;
+        rig.heartbeat("disk", status, "so").await;
         rig.publish().await;
         for alias in ["one", "two"] {
             assert!(rig.said(alias).starts_with(status), "{alias}: {}", rig.said(alias));
@@ -141,7 +141,7 @@ async fn aliases_of_the_node_keep_nobody_critical() {
         ),
         ("passing", "passing All checks passing.", "passing All checks passing."),
     ] {
-        rig.hear("service:db", status, "so").await;
+        rig.heartbeat("service:db", status, "so").await;
         rig.publish().await;
         assert_eq!((&*rig.said("db-alias"), &*rig.said("cache-alias")), (of_db, of_cache));
     }
@@ -155,7 +155,7 @@ async fn an_alias_of_a_node_mirrors_the_checks_of_the_node_alone() {
     rig.publish().await;
     assert_eq!(rig.said(ALIAS), "passing No checks found.");
     rig.put_check(json!({"ID": "disk", "Name": "disk", "TTL": "1h"})).await.unwrap();
-    rig.hear("disk", "critical", "full").await;
+    rig.heartbeat("disk", "critical", "full").await;
     rig.publish().await;
     assert_eq!(rig.said(ALIAS), "critical Aliased check \"disk\" failing: full");
     // Another node, by the catalog.
@@ -167,15 +167,15 @@ async fn an_alias_of_a_node_mirrors_the_checks_of_the_node_alone() {
             let shape = CheckShape { node, name: "c".into(), ..CheckShape::default() };
             let shape = shape.into();
             let check = Check { id: "c".into(), status, shape, ..Check::default() };
-            store.write(|tx| Ok::<_, Unwritten>((tx.put(row), tx.put(check)))).await.unwrap();
+            store.write(|tx| Ok::<_, WriteError>((tx.put(row), tx.put(check)))).await.unwrap();
         }
     };
-    for (status, said) in [
+    for (status, output) in [
         (Health::Passing, "passing All checks passing."),
         (Health::Warning, "warning Aliased check \"c\" failing:"),
     ] {
         put(status).await;
         rig.publish().await;
-        assert_eq!(rig.said("service:far"), said);
+        assert_eq!(rig.said("service:far"), output);
     }
 }

@@ -29,7 +29,7 @@ fn tcp() -> Spec {
 }
 
 /// A check every ten seconds, or told.
-pub(super) fn assigned(id: &str, spec: &Spec) -> Assigned {
+pub(super) fn assigned(id: &str, spec: &Spec) -> CheckSpec {
     let one = NonZeroU32::MIN;
     let definition = Definition {
         id: id.parse().unwrap(),
@@ -47,13 +47,13 @@ pub(super) fn assigned(id: &str, spec: &Spec) -> Assigned {
         initial: Verdict::Unknown,
         slo_objective: 0.99,
     };
-    Assigned { definition: Arc::new(definition), endpoint: None, consul_id: None }
+    CheckSpec { definition: Arc::new(definition), endpoint: None, consul_id: None }
 }
 
-/// `instance: its checks` in the registry.
+/// `instance: its checks` in the check table.
 fn listed(rig: &Rig) -> Vec<String> {
-    let listed = rig.registry.list();
-    let line = |listed: &crate::monitor::checks::Listed| {
+    let listed = rig.check_table.list();
+    let line = |listed: &crate::monitor::checks::InstanceView| {
         let checks: Vec<_> =
             listed.checks.iter().map(|check| check.definition.id.as_str()).collect();
         format!("{}: {}", listed.instance.id, checks.join(" "))
@@ -88,7 +88,7 @@ async fn a_reload_leaves_registrations_through_the_api_alone() {
     let rig = Rig::new().await;
     rig.agent.configure(vec![registration("db", "db-1", &["up"])]).await;
     rig.put(web()).await.unwrap();
-    rig.hear(WEB, "passing", "well").await;
+    rig.heartbeat(WEB, "passing", "well").await;
     rig.observe("db-1", "up", &[Outcome::Success]).await;
     is(&rig, &["db-1: up", "web-1: ttl"]);
     let two = || vec![registration("db", "db-1", &["more", "up"]), registration("db", "db-2", &[])];
@@ -114,7 +114,7 @@ async fn a_check_added_to_a_configured_instance_outlives_reload_and_restart() {
     rig.put_check(json!({"ID": "beat", "Name": "beat", "ServiceID": "db-1", "TTL": "10s"}))
         .await
         .unwrap();
-    rig.hear("beat", "passing", "well").await;
+    rig.heartbeat("beat", "passing", "well").await;
     is(&rig, &["db-1: beat up"]);
     wait(5.0).await;
     let difference = rig.agent.configure(config()).await;
@@ -123,16 +123,16 @@ async fn a_check_added_to_a_configured_instance_outlives_reload_and_restart() {
     wait(5.1).await;
     rig.publish().await;
     assert_eq!(rig.row("beat").status, Health::Critical, "its time went on");
-    rig.hear("beat", "warning", "so").await;
+    rig.heartbeat("beat", "warning", "so").await;
     let rig = rig.restarted().await;
     rig.agent.configure(config()).await;
     is(&rig, &["db-1: beat up"]);
-    rig.hear("beat", "warning", "so").await;
+    rig.heartbeat("beat", "warning", "so").await;
     assert_eq!((rig.said("beat").as_str(), rig.transitions().len()), ("warning so", 0));
     // A name that the configuration needs is given up, and the check goes on under another.
     rig.agent.configure(vec![registration("db", "db-1", &["beat", "up"])]).await;
     is(&rig, &["db-1: beat beat-2 up"]);
-    rig.hear("beat", "passing", "").await;
+    rig.heartbeat("beat", "passing", "").await;
     assert_eq!(rig.said("beat"), "passing");
     // With the instance it goes.
     rig.agent.configure(Vec::new()).await;
@@ -173,9 +173,9 @@ async fn what_others_make_of_a_configured_instance_is_put_right_at_the_next_relo
         .await
         .unwrap();
     is(&rig, &["db-1: ttl up"]);
-    assert_eq!(rig.registry.services()[0].as_str(), "base");
+    assert_eq!(rig.check_table.services()[0].as_str(), "base");
     rig.agent.configure(config()).await;
-    assert_eq!(rig.registry.services()[0].as_str(), "db");
+    assert_eq!(rig.check_table.services()[0].as_str(), "db");
     is(&rig, &["db-1: ttl up"]);
     assert_eq!(rig.row("db-1:up").status, Health::Passing);
     // Deregistered, it comes back.
@@ -233,12 +233,12 @@ async fn what_could_not_be_stored_at_a_reload_is_stored_as_soon_as_it_can_be() {
     rig.agent.configure(vec![registration("web", "web-1", &["up"])]).await;
     assert_eq!((listed(&rig), in_store(&rig)), (vec!["web-1: up".into()], vec!["db-1: up".into()]));
     assert!(rig.agent.owes());
-    rig.registry.news().take_changed();
+    rig.check_table.dirty().take_changed();
     let key = CheckKey { instance: "web-1".parse().unwrap(), check: "up".parse().unwrap() };
-    let check = rig.registry.check(&key).unwrap();
+    let check = rig.check_table.check(&key).unwrap();
     let mut machine = Machine::default();
     rig.monitor.observe(&check, &mut machine, observation(Outcome::Success));
-    rig.registry.news().take_changed();
+    rig.check_table.dirty().take_changed();
     rig.agent.settle().await.unwrap_err();
     assert!(rig.agent.owes());
 
@@ -257,7 +257,7 @@ async fn who_has_registered_itself_stays_when_it_is_no_longer_configured() {
         || vec![registration("web", "web-1", &["port"]), registration("web", "web-2", &["port"])];
     rig.agent.configure(both()).await;
     rig.put(web()).await.unwrap();
-    rig.hear(WEB, "passing", "well").await;
+    rig.heartbeat(WEB, "passing", "well").await;
     assert_eq!(rig.checks("web-1"), [WEB, "web-1:port"]);
     rig.agent.configure(Vec::new()).await;
     rig.publish().await;
@@ -283,7 +283,7 @@ async fn a_configured_heartbeat_goes_on_whatever_is_deregistered_beside_it() {
     rig.agent.configure(beat()).await;
     let busy = rig.agent.turn.write().await;
     let (gone, ()) = tokio::join!(rig.agent.deregister("web-1"), async {
-        // The configuration is read again before the registry has heard of it.
+        // The configuration is read again before the check table has heard of it.
         rig.agent.keep(&beat()).await.unwrap();
         drop(busy);
     });
@@ -291,7 +291,7 @@ async fn a_configured_heartbeat_goes_on_whatever_is_deregistered_beside_it() {
     rig.put_check(json!({"ID": "x", "Name": "x", "ServiceID": "web-1", "TTL": "1h"}))
         .await
         .unwrap();
-    rig.hear("web-1:beat", "passing", "").await;
+    rig.heartbeat("web-1:beat", "passing", "").await;
     wait(10.1).await;
     rig.publish().await;
     assert_eq!(rig.said("web-1:beat"), "critical TTL expired");

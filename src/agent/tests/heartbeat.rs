@@ -6,7 +6,7 @@ use super::*;
 async fn one_that_is_not_heard_of_in_time_is_critical_once() {
     let rig = Rig::new().await;
     rig.put(web()).await.unwrap();
-    rig.hear(WEB, "passing", "well").await;
+    rig.heartbeat(WEB, "passing", "well").await;
     assert_eq!(rig.said(WEB), "passing well");
     wait(9.99).await;
     rig.publish().await;
@@ -19,7 +19,7 @@ async fn one_that_is_not_heard_of_in_time_is_critical_once() {
     rig.publish().await;
     assert_eq!((rig.said(WEB).as_str(), rig.transitions().len()), (expired, 2));
     // Heard of again it lives again.
-    rig.hear(WEB, "warning", "").await;
+    rig.heartbeat(WEB, "warning", "").await;
     assert_eq!(rig.said(WEB), "warning");
     wait(10.01).await;
     rig.publish().await;
@@ -44,7 +44,7 @@ async fn every_word_starts_the_time_anew_and_so_does_its_registration() {
     let rig = Rig::new().await;
     rig.put(web()).await.unwrap();
     for status in ["passing", "warning", "critical", "passing"] {
-        rig.hear(WEB, status, "").await;
+        rig.heartbeat(WEB, status, "").await;
         assert_eq!(rig.said(WEB), status);
         wait(9.0).await;
     }
@@ -76,7 +76,7 @@ async fn a_check_registered_by_itself_starts_its_time_anew_too() {
     let rig = Rig::new().await;
     let check = json!({"ID": "up", "Name": "up", "TTL": "10s"});
     rig.put_check(check.clone()).await.unwrap();
-    rig.hear("up", "passing", "").await;
+    rig.heartbeat("up", "passing", "").await;
     for _ in 0..3 {
         wait(9.9).await;
         rig.put_check(check.clone()).await.unwrap();
@@ -93,7 +93,7 @@ async fn a_check_registered_by_itself_starts_its_time_anew_too() {
 async fn another_time_to_live_begins_with_its_registration() {
     let rig = Rig::new().await;
     rig.put(web()).await.unwrap();
-    rig.hear(WEB, "passing", "").await;
+    rig.heartbeat(WEB, "passing", "").await;
     wait(9.0).await;
     let mut shorter = web();
     shorter["Check"]["TTL"] = json!("2s");
@@ -110,9 +110,9 @@ async fn another_time_to_live_begins_with_its_registration() {
 async fn a_word_is_on_disk_when_it_is_answered_and_an_output_soon_after() {
     let rig = Rig::new().await;
     rig.put(web()).await.unwrap();
-    rig.agent.hear(WEB, Health::Passing, "one").await.unwrap();
+    rig.agent.heartbeat(WEB, Health::Passing, "one").await.unwrap();
     assert_eq!(rig.said(WEB), "passing one");
-    rig.agent.hear(WEB, Health::Passing, "two").await.unwrap();
+    rig.agent.heartbeat(WEB, Health::Passing, "two").await.unwrap();
     let publishing = Arc::clone(&rig.agent).publish(rig.stop.clone());
     drop(tokio::time::timeout(publish::SAY_EVERY + Duration::from_millis(1), publishing).await);
     assert_eq!(rig.said(WEB), "passing two");
@@ -122,16 +122,16 @@ async fn a_word_is_on_disk_when_it_is_answered_and_an_output_soon_after() {
 async fn a_long_output_is_cut_and_says_so() {
     let rig = Rig::new().await;
     rig.put(web()).await.unwrap();
-    rig.hear(WEB, "passing", &"x".repeat(passive::MAX_OUTPUT)).await;
+    rig.heartbeat(WEB, "passing", &"x".repeat(passive::MAX_OUTPUT)).await;
     assert_eq!(rig.row(WEB).output.len(), passive::MAX_OUTPUT);
-    rig.hear(WEB, "warning", &"é".repeat(2048).replace("éé", "éxé")).await;
+    rig.heartbeat(WEB, "warning", &"é".repeat(2048).replace("éé", "éxé")).await;
     let row = rig.row(WEB);
-    let (kept, said) = row.output.split_once(" ... ").unwrap();
+    let (kept, output) = row.output.split_once(" ... ").unwrap();
     assert!(kept.len() <= 4096 && kept.len() > 4094);
-    assert_eq!(said, format!("(captured {} of 5120 bytes)", kept.len()));
+    assert_eq!(output, format!("(captured {} of 5120 bytes)", kept.len()));
     let check = json!({"TTL": "10s", "OutputMaxSize": 4, "CheckID": "short"});
     rig.put(json!({"ID": "web-2", "Name": "web", "Check": check})).await.unwrap();
-    rig.hear("short", "passing", "12345").await;
+    rig.heartbeat("short", "passing", "12345").await;
     assert_eq!(rig.said("short"), "passing 1234 ... (captured 4 of 5 bytes)");
 }
 
@@ -139,7 +139,7 @@ async fn a_long_output_is_cut_and_says_so() {
 async fn no_restart_lets_a_check_expire_and_none_revives_one() {
     let rig = Rig::new().await;
     rig.put(web()).await.unwrap();
-    rig.hear(WEB, "passing", "well").await;
+    rig.heartbeat(WEB, "passing", "well").await;
     wait(9.0).await;
     let rig = rig.restarted_after(100.0).await;
     assert_eq!(rig.said(WEB), "passing well");
@@ -155,7 +155,7 @@ async fn no_restart_lets_a_check_expire_and_none_revives_one() {
     wait(30.0).await;
     rig.publish().await;
     assert_eq!((rig.said(WEB).as_str(), rig.transitions().len()), (expired, 0));
-    rig.hear(WEB, "passing", "").await;
+    rig.heartbeat(WEB, "passing", "").await;
     assert_eq!(rig.said(WEB), "passing");
 }
 
@@ -165,7 +165,7 @@ async fn a_process_that_was_stopped_gives_the_whole_time_again() {
     rig.put(web()).await.unwrap();
     rig.put(json!({"ID": "web-2", "Name": "web", "Check": {"TTL": "1m"}})).await.unwrap();
     for check in [WEB, "service:web-2"] {
-        rig.hear(check, "passing", "").await;
+        rig.heartbeat(check, "passing", "").await;
     }
     // All at once, as for a process that is continued.
     tokio::time::advance(Duration::from_secs(59)).await;
@@ -210,7 +210,7 @@ async fn daily_restarts_keep_no_silent_check_alive() {
         wait(0.2 * HOUR).await;
         rig.publish().await;
         assert!(rig.said(BACKUP).starts_with("critical TTL expired"), "{}", rig.said(BACKUP));
-        rig.hear(BACKUP, "passing", "42 GB").await;
+        rig.heartbeat(BACKUP, "passing", "42 GB").await;
     }
 }
 
@@ -219,7 +219,7 @@ async fn a_killed_daemon_remembers_long_times_and_takes_none_away() {
     let mut rig = Rig::new().await;
     rig.put(backup()).await.unwrap();
     rig.put(web()).await.unwrap();
-    rig.hear(WEB, "passing", "").await;
+    rig.heartbeat(WEB, "passing", "").await;
     // Time passes only while the daemon runs, however often it is killed.
     for _ in 0..4 {
         wait(6.0 * HOUR).await;
@@ -234,7 +234,7 @@ async fn a_killed_daemon_remembers_long_times_and_takes_none_away() {
     rig.publish().await;
     assert_eq!(rig.said(BACKUP), "critical TTL expired");
     for check in [BACKUP, WEB] {
-        rig.hear(check, "passing", "").await;
+        rig.heartbeat(check, "passing", "").await;
     }
     wait(9.0).await;
     let rig = rig.killed().await;
@@ -252,7 +252,7 @@ async fn only_a_heartbeat_or_a_registration_of_the_check_itself_starts_its_time_
     let mut web = web();
     web["Port"] = json!(80);
     rig.put(web.clone()).await.unwrap();
-    rig.hear(WEB, "passing", "").await;
+    rig.heartbeat(WEB, "passing", "").await;
     wait(3.0).await;
     rig.put_check(json!({"ID": "other", "Name": "other", "ServiceID": "web-1", "TTL": "1h"}))
         .await
@@ -280,7 +280,7 @@ async fn a_reload_does_not_start_the_time_again() {
         vec![Registration { checks: vec![one], ..registration }]
     };
     rig.agent.configure(at(80)).await;
-    rig.hear("web-1:up", "passing", "").await;
+    rig.heartbeat("web-1:up", "passing", "").await;
     wait(9.0).await;
     rig.agent.configure(at(81)).await;
     wait(0.9).await;
@@ -298,7 +298,7 @@ async fn a_time_of_decades_is_no_danger() {
     let check = json!({"TTL": "26280h", "Status": "passing"});
     rig.put(json!({"ID": "web-1", "Name": "web", "Check": check})).await.unwrap();
     rig.put(json!({"ID": "web-2", "Name": "web", "Check": {"TTL": "876000h"}})).await.unwrap();
-    rig.hear(WEB, "passing", "").await;
+    rig.heartbeat(WEB, "passing", "").await;
     // In leaps, since the clock of heartbeats is written down every minute.
     for _ in 0..109 {
         tokio::time::advance(10 * DAY).await;
@@ -315,7 +315,7 @@ async fn a_time_of_decades_is_no_danger() {
 async fn one_that_has_gone_does_not_expire() {
     let rig = Rig::new().await;
     rig.put(web()).await.unwrap();
-    rig.hear(WEB, "passing", "").await;
+    rig.heartbeat(WEB, "passing", "").await;
     rig.agent.deregister("web-1").await.unwrap();
     wait(20.0).await;
     rig.publish().await;
@@ -346,8 +346,8 @@ async fn a_hundred_thousand_expire_on_time() {
         instance: format!("web-{n}").parse().unwrap(),
         check: "up".parse().unwrap(),
     };
-    rig.registry.remember((0..CHECKS).map(|n| (key(n), Some(expired()))));
-    rig.registry.replace(registrations).await;
+    rig.check_table.remember((0..CHECKS).map(|n| (key(n), Some(expired()))));
+    rig.check_table.replace(registrations).await;
     // Spread over nine seconds, in another order than they were registered.
     let at = |n: u64| Duration::from_micros(n.wrapping_mul(0x9E37_79B9_7F4A_7C15) % 9_000_000);
     let again = (0..CHECKS).step_by(50).map(|n| (at(n + CHECKS), key(n)));
@@ -357,18 +357,18 @@ async fn a_hundred_thousand_expire_on_time() {
     let mut last = HashMap::new();
     for (at, key) in beats {
         tokio::time::sleep_until(start + at).await;
-        let (heard, taken) = passive::Heard::new(key.clone(), Health::Passing, "".into());
+        let (heard, taken) = passive::Heartbeat::new(key.clone(), Health::Passing, "".into());
         rig.agent.pushed.send(heard).await.unwrap();
         taken.await.unwrap();
         last.insert(key, tokio::time::Instant::now());
     }
-    let news = rig.registry.news();
-    assert_eq!(news.take_changed().len(), last.len());
+    let dirty = rig.check_table.dirty();
+    assert_eq!(dirty.take_changed().len(), last.len());
     let mut critical = 0;
     while critical < last.len() {
-        news.wait().await;
+        dirty.wait().await;
         let now = tokio::time::Instant::now();
-        for key in news.take_changed() {
+        for key in dirty.take_changed() {
             let late = now - last[&key];
             assert!(late >= TTL && late <= TTL + Duration::from_millis(20), "{key}: {late:?}");
             critical += 1;
@@ -383,7 +383,7 @@ async fn a_check_can_be_heard_of_as_soon_as_its_registration_is_there() {
     let busy = rig.agent.turn.write().await;
     let check = json!({"ID": "late", "Name": "late", "ServiceID": "web-1", "TTL": "10s"});
     let (registered, heard, ()) =
-        tokio::join!(rig.put_check(check), rig.agent.hear("late", Health::Passing, ""), async {
+        tokio::join!(rig.put_check(check), rig.agent.heartbeat("late", Health::Passing, ""), async {
             drop(busy);
         });
     registered.and(heard).unwrap();

@@ -1,18 +1,7 @@
 //! What consumers are told when much fails at once, or comes and goes.
 
 use super::*;
-use crate::{
-    agent::holds::Brakes,
-    judge::{
-        policy::{
-            Brake, damping,
-            guard::{self, Limit},
-        },
-        self_health::{Confidence, Doubt},
-    },
-    model::Publication,
-    monitor::events::Event,
-};
+use crate::{agent::holds::Holds, judge::{policy::{HeldBy, damping, guard::{self, Limit}}, self_health::{Confidence, SelfHealth}}, model::Publication, monitor::events::Event};
 
 const SILENT: Outcome = Outcome::Failure(Reason::TimeoutConnect);
 
@@ -40,7 +29,7 @@ fn strict() -> guard::Config {
 
 impl Rig {
     fn strict(self) -> Self {
-        self.agent.brake_by(strict(), damping::Config::default());
+        self.agent.configure_holds(strict(), damping::Config::default());
         self
     }
 
@@ -58,7 +47,7 @@ impl Rig {
 
     /// The instances that are observed to be critical.
     fn dead(&self) -> usize {
-        self.registry.list().iter().filter(|listed| listed.status() == Status::Critical).count()
+        self.check_table.list().iter().filter(|listed| listed.status() == Status::Critical).count()
     }
 
     /// What has been told of publication, as `instance what from to`.
@@ -99,14 +88,14 @@ async fn when_all_die_it_is_observed_at_once_published_by_share_and_released_lat
     let row = rig.freshest("web-1:port");
     assert_eq!(row.status, Health::Critical);
     assert_eq!(&*row.output, "connection_refused");
-    let listed = rig.registry.instance("web-1").unwrap();
+    let listed = rig.check_table.instance("web-1").unwrap();
     assert_eq!(
         (listed.status(), rig.agent.published(&listed)),
         (Status::Critical, Status::Passing)
     );
     let standing = rig.agent.standing(&of("web-1")).unwrap();
     let hold = standing.held.unwrap();
-    assert_eq!((hold.by, hold.limit), (Brake::Guard, Some(Limit::All)));
+    assert_eq!((hold.by, hold.limit), (HeldBy::Guard, Some(Limit::All)));
     assert_eq!(hold.until.since(hold.since), Duration::from_secs(600));
 
     wait(25.0).await;
@@ -169,7 +158,7 @@ async fn what_went_out_long_before_a_restart_takes_no_room() {
     rig.fail(&["web-0"], SILENT).await;
     let row = rig.row("web-0:port");
     let since = row.since - 61_000;
-    rig.store.write(|tx| Ok::<_, Unwritten>(tx.put(Check { since, ..row }))).await.unwrap();
+    rig.store.write(|tx| Ok::<_, WriteError>(tx.put(Check { since, ..row }))).await.unwrap();
     let rig = rig.restarted().await.strict();
     let registration = |n| configured::registration("web", &format!("web-{n}"), &["port"]);
     rig.agent.configure((0..4).map(registration).collect()).await;
@@ -197,7 +186,7 @@ async fn what_is_held_stays_so_when_it_is_registered_again_as_a_ttl_check() {
     }
     rig.publish().await;
     assert_eq!((rig.dead(), rig.out().as_str()), (4, "web-0"));
-    rig.hear("service:web-1", "critical", "it says so itself").await;
+    rig.heartbeat("service:web-1", "critical", "it says so itself").await;
     assert_eq!(rig.out(), "web-0 web-1");
 }
 
@@ -214,7 +203,7 @@ async fn heartbeats_that_all_stop_are_held_and_what_clients_say_is_not() {
     let first = rig.out();
     assert_eq!((rig.dead(), first.split(' ').count()), (4, 1), "{first}");
     for n in 0..4 {
-        rig.hear(&format!("service:web-{n}"), "critical", "stopping").await;
+        rig.heartbeat(&format!("service:web-{n}"), "critical", "stopping").await;
     }
     assert_eq!(rig.out(), "web-0 web-1 web-2 web-3");
     // Of one that is out already the new output follows later.
@@ -226,7 +215,7 @@ async fn heartbeats_that_all_stop_are_held_and_what_clients_say_is_not() {
 #[tokio::test(start_paused = true)]
 async fn heartbeats_from_this_host_that_all_stop_are_missed_at_once() {
     let rig = Rig::new().await.strict();
-    rig.agent.hears_locally(true);
+    rig.agent.set_local_clients(true);
     for n in 0..4 {
         let check = json!({"TTL": "10s", "Status": "passing"});
         rig.put(json!({"ID": format!("web-{n}"), "Name": "web", "Check": check})).await.unwrap();
@@ -257,9 +246,9 @@ async fn a_check_that_comes_and_goes_stays_out_until_it_has_settled() {
     let mut row = rig.row("web-0:port");
     row.since = 0;
     Arc::make_mut(&mut row.shape).deregister_after = 60;
-    rig.store.write(|tx| Ok::<_, Unwritten>(tx.put(row))).await.unwrap();
+    rig.store.write(|tx| Ok::<_, WriteError>(tx.put(row))).await.unwrap();
     rig.agent.reap_once(Timestamp::from_millis(0), &as_of(clock::now())).await.unwrap();
-    assert!(rig.registry.instance("web-0").is_some());
+    assert!(rig.check_table.instance("web-0").is_some());
 
     wait(200.0).await;
     assert_eq!(rig.out(), "");
@@ -325,16 +314,16 @@ async fn after_a_restart_only_what_flapped_lately_is_flapping() {
         // One failure that is held back over five restarts.
         ((0..6).map(|n| turn(60 - n, true)).collect(), false),
     ] {
-        let brakes = Brakes::default();
-        brakes.relive(&events);
-        assert_eq!(!brakes.pending().is_empty(), is_flapping, "{events:?}");
+        let holds = Holds::default();
+        holds.relive(&events);
+        assert_eq!(!holds.pending().is_empty(), is_flapping, "{events:?}");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn changes_between_two_looks_are_not_lost() {
     let rig = passing("web", 4).await;
-    let check = rig.registry.check(&of("web-0")).unwrap();
+    let check = rig.check_table.check(&of("web-0")).unwrap();
     let mut machine =
         Machine::restore(check.slot.read().verdict, check.slot.read().streak, Maintenance::Off);
     // Nobody publishes in between.
@@ -353,44 +342,44 @@ async fn nobody_is_deregistered_while_the_guard_holds() {
     let mut row = rig.row("web-0:port");
     row.since = 0;
     Arc::make_mut(&mut row.shape).deregister_after = 1;
-    rig.store.write(|tx| Ok::<_, Unwritten>(tx.put(row))).await.unwrap();
+    rig.store.write(|tx| Ok::<_, WriteError>(tx.put(row))).await.unwrap();
     let later = as_of(Timestamp::from_millis(clock::now().millis() + 30_000));
     rig.agent.reap_once(Timestamp::from_millis(0), &later).await.unwrap();
-    assert!(rig.registry.instance("web-0").is_some());
+    assert!(rig.check_table.instance("web-0").is_some());
     assert_eq!(rig.metric("rollcall_deregistrations_held"), "1");
     rig.fail(&["web-3", "web-4"], Outcome::Success).await;
     rig.agent.reap_once(Timestamp::from_millis(0), &later).await.unwrap();
-    assert!(rig.registry.instance("web-0").is_none());
+    assert!(rig.check_table.instance("web-0").is_none());
     rig.end().await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_daemon_in_doubt_takes_nobody_out_for_silence() {
-    let (doubt, store) = (Doubt::default(), Arc::new(Store::in_memory()));
-    let registry = Arc::new(Registry::new(
-        Snapshot::default(),
-        Orders { probed: mpsc::channel(100).0, pushed: mpsc::channel(100).0 },
+    let (self_health, store) = (SelfHealth::default(), Arc::new(Store::in_memory()));
+    let check_table = Arc::new(CheckTable::new(
+        Checkpoint::default(),
+        CommandSenders { probed: mpsc::channel(100).0, pushed: mpsc::channel(100).0 },
     ));
     let (events, metrics) = (Log::new(100), Daemon::new());
     let (agent, _heard) = Agent::new(
         "node-1".into(),
         Arc::clone(&store),
-        Arc::clone(&registry),
+        Arc::clone(&check_table),
         (metrics.clone(), events.clone()),
     );
-    let agent = Arc::new(agent.trusting(doubt.clone()));
-    agent.brake_by(strict(), damping::Config::default());
+    let agent = Arc::new(agent.trusting(self_health.clone()));
+    agent.configure_holds(strict(), damping::Config::default());
     agent.start(Ipv4Addr::LOCALHOST.into()).await.unwrap();
     agent.resume().await;
     agent.configure(vec![configured::registration("web", "web-0", &["port"])]).await;
-    let monitor = Monitor::new(Arc::clone(&registry), events, metrics);
-    let check = registry.check(&of("web-0")).unwrap();
+    let monitor = Monitor::new(Arc::clone(&check_table), events, metrics);
+    let check = check_table.check(&of("web-0")).unwrap();
     let mut machine = Machine::default();
     monitor.observe(&check, &mut machine, observation(Outcome::Success));
-    agent.tell(vec![of("web-0")]).await.unwrap();
-    doubt.set(Confidence::Doubtful);
+    agent.publish_now(vec![of("web-0")]).await.unwrap();
+    self_health.set(Confidence::Doubtful);
     monitor.observe(&check, &mut machine, observation(SILENT));
-    agent.tell(vec![of("web-0")]).await.unwrap();
+    agent.publish_now(vec![of("web-0")]).await.unwrap();
     let standing = agent.standing(&of("web-0")).unwrap();
     assert_eq!(standing.held.unwrap().limit, Some(Limit::Doubt));
     assert_eq!(standing.published, Verdict::Passing);
@@ -427,8 +416,8 @@ fn every_limit_and_brake_has_its_series_from_the_start() {
     for limit in Limit::ALL {
         assert!(text.contains(&format!("rollcall_guard_holds_total{{limit=\"{limit}\"}} 0")));
     }
-    for brake in Brake::ALL {
-        assert!(text.contains(&format!("rollcall_published_held{{by=\"{brake}\"}} 0")));
+    for held_by in HeldBy::ALL {
+        assert!(text.contains(&format!("rollcall_published_held{{by=\"{held_by}\"}} 0")));
     }
 }
 
@@ -442,7 +431,7 @@ async fn a_hold_ends_with_the_check_that_it_was_of() {
     rig.put(check("one")).await.unwrap();
     rig.observe("api-1", "port", &[Outcome::Success]).await;
     rig.fail(&["web-0", "web-1", "api-1"], SILENT).await;
-    assert_eq!(rig.agent.standing(&of("api-1")).unwrap().held.unwrap().by, Brake::Guard);
+    assert_eq!(rig.agent.standing(&of("api-1")).unwrap().held.unwrap().by, HeldBy::Guard);
     let terms = Terms { replaces_checks: true, ..Terms::default() };
     rig.put_on(check("two"), terms).await.unwrap();
     wait(3.0).await;

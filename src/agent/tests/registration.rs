@@ -21,7 +21,7 @@ fn kinds() -> Vec<(&'static str, Value)> {
 async fn a_check_of_every_kind_keeps_its_status_when_it_is_registered_again() {
     let rig = Rig::new().await;
     rig.put(json!({"ID": "web-2", "Name": "web", "Check": {"TTL": "1h"}})).await.unwrap();
-    rig.hear("service:web-2", "warning", "so so").await;
+    rig.heartbeat("service:web-2", "warning", "so so").await;
     for (kind, check) in kinds() {
         let id = format!("{kind}-1");
         let definition = json!({"ID": id, "Name": kind, "Port": 80, "Check": check});
@@ -30,7 +30,7 @@ async fn a_check_of_every_kind_keeps_its_status_when_it_is_registered_again() {
         let name = format!("service:{id}");
         assert_eq!(&*rig.row(&name).kind, kind);
         match kind {
-            "ttl" => rig.hear(&name, "warning", "so so").await,
+            "ttl" => rig.heartbeat(&name, "warning", "so so").await,
             "alias" => {}
             _ => {
                 let warning = Outcome::Warning(Reason::Status);
@@ -107,12 +107,12 @@ async fn a_check_moves_from_one_instance_to_another_with_its_status() {
     }
     let check = |of: &str| json!({"ID": "up", "Name": "up", "ServiceID": of, "TTL": "10s"});
     rig.put_check(check("a")).await.unwrap();
-    rig.hear("up", "passing", "well").await;
+    rig.heartbeat("up", "passing", "well").await;
     rig.put_check(check("b")).await.unwrap();
     assert_eq!((rig.checks("a").len(), rig.checks("b").len()), (0, 1));
     assert_eq!(rig.said("up"), "passing well");
     rig.agrees();
-    let listed = rig.registry.instance("b").unwrap();
+    let listed = rig.check_table.instance("b").unwrap();
     assert_eq!(listed.status().as_str(), "passing", "what is known moves along");
     // By the registration of an instance as well, and to the node.
     rig.put(json!({"ID": "c", "Name": "web", "Check": {"CheckID": "up", "TTL": "10s"}}))
@@ -135,7 +135,7 @@ async fn checks_of_the_same_name_are_told_apart() {
     let tcp = || json!({"Name": "port", "TCP": "127.0.0.1:80", "Interval": "10s"});
     rig.put(json!({"ID": "web-1", "Name": "web", "Checks": [tcp(), tcp(), tcp()]})).await.unwrap();
     let runs = |rig: &Rig| {
-        let listed = rig.registry.instance("web-1").unwrap();
+        let listed = rig.check_table.instance("web-1").unwrap();
         listed.checks.iter().map(|c| format!("{} {}", c.definition.id, c.public_id())).collect()
     };
     let before: Vec<String> = runs(&rig);
@@ -159,7 +159,7 @@ async fn a_long_name_is_cut_to_make_room_for_its_number() {
     let name = "é".repeat(64);
     let check = || json!({"Name": name, "TTL": "10s"});
     rig.put(json!({"ID": "web-1", "Name": "web", "Checks": [check(), check()]})).await.unwrap();
-    assert_eq!(rig.registry.instance("web-1").unwrap().checks.len(), 2);
+    assert_eq!(rig.check_table.instance("web-1").unwrap().checks.len(), 2);
     rig.agrees();
 }
 
@@ -172,7 +172,7 @@ async fn a_check_of_the_node_comes_and_goes() {
     let row = rig.row("disk");
     assert_eq!((&row.status, &*row.service, row.judged), (&Health::Passing, "", false));
     rig.agrees();
-    rig.hear("disk", "warning", "90 %").await;
+    rig.heartbeat("disk", "warning", "90 %").await;
     assert_eq!(rig.said("disk"), "warning 90 %");
     rig.agent.deregister_check("disk").await.unwrap();
     assert!(rig.checks("").is_empty());
@@ -184,19 +184,19 @@ async fn what_is_deregistered_is_gone_with_its_checks_and_begins_anew() {
     let rig = Rig::new().await;
     rig.put(web()).await.unwrap();
     rig.put(json!({"ID": "web-2", "Name": "web", "Check": {"TTL": "10s"}})).await.unwrap();
-    rig.hear(WEB, "passing", "well").await;
+    rig.heartbeat(WEB, "passing", "well").await;
     // The class of the first goes on with the second, and goes with it.
     for id in ["web-1", "web-2"] {
         rig.agent.deregister(id).await.unwrap();
         assert!(rig.checks(id).is_empty());
         rig.agrees();
     }
-    assert!(rig.registry.services().is_empty());
+    assert!(rig.check_table.services().is_empty());
     rig.publish().await;
     assert_eq!(rig.store.read().each_check_on("node-1").count(), 1, "serfHealth alone");
     rig.put(web()).await.unwrap();
     assert_eq!(rig.said(WEB), "critical");
-    let listed = rig.registry.instance("web-1").unwrap();
+    let listed = rig.check_table.instance("web-1").unwrap();
     assert_eq!(listed.status().as_str(), "unknown");
     let actions = ["register", "deregister", "expire"];
     let counted = actions.map(|a| rig.metrics.registrations.with_label_values(&[a]).get());
@@ -209,9 +209,9 @@ async fn the_last_check_of_an_instance_can_go() {
     rig.put(web()).await.unwrap();
     rig.agent.deregister_check(WEB).await.unwrap();
     rig.agrees();
-    assert_eq!(rig.registry.instance("web-1").unwrap().status().as_str(), "passing");
+    assert_eq!(rig.check_table.instance("web-1").unwrap().status().as_str(), "passing");
     rig.put(web()).await.unwrap();
-    rig.hear(WEB, "passing", "").await;
+    rig.heartbeat(WEB, "passing", "").await;
     rig.agrees();
 }
 
@@ -225,7 +225,7 @@ async fn what_is_not_there_is_said_in_consuls_words() {
     let ensure = "Ensure that the check ID is passed, not the check name.";
     let unknown = format!("Unknown check ID \"up\". {ensure}");
     assert_eq!(text(rig.agent.deregister_check("up").await), unknown);
-    assert_eq!(text(rig.agent.hear("up", Health::Passing, "").await), unknown);
+    assert_eq!(text(rig.agent.heartbeat("up", Health::Passing, "").await), unknown);
     let stray = json!({"Name": "up", "ServiceID": "web", "TTL": "10s"});
     assert_eq!(text(rig.put_check(stray).await), "ServiceID \"web\" does not exist");
     // The service that Consul itself is and its check are not the clients'.
@@ -234,7 +234,7 @@ async fn what_is_not_there_is_said_in_consuls_words() {
     rig.put(json!({"ID": "a", "Name": "a", "Check": {"TCP": "a:1", "Interval": "1s"}}))
         .await
         .unwrap();
-    let not_ttl = text(rig.agent.hear("service:a", Health::Passing, "").await);
+    let not_ttl = text(rig.agent.heartbeat("service:a", Health::Passing, "").await);
     assert_eq!(not_ttl, "CheckID \"service:a\" does not have associated TTL");
 }
 
@@ -293,7 +293,7 @@ async fn programs_are_run_where_that_is_allowed() {
     // Forbidden again, what is registered is known after a restart, but does not run.
     let rig = rig.restarted().await;
     assert_eq!(rig.checks(""), ["df"]);
-    let df = Arc::clone(&rig.registry.instance("_node").unwrap().checks[0]);
+    let df = Arc::clone(&rig.check_table.instance("_node").unwrap().checks[0]);
     assert!(
         matches!(df.definition.probe.spec(), crate::probe::Spec::Exec(exec) if exec.is_stopped)
     );
@@ -362,7 +362,7 @@ async fn a_row_made_again_while_its_check_goes_on_says_what_is_known() {
     assert_eq!(rig.row(WEB).status, Health::Passing);
     let deleted = rig.store.write(|tx| {
         rig.agent.drop_instance(tx, "web-1");
-        Ok::<_, Unwritten>(())
+        Ok::<_, WriteError>(())
     });
     deleted.await.unwrap();
     rig.put(web).await.unwrap();
@@ -405,7 +405,7 @@ async fn a_service_whose_proxy_is_refused_is_refused() {
         let refused = rig.put(meshed("a", &proxy)).await;
         assert!(matches!(refused, Err(Refused::Invalid(_))), "{proxy}: {refused:?}");
         assert!(rig.store.read().instance("node-1", "a").is_none(), "{proxy}");
-        assert!(rig.registry.instance("a").is_none(), "{proxy}");
+        assert!(rig.check_table.instance("a").is_none(), "{proxy}");
     }
 }
 
@@ -414,7 +414,7 @@ async fn a_proxy_goes_with_its_service_even_if_that_no_longer_asks_for_one() {
     let rig = Rig::new().await;
     rig.put(meshed("a", &json!({}))).await.unwrap();
     rig.put(json!({"ID": "a", "Name": "web", "Port": 80})).await.unwrap();
-    let there = |id: &str| rig.registry.instance(id).is_some();
+    let there = |id: &str| rig.check_table.instance(id).is_some();
     assert!(there("a-sidecar-proxy"), "it stays while its service does");
     rig.agent.deregister("a").await.unwrap();
     assert!(!there("a-sidecar-proxy"));
@@ -430,18 +430,18 @@ async fn a_proxy_goes_with_its_service_even_if_that_no_longer_asks_for_one() {
 async fn maintenance_ends_with_its_check() {
     let rig = Rig::new().await;
     rig.put(web()).await.unwrap();
-    rig.hear(WEB, "passing", "").await;
+    rig.heartbeat(WEB, "passing", "").await;
     rig.agent.maintain("web-1", Some("disk".into())).await.unwrap();
     rig.agent.maintain_node(Some("kernel".into())).await.unwrap();
-    let status = || rig.registry.instance("web-1").unwrap().status();
+    let status = || rig.check_table.instance("web-1").unwrap().status();
     rig.agent.deregister_check(NODE_MAINTENANCE).await.unwrap();
     rig.settle().await;
-    assert_eq!((status(), rig.registry.node_maintenance()), (Status::Maintenance, None));
+    assert_eq!((status(), rig.check_table.node_maintenance()), (Status::Maintenance, None));
     let id = format!("{SERVICE_MAINTENANCE}web-1");
     rig.agent.deregister_check(&id).await.unwrap();
     rig.settle().await;
     assert_eq!(status(), Status::Passing);
-    assert_eq!(rig.registry.check(&rig.key(WEB)).unwrap().slot.status(), Status::Passing);
+    assert_eq!(rig.check_table.check(&rig.key(WEB)).unwrap().slot.status(), Status::Passing);
     let again = rig.agent.deregister_check(&id).await;
     assert!(matches!(again, Err(Refused::UnknownCheck(_))), "{again:?}");
 }
@@ -451,7 +451,7 @@ async fn maintenance_ends_with_its_check() {
 async fn what_is_registered_after_a_deregistration_is_new_however_soon_it_comes() {
     let rig = Rig::new().await;
     let passing = |rig: &Rig, of: &str| {
-        let checks = rig.registry.instance(of).unwrap().checks;
+        let checks = rig.check_table.instance(of).unwrap().checks;
         checks.iter().filter(|check| check.slot.read().verdict == Verdict::Passing).count()
     };
     let mut web = web();
@@ -459,7 +459,7 @@ async fn what_is_registered_after_a_deregistration_is_new_however_soon_it_comes(
     rig.put(web.clone()).await.unwrap();
     let ids = rig.checks("web-1");
     for id in &ids {
-        rig.hear(id, "passing", "").await;
+        rig.heartbeat(id, "passing", "").await;
     }
     rig.agent.maintain("web-1", Some("disk".into())).await.unwrap();
     assert_eq!((ids.len(), passing(&rig, "web-1")), (2, 2));
@@ -479,7 +479,7 @@ async fn what_is_registered_after_a_deregistration_is_new_however_soon_it_comes(
     });
     gone.and(back).unwrap();
     assert_eq!(
-        (passing(&rig, "web-1"), rig.registry.maintenance(&"web-1".parse().unwrap())),
+        (passing(&rig, "web-1"), rig.check_table.maintenance(&"web-1".parse().unwrap())),
         (0, None)
     );
     rig.publish().await;

@@ -33,18 +33,18 @@ async fn filled(rig: &Rig) {
         .unwrap();
     rig.put(json!({"ID": "web-1", "Name": "web", "Port": 80, "Checks": several()})).await.unwrap();
     rig.put_check(json!({"ID": "disk", "Name": "disk", "TTL": "1h"})).await.unwrap();
-    rig.hear("beat", "warning", "hot").await;
-    rig.hear("disk", "passing", "free").await;
+    rig.heartbeat("beat", "warning", "hot").await;
+    rig.heartbeat("disk", "passing", "free").await;
     rig.observe("web-1", "page", &[Outcome::Success, FAILED, FAILED]).await;
 }
 
-/// Status and failures in a row on the way to another of each check in the registry.
+/// Status and failures in a row on the way to another of each check in the check table.
 fn known_of(rig: &Rig) -> Vec<String> {
-    let checks = rig.registry.list().into_iter().flat_map(|listed| listed.checks);
+    let checks = rig.check_table.list().into_iter().flat_map(|listed| listed.checks);
     let mut known: Vec<_> = checks
         .map(|check| {
-            let facts = check.slot.read();
-            format!("{} {} {}", check.key(), facts.status, facts.streak.failures())
+            let stats = check.slot.read();
+            format!("{} {} {}", check.key(), stats.status, stats.streak.failures())
         })
         .collect();
     known.sort();
@@ -57,7 +57,7 @@ async fn everything_is_found_again_in_the_files() {
     let (store, keeper) = opened(directory.path());
     let rig = still(Rig::over(store, "node-1")).await;
     still(filled(&rig)).await;
-    let (before, registry, known) = (rows(&rig), rig.in_registry(), known_of(&rig));
+    let (before, check_table, known) = (rows(&rig), rig.in_check_table(), known_of(&rig));
     let index = rig.store.read().index();
     rig.end().await;
     drop(keeper);
@@ -65,7 +65,7 @@ async fn everything_is_found_again_in_the_files() {
     let (store, keeper) = opened(directory.path());
     let rig = still(Rig::over(store, "node-1")).await;
     assert_eq!(rows(&rig), before);
-    assert_eq!(rig.in_registry(), registry);
+    assert_eq!(rig.in_check_table(), check_table);
     assert_eq!(known_of(&rig), known);
     rig.agrees();
     still(rig.publish()).await;
@@ -98,8 +98,8 @@ async fn a_check_without_a_verdict_goes_on_counting_too() {
 fn counted() -> Registration {
     let mut registration = configured::registration("web", "web-1", &["page"]);
     let three = NonZeroU32::new(3).unwrap();
-    for assigned in &mut registration.checks {
-        let definition = Arc::get_mut(&mut assigned.definition).unwrap();
+    for check_spec in &mut registration.checks {
+        let definition = Arc::get_mut(&mut check_spec.definition).unwrap();
         definition.thresholds = crate::judge::Thresholds::new(three, three, three).unwrap();
     }
     registration
@@ -109,7 +109,7 @@ fn counted() -> Registration {
 async fn counts_that_have_ended_do_not_come_back() {
     let rig = Rig::new().await;
     filled(&rig).await;
-    let snapshot = rig.registry.snapshot();
+    let snapshot = rig.check_table.snapshot();
     rig.observe("web-1", "page", &[Outcome::Success]).await;
     let store = Arc::clone(&rig.store);
     rig.end().await;
@@ -123,15 +123,15 @@ async fn counts_that_have_ended_do_not_come_back() {
 async fn what_has_no_row_any_more_is_not_remembered() {
     let rig = Rig::new().await;
     rig.put(web()).await.unwrap();
-    rig.hear(WEB, "passing", "well").await;
-    let snapshot = rig.registry.snapshot();
+    rig.heartbeat(WEB, "passing", "well").await;
+    let snapshot = rig.check_table.snapshot();
     rig.agent.deregister("web-1").await.unwrap();
     let store = Arc::clone(&rig.store);
     rig.end().await;
     let rig = Rig::remembering(store, "node-1", snapshot).await;
-    assert!(rig.registry.list().is_empty());
+    assert!(rig.check_table.list().is_empty());
     rig.put(web()).await.unwrap();
-    assert_eq!(rig.registry.instance("web-1").unwrap().status().as_str(), "unknown");
+    assert_eq!(rig.check_table.instance("web-1").unwrap().status().as_str(), "unknown");
     assert_eq!(rig.said(WEB), "critical");
 }
 
@@ -141,7 +141,7 @@ async fn what_is_remembered_from_before_there_were_rows_is_published() {
     let registration = || vec![configured::registration("web", "web-1", &["up"])];
     rig.agent.configure(registration()).await;
     rig.observe("web-1", "up", &[Outcome::Success]).await;
-    let snapshot = rig.registry.snapshot();
+    let snapshot = rig.check_table.snapshot();
     let rig = Rig::remembering(Arc::new(Store::in_memory()), "node-1", snapshot).await;
     rig.agent.configure(registration()).await;
     rig.publish().await;
@@ -159,18 +159,18 @@ async fn the_output_of_a_success_is_the_same_after_a_restart() {
     let rig = Rig::new().await;
     filled(&rig).await;
     let key = CheckKey { instance: "web-1".parse().unwrap(), check: "page".parse().unwrap() };
-    let said = Observation {
+    let output = Observation {
         answer: crate::model::Answer::Http(200),
         detail: Some("ok".into()),
         ..observation(Outcome::Success)
     };
-    let check = rig.registry.check(&key).unwrap();
+    let check = rig.check_table.check(&key).unwrap();
     let mut machine = Machine::default();
     for _ in 0..3 {
-        rig.monitor.observe(&check, &mut machine, said.clone());
+        rig.monitor.observe(&check, &mut machine, output.clone());
     }
     rig.publish().await;
-    let (before, snapshot) = (rig.row(PAGE).output, rig.registry.snapshot());
+    let (before, snapshot) = (rig.row(PAGE).output, rig.check_table.snapshot());
     assert_eq!(&*before, "HTTP HEAD http://127.0.0.1/: 200 OK Output: ok");
     assert_eq!(shown(&rig, PAGE), *before);
     let store = Arc::clone(&rig.store);
@@ -208,7 +208,7 @@ async fn marks_go_with_their_checks() {
     assert_eq!(marks(&rig), 1);
     // Not by the agent, but as the catalog does it.
     let key = Key::Service("node-1".into(), "web-1".into());
-    rig.store.write(|tx| Ok::<_, Unwritten>(tx.delete(key.clone()))).await.unwrap();
+    rig.store.write(|tx| Ok::<_, WriteError>(tx.delete(key.clone()))).await.unwrap();
     let rig = rig.restarted().await;
     assert_eq!(marks(&rig), 0);
 }
@@ -218,7 +218,7 @@ async fn a_node_that_is_renamed_takes_its_registrations_along() {
     let rig = Rig::new().await;
     filled(&rig).await;
     let session = Session { id: "s".into(), node: "node-1".into(), ..Session::default() };
-    rig.store.write(|tx| Ok::<_, Unwritten>(tx.put(session.clone()))).await.unwrap();
+    rig.store.write(|tx| Ok::<_, WriteError>(tx.put(session.clone()))).await.unwrap();
     let (before, known) = (rows(&rig), known_of(&rig));
     for name in ["other", "Other", "node-1"] {
         let store = Arc::clone(&rig.store);
@@ -259,14 +259,14 @@ async fn what_is_in_maintenance_remains_so_when_the_node_is_renamed() {
     );
     assert_eq!(&*rig.store.read().check("node-2", "_node_maintenance").unwrap().notes, "kernel");
     rig.agent.maintain_node(None).await.unwrap();
-    assert_eq!(rig.registry.instance("web-1").unwrap().status(), Status::Maintenance);
+    assert_eq!(rig.check_table.instance("web-1").unwrap().status(), Status::Maintenance);
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_nodes_of_others_stay() {
     let store = Arc::new(Store::in_memory());
     let other = Node { name: "far".into(), id: "x".into(), ..Node::default() };
-    store.write(|tx| Ok::<_, Unwritten>(tx.put(other))).await.unwrap();
+    store.write(|tx| Ok::<_, WriteError>(tx.put(other))).await.unwrap();
     let rig = Rig::over(store, "node-1").await.restarted_as("node-2").await;
     let names: Vec<_> = rig.store.read().nodes().map(|node| node.name.to_string()).collect();
     assert_eq!(names, ["far", "node-2"]);
@@ -278,14 +278,14 @@ async fn maintenance_that_has_ended_does_not_come_back_with_an_old_state_file() 
     filled(&rig).await;
     rig.agent.maintain("web-1", Some("disk".into())).await.unwrap();
     rig.agent.maintain_node(Some("kernel".into())).await.unwrap();
-    let old = rig.registry.snapshot();
+    let old = rig.check_table.snapshot();
     rig.agent.maintain("web-1", None).await.unwrap();
     rig.agent.maintain_node(None).await.unwrap();
     let store = Arc::clone(&rig.store);
     rig.end().await;
     let rig = Rig::remembering(store, "node-1", old).await;
-    assert_eq!(rig.registry.node_maintenance(), None);
-    assert_eq!(rig.registry.instance("web-1").unwrap().maintenance, None);
+    assert_eq!(rig.check_table.node_maintenance(), None);
+    assert_eq!(rig.check_table.instance("web-1").unwrap().maintenance, None);
     assert!(rig.store.read().check("node-1", "_service_maintenance:web-1").is_none());
     assert!(rig.store.read().check("node-1", "_node_maintenance").is_none());
 }
@@ -294,16 +294,16 @@ async fn maintenance_that_has_ended_does_not_come_back_with_an_old_state_file() 
 async fn the_end_of_maintenance_is_the_beginning_of_a_status_after_a_restart_too() {
     let rig = Rig::new().await;
     rig.put(web()).await.unwrap();
-    rig.hear(WEB, "passing", "").await;
+    rig.heartbeat(WEB, "passing", "").await;
     rig.agent.maintain("web-1", Some("disk".into())).await.unwrap();
     rig.settle().await;
-    let since = |rig: &Rig| rig.registry.instance("web-1").unwrap().checks[0].slot.read().changed;
+    let since = |rig: &Rig| rig.check_table.instance("web-1").unwrap().checks[0].slot.read().changed;
     let begun = since(&rig);
     // The heartbeat was some seconds before.
     let row = rig.row(WEB);
     let row = Check { since: row.since - 5000, ..row };
-    rig.store.write(|tx| Ok::<_, Unwritten>(tx.put(row))).await.unwrap();
-    let (store, saved) = (Arc::clone(&rig.store), rig.registry.snapshot());
+    rig.store.write(|tx| Ok::<_, WriteError>(tx.put(row))).await.unwrap();
+    let (store, saved) = (Arc::clone(&rig.store), rig.check_table.snapshot());
     rig.end().await;
     let rig = Rig::remembering(store, "node-1", saved).await;
     assert_eq!(since(&rig), begun);
@@ -313,19 +313,19 @@ async fn the_end_of_maintenance_is_the_beginning_of_a_status_after_a_restart_too
 async fn what_a_heartbeat_says_outlives_a_kill_and_wakes_nobody() {
     let rig = Rig::new().await;
     rig.put(web()).await.unwrap();
-    rig.hear(WEB, "passing", "1 of 9").await;
+    rig.heartbeat(WEB, "passing", "1 of 9").await;
     let index = rig.store.read().index();
-    rig.hear(WEB, "passing", "2 of 9").await;
-    rig.hear(WEB, "passing", "3 of 9").await;
+    rig.heartbeat(WEB, "passing", "2 of 9").await;
+    rig.heartbeat(WEB, "passing", "3 of 9").await;
     assert_eq!((rig.said(WEB), rig.store.read().index()), ("passing 1 of 9".to_owned(), index));
     let rig = rig.killed().await;
     assert_eq!(rig.said(WEB), "passing 3 of 9");
-    rig.hear(WEB, "passing", "4 of 9").await;
+    rig.heartbeat(WEB, "passing", "4 of 9").await;
     rig.publish().await;
     assert_eq!(rig.said(WEB), "passing 4 of 9");
-    assert_eq!(rig.store.read().notes(pending_output::SAID).count(), 0, "consumers see it");
-    rig.hear(WEB, "passing", "5 of 9").await;
-    rig.hear(WEB, "passing", "4 of 9").await;
+    assert_eq!(rig.store.read().notes(pending_output::PENDING_OUTPUT).count(), 0, "consumers see it");
+    rig.heartbeat(WEB, "passing", "5 of 9").await;
+    rig.heartbeat(WEB, "passing", "4 of 9").await;
     assert_eq!(rig.killed().await.said(WEB), "passing 4 of 9", "the latest counts");
 }
 
@@ -334,9 +334,9 @@ async fn results_before_a_gap_still_do_not_decide_after_another_restart() {
     let rig = Rig::new().await;
     filled(&rig).await;
     let key = CheckKey { instance: "web-1".parse().unwrap(), check: "page".parse().unwrap() };
-    let check = rig.registry.check(&key).unwrap();
-    let facts = check.slot.read();
-    let mut machine = Machine::restore(facts.verdict, facts.streak, Maintenance::Off);
+    let check = rig.check_table.check(&key).unwrap();
+    let stats = check.slot.read();
+    let mut machine = Machine::restore(stats.verdict, stats.streak, Maintenance::Off);
     machine.interrupt();
     rig.monitor.observe(&check, &mut machine, observation(FAILED));
     rig.publish().await;
@@ -354,7 +354,7 @@ async fn what_was_deregistered_can_be_brought_back_after_the_node_was_renamed() 
     rig.store
         .write(|tx| {
             rig.agent.bury(tx, "web-1", clock::now());
-            Ok::<_, Unwritten>(())
+            Ok::<_, WriteError>(())
         })
         .await
         .unwrap();

@@ -28,11 +28,11 @@ impl Rig {
     /// The ids of the stored instances, which must be the ones that are probed.
     fn instances(&self) -> String {
         self.agrees();
-        self.registry.list().iter().map(|listed| listed.instance.id.as_str()).collect()
+        self.check_table.list().iter().map(|listed| listed.instance.id.as_str()).collect()
     }
 
     fn only_check(&self) -> Arc<crate::monitor::checks::Check> {
-        self.registry.check(&self.key("a:tcp")).unwrap()
+        self.check_table.check(&self.key("a:tcp")).unwrap()
     }
 }
 
@@ -103,7 +103,7 @@ async fn a_grace_covers_its_failures_until_the_first_success() {
         rig.upsert("1", Some(grace)).await;
         rig.observe("a", "tcp", outcomes).await;
         let check = rig.only_check();
-        let found = (check.slot.status(), rig.registry.graces().is_unreachable(&check));
+        let found = (check.slot.status(), rig.check_table.graces().is_unreachable(&check));
         assert_eq!(found, (expected, is_unreachable), "{grace:?} {outcomes:?}");
         let counted = check.class.slot.read();
         let counted = counted.reasons.iter().chain(&counted.inconclusive).sum::<u64>();
@@ -127,5 +127,5 @@ async fn a_pod_that_was_never_reached_is_critical_only_while_kubelet_agrees() {
         rig.only_check().slot.read().detail.unwrap().starts_with("ready for kubelet, but never")
     );
     rig.agent.apply(PODS, Change::Reset(Vec::new())).await.unwrap();
-    assert_eq!(rig.registry.graces().keys(), []);
+    assert_eq!(rig.check_table.graces().keys(), []);
 }

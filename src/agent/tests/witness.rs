@@ -1,7 +1,7 @@
 //! Which results of other checks tell the guard that the daemon's network works.
 
 use super::*;
-use crate::{model::clock::played, monitor::checks::Order, probe::parse_url};
+use crate::{model::clock::played, monitor::checks::Command, probe::parse_url};
 
 const SILENT: Outcome = Outcome::Failure(Reason::TimeoutConnect);
 const REFUSED: Outcome = Outcome::Failure(Reason::ConnectionRefused);
@@ -108,8 +108,8 @@ async fn a_held_check_with_a_long_interval_is_probed_once_to_confirm_its_failure
     for _ in 0..8 {
         wait(5.0).await;
         probe(&rig, 5..6, Outcome::Success).await;
-        let orders = std::iter::from_fn(|| rig.orders.try_recv().ok()).flatten();
-        asked.push(orders.filter(|order| matches!(order, Order::Recheck(_))).count());
+        let commands = std::iter::from_fn(|| rig.commands.try_recv().ok()).flatten();
+        asked.push(commands.filter(|command| matches!(command, Command::Recheck(_))).count());
     }
     assert_eq!((asked[..5].iter().sum(), asked.iter().sum(), outs(&rig)), (0_usize, 1_usize, 4));
     probe(&rig, 4..5, SILENT).await;
@@ -129,7 +129,7 @@ async fn heartbeats_that_keep_coming_confirm_those_that_are_missing() {
     }
     let mut seen = Vec::new();
     for _ in 0..9 {
-        rig.hear("service:i7", "passing", "").await;
+        rig.heartbeat("service:i7", "passing", "").await;
         wait(5.0).await;
         seen.push(outs(&rig));
     }

@@ -10,20 +10,8 @@ use axum::{
 };
 use http::StatusCode;
 
-use super::{
-    Params,
-    filter::field,
-    read::Asked,
-    shape::{self, Told},
-};
-use crate::{
-    agent::maintain::{NO_NODE_REASON, NO_SERVICE_REASON, Unmaintained},
-    api::{
-        offload::Shown as _,
-        router::{App, Refusal, get, put},
-    },
-    store::{Tables, row::Service},
-};
+use super::{Params, filter::field, read::ReadRequest, shape::{self, Told}};
+use crate::{agent::maintain::{NO_NODE_REASON, NO_SERVICE_REASON, Unmaintained}, api::{offload::Shown as _, router::{App, ApiError, get, put}}, store::{Tables, row::Service}};
 
 mod control;
 mod health;
@@ -52,12 +40,12 @@ pub(super) fn routes() -> Router<Arc<App>> {
         .merge(control::routes())
 }
 
-async fn missing_service_id() -> Refusal {
-    Refusal::bad("Missing service ID")
+async fn missing_service_id() -> ApiError {
+    ApiError::bad("Missing service ID")
 }
 
-async fn missing_service_name() -> Refusal {
-    Refusal::bad("Missing service Name")
+async fn missing_service_name() -> ApiError {
+    ApiError::bad("Missing service Name")
 }
 
 /// Reads from the tables and waits until what was read is on disk.
@@ -114,11 +102,11 @@ async fn local_checks(app: &App) -> Vec<Told> {
             told.check.set_result(status, &output);
         }
     }
-    app.view.agent.kept().await;
+    app.view.agent.flushed().await;
     checks
 }
 
-async fn checks(State(app): State<Arc<App>>, asked: Asked) -> Result<Response, Refusal> {
+async fn checks(State(app): State<Arc<App>>, asked: ReadRequest) -> Result<Response, ApiError> {
     let filter = super::filter_of(&asked.params, field::CHECK)?;
     let rows = local_checks(&app).await;
     let answer = || {
@@ -127,10 +115,10 @@ async fn checks(State(app): State<Arc<App>>, asked: Asked) -> Result<Response, R
         let checks: BTreeMap<_, _> = checks.map(|check| (check.check_id.clone(), check)).collect();
         super::json(&asked.params, &checks)
     };
-    Ok(app.aside.run(rows.size().saturating_mul(asked.effort()), answer).await)
+    Ok(app.offload.run(rows.size().saturating_mul(asked.effort()), answer).await)
 }
 
-async fn services(State(app): State<Arc<App>>, asked: Asked) -> Result<Response, Refusal> {
+async fn services(State(app): State<Arc<App>>, asked: ReadRequest) -> Result<Response, ApiError> {
     let filter = super::filter_of(&asked.params, field::SERVICE)?;
     let rows = local_services(&app).await;
     let answer = || {
@@ -139,21 +127,21 @@ async fn services(State(app): State<Arc<App>>, asked: Asked) -> Result<Response,
         let services: BTreeMap<_, _> = services.map(|service| (service.id, service)).collect();
         super::json(&asked.params, &services)
     };
-    Ok(app.aside.run(rows.size().saturating_mul(asked.effort()), answer).await)
+    Ok(app.offload.run(rows.size().saturating_mul(asked.effort()), answer).await)
 }
 
 async fn maintain(
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
     RawQuery(query): RawQuery,
-) -> Result<(), Refusal> {
+) -> Result<(), ApiError> {
     let params = Params::parse(query.as_deref());
     let reason = reason(&params, NO_SERVICE_REASON)?;
     app.view.agent.maintain(&id, reason).await.map_err(|error| match error {
-        Unmaintained::Unwritten(unwritten) => unwritten.into(),
+        Unmaintained::Unwritten(write_error) => write_error.into(),
         Unmaintained::Unknown(_) => {
             let hint = "Ensure that the service ID is passed, not the service name.";
-            Refusal::new(StatusCode::NOT_FOUND, format!("Unknown service ID {id:?}. {hint}"))
+            ApiError::new(StatusCode::NOT_FOUND, format!("Unknown service ID {id:?}. {hint}"))
         }
     })
 }
@@ -161,14 +149,14 @@ async fn maintain(
 async fn maintain_node(
     State(app): State<Arc<App>>,
     RawQuery(query): RawQuery,
-) -> Result<(), Refusal> {
+) -> Result<(), ApiError> {
     let params = Params::parse(query.as_deref());
     let reason = reason(&params, NO_NODE_REASON)?;
     Ok(app.view.agent.maintain_node(reason).await?)
 }
 
 /// The reason for maintenance; `None` if maintenance is to end.
-fn reason(params: &Params, default: &str) -> Result<Option<ArcStr>, Refusal> {
+fn reason(params: &Params, default: &str) -> Result<Option<ArcStr>, ApiError> {
     if !params.enable()? {
         return Ok(None);
     }

@@ -11,21 +11,8 @@ use axum::{
 };
 use serde_json::json;
 
-use super::{
-    DATACENTER,
-    choice::{Choice, in_mesh},
-    filter::field,
-    read::{Answer, Asked, mark_as_fresh, read},
-    shape::{self, Placed},
-    wire::OnNode,
-};
-use crate::{
-    api::router::{App, Refusal},
-    store::{
-        Tables, Topic, folded,
-        row::{Node, Service},
-    },
-};
+use super::{DATACENTER, choice::{Choice, in_mesh}, filter::field, read::{Answer, ReadRequest, mark_as_fresh, read}, shape::{self, Placed}, wire::OnNode};
+use crate::{api::router::{App, ApiError}, store::{Tables, Topic, folded, row::{Node, Service}}};
 
 pub(super) mod body;
 pub(super) mod kept;
@@ -33,7 +20,7 @@ mod write;
 
 pub(super) use write::{deregister, register};
 
-pub(super) async fn datacenters(asked: Asked) -> Response {
+pub(super) async fn datacenters(asked: ReadRequest) -> Response {
     let mut response = super::json(&asked.params, &[DATACENTER]);
     mark_as_fresh(&asked.params, response.headers_mut());
     response
@@ -42,8 +29,8 @@ pub(super) async fn datacenters(asked: Asked) -> Response {
 /// All services with their tags.
 pub(super) async fn services(
     State(app): State<Arc<App>>,
-    asked: Asked,
-) -> Result<Response, Refusal> {
+    asked: ReadRequest,
+) -> Result<Response, ApiError> {
     let choice = Choice::of(&app, &asked, field::SERVICE_NODE)?;
     let topics = [if choice.is_whole() { Topic::Services } else { Topic::Catalog }];
     let gather = |tables: &Tables| Ok(choice.placed(tables, tables.services()));
@@ -62,8 +49,8 @@ pub(super) async fn services(
 pub(super) async fn service(
     State(app): State<Arc<App>>,
     Path(name): Path<String>,
-    asked: Asked,
-) -> Result<Response, Refusal> {
+    asked: ReadRequest,
+) -> Result<Response, ApiError> {
     let choice = Choice::of(&app, &asked, field::SERVICE_NODE)?;
     let topics = [Topic::Service(folded(&name).into())];
     let gather = |tables: &Tables| Ok(choice.placed(tables, tables.service(&name)));
@@ -74,8 +61,8 @@ pub(super) async fn service(
 pub(super) async fn connect(
     State(app): State<Arc<App>>,
     Path(name): Path<String>,
-    asked: Asked,
-) -> Result<Response, Refusal> {
+    asked: ReadRequest,
+) -> Result<Response, ApiError> {
     let choice = Choice::of(&app, &asked, field::SERVICE_NODE)?;
     let gather = |tables: &Tables| Ok(choice.placed(tables, in_mesh(tables, &name)));
     let shape = |rows| Ok(instances(&asked, &choice, rows));
@@ -85,13 +72,13 @@ pub(super) async fn connect(
 /// The services behind a mesh gateway. There are no gateways, so the list is always empty.
 pub(super) async fn gateway_services(
     State(app): State<Arc<App>>,
-    asked: Asked,
-) -> Result<Response, Refusal> {
+    asked: ReadRequest,
+) -> Result<Response, ApiError> {
     let shape = |()| Ok(Answer::json(&asked.params, &json!([])).absent());
     read(&app, &asked, &[Topic::Catalog], |_| Ok(()), shape).await
 }
 
-fn instances(asked: &Asked, choice: &Choice, mut rows: Vec<Placed>) -> Answer {
+fn instances(asked: &ReadRequest, choice: &Choice, mut rows: Vec<Placed>) -> Answer {
     let is_absent = rows.is_empty();
     rows.retain(|row| choice.has_tags(&row.service));
     choice.order(&mut rows, |row| &row.node.name);
@@ -101,7 +88,7 @@ fn instances(asked: &Asked, choice: &Choice, mut rows: Vec<Placed>) -> Answer {
     if is_absent { answer.absent() } else { answer }
 }
 
-pub(super) async fn nodes(State(app): State<Arc<App>>, asked: Asked) -> Result<Response, Refusal> {
+pub(super) async fn nodes(State(app): State<Arc<App>>, asked: ReadRequest) -> Result<Response, ApiError> {
     let choice = Choice::of(&app, &asked, field::NODE)?;
     let gather = |tables: &Tables| {
         let nodes = tables.nodes().filter(|node| choice.has_node(node));
@@ -120,8 +107,8 @@ pub(super) async fn nodes(State(app): State<Arc<App>>, asked: Asked) -> Result<R
 pub(super) async fn node(
     State(app): State<Arc<App>>,
     Path(name): Path<String>,
-    asked: Asked,
-) -> Result<Response, Refusal> {
+    asked: ReadRequest,
+) -> Result<Response, ApiError> {
     let choice = Choice::of(&app, &asked, field::SERVICE)?;
     on_node(&app, &asked, &name, json!(null), |node, services| {
         let services = services.iter().map(shape::node_service);
@@ -136,8 +123,8 @@ pub(super) async fn node(
 pub(super) async fn node_services(
     State(app): State<Arc<App>>,
     Path(name): Path<String>,
-    asked: Asked,
-) -> Result<Response, Refusal> {
+    asked: ReadRequest,
+) -> Result<Response, ApiError> {
     let choice = Choice::of(&app, &asked, field::SERVICE)?;
     // Clients read a missing node's services without checking whether there is a node.
     let nothing = json!({ "Node": null, "Services": null });
@@ -152,11 +139,11 @@ pub(super) async fn node_services(
 /// Reads a node, given by name or id, with its instances; `missing` if it does not exist.
 async fn on_node(
     app: &App,
-    asked: &Asked,
+    asked: &ReadRequest,
     name: &str,
     missing: serde_json::Value,
     shape: impl Fn(&Node, &[Service]) -> Answer,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ApiError> {
     let find = |tables: &Tables| tables.node(name).or_else(|| tables.node_by_id(name)).cloned();
     let found = find(&app.view.store.read());
     let topic = Topic::Node(folded(found.as_ref().map_or(name, |node| &node.name)).into());

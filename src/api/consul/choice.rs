@@ -2,18 +2,8 @@
 
 use std::sync::Arc;
 
-use super::{
-    filter::{Filter, field::Fields},
-    read::Asked,
-    shape::{Entry, Placed, Told},
-};
-use crate::{
-    api::router::{App, Refusal},
-    store::{
-        CheckRef, Tables, Topic, folded,
-        row::{Node, Service},
-    },
-};
+use super::{filter::{Filter, field::Fields}, read::ReadRequest, shape::{Entry, Placed, Told}};
+use crate::{api::router::{App, ApiError}, store::{CheckRef, Tables, Topic, folded, row::{Node, Service}}};
 
 /// What a read asks for in its query, in addition to its path.
 #[derive(Debug)]
@@ -32,7 +22,7 @@ pub(super) struct Choice {
 impl Choice {
     /// Parses the parameters. An invalid filter is rejected immediately rather than after a
     /// blocking query's wait.
-    pub(super) fn of(app: &App, asked: &Asked, fields: Fields) -> Result<Self, Refusal> {
+    pub(super) fn of(app: &App, asked: &ReadRequest, fields: Fields) -> Result<Self, ApiError> {
         let params = &asked.params;
         let pair = |text: &str| {
             let (key, value) = text.split_once(':').unwrap_or((text, ""));
@@ -51,11 +41,11 @@ impl Choice {
 
     /// Whether the request selects this node.
     pub(super) fn has_node(&self, node: &Node) -> bool {
-        let held = |(key, value): &(String, String)| {
-            let held = node.meta.as_ref().and_then(|meta| meta.get(key));
-            held.is_some_and(|held| **held == **value)
+        let existing = |(key, value): &(String, String)| {
+            let existing = node.meta.as_ref().and_then(|meta| meta.get(key));
+            existing.is_some_and(|existing| **existing == **value)
         };
-        !self.is_of_peer && self.meta.iter().all(held)
+        !self.is_of_peer && self.meta.iter().all(existing)
     }
 
     /// Whether an instance has all requested tags, ignoring case.

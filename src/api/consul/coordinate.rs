@@ -17,17 +17,8 @@ use http::StatusCode;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{
-    DATACENTER, decode, json as respond, missing_node,
-    read::{Answer, Asked, read},
-};
-use crate::{
-    api::router::{App, Refusal, get, put},
-    store::{
-        Tables, Topic, folded,
-        row::{Coordinate, Stamp},
-    },
-};
+use super::{DATACENTER, decode, json as respond, missing_node, read::{Answer, ReadRequest, read}};
+use crate::{api::router::{App, ApiError, get, put}, store::{Tables, Topic, folded, row::{Coordinate, Stamp}}};
 
 /// Dimensions of the Euclidean part, as in Serf.
 const DIMENSIONS: usize = 8;
@@ -54,7 +45,7 @@ fn origin(node: &ArcStr) -> Arc<Coordinate> {
 
 /// Our own node's reported coordinate outside all segments.
 fn said<'a>(tables: &'a Tables, own: &str) -> Option<&'a Arc<Coordinate>> {
-    tables.coordinates_of(own).find(|held| held.segment.is_empty())
+    tables.coordinates_of(own).find(|existing| existing.segment.is_empty())
 }
 
 /// Our own node's default coordinate, unless one has been reported.
@@ -67,7 +58,7 @@ fn unsaid(tables: &Tables, own: &ArcStr) -> Option<Arc<Coordinate>> {
 fn all(tables: &Tables, own: &ArcStr) -> Vec<Arc<Coordinate>> {
     let mut all: Vec<_> = tables.coordinates().cloned().collect();
     if let Some(unsaid) = unsaid(tables, own) {
-        let place = all.partition_point(|held| folded(&held.node) < folded(own));
+        let place = all.partition_point(|existing| folded(&existing.node) < folded(own));
         all.insert(place, unsaid);
     }
     all
@@ -80,9 +71,9 @@ fn of(tables: &Tables, node: &str, own: &ArcStr) -> Vec<Arc<Coordinate>> {
 }
 
 /// Drops the coordinates of other segments if the request names one.
-fn of_segment(mut all: Vec<Arc<Coordinate>>, asked: &Asked) -> Vec<Arc<Coordinate>> {
+fn of_segment(mut all: Vec<Arc<Coordinate>>, asked: &ReadRequest) -> Vec<Arc<Coordinate>> {
     if let Some(segment) = asked.params.get("segment") {
-        all.retain(|held| *held.segment == *segment);
+        all.retain(|existing| *existing.segment == *segment);
     }
     all
 }
@@ -94,19 +85,19 @@ fn number(value: f64) -> Value {
     if f64::from(whole).to_bits() == value.to_bits() { json!(whole) } else { json!(value) }
 }
 
-fn place(held: &Coordinate) -> Value {
+fn place(existing: &Coordinate) -> Value {
     json!({
-        "Vec": held.vec.iter().copied().map(number).collect::<Vec<_>>(),
-        "Error": number(held.error),
-        "Adjustment": number(held.adjustment),
-        "Height": number(held.height),
+        "Vec": existing.vec.iter().copied().map(number).collect::<Vec<_>>(),
+        "Error": number(existing.error),
+        "Adjustment": number(existing.adjustment),
+        "Height": number(existing.height),
     })
 }
 
 fn shown<'a>(all: impl IntoIterator<Item = &'a Arc<Coordinate>>) -> Vec<Value> {
-    let one = |held: &Arc<Coordinate>| {
-        let (node, segment) = (&*held.node, &*held.segment);
-        json!({ "Node": node, "Segment": segment, "Coord": place(held) })
+    let one = |existing: &Arc<Coordinate>| {
+        let (node, segment) = (&*existing.node, &*existing.segment);
+        json!({ "Node": node, "Segment": segment, "Coord": place(existing) })
     };
     all.into_iter().map(one).collect()
 }
@@ -114,19 +105,19 @@ fn shown<'a>(all: impl IntoIterator<Item = &'a Arc<Coordinate>>) -> Vec<Value> {
 /// Our own node's coordinate.
 pub(super) fn own(app: &App) -> Value {
     let own = &app.view.node_name;
-    let held = said(&app.view.store.read(), own).cloned();
-    place(&held.unwrap_or_else(|| origin(own)))
+    let existing = said(&app.view.store.read(), own).cloned();
+    place(&existing.unwrap_or_else(|| origin(own)))
 }
 
 /// The servers of all datacenters, which is only our own node.
-async fn of_datacenters(State(app): State<Arc<App>>, asked: Asked) -> Response {
+async fn of_datacenters(State(app): State<Arc<App>>, asked: ReadRequest) -> Response {
     let own = &app.view.node_name;
     let coordinates = shown(&of(&app.view.store.read(), own, own));
     let area = json!({ "Datacenter": DATACENTER, "AreaID": "wan", "Coordinates": coordinates });
     respond(&asked.params, &[area])
 }
 
-async fn of_nodes(State(app): State<Arc<App>>, asked: Asked) -> Result<Response, Refusal> {
+async fn of_nodes(State(app): State<Arc<App>>, asked: ReadRequest) -> Result<Response, ApiError> {
     let own = &app.view.node_name;
     let topics = [Topic::Coordinates, Topic::Node(folded(own).into())];
     let gather = |tables: &Tables| Ok(of_segment(all(tables, own), &asked));
@@ -137,8 +128,8 @@ async fn of_nodes(State(app): State<Arc<App>>, asked: Asked) -> Result<Response,
 async fn of_node(
     State(app): State<Arc<App>>,
     Path(name): Path<String>,
-    asked: Asked,
-) -> Result<Response, Refusal> {
+    asked: ReadRequest,
+) -> Result<Response, ApiError> {
     let topics = [Topic::Coordinates, Topic::Node(folded(&name).into())];
     let own = &app.view.node_name;
     let gather = |tables: &Tables| Ok(of_segment(of(tables, &name, own), &asked));
@@ -172,35 +163,35 @@ struct Coord {
 }
 
 impl Update {
-    fn vet(&self) -> Result<(), Refusal> {
+    fn validate(&self) -> Result<(), ApiError> {
         if self.coord.vec.len() != DIMENSIONS {
             let text = format!("incompatible coordinate: Coord.Vec must have {DIMENSIONS} numbers");
-            return Err(Refusal::bad(text));
+            return Err(ApiError::bad(text));
         }
         if self.segment.len() > SEGMENT_LENGTH {
             let text = format!("the segment name is longer than {SEGMENT_LENGTH} bytes");
-            return Err(Refusal::bad(text));
+            return Err(ApiError::bad(text));
         }
         Ok(())
     }
 }
 
 /// Stores a coordinate until it is replaced or its node is removed.
-async fn update(State(app): State<Arc<App>>, body: Bytes) -> Result<(), Refusal> {
+async fn update(State(app): State<Arc<App>>, body: Bytes) -> Result<(), ApiError> {
     let update: Update = decode(&body)?;
-    update.vet()?;
+    update.validate()?;
     let Update { node, segment, coord: Coord { vec, error, adjustment, height } } = update;
     let written = app.view.store.write(|tx| {
-        let Some(held) = tx.node(&node) else {
+        let Some(existing) = tx.node(&node) else {
             let text = format!("unknown node {node:?}");
-            return Err(Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, text));
+            return Err(ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, text));
         };
-        let others = tx.coordinates_of(&node).filter(|held| *held.segment != *segment).count();
+        let others = tx.coordinates_of(&node).filter(|existing| *existing.segment != *segment).count();
         if others >= SEGMENTS && !segment.is_empty() {
             let text = format!("node {node:?} is already in {SEGMENTS} segments, the maximum");
-            return Err(Refusal::bad(text));
+            return Err(ApiError::bad(text));
         }
-        let (node, segment, stamp) = (held.name.clone(), segment.into(), Stamp::default());
+        let (node, segment, stamp) = (existing.name.clone(), segment.into(), Stamp::default());
         tx.put(Coordinate { node, segment, vec, error, adjustment, height, stamp });
         Ok(())
     });

@@ -25,18 +25,8 @@ use tokio::{
 };
 use uuid::Uuid;
 
-use super::{
-    DATACENTER,
-    read::{Answer, Asked, respond},
-};
-use crate::{
-    api::{
-        View,
-        params::Params,
-        router::{App, Refusal},
-    },
-    model::clock,
-};
+use super::{DATACENTER, read::{Answer, ReadRequest, respond}};
+use crate::{api::{View, params::Params, router::{App, ApiError}}, model::clock};
 
 /// Number of events kept, as in Consul.
 const KEPT: usize = 256;
@@ -122,17 +112,17 @@ struct Filters {
 }
 
 impl Filters {
-    fn parse(params: &Params) -> Result<Self, Refusal> {
+    fn parse(params: &Params) -> Result<Self, ApiError> {
         let filter = |name: &str| {
             let text = params.get(name).filter(|text| !text.is_empty());
             let compile = |text| RegexBuilder::new(text).size_limit(MAX_FILTER).build();
-            let invalid = |error| Refusal::bad(format!("Invalid {name} filter: {error}"));
+            let invalid = |error| ApiError::bad(format!("Invalid {name} filter: {error}"));
             text.map(|text| compile(text).map_err(invalid)).transpose()
         };
         let filters =
             Self { node: filter("node")?, service: filter("service")?, tag: filter("tag")? };
         if filters.tag.is_some() && filters.service.is_none() {
-            return Err(Refusal::bad("Cannot provide tag filter without service filter"));
+            return Err(ApiError::bad("Cannot provide tag filter without service filter"));
         }
         Ok(filters)
     }
@@ -153,18 +143,18 @@ impl Filters {
     }
 }
 
-pub(super) async fn missing_name() -> Refusal {
-    Refusal::bad("Missing name")
+pub(super) async fn missing_name() -> ApiError {
+    ApiError::bad("Missing name")
 }
 
 pub(super) async fn fire(
     State(app): State<Arc<App>>,
     Path(name): Path<String>,
-    asked: Asked,
+    asked: ReadRequest,
     payload: Bytes,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ApiError> {
     let params = &asked.params;
-    params.vet_read(DATACENTER)?;
+    params.validate_read(DATACENTER)?;
     let filters = Filters::parse(params)?;
     let text = |name: &str| params.get(name).unwrap_or_default().to_owned();
     let event = Event {
@@ -180,7 +170,7 @@ pub(super) async fn fire(
     let texts = [&event.name, &event.node_filter, &event.service_filter, &event.tag_filter];
     if payload.len() + texts.iter().map(|text| text.len()).sum::<usize>() > MAX_SIZE {
         let text = format!("user event exceeds configured limit of {MAX_SIZE} bytes");
-        return Err(Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, text));
+        return Err(ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, text));
     }
     let response = super::json(params, &event);
     if filters.admit(&app.view) {
@@ -189,9 +179,9 @@ pub(super) async fn fire(
     Ok(response)
 }
 
-pub(super) async fn list(State(app): State<Arc<App>>, asked: Asked) -> Result<Response, Refusal> {
+pub(super) async fn list(State(app): State<Arc<App>>, asked: ReadRequest) -> Result<Response, ApiError> {
     let params = &asked.params;
-    params.vet_read(DATACENTER)?;
+    params.validate_read(DATACENTER)?;
     let known = params.number("index")?;
     let deadline = Instant::now() + params.wait(clock::now().millis().unsigned_abs())?;
     let name = params.get("name").filter(|name| !name.is_empty());

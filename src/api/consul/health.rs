@@ -9,22 +9,14 @@ use axum::{
 
 use serde_json::json;
 
-use super::{
-    choice::{Choice, in_mesh},
-    filter::field,
-    read::{Answer, Asked, read},
-    shape::{self, Entry, Told},
-};
-use crate::{
-    api::router::{App, Refusal},
-    store::{Checked, Tables, Topic, folded, row::Health},
-};
+use super::{choice::{Choice, in_mesh}, filter::field, read::{Answer, ReadRequest, read}, shape::{self, Entry, Told}};
+use crate::{api::router::{App, ApiError}, store::{Checked, Tables, Topic, folded, row::Health}};
 
 pub(super) async fn service(
     State(app): State<Arc<App>>,
     Path(name): Path<String>,
-    asked: Asked,
-) -> Result<Response, Refusal> {
+    asked: ReadRequest,
+) -> Result<Response, ApiError> {
     let choice = Choice::of(&app, &asked, field::SERVICE_ENTRY)?;
     let only_passing = asked.params.flag("passing")?;
     let topics = [Topic::Service(folded(&name).into())];
@@ -37,8 +29,8 @@ pub(super) async fn service(
 pub(super) async fn connect(
     State(app): State<Arc<App>>,
     Path(name): Path<String>,
-    asked: Asked,
-) -> Result<Response, Refusal> {
+    asked: ReadRequest,
+) -> Result<Response, ApiError> {
     let choice = Choice::of(&app, &asked, field::SERVICE_ENTRY)?;
     let only_passing = asked.params.flag("passing")?;
     let gather = |tables: &Tables| Ok(choice.entries(tables, in_mesh(tables, &name)));
@@ -49,13 +41,13 @@ pub(super) async fn connect(
 /// Ingress gateways of a mesh, of which there are none.
 pub(super) async fn ingress(
     State(app): State<Arc<App>>,
-    asked: Asked,
-) -> Result<Response, Refusal> {
+    asked: ReadRequest,
+) -> Result<Response, ApiError> {
     let shape = |()| Ok(Answer::json(&asked.params, &json!([])).absent());
     read(&app, &asked, &[Topic::Catalog], |_| Ok(()), shape).await
 }
 
-fn entries(asked: &Asked, choice: &Choice, only_passing: bool, mut rows: Vec<Entry>) -> Answer {
+fn entries(asked: &ReadRequest, choice: &Choice, only_passing: bool, mut rows: Vec<Entry>) -> Answer {
     let is_absent = rows.is_empty();
     rows.retain(|row| choice.has_tags(&row.placed.service));
     if only_passing {
@@ -71,8 +63,8 @@ fn entries(asked: &Asked, choice: &Choice, only_passing: bool, mut rows: Vec<Ent
 pub(super) async fn checks(
     State(app): State<Arc<App>>,
     Path(name): Path<String>,
-    asked: Asked,
-) -> Result<Response, Refusal> {
+    asked: ReadRequest,
+) -> Result<Response, ApiError> {
     let choice = Choice::of(&app, &asked, field::CHECK)?;
     let topics = choice.with_nodes(Topic::ServiceChecks(folded(&name).into()));
     let gather = |tables: &Tables| {
@@ -90,8 +82,8 @@ pub(super) async fn checks(
 pub(super) async fn node(
     State(app): State<Arc<App>>,
     Path(name): Path<String>,
-    asked: Asked,
-) -> Result<Response, Refusal> {
+    asked: ReadRequest,
+) -> Result<Response, ApiError> {
     let choice = Choice::of(&app, &asked, field::CHECK)?;
     let topics = choice.with_nodes(Topic::NodeChecks(folded(&name).into()));
     let gather = |tables: &Tables| {
@@ -108,8 +100,8 @@ pub(super) async fn node(
 pub(super) async fn state(
     State(app): State<Arc<App>>,
     Path(state): Path<String>,
-    asked: Asked,
-) -> Result<Response, Refusal> {
+    asked: ReadRequest,
+) -> Result<Response, ApiError> {
     let choice = Choice::of(&app, &asked, field::CHECK)?;
     let topics = choice.with_nodes(Topic::Checks);
     let gather = |tables: &Tables| {
@@ -128,7 +120,7 @@ fn id(row: &Told) -> String {
     row.view().id().into_owned()
 }
 
-fn list(asked: &Asked, choice: &Choice, mut rows: Vec<Told>) -> Answer {
+fn list(asked: &ReadRequest, choice: &Choice, mut rows: Vec<Told>) -> Answer {
     choice.order(&mut rows, |row| &row.check.node);
     let checks = rows.iter().map(shape::check);
     let checks: Vec<_> = checks.filter(|check| choice.filter.matches(check)).collect();

@@ -12,17 +12,8 @@ use bytes::Bytes;
 use http::{HeaderValue, StatusCode, header};
 use serde::Serialize;
 
-use super::{
-    DATACENTER,
-    read::{Answer, Asked, read},
-};
-use crate::{
-    api::{
-        params::Params,
-        router::{App, Refusal},
-    },
-    store::{Topic, Tx, kv::Entry, row},
-};
+use super::{DATACENTER, read::{Answer, ReadRequest, read}};
+use crate::{api::{params::Params, router::{App, ApiError}}, store::{Topic, Tx, kv::Entry, row}};
 
 /// A key as Consul shows it.
 #[derive(Debug, Serialize)]
@@ -66,15 +57,15 @@ fn key(named: Named) -> ArcStr {
     named.map_or_else(|| "".into(), |Path(key)| key.into())
 }
 
-fn some_key(named: Named) -> Result<ArcStr, Refusal> {
-    Some(key(named)).filter(|key| !key.is_empty()).ok_or_else(|| Refusal::bad("Missing key name"))
+fn some_key(named: Named) -> Result<ArcStr, ApiError> {
+    Some(key(named)).filter(|key| !key.is_empty()).ok_or_else(|| ApiError::bad("Missing key name"))
 }
 
 pub(super) async fn get(
     State(app): State<Arc<App>>,
     named: Named,
-    asked: Asked,
-) -> Result<Response, Refusal> {
+    asked: ReadRequest,
+) -> Result<Response, ApiError> {
     let params = &asked.params;
     if params.has("keys") {
         keys(&app, &asked, &key(named)).await
@@ -85,7 +76,7 @@ pub(super) async fn get(
     }
 }
 
-async fn one(app: &App, asked: &Asked, key: &ArcStr) -> Result<Response, Refusal> {
+async fn one(app: &App, asked: &ReadRequest, key: &ArcStr) -> Result<Response, ApiError> {
     let raw = asked.params.has("raw");
     let topics = [Topic::Pair(key.clone())];
     let shape = |pair: Option<Arc<row::Pair>>| {
@@ -106,7 +97,7 @@ async fn one(app: &App, asked: &Asked, key: &ArcStr) -> Result<Response, Refusal
     Ok(response)
 }
 
-async fn recurse(app: &App, asked: &Asked, prefix: &ArcStr) -> Result<Response, Refusal> {
+async fn recurse(app: &App, asked: &ReadRequest, prefix: &ArcStr) -> Result<Response, ApiError> {
     let topics = [Topic::Prefix(prefix.clone())];
     let shape = |pairs: Vec<Arc<row::Pair>>| {
         if pairs.is_empty() {
@@ -118,7 +109,7 @@ async fn recurse(app: &App, asked: &Asked, prefix: &ArcStr) -> Result<Response, 
     read(app, asked, &topics, |tables| Ok(tables.pairs(prefix).cloned().collect()), shape).await
 }
 
-async fn keys(app: &App, asked: &Asked, prefix: &ArcStr) -> Result<Response, Refusal> {
+async fn keys(app: &App, asked: &ReadRequest, prefix: &ArcStr) -> Result<Response, ApiError> {
     let params = &asked.params;
     // Consul's first clients misspelt the parameter.
     let separator = params.get("separator").or_else(|| params.get("seperator"));
@@ -156,18 +147,18 @@ fn up_to<'a>(key: &'a str, start: usize, separator: &str) -> &'a str {
 }
 
 /// Parses an optional number. Consul answers an invalid one with 500.
-fn number(params: &Params, name: &str) -> Result<Option<u64>, Refusal> {
+fn number(params: &Params, name: &str) -> Result<Option<u64>, ApiError> {
     let text = || format!("Invalid value for ?{name}");
-    let invalid = |_| Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, text());
+    let invalid = |_| ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, text());
     params.get(name).map(|text| text.parse().map_err(invalid)).transpose()
 }
 
 /// Rejects requests with more than one of these parameters.
-fn vet_exclusive(params: &Params, names: &[&str]) -> Result<(), Refusal> {
+fn validate_exclusive(params: &Params, names: &[&str]) -> Result<(), ApiError> {
     let given: Vec<_> = names.iter().copied().filter(|name| params.has(name)).collect();
     match given.len() {
         0 | 1 => Ok(()),
-        _ => Err(Refusal::bad(format!("Conflicting flags: {}", given.join("&")))),
+        _ => Err(ApiError::bad(format!("Conflicting flags: {}", given.join("&")))),
     }
 }
 
@@ -180,10 +171,10 @@ enum Put<'a> {
 }
 
 impl<'a> Put<'a> {
-    fn parse(params: &'a Params) -> Result<Self, Refusal> {
-        vet_exclusive(params, &["cas", "acquire", "release"])?;
+    fn parse(params: &'a Params) -> Result<Self, ApiError> {
+        validate_exclusive(params, &["cas", "acquire", "release"])?;
         let session = |name| match params.get(name) {
-            Some("") => Err(Refusal::bad("Missing session")),
+            Some("") => Err(ApiError::bad("Missing session")),
             session => Ok(session),
         };
         Ok(match (number(params, "cas")?, session("acquire")?, session("release")?) {
@@ -194,7 +185,7 @@ impl<'a> Put<'a> {
         })
     }
 
-    fn apply(&self, tx: &mut Tx<'_>, entry: Entry) -> Result<bool, Refusal> {
+    fn apply(&self, tx: &mut Tx<'_>, entry: Entry) -> Result<bool, ApiError> {
         Ok(match *self {
             Self::Set => {
                 tx.set(entry);
@@ -202,7 +193,7 @@ impl<'a> Put<'a> {
             }
             Self::Cas(index) => tx.cas(entry, index),
             Self::Acquire(session) => {
-                tx.acquire(entry, session).map_err(|error| Refusal::failed(&error))?
+                tx.acquire(entry, session).map_err(|error| ApiError::failed(&error))?
             }
             Self::Release(session) => tx.release(entry, session),
         })
@@ -212,11 +203,11 @@ impl<'a> Put<'a> {
 pub(super) async fn put(
     State(app): State<Arc<App>>,
     named: Named,
-    asked: Asked,
+    asked: ReadRequest,
     value: Bytes,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ApiError> {
     let params = &asked.params;
-    params.vet_read(DATACENTER)?;
+    params.validate_read(DATACENTER)?;
     let key = some_key(named)?;
     let flags = number(params, "flags")?.unwrap_or(0);
     let put = Put::parse(params)?;
@@ -228,16 +219,16 @@ pub(super) async fn put(
 pub(super) async fn delete(
     State(app): State<Arc<App>>,
     named: Named,
-    asked: Asked,
-) -> Result<Response, Refusal> {
+    asked: ReadRequest,
+) -> Result<Response, ApiError> {
     let params = &asked.params;
-    params.vet_read(DATACENTER)?;
-    vet_exclusive(params, &["recurse", "cas"])?;
+    params.validate_read(DATACENTER)?;
+    validate_exclusive(params, &["recurse", "cas"])?;
     let tree = params.has("recurse");
     let key = if tree { key(named) } else { some_key(named)? };
     let cas = number(params, "cas")?;
     let delete = |tx: &mut Tx<'_>| {
-        Ok::<_, Refusal>(match cas {
+        Ok::<_, ApiError>(match cas {
             Some(index) => tx.delete_cas(&key, index),
             None if tree => {
                 tx.delete_tree(&key);

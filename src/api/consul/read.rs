@@ -22,20 +22,7 @@ use serde::Serialize;
 use tokio::time::{Instant, sleep_until};
 
 use super::{DATACENTER, DEFAULT_POLICY};
-use crate::{
-    api::{
-        Limits,
-        clients::{Clients, Held},
-        gzip::{Packed, is_worth_it, takes_gzip},
-        offload::Shown,
-        params::Params,
-        router::{App, Refusal},
-        serve::Peer,
-    },
-    model::clock,
-    runtime::metrics,
-    store::{Index, Seen, Tables, Topic},
-};
+use crate::{api::{Limits, clients::{Clients, Held}, gzip::{Packed, is_worth_it, takes_gzip}, offload::Shown, params::Params, router::{App, ApiError}, serve::Peer}, model::clock, runtime::metrics, store::{Index, Seen, Tables, Topic}};
 
 /// Maximum size of all cached responses, in bytes. When it is exceeded, all are dropped. A single one
 /// that is larger is not cached: it would keep its memory from others for as long as nobody asks.
@@ -47,7 +34,7 @@ const BESIDE_THE_POINT: &[&str] =
 
 /// The parts of a request that reads use: everything except the body.
 #[derive(Debug)]
-pub(in crate::api) struct Asked {
+pub(in crate::api) struct ReadRequest {
     pub(super) params: Params,
     /// As sent, without the query.
     path: String,
@@ -56,7 +43,7 @@ pub(in crate::api) struct Asked {
     takes_gzip: bool,
 }
 
-impl<S: Sync> FromRequestParts<S> for Asked {
+impl<S: Sync> FromRequestParts<S> for ReadRequest {
     type Rejection = std::convert::Infallible;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Self::Rejection> {
@@ -70,7 +57,7 @@ impl<S: Sync> FromRequestParts<S> for Asked {
     }
 }
 
-impl Asked {
+impl ReadRequest {
     /// The client address that the request is counted against.
     pub(super) fn client(&self) -> IpAddr {
         self.peer.unwrap_or(std::net::Ipv4Addr::UNSPECIFIED.into())
@@ -78,15 +65,15 @@ impl Asked {
 
     /// Rejects invalid or contradictory parameters. Responses are always fresh, so limits on their
     /// age are otherwise ignored.
-    fn vet(&self) -> Result<(), Refusal> {
-        self.params.vet_read(DATACENTER)?;
+    fn validate(&self) -> Result<(), ApiError> {
+        self.params.validate_read(DATACENTER)?;
         let Some(wishes) = &self.cache_control else { return Ok(()) };
         let wishes = wishes.to_str().unwrap_or_default().to_ascii_lowercase();
         let is_wrong = wishes.split(',').any(|wish| match wish.trim().split_once('=') {
             Some(("max-age" | "stale-if-error", seconds)) => seconds.parse::<u64>().is_err(),
             Some(_) | None => false,
         });
-        if is_wrong { Err(Refusal::bad("Invalid Cache-Control header.")) } else { Ok(()) }
+        if is_wrong { Err(ApiError::bad("Invalid Cache-Control header.")) } else { Ok(()) }
     }
 
     /// How much more work the response is than one of the same size without a filter.
@@ -159,7 +146,7 @@ impl Answer {
 
 /// Cached responses, by their cache keys.
 #[derive(Debug, Default)]
-pub(in crate::api) struct Kept(Mutex<Shelf>);
+pub(in crate::api) struct ResponseCache(Mutex<Shelf>);
 
 #[derive(Debug, Default)]
 struct Shelf {
@@ -167,7 +154,7 @@ struct Shelf {
     bytes: usize,
 }
 
-impl Kept {
+impl ResponseCache {
     fn get(&self, point: &str, index: Index) -> Option<Answer> {
         let kept = self.lock();
         let (at, answer) = kept.answers.get(point)?;
@@ -207,7 +194,7 @@ pub(in crate::api) struct Waiters {
 
 /// A slot held by a blocked request until dropped.
 #[derive(Debug)]
-pub(super) struct Place<'a> {
+pub(super) struct WaiterPermit<'a> {
     waiters: &'a Waiters,
     _held: Held,
 }
@@ -220,7 +207,7 @@ impl Waiters {
     }
 
     /// Takes a slot for a request that is about to block.
-    pub(super) fn enter(&self, client: IpAddr) -> Result<Place<'_>, Refusal> {
+    pub(super) fn enter(&self, client: IpAddr) -> Result<WaiterPermit<'_>, ApiError> {
         let held = self.clients.give(client, |all, own| {
             let (limit, whose, most) = if all >= self.most {
                 ("all", "all clients", self.most)
@@ -232,14 +219,14 @@ impl Waiters {
             self.metrics.blocking_queries_refused.with_label_values(&[limit]).inc();
             let text = format!("too many blocking queries: {whose} may have {most} at once");
             // Clients that ask again and again would otherwise take the connections left for others.
-            Err(Refusal::new(StatusCode::TOO_MANY_REQUESTS, text).closing())
+            Err(ApiError::new(StatusCode::TOO_MANY_REQUESTS, text).closing())
         })?;
         self.metrics.blocking_queries.inc();
-        Ok(Place { waiters: self, _held: held })
+        Ok(WaiterPermit { waiters: self, _held: held })
     }
 }
 
-impl Drop for Place<'_> {
+impl Drop for WaiterPermit<'_> {
     fn drop(&mut self) {
         self.waiters.metrics.blocking_queries.dec();
     }
@@ -249,12 +236,12 @@ impl Drop for Place<'_> {
 /// what it needs from the tables and must be quick; `shape` turns that into a response.
 pub(super) async fn read<T: Shown>(
     app: &App,
-    asked: &Asked,
+    asked: &ReadRequest,
     topics: &[Topic],
-    gather: impl Fn(&Tables) -> Result<T, Refusal>,
-    shape: impl Fn(T) -> Result<Answer, Refusal>,
-) -> Result<Response, Refusal> {
-    asked.vet()?;
+    gather: impl Fn(&Tables) -> Result<T, ApiError>,
+    shape: impl Fn(T) -> Result<Answer, ApiError>,
+) -> Result<Response, ApiError> {
+    asked.validate()?;
     let known = asked.params.number("index")?;
     let wait = asked.params.wait(clock::now().millis().unsigned_abs())?;
     let deadline = Instant::now() + wait;
@@ -299,10 +286,10 @@ async fn look<T: Shown>(
     (point, effort, client): (&str, usize, IpAddr),
     topics: &[Topic],
     (gather, shape): (
-        &impl Fn(&Tables) -> Result<T, Refusal>,
-        &impl Fn(T) -> Result<Answer, Refusal>,
+        &impl Fn(&Tables) -> Result<T, ApiError>,
+        &impl Fn(T) -> Result<Answer, ApiError>,
     ),
-) -> Result<((Index, Index), Seen, Answer), Refusal> {
+) -> Result<((Index, Index), Seen, Answer), ApiError> {
     let (indexes, seen, gathered) = {
         let tables = app.view.store.read();
         let index = tables.index_of(topics);
@@ -313,8 +300,8 @@ async fn look<T: Shown>(
         (indexes, seen, gather(&tables)?)
     };
     let size = gathered.size();
-    let room = app.aside.room(client, size).await?;
-    let mut answer = app.aside.run(size.saturating_mul(effort), || shape(gathered)).await?;
+    let room = app.offload.room(client, size).await?;
+    let mut answer = app.offload.run(size.saturating_mul(effort), || shape(gathered)).await?;
     if let Some(room) = room {
         answer.body = room.of(answer.body);
     }
@@ -322,7 +309,7 @@ async fn look<T: Shown>(
 }
 
 /// Builds a response with all the headers of a read.
-pub(super) fn respond(asked: &Asked, index: Index, answer: Answer) -> Response {
+pub(super) fn respond(asked: &ReadRequest, index: Index, answer: Answer) -> Response {
     let packed = asked.takes_gzip.then(|| answer.packed()).flatten();
     let gzip = packed.is_some().then(|| HeaderValue::from_static("gzip"));
     let is_either = is_worth_it(answer.body.len());
@@ -361,7 +348,7 @@ mod tests {
 
     #[test]
     fn a_response_larger_than_the_cache_is_not_cached() {
-        let kept = Kept::default();
+        let kept = ResponseCache::default();
         for (name, size) in [("small", 1 << 20), ("huge", KEPT_BYTES)] {
             kept.put(name, 1, &Answer::raw(vec![0; size].into()));
         }

@@ -8,21 +8,13 @@ use http::{HeaderMap, HeaderName, StatusCode, header, request::Parts};
 use serde::Deserialize;
 use siphasher::sip::SipHasher13;
 
-use super::read::Asked;
-use crate::{
-    agent::register::{Refused, Terms},
-    api::{
-        params::Params,
-        router::{App, Refusal},
-    },
-    source::consul::{self, CheckDefinition, DecodeError, ServiceDefinition},
-    store::row::Health,
-};
+use super::read::ReadRequest;
+use crate::{agent::register::{Refused, Terms}, api::{params::Params, router::{App, ApiError}}, source::consul::{self, CheckDefinition, DecodeError, ServiceDefinition}, store::row::Health};
 
 /// The header that carries a client's token.
 static TOKEN: HeaderName = HeaderName::from_static("x-consul-token");
 
-impl From<Refused> for Refusal {
+impl From<Refused> for ApiError {
     fn from(refused: Refused) -> Self {
         let status = match &refused {
             Refused::Invalid(_) => StatusCode::BAD_REQUEST,
@@ -37,7 +29,7 @@ impl From<Refused> for Refusal {
             Refused::Owned { .. } | Refused::Exists(_) | Refused::Taken { .. } => {
                 StatusCode::CONFLICT
             }
-            Refused::Unwritten(unwritten) => return unwritten.clone().into(),
+            Refused::Unwritten(write_error) => return write_error.clone().into(),
         };
         Self::new(status, refused.to_string())
     }
@@ -45,15 +37,15 @@ impl From<Refused> for Refusal {
 
 /// The response to an undecodable body. An invalid check status is reported in Consul's own words,
 /// given by `status`.
-fn undecodable(error: &DecodeError, status: &str) -> Refusal {
+fn undecodable(error: &DecodeError, status: &str) -> ApiError {
     let field = error.field();
     let is_checks = |owner: &str| {
         matches!(owner, "" | "check.") || (owner.starts_with("checks[") && owner.ends_with("]."))
     };
     if field.strip_suffix("status").is_some_and(is_checks) {
-        return Refusal::bad(status);
+        return ApiError::bad(status);
     }
-    Refusal::bad(error.to_string())
+    ApiError::bad(error.to_string())
 }
 
 /// A hash of the request's token; zero if there is none. It only serves to tell owners apart; the
@@ -100,12 +92,12 @@ pub(super) async fn service(
     State(app): State<Arc<App>>,
     Wishes { replaces_checks, token }: Wishes,
     body: Bytes,
-) -> Result<(), Refusal> {
+) -> Result<(), ApiError> {
     let terms = Terms { replaces_checks, respects_owner: false, token };
     let definition = register(&app, body, terms).await?;
     if replaces_checks && let Some(id) = definition.instance_id() {
         // Maintenance is a check, too.
-        Box::pin(app.view.agent.relieve(id.as_str())).await?;
+        Box::pin(app.view.agent.end_instance_maintenance(id.as_str())).await?;
     }
     Ok(())
 }
@@ -115,7 +107,7 @@ pub(in crate::api) async fn owned(
     State(app): State<Arc<App>>,
     Wishes { token, .. }: Wishes,
     body: Bytes,
-) -> Result<(), Refusal> {
+) -> Result<(), ApiError> {
     let terms = Terms { replaces_checks: true, respects_owner: true, token };
     register(&app, body, terms).await.map(drop)
 }
@@ -124,11 +116,11 @@ pub(in crate::api) async fn owned(
 pub(in crate::api) async fn undo(
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
-) -> Result<(), Refusal> {
+) -> Result<(), ApiError> {
     Ok(app.view.agent.undo(&id).await?)
 }
 
-async fn register(app: &App, body: Bytes, terms: Terms) -> Result<Box<ServiceDefinition>, Refusal> {
+async fn register(app: &App, body: Bytes, terms: Terms) -> Result<Box<ServiceDefinition>, ApiError> {
     const STATUS: &str = "Status for checks must 'passing', 'warning', 'critical'";
     let definition: Box<ServiceDefinition> =
         consul::decode_json(&body).map_err(|error| undecodable(&error, STATUS))?;
@@ -142,12 +134,12 @@ async fn register(app: &App, body: Bytes, terms: Terms) -> Result<Box<ServiceDef
 pub(super) async fn deregister(
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
-) -> Result<(), Refusal> {
+) -> Result<(), ApiError> {
     Ok(app.view.agent.deregister(&id).await?)
 }
 
 /// `PUT /v1/agent/check/register`.
-pub(super) async fn check(State(app): State<Arc<App>>, body: Bytes) -> Result<(), Refusal> {
+pub(super) async fn check(State(app): State<Arc<App>>, body: Bytes) -> Result<(), ApiError> {
     let definition: CheckDefinition =
         consul::decode_json(&body).map_err(|error| undecodable(&error, "Bad check status"))?;
     drop(body);
@@ -158,7 +150,7 @@ pub(super) async fn check(State(app): State<Arc<App>>, body: Bytes) -> Result<()
 pub(super) async fn deregister_check(
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
-) -> Result<(), Refusal> {
+) -> Result<(), ApiError> {
     Ok(app.view.agent.deregister_check(&id).await?)
 }
 
@@ -166,8 +158,8 @@ pub(super) async fn deregister_check(
 pub(super) async fn pass(
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
-    asked: Asked,
-) -> Result<(), Refusal> {
+    asked: ReadRequest,
+) -> Result<(), ApiError> {
     speak(&app, &id, &asked, Health::Passing).await
 }
 
@@ -175,8 +167,8 @@ pub(super) async fn pass(
 pub(super) async fn warn(
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
-    asked: Asked,
-) -> Result<(), Refusal> {
+    asked: ReadRequest,
+) -> Result<(), ApiError> {
     speak(&app, &id, &asked, Health::Warning).await
 }
 
@@ -184,20 +176,20 @@ pub(super) async fn warn(
 pub(super) async fn fail(
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
-    asked: Asked,
-) -> Result<(), Refusal> {
+    asked: ReadRequest,
+) -> Result<(), ApiError> {
     speak(&app, &id, &asked, Health::Critical).await
 }
 
-async fn speak(app: &App, id: &str, asked: &Asked, status: Health) -> Result<(), Refusal> {
+async fn speak(app: &App, id: &str, asked: &ReadRequest, status: Health) -> Result<(), ApiError> {
     let note = asked.params.get("note").unwrap_or_default();
-    Ok(app.view.agent.hear(id, status, note).await?)
+    Ok(app.view.agent.heartbeat(id, status, note).await?)
 }
 
 /// A result reported for a check.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-struct Said {
+struct CheckUpdate {
     status: String,
     output: String,
 }
@@ -207,18 +199,18 @@ pub(super) async fn update(
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
     body: Bytes,
-) -> Result<(), Refusal> {
-    let said: Said = consul::decode_json(&body).map_err(|error| Refusal::bad(error.to_string()))?;
-    let status = match Health::from(&*said.status) {
-        Health::Other => return Err(strange(&said.status)),
-        Health::Critical if said.status.is_empty() => return Err(strange("")),
+) -> Result<(), ApiError> {
+    let output: CheckUpdate = consul::decode_json(&body).map_err(|error| ApiError::bad(error.to_string()))?;
+    let status = match Health::from(&*output.status) {
+        Health::Other => return Err(strange(&output.status)),
+        Health::Critical if output.status.is_empty() => return Err(strange("")),
         status @ (Health::Passing | Health::Warning | Health::Critical) => status,
     };
-    Ok(app.view.agent.hear(&id, status, &said.output).await?)
+    Ok(app.view.agent.heartbeat(&id, status, &output.output).await?)
 }
 
-fn strange(status: &str) -> Refusal {
-    Refusal::bad(format!("Invalid check status: '{status}'"))
+fn strange(status: &str) -> ApiError {
+    ApiError::bad(format!("Invalid check status: '{status}'"))
 }
 
 #[cfg(test)]

@@ -16,21 +16,8 @@ use serde::{
 use serde_json::json;
 use uuid::Uuid;
 
-use super::{
-    DATACENTER, decode,
-    read::{Answer, Asked, read},
-};
-use crate::{
-    api::router::{App, Refusal},
-    model::duration::Period,
-    store::{
-        Topic,
-        expiry::Stopping,
-        folded,
-        row::{self, Behavior},
-        session::Untenable,
-    },
-};
+use super::{DATACENTER, decode, read::{Answer, ReadRequest, read}};
+use crate::{api::router::{App, ApiError}, model::duration::Period, store::{Topic, expiry::Stopping, folded, row::{self, Behavior}, session::Untenable}};
 
 /// The session a client asks for. Omitted fields have Consul's defaults.
 #[derive(Debug, Default, Deserialize)]
@@ -145,7 +132,7 @@ impl<'a> From<&'a row::Session> for Shown<'a> {
     }
 }
 
-impl From<Untenable> for Refusal {
+impl From<Untenable> for ApiError {
     fn from(untenable: Untenable) -> Self {
         Self::failed(&untenable)
     }
@@ -167,13 +154,13 @@ fn checks(
 }
 
 impl Wanted {
-    fn into_row(self, own_node: &ArcStr) -> Result<row::Session, Refusal> {
+    fn into_row(self, own_node: &ArcStr) -> Result<row::Session, ApiError> {
         let behavior = match &*self.behavior {
             "" | "release" => Behavior::Release,
             "delete" => Behavior::Delete,
             other => {
                 let text = format!("Invalid Behavior setting '{other}'");
-                return Err(Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, text));
+                return Err(ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, text));
             }
         };
         let (node_checks, checks) = checks(self.node_checks, self.checks);
@@ -194,39 +181,39 @@ impl Wanted {
 
 pub(super) async fn create(
     State(app): State<Arc<App>>,
-    asked: Asked,
+    asked: ReadRequest,
     body: Bytes,
-) -> Result<Response, Refusal> {
-    asked.params.vet_read(DATACENTER)?;
+) -> Result<Response, ApiError> {
+    asked.params.validate_read(DATACENTER)?;
     let is_blank = body.trim_ascii().is_empty();
     let wanted: Option<Wanted> = if is_blank { None } else { decode(&body)? };
     let session = wanted.unwrap_or_default().into_row(&app.view.node_name)?;
     let id = session.id.clone();
-    app.view.store.write(|tx| tx.create_session(session).map_err(Refusal::from)).await?;
+    app.view.store.write(|tx| tx.create_session(session).map_err(ApiError::from)).await?;
     Ok(super::json(&asked.params, &json!({ "ID": id })))
 }
 
-fn missing() -> Refusal {
-    Refusal::bad("Missing session")
+fn missing() -> ApiError {
+    ApiError::bad("Missing session")
 }
 
-pub(super) async fn missing_id() -> Refusal {
+pub(super) async fn missing_id() -> ApiError {
     missing()
 }
 
-pub(super) async fn missing_node() -> Refusal {
-    Refusal::bad("Missing node name")
+pub(super) async fn missing_node() -> ApiError {
+    ApiError::bad("Missing node name")
 }
 
 pub(super) async fn destroy(
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
-    asked: Asked,
-) -> Result<Response, Refusal> {
-    asked.params.vet_read(DATACENTER)?;
+    asked: ReadRequest,
+) -> Result<Response, ApiError> {
+    asked.params.validate_read(DATACENTER)?;
     let destroy = |tx: &mut crate::store::Tx<'_>| {
         tx.destroy_session(&id);
-        Ok::<_, Refusal>(true)
+        Ok::<_, ApiError>(true)
     };
     let done = app.view.store.write(destroy).await?;
     Ok(super::json(&asked.params, &done))
@@ -235,42 +222,42 @@ pub(super) async fn destroy(
 pub(super) async fn renew(
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
-    asked: Asked,
-) -> Result<Response, Refusal> {
-    asked.params.vet_read(DATACENTER)?;
+    asked: ReadRequest,
+) -> Result<Response, ApiError> {
+    asked.params.validate_read(DATACENTER)?;
     // Not 404, which would tell the client that its locks are lost.
-    let stopping = |why: Stopping| Refusal::new(StatusCode::SERVICE_UNAVAILABLE, why.to_string());
+    let stopping = |why: Stopping| ApiError::new(StatusCode::SERVICE_UNAVAILABLE, why.to_string());
     match app.view.leases.renew(&id).await.map_err(stopping)? {
         Some(session) => Ok(super::json(&asked.params, &[Shown::from(&*session)])),
-        None => Err(Refusal::new(StatusCode::NOT_FOUND, format!("Session id '{id}' not found"))),
+        None => Err(ApiError::new(StatusCode::NOT_FOUND, format!("Session id '{id}' not found"))),
     }
 }
 
 pub(super) async fn info(
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
-    asked: Asked,
-) -> Result<Response, Refusal> {
+    asked: ReadRequest,
+) -> Result<Response, ApiError> {
     shown(&app, &asked, |session| *session.id == *id).await
 }
 
 pub(super) async fn of_node(
     State(app): State<Arc<App>>,
     Path(node): Path<String>,
-    asked: Asked,
-) -> Result<Response, Refusal> {
+    asked: ReadRequest,
+) -> Result<Response, ApiError> {
     shown(&app, &asked, |session| folded(&session.node) == folded(&node)).await
 }
 
-pub(super) async fn list(State(app): State<Arc<App>>, asked: Asked) -> Result<Response, Refusal> {
+pub(super) async fn list(State(app): State<Arc<App>>, asked: ReadRequest) -> Result<Response, ApiError> {
     shown(&app, &asked, |_| true).await
 }
 
 async fn shown(
     app: &App,
-    asked: &Asked,
+    asked: &ReadRequest,
     wanted: impl Fn(&row::Session) -> bool,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ApiError> {
     read(
         app,
         asked,

@@ -15,17 +15,8 @@ use http::StatusCode;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::{
-    DATACENTER,
-    agent::own::{leader_address, own_node},
-    decode, json as respond,
-    read::Asked,
-};
-use crate::{
-    agent::{CONSUL, CONSUL_VERSION},
-    api::router::{App, Refusal, get, only, put},
-    store::{Tables, Tx, row::Note},
-};
+use super::{DATACENTER, agent::own::{leader_address, own_node}, decode, json as respond, read::ReadRequest};
+use crate::{agent::{CONSUL, CONSUL_VERSION}, api::router::{App, ApiError, get, only, put}, store::{Tables, Tx, row::Note}};
 
 /// The name of the note that stores autopilot's configuration.
 const AUTOPILOT: &str = "autopilot";
@@ -43,13 +34,13 @@ pub(super) fn routes() -> Router<Arc<App>> {
         .route("/v1/agent/token/{*kind}", put(no_acl))
 }
 
-async fn no_acl() -> Refusal {
-    Refusal::new(StatusCode::UNAUTHORIZED, "ACL support disabled")
+async fn no_acl() -> ApiError {
+    ApiError::new(StatusCode::UNAUTHORIZED, "ACL support disabled")
 }
 
-async fn alone() -> Refusal {
+async fn alone() -> ApiError {
     let text = "there is only one server, which cannot be removed or replaced as the leader";
-    Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, text)
+    ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, text)
 }
 
 fn keyring() -> MethodRouter<Arc<App>> {
@@ -57,11 +48,11 @@ fn keyring() -> MethodRouter<Arc<App>> {
     only("OPTIONS,GET,POST,PUT,DELETE", routes)
 }
 
-async fn no_keyring() -> Refusal {
-    Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, "gossip and its keyring are not supported")
+async fn no_keyring() -> ApiError {
+    ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, "gossip and its keyring are not supported")
 }
 
-async fn raft(State(app): State<Arc<App>>, asked: Asked) -> Response {
+async fn raft(State(app): State<Arc<App>>, asked: ReadRequest) -> Response {
     let node = own_node(&app);
     let server = json!({
         "ID": &*node.id,
@@ -117,26 +108,26 @@ fn kept_autopilot(tables: &Tables) -> Autopilot {
     note.and_then(|note| serde_json::from_str(&note.text).ok()).unwrap_or_default()
 }
 
-async fn autopilot(State(app): State<Arc<App>>, asked: Asked) -> Response {
+async fn autopilot(State(app): State<Arc<App>>, asked: ReadRequest) -> Response {
     respond(&asked.params, &kept_autopilot(&app.view.store.read()))
 }
 
 async fn set_autopilot(
     State(app): State<Arc<App>>,
-    asked: Asked,
+    asked: ReadRequest,
     body: Bytes,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ApiError> {
     let given: Autopilot = decode(&body)?;
     let cas = asked.params.get("cas").filter(|cas| !cas.is_empty());
     let cas = cas.map(|_| asked.params.number("cas")).transpose()?;
     let change = |tx: &mut Tx<'_>| {
-        let held = kept_autopilot(tx);
-        if cas.is_some_and(|cas| cas != held.modify_index) {
-            return Ok::<_, Refusal>(false);
+        let existing = kept_autopilot(tx);
+        if cas.is_some_and(|cas| cas != existing.modify_index) {
+            return Ok::<_, ApiError>(false);
         }
-        let Autopilot { create_index, modify_index, .. } = held;
+        let Autopilot { create_index, modify_index, .. } = existing;
         let same = Autopilot { create_index, modify_index, ..given.clone() };
-        if same != held {
+        if same != existing {
             let text = json!(Autopilot { modify_index: modify_index + 1, ..same }).to_string();
             tx.put(Note { name: AUTOPILOT.into(), text: text.into(), ..Note::default() });
         }
@@ -146,7 +137,7 @@ async fn set_autopilot(
     Ok(respond(&asked.params, &is_done))
 }
 
-async fn autopilot_health(State(app): State<Arc<App>>, asked: Asked) -> Response {
+async fn autopilot_health(State(app): State<Arc<App>>, asked: ReadRequest) -> Response {
     let node = own_node(&app);
     let server = json!({
         "ID": &*node.id,
@@ -166,7 +157,7 @@ async fn autopilot_health(State(app): State<Arc<App>>, asked: Asked) -> Response
     respond(&asked.params, &health)
 }
 
-async fn usage(State(app): State<Arc<App>>, asked: Asked) -> Response {
+async fn usage(State(app): State<Arc<App>>, asked: ReadRequest) -> Response {
     let tables = app.view.store.read();
     let instances = tables.services().count();
     let own = tables.service(CONSUL).count();

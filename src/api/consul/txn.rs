@@ -11,11 +11,8 @@ use http::{HeaderName, HeaderValue, StatusCode};
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::Value;
 
-use super::{DATACENTER, decode, kv::KvPair, read::Asked};
-use crate::{
-    api::router::{App, Refusal},
-    store::{Index, Tx, Unwritten},
-};
+use super::{DATACENTER, decode, kv::KvPair, read::ReadRequest};
+use crate::{api::router::{App, ApiError}, store::{Index, Tx, WriteError}};
 
 mod catalog;
 mod kv;
@@ -93,12 +90,12 @@ struct OpError {
 #[derive(Debug)]
 enum Failure {
     Ops(Vec<OpError>),
-    Refused(Refusal),
+    Refused(ApiError),
 }
 
-impl From<Unwritten> for Failure {
-    fn from(unwritten: Unwritten) -> Self {
-        Self::Refused(unwritten.into())
+impl From<WriteError> for Failure {
+    fn from(write_error: WriteError) -> Self {
+        Self::Refused(write_error.into())
     }
 }
 
@@ -141,23 +138,23 @@ fn apply(tx: &mut Tx<'_>, own: &str, ops: &[Op]) -> Result<(Vec<Given>, Index), 
 
 pub(super) async fn commit(
     State(app): State<Arc<App>>,
-    asked: Asked,
+    asked: ReadRequest,
     body: Bytes,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ApiError> {
     let params = &asked.params;
-    params.vet_read(DATACENTER)?;
+    params.validate_read(DATACENTER)?;
     let ops: Option<Vec<Op>> = decode(&body)
-        .map_err(|refusal| Refusal::bad(format!("Failed to parse body: {}", refusal.text())))?;
+        .map_err(|api_error| ApiError::bad(format!("Failed to parse body: {}", api_error.text())))?;
     let ops = ops.unwrap_or_default();
     if ops.len() > MAX_OPS {
         let text = format!("Transaction contains too many operations ({} > {MAX_OPS})", ops.len());
-        return Err(Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, text));
+        return Err(ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, text));
     }
     let is_read = ops.iter().all(Op::is_read);
     let own = &app.view.node_name;
     let (results, index) = match app.view.store.write(|tx| apply(tx, own, &ops)).await {
         Ok(done) => done,
-        Err(Failure::Refused(refusal)) => return Err(refusal),
+        Err(Failure::Refused(api_error)) => return Err(api_error),
         Err(Failure::Ops(errors)) => {
             let outcome = Outcome { results: None, errors: Some(errors) };
             return Ok((StatusCode::CONFLICT, super::json(params, &outcome)).into_response());

@@ -5,12 +5,7 @@ use hickory_proto::{
     rr::{DNSClass, RecordType},
 };
 
-use super::{
-    Directory, Zone,
-    name::{self, Place},
-    records::Question,
-    reply::{Addressee, Reply, Room},
-};
+use super::{Directory, Zone, name::{self, Scope}, records::Question, reply::{Addressee, Reply, SizeLimit}};
 
 /// Size of a message's header, in bytes.
 const HEADER: usize = 12;
@@ -43,7 +38,7 @@ impl Transport {
 
 /// A query and its circumstances.
 #[derive(Debug, Clone, Copy)]
-pub struct Asking<'a> {
+pub struct Incoming<'a> {
     /// Its bytes.
     pub query: &'a [u8],
     /// How it arrived.
@@ -81,7 +76,7 @@ const CODES: &[(ResponseCode, &str)] = &[
 
 /// Answers a query. Returns `None` for messages that cannot or must not be answered: those too
 /// short to be a query, and responses.
-pub fn answer(zone: &Zone, directory: &dyn Directory, asking: Asking<'_>) -> Option<Answered> {
+pub fn answer(zone: &Zone, directory: &dyn Directory, asking: Incoming<'_>) -> Option<Answered> {
     let header: &[u8; HEADER] = asking.query.first_chunk()?;
     let [_, _, flags, _, questions @ ..] = header;
     let is_answer = flags & 0x80 != 0;
@@ -130,7 +125,7 @@ fn reply(
     directory: &dyn Directory,
     message: &Message,
     query: &Query,
-    asking: Asking<'_>,
+    asking: Incoming<'_>,
 ) -> Reply {
     if message.edns.as_ref().is_some_and(|edns| edns.version() != 0) {
         return Reply::code(ResponseCode::BADVERS);
@@ -150,28 +145,28 @@ fn reply(
         serial: asking.now,
     };
     match name::place(zone, query.name()) {
-        Place::Zone(domain, asked) => {
+        Scope::Zone(domain, asked) => {
             question(domain).answer(asked, |instances| shuffle(instances, asking.seed))
         }
-        Place::Reverse(above, Some(address)) => question(zone.domain()).reverse(&above, address),
-        Place::Reverse(above, None) => {
+        Scope::Reverse(above, Some(address)) => question(zone.domain()).reverse(&above, address),
+        Scope::Reverse(above, None) => {
             Reply::none(ResponseCode::NoError, question(zone.domain()).soa(&above))
         }
-        Place::Elsewhere => Reply::code(ResponseCode::Refused),
+        Scope::Elsewhere => Reply::code(ResponseCode::Refused),
     }
 }
 
 /// How much the client can receive.
-fn room(zone: &Zone, message: &Message, transport: Transport) -> Room {
+fn room(zone: &Zone, message: &Message, transport: Transport) -> SizeLimit {
     match (transport, &message.edns) {
-        (Transport::Tcp, _) => Room { bytes: usize::from(u16::MAX), answers: usize::MAX },
+        (Transport::Tcp, _) => SizeLimit { bytes: usize::from(u16::MAX), answers: usize::MAX },
         (Transport::Udp, Some(edns)) => {
             let bytes = usize::from(edns.max_payload().min(MAX_UDP)).max(PLAIN_UDP);
-            Room { bytes, answers: usize::MAX }
+            SizeLimit { bytes, answers: usize::MAX }
         }
         (Transport::Udp, None) => {
             let answers = usize::from(zone.config().udp_answer_limit);
-            Room { bytes: PLAIN_UDP, answers }
+            SizeLimit { bytes: PLAIN_UDP, answers }
         }
     }
 }

@@ -11,7 +11,7 @@ use super::{Domain, Zone};
 
 /// What a name in our zone stands for. All strings are in lower case.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Asked {
+pub(super) enum Subject {
     /// The zone itself.
     Apex,
     /// The name server of the zone, `ns`.
@@ -30,9 +30,9 @@ pub(super) enum Asked {
 
 /// Where a name belongs.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Place<'a> {
+pub(super) enum Scope<'a> {
     /// In our zone.
-    Zone(&'a Domain, Asked),
+    Zone(&'a Domain, Subject),
     /// In this zone of reverse names: an address, or `None` for the beginning of one.
     Reverse(Name, Option<IpAddr>),
     /// In a zone that is not ours.
@@ -40,25 +40,25 @@ pub(super) enum Place<'a> {
 }
 
 /// Determines where a name belongs and what it stands for.
-pub(super) fn place<'a>(zone: &'a Zone, name: &Name) -> Place<'a> {
+pub(super) fn place<'a>(zone: &'a Zone, name: &Name) -> Scope<'a> {
     if let Some(domain) = zone.domain_of(name) {
         let below = name.iter().count() - domain.name().iter().count();
         // None of our names has labels that are not UTF-8.
         let labels: Option<Vec<String>> = name.iter().take(below).map(lower).collect();
-        let asked = labels.map_or(Asked::Nothing, |labels| asked(zone, &labels));
-        return Place::Zone(domain, asked);
+        let asked = labels.map_or(Subject::Nothing, |labels| asked(zone, &labels));
+        return Scope::Zone(domain, asked);
     }
-    reverse(name).unwrap_or(Place::Elsewhere)
+    reverse(name).unwrap_or(Scope::Elsewhere)
 }
 
 fn lower(label: &[u8]) -> Option<String> {
     std::str::from_utf8(label).ok().map(str::to_lowercase)
 }
 
-fn asked(zone: &Zone, labels: &[String]) -> Asked {
+fn asked(zone: &Zone, labels: &[String]) -> Subject {
     match labels {
-        [] => return Asked::Apex,
-        [only] if only == "ns" => return Asked::NameServer,
+        [] => return Subject::Apex,
+        [only] if only == "ns" => return Subject::NameServer,
         _ => {}
     }
     let is_kind =
@@ -66,14 +66,14 @@ fn asked(zone: &Zone, labels: &[String]) -> Asked {
     for at in (0..labels.len()).rev() {
         let (before, after) = (&labels[..at], &labels[at + 1..]);
         if is_kind(&labels[at]) {
-            return if ours(zone, after) { of_kind(&labels[at], before) } else { Asked::Nothing };
+            return if ours(zone, after) { of_kind(&labels[at], before) } else { Subject::Nothing };
         }
         // Names in the form of RFC 2782 may omit `service`.
         if labels[at].starts_with('_') {
-            return if ours(zone, after) { service(&labels[..=at]) } else { Asked::Nothing };
+            return if ours(zone, after) { service(&labels[..=at]) } else { Subject::Nothing };
         }
     }
-    if ours(zone, labels) || labels == ["dc"] { Asked::Above } else { Asked::Nothing }
+    if ours(zone, labels) || labels == ["dc"] { Subject::Above } else { Subject::Nothing }
 }
 
 /// Whether the labels between kind and domain are missing or name our datacenter.
@@ -86,27 +86,27 @@ fn ours(zone: &Zone, suffix: &[String]) -> bool {
     }
 }
 
-fn of_kind(kind: &str, before: &[String]) -> Asked {
+fn of_kind(kind: &str, before: &[String]) -> Subject {
     match (kind, before) {
-        ("service" | "node" | "addr", []) => Asked::Above,
+        ("service" | "node" | "addr", []) => Subject::Above,
         ("service", _) => service(before),
-        ("node", _) => Asked::Node(before.join(".")),
-        ("addr", [hex]) => address(hex).map_or(Asked::Nothing, Asked::Address),
-        _ => Asked::Nothing,
+        ("node", _) => Subject::Node(before.join(".")),
+        ("addr", [hex]) => address(hex).map_or(Subject::Nothing, Subject::Address),
+        _ => Subject::Nothing,
     }
 }
 
-fn service(labels: &[String]) -> Asked {
+fn service(labels: &[String]) -> Subject {
     if let [name, tag] = labels
         && let (Some(name), Some(tag)) = (name.strip_prefix('_'), tag.strip_prefix('_'))
     {
         // The protocol that RFC 2782 requires is not a tag.
         let tag = (tag != "tcp").then(|| tag.to_owned());
-        return Asked::Service { name: name.to_owned(), tag };
+        return Subject::Service { name: name.to_owned(), tag };
     }
-    let Some((name, tags)) = labels.split_last() else { return Asked::Nothing };
+    let Some((name, tags)) = labels.split_last() else { return Subject::Nothing };
     let tag = (!tags.is_empty()).then(|| tags.join("."));
-    Asked::Service { name: name.clone(), tag }
+    Subject::Service { name: name.clone(), tag }
 }
 
 /// Parses an address written as 8 or 32 hexadecimal digits.
@@ -129,7 +129,7 @@ pub(super) fn hex(address: IpAddr) -> String {
     }
 }
 
-fn reverse(name: &Name) -> Option<Place<'static>> {
+fn reverse(name: &Name) -> Option<Scope<'static>> {
     let labels: Vec<String> = name.iter().map(lower).collect::<Option<_>>()?;
     let [parts @ .., zone, arpa] = labels.as_slice() else { return None };
     if arpa != "arpa" {
@@ -146,7 +146,7 @@ fn reverse(name: &Name) -> Option<Place<'static>> {
         10 => ipv4(&digits)?,
         _ => ipv6(&digits)?,
     };
-    Some(Place::Reverse(Name::from_labels([zone.as_str(), "arpa"]).ok()?, address.whole()))
+    Some(Scope::Reverse(Name::from_labels([zone.as_str(), "arpa"]).ok()?, address.whole()))
 }
 
 /// The result of parsing the digits of a reverse name.

@@ -13,11 +13,7 @@ use hickory_proto::{
     },
 };
 
-use super::{
-    Directory, Domain, Health, Instance, Node, Zone,
-    name::{Asked, hex},
-    reply::{Found, Reply},
-};
+use super::{Directory, Domain, Health, Instance, Node, Zone, name::{Subject, hex}, reply::{Found, Reply}};
 use crate::{model::compact::Pairs, probe::Host};
 
 /// Maximum length of a string within a TXT record, in bytes (RFC 1035).
@@ -38,21 +34,21 @@ pub(super) struct Question<'a> {
 
 impl Question<'_> {
     /// The answer for a name in our zone; `shuffle` reorders the instances.
-    pub(super) fn answer(&self, asked: Asked, shuffle: impl FnOnce(&mut [Instance])) -> Reply {
+    pub(super) fn answer(&self, asked: Subject, shuffle: impl FnOnce(&mut [Instance])) -> Reply {
         match asked {
-            Asked::Apex => self.apex(),
-            Asked::NameServer => match self.directory.node(&self.zone.node.to_lowercase()) {
+            Subject::Apex => self.apex(),
+            Subject::NameServer => match self.directory.node(&self.zone.node.to_lowercase()) {
                 Some(node) => self.addresses(self.host_records(self.name, node.address.as_ref())),
                 None => self.missing(),
             },
-            Asked::Above => self.nothing(),
-            Asked::Nothing => self.missing(),
-            Asked::Service { name, tag } => self.service(&name, tag.as_deref(), shuffle),
-            Asked::Node(name) => match self.directory.node(&name) {
+            Subject::Above => self.nothing(),
+            Subject::Nothing => self.missing(),
+            Subject::Service { name, tag } => self.service(&name, tag.as_deref(), shuffle),
+            Subject::Node(name) => match self.directory.node(&name) {
                 Some(node) => self.node(&node),
                 None => self.missing(),
             },
-            Asked::Address(address) => self.address(address),
+            Subject::Address(address) => self.address(address),
         }
     }
 
@@ -95,7 +91,7 @@ impl Question<'_> {
         if self.zone.config().node_meta_txt && !reply.found.is_empty() {
             let nodes: BTreeMap<_, _> =
                 instances.iter().map(|instance| (&instance.node.name, &*instance.node)).collect();
-            reply.asides = nodes.into_values().flat_map(|node| self.meta(node, ttl)).collect();
+            reply.additionals = nodes.into_values().flat_map(|node| self.meta(node, ttl)).collect();
         }
         reply
     }
@@ -174,7 +170,7 @@ impl Question<'_> {
             return self.found(all.collect());
         }
         if !alias && self.zone.config().node_meta_txt && !reply.found.is_empty() {
-            reply.asides = meta;
+            reply.additionals = meta;
         }
         reply
     }
@@ -184,7 +180,7 @@ impl Question<'_> {
         if self.wants(record.record_type()) {
             return Reply::found(vec![record.into()]);
         }
-        Reply { asides: vec![record], ..self.nothing() }
+        Reply { additionals: vec![record], ..self.nothing() }
     }
 
     fn apex(&self) -> Reply {

@@ -79,7 +79,7 @@ fn node(row: &row::Node) -> Arc<Node> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::Unwritten;
+    use crate::store::WriteError;
 
     #[tokio::test]
     async fn what_has_an_address_that_is_none_is_not_told_of() {
@@ -97,7 +97,7 @@ mod tests {
             let written = store.write(|tx| {
                 tx.put(node);
                 tx.put(service);
-                Ok::<_, Unwritten>(())
+                Ok::<_, WriteError>(())
             });
             written.await.unwrap();
         }

@@ -35,12 +35,12 @@ pub(super) struct Reply {
     pub(super) found: Vec<Found>,
     pub(super) authority: Vec<Record>,
     /// Additional records that are dropped first.
-    pub(super) asides: Vec<Record>,
+    pub(super) additionals: Vec<Record>,
 }
 
 /// What the client can receive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Room {
+pub(super) struct SizeLimit {
     pub(super) bytes: usize,
     pub(super) answers: usize,
 }
@@ -61,7 +61,7 @@ struct Cut {
     answers: usize,
     authority: bool,
     extras: bool,
-    asides: bool,
+    additionals: bool,
 }
 
 impl From<Record> for Found {
@@ -78,7 +78,7 @@ impl Reply {
             authoritative: false,
             found: Vec::new(),
             authority: Vec::new(),
-            asides: Vec::new(),
+            additionals: Vec::new(),
         }
     }
 
@@ -92,20 +92,20 @@ impl Reply {
         Self { authority: vec![soa], authoritative: true, ..Self::code(code) }
     }
 
-    /// Encodes as much of the reply as there is room for. `asides` are dropped first, then the
+    /// Encodes as much of the reply as there is room for. `additionals` are dropped first, then the
     /// authority section, then answers from the end, each with its additional records. A message
     /// that lacks answers is marked as truncated. Returns `None` if not even an empty one can be
     /// written.
-    pub(super) fn fit(&self, to: &Addressee<'_>, room: Room) -> Option<Vec<u8>> {
+    pub(super) fn fit(&self, to: &Addressee<'_>, room: SizeLimit) -> Option<Vec<u8>> {
         let write = |cut: Cut| {
             self.write(to, cut, room.bytes).ok().filter(|message| message.len() <= room.bytes)
         };
         let most = self.found.len().min(room.answers).min(room.bytes / SMALLEST_RECORD);
-        // Without some of the answers, it is unclear which of the asides still belong to the others.
-        let asides = most == self.found.len();
-        let all = Cut { answers: most, authority: true, extras: true, asides };
-        let lean = Cut { authority: false, asides: false, ..all };
-        for cut in [all, Cut { asides: false, ..all }, lean] {
+        // Without some of the answers, it is unclear which of the additional records still belong to the others.
+        let additionals = most == self.found.len();
+        let all = Cut { answers: most, authority: true, extras: true, additionals };
+        let lean = Cut { authority: false, additionals: false, ..all };
+        for cut in [all, Cut { additionals: false, ..all }, lean] {
             if let Some(message) = write(cut) {
                 return Some(self.marked(message, most));
             }
@@ -133,10 +133,10 @@ impl Reply {
         let found = &self.found[..cut.answers];
         let authority: &[Record] = if cut.authority { &self.authority } else { &[] };
         let extras = found.iter().flat_map(|found| &found.extras).filter(|_| cut.extras);
-        let asides = self.asides.iter().filter(|_| cut.asides);
+        let additionals = self.additionals.iter().filter(|_| cut.additionals);
         let mut seen = HashSet::new();
         let extras: Vec<&Record> =
-            extras.chain(asides).filter(|extra| seen.insert((&extra.name, &extra.data))).collect();
+            extras.chain(additionals).filter(|extra| seen.insert((&extra.name, &extra.data))).collect();
         let mut metadata = to.metadata;
         metadata.authoritative = self.authoritative;
         metadata.response_code = self.code;

@@ -22,10 +22,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, error, warn};
 
-use super::{
-    Directory, Zone,
-    answer::{self, Answered, Asking, MAX_UDP, Transport},
-};
+use super::{Directory, Zone, answer::{self, Answered, Incoming, MAX_UDP, Transport}};
 use crate::{model::clock, runtime::metrics};
 
 /// How long a connection may be idle; RFC 7766 recommends a few seconds.
@@ -63,7 +60,7 @@ impl Responder {
         *seed = answer::next(*seed);
         let began = Instant::now();
         let now = u32::try_from(clock::now().millis() / 1000).unwrap_or(0);
-        let asking = Asking { query, transport, seed: answer::mix(*seed), now };
+        let asking = Incoming { query, transport, seed: answer::mix(*seed), now };
         let Answered { message, query_type, code } =
             answer::answer(&self.zone, &*self.directory, asking)?;
         self.metrics.dns_answered([query_type, code, transport.as_str()], began.elapsed());
@@ -280,11 +277,11 @@ mod tests {
     async fn a_connection_that_is_silent_or_stops_midway_is_closed() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        for (said, limit) in [(&b""[..], IDLE_TIMEOUT), (b"\0\x20\x12", MESSAGE_TIMEOUT)] {
+        for (output, limit) in [(&b""[..], IDLE_TIMEOUT), (b"\0\x20\x12", MESSAGE_TIMEOUT)] {
             let mut client = TcpStream::connect(address).await.unwrap();
-            client.write_all(said).await.unwrap();
+            client.write_all(output).await.unwrap();
             let (stream, _) = listener.accept().await.unwrap();
-            if !said.is_empty() {
+            if !output.is_empty() {
                 stream.readable().await.unwrap();
             }
             let start = Instant::now();

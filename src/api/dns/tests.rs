@@ -114,7 +114,7 @@ fn query(name: &str, kind: &str) -> Message {
 
 fn bytes(config: Config, directory: &Fixed, query: &Message, transport: Transport) -> Vec<u8> {
     let query = query.to_vec().unwrap();
-    let asking = Asking { query: &query, transport, seed: 1, now: 1_800_000_000 };
+    let asking = Incoming { query: &query, transport, seed: 1, now: 1_800_000_000 };
     answer(&zone(config), directory, asking).unwrap().message
 }
 

@@ -2,13 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::{
-    monitor::{
-        checks::{Check, Class},
-        state::Glance,
-    },
-    runtime::metrics::text::push_escaped,
-};
+use crate::{monitor::{checks::{Check, Class}, state::Sample}, runtime::metrics::text::push_escaped};
 
 /// All targets, in output order.
 #[derive(Debug)]
@@ -23,7 +17,7 @@ pub(super) struct Targets {
 
 #[derive(Debug)]
 struct Seen {
-    glance: Glance,
+    sample: Sample,
     class: u32,
     /// Where the id ends in `names`; it starts where the previous one ends.
     end: u32,
@@ -41,7 +35,7 @@ impl Targets {
             }
             push_escaped(&mut names, check.instance.as_str());
             seen.push(Seen {
-                glance: check.slot.glance(),
+                sample: check.slot.sample(),
                 class: offset(classes.len() - 1),
                 end: offset(names.len()),
             });
@@ -61,12 +55,12 @@ impl Targets {
     pub(super) fn starting_at(
         &self,
         first: usize,
-    ) -> impl Iterator<Item = (&Glance, &Arc<Class>, &str)> {
+    ) -> impl Iterator<Item = (&Sample, &Arc<Class>, &str)> {
         let before = first.checked_sub(1).map_or(0, |before| self.seen[before].end);
         self.seen[first..].iter().scan(before, move |start, seen| {
             let name = &self.names[*start as usize..seen.end as usize];
             *start = seen.end;
-            Some((&seen.glance, &self.classes[seen.class as usize], name))
+            Some((&seen.sample, &self.classes[seen.class as usize], name))
         })
     }
 }

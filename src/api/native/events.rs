@@ -2,9 +2,9 @@
 //!
 //! A client that acts on an event may look at the registry next. An event is therefore sent only
 //! once its status has been published, unless that fails or takes longer than a second
-//! ([`News::told`](crate::monitor::checks::News::told)).
+//! ([`News::told`](crate::monitor::checks::DirtySet::published)).
 //!
-//! The stream is `text/event-stream`. Every event carries its [`Place`] as its id, so a client that
+//! The stream is `text/event-stream`. Every event carries its [`Cursor`] as its id, so a client that
 //! reconnects with `Last-Event-ID` continues where it left off. Sequence numbers start again with
 //! every process, so a place also identifies its process; a client with a place from another
 //! process receives everything that this one remembers. A client that has fallen behind receives an
@@ -27,11 +27,7 @@ use http::{HeaderMap, HeaderValue, header};
 use serde::{Deserialize, Serialize};
 
 use super::{Params, Probe};
-use crate::{
-    api::router::{App, Refusal},
-    model::{Cause, clock::Timestamp},
-    monitor::events::{self, Subscription},
-};
+use crate::{api::router::{App, ApiError}, model::{Cause, clock::Timestamp}, monitor::events::{self, Subscription}};
 
 /// Interval of keep-alive messages on an idle stream.
 const HEARTBEAT: Duration = Duration::from_secs(15);
@@ -81,13 +77,13 @@ pub(super) async fn list(
     State(app): State<Arc<App>>,
     RawQuery(query): RawQuery,
     headers: HeaderMap,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ApiError> {
     let params = Params::parse(query.as_deref());
     let after = params.has("after").then(|| params.number("after")).transpose()?;
     if wants_stream(&headers) {
         // The header takes precedence: it is updated with every reconnect, while the query stays
         // the same.
-        let seen = headers.get("last-event-id").map(|id| Place::seen(id, app.view.started));
+        let seen = headers.get("last-event-id").map(|id| Cursor::seen(id, app.view.started));
         return Ok(stream_from(app, seen.or(after)));
     }
     let limit = match params.number("limit")? {
@@ -101,7 +97,7 @@ pub(super) async fn list(
     } else {
         events.drain(..events.len().saturating_sub(limit));
     }
-    app.view.agent.kept().await;
+    app.view.agent.flushed().await;
     let events: Vec<_> = events.iter().map(|event| Event::of(event)).collect();
     Ok(Json(events).into_response())
 }
@@ -145,12 +141,12 @@ fn since_restart(log: &events::Log, after: u64) -> u64 {
 /// A position in the history of one process, such as `1795183200000-4`: the time that process
 /// started, in milliseconds, and the sequence number of an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Place {
+struct Cursor {
     boot: Timestamp,
     sequence: u64,
 }
 
-impl Place {
+impl Cursor {
     /// The sequence number to continue after for a client that has seen the event with this id.
     /// Zero if the id is invalid or from another process.
     fn seen(id: &HeaderValue, boot: Timestamp) -> u64 {
@@ -159,13 +155,13 @@ impl Place {
     }
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for Cursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}-{}", self.boot.millis(), self.sequence)
     }
 }
 
-impl FromStr for Place {
+impl FromStr for Cursor {
     type Err = ();
 
     fn from_str(text: &str) -> Result<Self, ()> {
@@ -229,8 +225,8 @@ fn json(value: &impl Serialize) -> String {
 }
 
 impl Reader {
-    fn place(&self) -> Place {
-        Place { boot: self.app.view.started, sequence: self.told }
+    fn place(&self) -> Cursor {
+        Cursor { boot: self.app.view.started, sequence: self.told }
     }
 
     /// The next event. If events were lost before it, their number comes first.
@@ -248,7 +244,7 @@ impl Reader {
         self.told = event.sequence;
         if event.sequence > self.published {
             let last = self.app.view.events.last();
-            self.app.view.agent.kept().await;
+            self.app.view.agent.flushed().await;
             self.published = last;
         }
         Some(Told::Event(event))

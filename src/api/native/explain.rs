@@ -16,19 +16,7 @@ use super::{
     Event,
     probe::{Attempt, code},
 };
-use crate::{
-    api::{
-        View,
-        router::{App, Refusal},
-    },
-    judge::{Machine, Maintenance, Step},
-    model::{
-        Reason,
-        clock::{self, Timestamp},
-    },
-    monitor::{checks, state::Facts},
-    store::row,
-};
+use crate::{api::{View, router::{App, ApiError}}, judge::{Machine, Maintenance, Step}, model::{Reason, clock::{self, Timestamp}}, monitor::{checks, state::Stats}, store::row};
 
 pub(super) mod find;
 mod holding;
@@ -165,11 +153,11 @@ pub struct Ahead {
 pub(super) async fn explain(
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
-) -> Result<Json<Vec<Explanation>>, Refusal> {
+) -> Result<Json<Vec<Explanation>>, ApiError> {
     let found = find::checks(&app.view.registry, &id)?;
     let now = clock::now();
     let explained = found.iter().map(|check| Explanation::of(&app.view, check, now)).collect();
-    app.view.agent.kept().await;
+    app.view.agent.flushed().await;
     Ok(Json(explained))
 }
 
@@ -177,7 +165,7 @@ pub(super) async fn explain(
 struct Case<'a> {
     view: &'a View,
     check: &'a checks::Check,
-    facts: Facts,
+    stats: Stats,
     row: Option<row::Check>,
     now: Timestamp,
 }
@@ -185,17 +173,17 @@ struct Case<'a> {
 impl Case<'_> {
     /// The judge's state. Maintenance only hides it; results are still counted underneath.
     const fn machine(&self) -> Machine {
-        Machine::restore(self.facts.verdict, self.facts.streak, Maintenance::Off)
+        Machine::restore(self.stats.verdict, self.stats.streak, Maintenance::Off)
     }
 }
 
 impl Explanation {
     fn of(view: &View, check: &checks::Check, now: Timestamp) -> Self {
-        let facts = check.slot.read();
+        let stats = check.slot.read();
         let row = view.store.read().check(view.agent.node(), &check.public_id());
-        let case = Case { view, check, facts, row, now };
-        let (facts, schedule) = (&case.facts, &check.definition.schedule);
-        let next = facts.next_run;
+        let case = Case { view, check, stats, row, now };
+        let (stats, schedule) = (&case.stats, &check.definition.schedule);
+        let next = stats.next_run;
         Self {
             id: check.key().to_string(),
             consul_id: check.consul_id().map(String::from),
@@ -206,13 +194,13 @@ impl Explanation {
             target: check.target.url(),
             interval_seconds: schedule.interval.as_secs_f64(),
             timeout_seconds: schedule.timeout.as_secs_f64(),
-            observed: Observed::of(facts),
+            observed: Observed::of(stats),
             published: case.row.as_ref().map(Published::of),
             thresholds: Thresholds::of(&check.definition.thresholds),
             ahead: ahead(&case),
             next_probe: next.map(|at| at.to_string()),
             next_probe_seconds: next.map(|at| at.since(now).as_secs_f64()),
-            next_probe_reason: next.map(|_| facts.next_turn.to_string()),
+            next_probe_reason: next.map(|_| stats.next_turn.to_string()),
             holding: holding::all(&case),
             attempts: check.slot.attempts().iter().map(Attempt::of).collect(),
             transitions: transitions(&case),
@@ -231,23 +219,23 @@ fn transitions(case: &Case<'_>) -> Vec<Event> {
 }
 
 impl Observed {
-    fn of(facts: &Facts) -> Self {
-        let reason = facts.last_outcome.and_then(crate::model::Outcome::reason);
+    fn of(stats: &Stats) -> Self {
+        let reason = stats.last_outcome.and_then(crate::model::Outcome::reason);
         Self {
-            status: facts.status.to_string(),
-            since: facts.changed.map(|at| at.to_string()),
-            verdict: facts.verdict.to_string(),
-            consecutive_successes: facts.streak.successes(),
-            consecutive_failures: facts.streak.failures(),
+            status: stats.status.to_string(),
+            since: stats.changed.map(|at| at.to_string()),
+            verdict: stats.verdict.to_string(),
+            consecutive_successes: stats.streak.successes(),
+            consecutive_failures: stats.streak.failures(),
             reason: reason.map(Reason::as_str).map(str::to_owned),
-            detail: facts.detail.as_deref().map(str::to_owned),
-            code: code(facts.answer),
-            certificate_expiry: facts.certificate_expiry.map(|at| at.to_string()),
-            stale: facts.stale,
-            probes: facts.probes,
-            failures: facts.failures,
-            inconclusive: facts.inconclusive,
-            changes: facts.changes,
+            detail: stats.detail.as_deref().map(str::to_owned),
+            code: code(stats.answer),
+            certificate_expiry: stats.certificate_expiry.map(|at| at.to_string()),
+            stale: stats.stale,
+            probes: stats.probes,
+            failures: stats.failures,
+            inconclusive: stats.inconclusive,
+            changes: stats.changes,
         }
     }
 }

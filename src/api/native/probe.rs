@@ -9,14 +9,7 @@ use axum::{
 use serde::{Deserialize, Serialize};
 
 use super::explain::find;
-use crate::{
-    api::{
-        on_demand::Busy,
-        router::{App, Refusal},
-    },
-    model::{self, Answer, Observation, Outcome, Phase, Reason},
-    probe::Target,
-};
+use crate::{api::{on_demand::Busy, router::{App, ApiError}}, model::{self, Answer, Observation, Outcome, Phase, Reason}, probe::Target};
 
 /// One probe.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -95,13 +88,13 @@ const BUSY: Duration = Duration::from_secs(1);
 pub(super) async fn now(
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
-) -> Result<Json<Report>, Refusal> {
+) -> Result<Json<Report>, ApiError> {
     let found = find::checks(&app.view.registry, &id)?;
     let [check] = &found[..] else {
         let ids: Vec<_> = found.iter().map(|check| check.key().to_string()).collect();
         let text =
             format!("{id:?} has {} checks; choose one of them: {}", ids.len(), ids.join(", "));
-        return Err(Refusal::bad(text));
+        return Err(ApiError::bad(text));
     };
     let protocol = check.definition.probe.protocol();
     if !protocol.is_probed() {
@@ -109,10 +102,10 @@ pub(super) async fn now(
             "{} cannot be probed: results of {protocol} checks are reported to the daemon",
             check.key()
         );
-        return Err(Refusal::bad(text));
+        return Err(ApiError::bad(text));
     }
     let asked = app.view.asking.ask(&check.target, check.definition.schedule.timeout).await;
-    let observation = asked.map_err(|Busy| Refusal::too_many(BUSY))?;
+    let observation = asked.map_err(|Busy| ApiError::too_many(BUSY))?;
     Ok(Json(Report::of(&check.target, &observation)))
 }
 
@@ -136,13 +129,13 @@ impl Probe {
 }
 
 impl Certificate {
-    fn of(facts: &model::Certificate) -> Self {
+    fn of(stats: &model::Certificate) -> Self {
         Self {
-            subject: facts.subject.to_string(),
-            issuer: facts.issuer.to_string(),
-            is_for_name: facts.is_for_name,
-            start: facts.start.to_string(),
-            chain_expiry: facts.chain_expiry.to_string(),
+            subject: stats.subject.to_string(),
+            issuer: stats.issuer.to_string(),
+            is_for_name: stats.is_for_name,
+            start: stats.start.to_string(),
+            chain_expiry: stats.chain_expiry.to_string(),
         }
     }
 }

@@ -9,13 +9,13 @@ const REGISTER: &str = "/v1/agent/service/register";
 
 /// A probe of the first check of an instance that succeeds and says this.
 async fn say(rig: &Rig, instance: &str, text: &str) {
-    let said = Some(text.into());
-    let said = Observation { detail: said, ..observation(Outcome::Success, Answer::Http(200)) };
+    let output = Some(text.into());
+    let output = Observation { detail: output, ..observation(Outcome::Success, Answer::Http(200)) };
     let check = rig.check(instance);
-    let facts = check.slot.read();
-    let mut machine = Machine::restore(facts.verdict, facts.streak, Maintenance::Off);
-    rig.monitor.observe(&check, &mut machine, said);
-    rig.view.agent.tell(rig.view.registry.news().take_changed()).await.unwrap();
+    let stats = check.slot.read();
+    let mut machine = Machine::restore(stats.verdict, stats.streak, Maintenance::Off);
+    rig.monitor.observe(&check, &mut machine, output);
+    rig.view.agent.publish_now(rig.view.registry.dirty().take_changed()).await.unwrap();
 }
 
 async fn put(rig: &Rig, uri: &str, body: Value) {
@@ -113,8 +113,8 @@ async fn a_body_is_shown_after_consuls_words_and_another_one_wakes_nobody_at_onc
     assert_eq!(rig.index(), before, "no status has changed");
     let now = rig.get("/v1/agent/checks").await.json();
     assert_eq!(now["service:web"]["Output"], format!("{output} 2"));
-    let left = rig.view.registry.news().take_said();
-    rig.view.agent.tell(left).await.unwrap();
+    let left = rig.view.registry.dirty().take_outputs();
+    rig.view.agent.publish_now(left).await.unwrap();
     let told = rig.get("/v1/health/checks/web").await.json();
     assert_eq!(told[0]["Output"], format!("{output} 2"));
 }

@@ -58,8 +58,8 @@ async fn an_instance_has_a_hash_of_its_own() {
     assert_eq!(answer.header("x-consul-index"), "");
     for unknown in ["web", "consul"] {
         let answer = rig.get(&format!("/v1/agent/service/{unknown}")).await;
-        let said = format!("unknown service ID: {unknown}");
-        assert_eq!((answer.status.as_u16(), answer.body), (404, said));
+        let output = format!("unknown service ID: {unknown}");
+        assert_eq!((answer.status.as_u16(), answer.body), (404, output));
     }
     assert_eq!(rig.get("/v1/agent/service/").await.status, 400);
 }
@@ -151,7 +151,7 @@ async fn maintenance_is_a_row_and_is_restored_from_it() {
     assert_eq!(rig.index(), before, "what is out already is not taken out again");
     assert_eq!(rig.view.registry.node_maintenance().as_deref(), Some("kernel"));
     let (sender, _orders) = mpsc::channel(1000);
-    let registry = Arc::new(Registry::new(Snapshot::default(), Orders::probed(sender)));
+    let registry = Arc::new(CheckTable::new(Checkpoint::default(), CommandSenders::probed(sender)));
     let store = Arc::clone(&rig.view.store);
     let metrics = crate::runtime::metrics::Daemon::new();
     let (again, _heard) = Agent::new(
@@ -178,7 +178,7 @@ async fn maintenance_is_a_row_and_is_restored_from_it() {
 async fn a_new_store_takes_over_what_the_state_file_says_is_out() {
     let rig = Rig::bare();
     let new = |tx: &mut crate::store::Tx<'_>| {
-        Ok::<_, Unwritten>(tx.delete(crate::store::Row::from(node_id()).key()))
+        Ok::<_, WriteError>(tx.delete(crate::store::Row::from(node_id()).key()))
     };
     rig.view.store.write(new).await.unwrap();
     rig.view.registry.take_out(Some("kernel".into()), [("web-2".parse().unwrap(), "disk".into())]);
@@ -229,8 +229,8 @@ async fn nodes_are_joined_and_left_as_far_as_there_are_any() {
     assert_eq!(put("join/10.0.0.1").await, (500, "join is not supported".to_owned()));
     rig.catalog(json!({"Node": "foo", "Address": "10.0.0.9", "Service": {"Service": "x"}})).await;
     let before = rig.index();
-    let said = "agent: No node found with name 'nobody'".to_owned();
-    assert_eq!(put("force-leave/nobody").await, (500, said));
+    let output = "agent: No node found with name 'nobody'".to_owned();
+    assert_eq!(put("force-leave/nobody").await, (500, output));
     assert_eq!(put("force-leave/node-1").await, (200, String::new()));
     assert_eq!(rig.index(), before);
     assert_eq!(put("force-leave/Foo?prune").await, (200, String::new()));

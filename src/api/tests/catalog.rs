@@ -223,7 +223,7 @@ async fn a_registered_check_says_what_was_said_of_it() {
 async fn what_the_catalog_cannot_take_is_refused_and_changes_nothing() {
     let rig = Rig::new(WEB).await;
     let before = rig.index();
-    for (body, status, said) in [
+    for (body, status, output) in [
         (json!({}), 500, "Must provide node"),
         (json!({"Node": "a"}), 500, "Must provide address if SkipNodeUpdate is not set"),
         (json!({"Node": "a", "Address": "b", "ID": "x"}), 500, "Bad node ID: \"x\" is not a UUID"),
@@ -258,7 +258,7 @@ async fn what_the_catalog_cannot_take_is_refused_and_changes_nothing() {
     ] {
         let answer = rig.put(REGISTER, &body.to_string()).await;
         assert_eq!(answer.status, status, "{body}: {}", answer.body);
-        assert!(answer.body.starts_with(said), "{body}: {}", answer.body);
+        assert!(answer.body.starts_with(output), "{body}: {}", answer.body);
         assert_eq!(answer.header("content-type"), "text/plain; charset=utf-8");
     }
     let refused = rig.put(DEREGISTER, "{}").await;
@@ -356,7 +356,7 @@ async fn an_instance_may_leave_its_tags_to_the_catalog() {
             let extras =
                 crate::store::row::Extras { enable_tag_override: true, ..Default::default() };
             Arc::make_mut(&mut row.shape).extras = Some(extras.into());
-            Ok::<_, Unwritten>(tx.put(row))
+            Ok::<_, WriteError>(tx.put(row))
         })
         .await
         .unwrap();
@@ -564,7 +564,7 @@ proptest! {
         body in body(),
         path in prop::sample::select(vec![REGISTER, DEREGISTER]),
     ) {
-        const SAID: &[&str] = &[
+        const PENDING_OUTPUT: &[&str] = &[
             "Must provide", "Missing", "Bad node ID", "Invalid service address", "No path",
             "Node ID", "check node",
         ];
@@ -577,7 +577,7 @@ proptest! {
                 return;
             }
             let is_expected = answer.status == 400
-                || SAID.iter().any(|said| answer.body.starts_with(said));
+                || PENDING_OUTPUT.iter().any(|output| answer.body.starts_with(output));
             assert!(is_expected, "{path} {body}: {} {}", answer.status, answer.body);
             assert_eq!(rig.index(), before);
         });

@@ -268,10 +268,10 @@ async fn an_instance_in_maintenance_drops_out_and_says_why() {
 #[tokio::test]
 async fn what_a_success_says_is_shown() {
     let rig = Rig::new(WEB).await;
-    let said = Some("disk 7%\nwell".into());
-    let said = Observation { detail: said, ..observation(Outcome::Success, Answer::None) };
-    rig.monitor.observe(&rig.check("web-1"), &mut Machine::default(), said);
-    rig.view.agent.tell(rig.view.registry.news().take_changed()).await.unwrap();
+    let output = Some("disk 7%\nwell".into());
+    let output = Observation { detail: output, ..observation(Outcome::Success, Answer::None) };
+    rig.monitor.observe(&rig.check("web-1"), &mut Machine::default(), output);
+    rig.view.agent.publish_now(rig.view.registry.dirty().take_changed()).await.unwrap();
     let checks = rig.get("/v1/health/checks/web").await.json();
     assert_eq!(checks[0]["Output"], "disk 7%\nwell");
 }

@@ -80,7 +80,7 @@ async fn an_id_that_is_none_is_answered_with_those_that_look_like_it() {
         "redis cache redis http://10.0.0.3/",
     ])
     .await;
-    for (id, said) in [
+    for (id, output) in [
         ("wbe-1", "no check or instance has the id \"wbe-1\"; did you mean web-1"),
         (
             "web-2:htp",
@@ -94,7 +94,7 @@ async fn an_id_that_is_none_is_answered_with_those_that_look_like_it() {
         ("postgresql", "no check or instance has the id \"postgresql\""),
     ] {
         let answer = rig.get(&format!("{}{id}", native::EXPLAIN)).await;
-        assert_eq!((answer.status.as_u16(), &*answer.body), (404, said));
+        assert_eq!((answer.status.as_u16(), &*answer.body), (404, output));
     }
 }
 
@@ -133,8 +133,8 @@ async fn a_verdict_that_is_not_published_yet_is_told() {
     let rig = Rig::new(&["web web-1 http http://10.0.0.1/"]).await;
     rig.pass("web-1");
     let check = rig.check("web-1");
-    let facts = check.slot.read();
-    let mut machine = Machine::restore(facts.verdict, facts.streak, Maintenance::Off);
+    let stats = check.slot.read();
+    let mut machine = Machine::restore(stats.verdict, stats.streak, Maintenance::Off);
     let failure = observation(Outcome::Failure(Reason::Status), Answer::Http(500));
     rig.monitor.observe(&check, &mut machine, failure);
     assert_eq!(

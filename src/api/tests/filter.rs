@@ -104,9 +104,9 @@ async fn a_filter_that_cannot_be_read_is_refused_at_once_and_says_why() {
         let started = tokio::time::Instant::now();
         let answer = rig.get(&format!("{path}?index={known}&filter=No+==+x")).await;
         assert_eq!(answer.status, 400, "{path}");
-        let said = "Failed to create boolean expression evaluator: at character 1: Selector \
+        let output = "Failed to create boolean expression evaluator: at character 1: Selector \
                     \"No\" is not valid; valid fields: ";
-        assert!(answer.body.starts_with(said), "{path}: {}", answer.body);
+        assert!(answer.body.starts_with(output), "{path}: {}", answer.body);
         assert_eq!(started.elapsed(), Duration::ZERO, "{path}");
         assert_eq!(rig.get(&format!("{path}?filter=")).await.status, 200, "{path}");
     }

@@ -25,7 +25,7 @@ impl Rig {
             for row in rows {
                 tx.put(row);
             }
-            Ok::<_, Unwritten>(())
+            Ok::<_, WriteError>(())
         };
         self.view.store.write(put).await.unwrap();
     }

@@ -24,8 +24,8 @@ fn mistyped() -> Vec<(Value, &'static str)> {
 #[track_caller]
 fn refuses(answer: &Answered, field: &str) {
     assert_eq!(answer.status, StatusCode::BAD_REQUEST, "{field}: {}", answer.body);
-    let said = answer.body.to_lowercase();
-    assert!(said.contains(&field.to_lowercase()), "{field}: {}", answer.body);
+    let output = answer.body.to_lowercase();
+    assert!(output.contains(&field.to_lowercase()), "{field}: {}", answer.body);
 }
 
 #[tokio::test]

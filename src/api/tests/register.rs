@@ -126,8 +126,8 @@ async fn a_strange_status_is_told_of_in_consuls_words_only_where_it_is_a_checks(
     for checks in [json!({"Check": check}), json!({"Checks": [check]})] {
         let mut body = json!({"Name": "a"});
         body.as_object_mut().unwrap().extend(checks.as_object().unwrap().clone());
-        let said = refused(body).await;
-        assert!(said.starts_with("Status for checks must"), "{said}");
+        let output = refused(body).await;
+        assert!(output.starts_with("Status for checks must"), "{output}");
     }
     let elsewhere = refused(json!({"Name": "a", "Weights": {"Passing": "fine"}})).await;
     assert!(elsewhere.contains("eights"), "{elsewhere}");

@@ -151,8 +151,8 @@ async fn signs_of_life_are_taken_also_from_a_client_that_asks_too_much() {
     };
     assert_eq!(put("/v1/kv/a", "x").await, 200);
     assert_eq!(put("/v1/kv/a", "x").await, 429);
-    for said in ["pass", "warn", "fail"] {
-        assert_eq!(put(&format!("/v1/agent/check/{said}/service:w"), "").await, 200, "{said}");
+    for output in ["pass", "warn", "fail"] {
+        assert_eq!(put(&format!("/v1/agent/check/{output}/service:w"), "").await, 200, "{output}");
     }
     let update = put("/v1/agent/check/update/service:w", r#"{"Status": "passing"}"#).await;
     let renewed = put(&format!("/v1/session/renew/{session}"), "").await;
@@ -169,13 +169,13 @@ async fn definitions_and_outputs_may_be_as_large_as_values() {
     let node = format!(
         r#"{{"Node": "n", "Address": "10.0.0.9", "Check": {{"Name": "d", "Output": "{long}"}}}}"#
     );
-    let said = format!(r#"{{"Status": "passing", "Output": "{long}"}}"#);
+    let text = format!(r#"{{"Status": "passing", "Output": "{long}"}}"#);
     for (uri, body) in [
         ("/v1/agent/service/register", &web),
         ("/v1/rollcall/register", &web),
         ("/v1/agent/check/register", &check),
         ("/v1/catalog/register", &node),
-        ("/v1/agent/check/update/service:web", &said),
+        ("/v1/agent/check/update/service:web", &text),
     ] {
         for length in [None, Some(body.len())] {
             let request = length.into_iter().fold(Request::put(uri), |request, length| {
@@ -198,9 +198,9 @@ async fn definitions_and_outputs_may_be_as_large_as_values() {
 #[tokio::test]
 async fn a_path_that_ends_before_its_id_says_what_is_missing() {
     let rig = Rig::new(&[]).await;
-    for said in ["pass", "warn", "fail", "update"] {
-        let answer = rig.put(&format!("/v1/agent/check/{said}/"), "").await;
-        assert_eq!((answer.status.as_u16(), &*answer.body), (400, "Missing check ID"), "{said}");
+    for output in ["pass", "warn", "fail", "update"] {
+        let answer = rig.put(&format!("/v1/agent/check/{output}/"), "").await;
+        assert_eq!((answer.status.as_u16(), &*answer.body), (400, "Missing check ID"), "{output}");
     }
     let answer = rig.put("/v1/agent/force-leave/", "").await;
     assert_eq!((answer.status.as_u16(), &*answer.body), (400, "Missing node name"));

@@ -6,8 +6,8 @@ const PAIR: &str = r#"[{"LockIndex":2,"Key":"a/b","Flags":18446744073709551615,"
     "Session":"s-1","CreateIndex":10,"ModifyIndex":17}]"#;
 
 #[track_caller]
-fn is(got: &(Result<Exit, String>, String, Vec<String>), said: &str, asked: &str) {
-    assert_eq!(got, &(Ok(Exit::Ok), said.to_owned(), vec![asked.to_owned()]));
+fn is(got: &(Result<Exit, String>, String, Vec<String>), text: &str, asked: &str) {
+    assert_eq!(got, &(Ok(Exit::Ok), text.to_owned(), vec![asked.to_owned()]));
 }
 
 #[tokio::test]

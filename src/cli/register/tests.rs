@@ -136,8 +136,8 @@ async fn a_refusal_is_not_repeated_and_does_not_keep_back_the_others() {
 
     let daemon = Daemon::answering(&[(409, "\"web\" belongs to shop")]).await;
     let error = register(&daemon.client(), &json!({"Name": "web"})).await.unwrap_err();
-    let said = "returned 409 Conflict: \"web\" belongs to shop; see --owner";
-    assert!(error.to_string().ends_with(said), "{error}");
+    let text = "returned 409 Conflict: \"web\" belongs to shop; see --owner";
+    assert!(error.to_string().ends_with(text), "{error}");
 }
 
 #[tokio::test]

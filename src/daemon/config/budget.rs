@@ -8,14 +8,7 @@ use std::{fs, ops::AddAssign};
 
 use serde::Serialize;
 
-use super::{
-    HashMap,
-    diagnostic::{Place, Problem},
-    read::Reader,
-    service::Roll,
-    tree::Node,
-    validate::Setting,
-};
+use super::{HashMap, diagnostic::{Location, Problem}, read::Reader, service::Roll, tree::Node, validate::Setting};
 use crate::{
     monitor::checks::Registration,
     probe::{Endpoint, Host, Protocol, ephemeral_ports},
@@ -246,7 +239,7 @@ impl Budget {
     }
 
     /// Errors for what is impossible, and warnings for what is tight.
-    fn findings(&self, scheduler: &scheduler::Config, places: &[Place]) -> Vec<Problem> {
+    fn findings(&self, scheduler: &scheduler::Config, places: &[Location]) -> Vec<Problem> {
         let mut findings = Vec::new();
         self.judge_files(scheduler, &mut findings);
         self.judge_ports(places, &mut findings);
@@ -291,7 +284,7 @@ impl Budget {
         }
     }
 
-    fn judge_ports(&self, places: &[Place], findings: &mut Vec<Problem>) {
+    fn judge_ports(&self, places: &[Location], findings: &mut Vec<Problem>) {
         let (Some(busiest), Some(ports)) = (&self.busiest, self.ports) else { return };
         let Busiest { destination, ports: taken } = busiest;
         let message = format!(
@@ -305,9 +298,9 @@ impl Budget {
         } else {
             return;
         };
-        let place = self.first.and_then(|first| places.get(first)).cloned();
-        let problem = match place {
-            Some(place) => problem.at(place, "the first of these checks belongs to this instance"),
+        let location = self.first.and_then(|first| places.get(first)).cloned();
+        let problem = match location {
+            Some(location) => problem.at(location, "the first of these checks belongs to this instance"),
             None => problem,
         };
         findings.push(

@@ -9,14 +9,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::Deserialize;
 use serde_json::json;
 
-use super::{
-    destination,
-    diagnostic::{Place, Problem},
-    program,
-    read::{Fidelity, Reader, Reading},
-    scalar::{Id, Jitter, Objective},
-    tree::Node,
-};
+use super::{destination, diagnostic::{Location, Problem}, program, read::{Fidelity, Reader, Reading}, scalar::{Id, Jitter, Objective}, tree::Node};
 use crate::{
     judge::{Thresholds, Verdict},
     model::{CheckId, Pace, Schedule, Tripwire, duration::Period},
@@ -174,7 +167,7 @@ impl JsonSchema for CheckDefaults {
 #[derive(Debug, Clone)]
 pub(super) struct Defined {
     pub definition: Arc<Definition>,
-    pub place: Place,
+    pub place: Location,
 }
 
 /// What the checks of a service share.
@@ -191,10 +184,10 @@ pub(super) fn defaults(reader: &mut Reader<'_>, parent: &mut Node) -> Check {
     let Some(entry) = parent.take("check_defaults") else { return Check::default() };
     for key in OWN_KEYS {
         if let Some(found) = entry.value.entry(key) {
-            let place = reader.place(&found.key_span);
+            let location = reader.place(&found.key_span);
             reader.report(
                 Problem::error(format!("`{key}` cannot have a default for all checks"))
-                    .at(place, "must be set in each check"),
+                    .at(location, "must be set in each check"),
             );
         }
     }
@@ -207,7 +200,7 @@ pub(super) fn check(reader: &mut Reader<'_>, node: &Node, common: Common<'_>) ->
     let merged = value.over(common.defaults);
     let written = Written { check: &merged, node };
     let spec = written.spec(reader, fidelity)?;
-    let allowed = vet_program(reader, node, spec.protocol());
+    let allowed = validate_program(reader, node, spec.protocol());
     if fidelity == Fidelity::Lossy {
         return None;
     }
@@ -217,12 +210,12 @@ pub(super) fn check(reader: &mut Reader<'_>, node: &Node, common: Common<'_>) ->
     let thresholds = written.thresholds(reader)?;
     written.warn_of_load(reader, schedule.interval);
     warn::settings(reader, node, &spec, &schedule, &thresholds);
-    dial::vet(reader, node, merged.dial.as_ref(), spec.protocol())?;
+    dial::validate(reader, node, merged.dial.as_ref(), spec.protocol())?;
     let probe = prepare(reader, node, &spec)?.dialing(&merged.dial.clone().unwrap_or_default());
     if let Some(elsewhere) = probe.url_endpoint() {
         let url = node.get(probe.protocol().as_str()).and_then(|node| node.get("url"));
         let place = reader.place(&url.map_or_else(|| head(node), |node| node.span.clone()));
-        destination::vet(reader, &elsewhere.host, place);
+        destination::validate(reader, &elsewhere.host, place);
     }
     let id = match &merged.id {
         Some(id) => id.get().clone(),
@@ -242,14 +235,14 @@ pub(super) fn check(reader: &mut Reader<'_>, node: &Node, common: Common<'_>) ->
     Some(Defined { definition: Arc::new(definition), place: reader.place(&span) })
 }
 
-fn vet_program(reader: &mut Reader<'_>, node: &Node, protocol: probe::Protocol) -> Option<()> {
+fn validate_program(reader: &mut Reader<'_>, node: &Node, protocol: probe::Protocol) -> Option<()> {
     if !protocol.runs_program() {
         return Some(());
     }
     let key = node.entry(protocol.as_str());
     let key = key.map_or_else(|| head(node), |entry| entry.key_span.clone());
-    let place = reader.place(&key);
-    program::vet(reader, place)
+    let location = reader.place(&key);
+    program::validate(reader, location)
 }
 
 /// The span of a mapping's first key, which represents the whole mapping in reports.
@@ -276,11 +269,11 @@ pub(super) fn in_bounds(
     reader: &mut Reader<'_>,
     key: &str,
     value: Duration,
-    place: Place,
+    location: Location,
 ) -> Option<()> {
-    let Err(rule) = Schedule::vet(value) else { return Some(()) };
+    let Err(rule) = Schedule::validate(value) else { return Some(()) };
     let problem = Problem::error(format!("`{key}` {rule}"));
-    reader.report(problem.at(place, format!("set to {}", shown(value))));
+    reader.report(problem.at(location, format!("set to {}", shown(value))));
     None
 }
 
@@ -332,7 +325,7 @@ struct Written<'a> {
 
 impl Written<'_> {
     /// The position of a key's value, or of the check's first key if the value is a default.
-    fn place(&self, reader: &Reader<'_>, key: &str) -> Place {
+    fn place(&self, reader: &Reader<'_>, key: &str) -> Location {
         let span = self.node.get(key).map_or_else(|| head(self.node), |node| node.span.clone());
         reader.place(&span)
     }
@@ -385,8 +378,8 @@ impl Written<'_> {
             ("initial_delay", initial_delay.max(Schedule::SHORTEST)),
         ];
         let faults = values.map(|(key, value)| {
-            let place = self.place(reader, key);
-            in_bounds(reader, key, value, place)
+            let location = self.place(reader, key);
+            in_bounds(reader, key, value, location)
         });
         let pace = self.pace(reader)?;
         faults.iter().all(Option::is_some).then(|| Schedule {
@@ -445,11 +438,11 @@ impl Written<'_> {
         tick: Option<Duration>,
     ) -> Option<()> {
         let Some(tick) = tick.filter(|tick| interval < *tick * 2) else { return Some(()) };
-        let place = self.place(reader, "interval");
+        let location = self.place(reader, "interval");
         reader.report(
             Problem::error("`interval` must be at least two scheduler ticks")
                 .at(
-                    place,
+                    location,
                     format!("set to {}, but two ticks are {}", shown(interval), shown(tick * 2)),
                 )
                 .help("lengthen `interval` or shorten `scheduler.tick` (at least 1ms)"),
@@ -465,10 +458,10 @@ impl Written<'_> {
         match Thresholds::new(passing, warning, critical) {
             Ok(thresholds) => Some(thresholds),
             Err(error) => {
-                let place = self.place(reader, "failures_before_warning");
+                let location = self.place(reader, "failures_before_warning");
                 reader.report(
                     Problem::error(error.to_string())
-                        .at(place, "the check would be critical before it is warning")
+                        .at(location, "the check would be critical before it is warning")
                         .help("lower `failures_before_warning` or remove it"),
                 );
                 None

@@ -10,27 +10,14 @@ mod check;
 use std::path::Path;
 
 use self::check::check;
-use super::{
-    Globs,
-    check::head,
-    diagnostic::{Place, Problem},
-    open,
-    read::{Dialect, Reader, Reading},
-    service::Roll,
-    tree::{self, Entry, Node, Value},
-};
-use crate::{
-    model::{InstanceId, compact::Pairs},
-    monitor::checks::{Assigned, Instance, Registration},
-    probe::Host,
-    source::consul::{Naming, ServiceDefinition, add},
-};
+use super::{Globs, check::head, diagnostic::{Location, Problem}, open, read::{Dialect, Reader, Reading}, service::Roll, tree::{self, Entry, Node, Value}};
+use crate::{model::{InstanceId, compact::Pairs}, monitor::checks::{CheckSpec, Instance, Registration}, probe::Host, source::consul::{Naming, ServiceDefinition, add}};
 
 /// A check outside the services, whose service may come from a file that is read later.
 struct Loose {
     service: InstanceId,
-    assigned: Assigned,
-    place: Place,
+    assigned: CheckSpec,
+    place: Location,
 }
 
 /// Reads all files that match the patterns, in the order of the patterns and then of the names.
@@ -57,10 +44,10 @@ pub(super) fn read_all(reader: &mut Reader<'_>, roll: &mut Roll, globs: &Globs<'
             found += 1;
         }
         if found == 0 {
-            let place = reader.place(&node.span);
+            let location = reader.place(&node.span);
             reader.report(
                 Problem::warning("no file matches this pattern")
-                    .at(place, format!("looked for `{}`", full.display())),
+                    .at(location, format!("looked for `{}`", full.display())),
             );
         }
     }
@@ -82,9 +69,9 @@ fn read_file(path: &Path, outer: &mut Reader<'_>, roll: &mut Roll, loose: &mut V
     let Some(mut root) = root else { return };
     let mut reader = Reader { source: &source, dialect: Dialect::Consul, may, problems };
     if !super::is_mapping(&root) {
-        let place = reader.place(&root.span);
+        let location = reader.place(&root.span);
         reader.report(
-            Problem::error("a service file must contain an object").at(place, "not an object"),
+            Problem::error("a service file must contain an object").at(location, "not an object"),
         );
         return;
     }
@@ -119,10 +106,10 @@ fn service(reader: &mut Reader<'_>, roll: &mut Roll, mut node: Node) {
         let entry = reader.find(node, "id").or_else(|| reader.find(node, "name"));
         reader.place(&entry.map_or_else(|| head(node), |entry| entry.value.span.clone()))
     };
-    let place = place_of(&node);
+    let location = place_of(&node);
     let Some(Reading { value, .. }) = reader.read::<ServiceDefinition>(node) else { return };
     let (Some(name), Some(id)) = (value.name.clone(), value.instance_id()) else {
-        let problem = Problem::error("a service needs a name").at(place, "has no `name`");
+        let problem = Problem::error("a service needs a name").at(location, "has no `name`");
         reader.report(problem);
         return;
     };
@@ -130,7 +117,7 @@ fn service(reader: &mut Reader<'_>, roll: &mut Roll, mut node: Node) {
         && let Err(error) = text.parse::<Host>()
     {
         let problem = Problem::warning(format!("this address cannot be probed: {error}"));
-        reader.report(problem.at(place.clone(), "its address is only displayed"));
+        reader.report(problem.at(location.clone(), "its address is only displayed"));
     }
     let instance = Instance {
         id,
@@ -140,16 +127,16 @@ fn service(reader: &mut Reader<'_>, roll: &mut Roll, mut node: Node) {
         meta: Pairs::from(roll.interner.meta(&value.meta)).into(),
     };
     let checks = checks_of(reader, &instance, &checks);
-    roll.add(reader, Registration { instance, checks }, place);
+    roll.add(reader, Registration { instance, checks }, location);
 }
 
-fn checks_of(reader: &mut Reader<'_>, instance: &Instance, nodes: &[Node]) -> Vec<Assigned> {
+fn checks_of(reader: &mut Reader<'_>, instance: &Instance, nodes: &[Node]) -> Vec<CheckSpec> {
     let nodes: Vec<&Node> = nodes.iter().filter(|node| !is_empty(node)).collect();
-    let mut all: Vec<Assigned> = Vec::new();
+    let mut all: Vec<CheckSpec> = Vec::new();
     for (index, node) in nodes.iter().enumerate() {
         let naming = Naming::within(&instance.id, &instance.service, index, nodes.len());
-        if let Some((_, assigned)) = check(reader, node, &naming) {
-            add(&mut all, assigned);
+        if let Some((_, check_spec)) = check(reader, node, &naming) {
+            add(&mut all, check_spec);
         }
     }
     all

@@ -1,12 +1,7 @@
 //! Warns about the distribution of checks: hosts with so many checks that a hang would cause
 //! skipped probes, and instances without any check.
 
-use super::{
-    HashMap,
-    diagnostic::{Place, Problem},
-    read::Reader,
-    service::Roll,
-};
+use super::{HashMap, diagnostic::{Location, Problem}, read::Reader, service::Roll};
 use crate::{
     model::{Schedule, ServiceName},
     probe::Host,
@@ -35,9 +30,9 @@ pub(super) fn warn(reader: &mut Reader<'_>, roll: &Roll, most: usize) {
     let mut loads: Vec<_> = loads(roll).into_iter().filter(|(_, load)| crowded(load)).collect();
     loads.sort_by_key(|(_, load)| load.first);
     for (host, load) in loads {
-        let place: Place = roll.places[load.first].clone();
+        let location: Location = roll.places[load.first].clone();
         let problem = Problem::warning(format!("{} checks probe the host `{host}`", load.checks))
-            .at(place, "the first of these checks belongs to this instance");
+            .at(location, "the first of these checks belongs to this instance");
         reader.report(if is_too_many(load.hung) {
             problem
                 .help(format!(
@@ -61,10 +56,10 @@ pub(super) fn warn(reader: &mut Reader<'_>, roll: &Roll, most: usize) {
 /// Warns about services without instances, and about instances without checks, which are always
 /// passing.
 pub(super) fn warn_unasked(reader: &mut Reader<'_>, roll: &Roll) {
-    for (service, place) in &roll.empty {
+    for (service, location) in &roll.empty {
         reader.report(
             Problem::warning(format!("the service `{service}` has no instances"))
-                .at(place.clone(), "nothing to probe")
+                .at(location.clone(), "nothing to probe")
                 .help("add `instances`, or remove the service"),
         );
     }

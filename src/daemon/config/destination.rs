@@ -3,20 +3,16 @@
 //! Only literal addresses can be validated here. The results of name resolution and the targets of
 //! redirects are validated when the connection is made.
 
-use super::{
-    diagnostic::{Place, Problem},
-    read::Reader,
-    tree::Node,
-};
+use super::{diagnostic::{Location, Problem}, read::Reader, tree::Node};
 use crate::probe::{Host, egress::Cidr};
 
 /// Reports a host with a denied address.
-pub(super) fn vet(reader: &mut Reader<'_>, host: &Host, place: Place) {
+pub(super) fn validate(reader: &mut Reader<'_>, host: &Host, location: Location) {
     let Host::Ip(ip) = host else { return };
-    if let Err(denied) = reader.may.egress.vet(*ip) {
+    if let Err(denied) = reader.may.egress.validate(*ip) {
         reader.report(
             Problem::error(denied.to_string())
-                .at(place, "every probe would be denied")
+                .at(location, "every probe would be denied")
                 .help(denied.remedy()),
         );
     }
@@ -31,10 +27,10 @@ pub(super) fn warn(reader: &mut Reader<'_>, root: &Node) {
     for node in lists.flat_map(Node::items) {
         let cidr = node.as_str().and_then(|text| text.parse::<Cidr>().ok());
         if cidr.is_some_and(|cidr| !cidr.is_exception()) {
-            let place = reader.place(&node.span);
+            let location = reader.place(&node.span);
             reader.report(
                 Problem::warning("this exception has no effect")
-                    .at(place, "not in a network that is denied by default")
+                    .at(location, "not in a network that is denied by default")
                     .help(
                         "networks that are not denied are already allowed; to deny more, use \
                          `egress.deny`",

@@ -11,6 +11,9 @@ use tracing::{error, warn};
 
 use crate::model::spelling;
 
+#[doc(hidden)]
+pub use self::{Location as Place};
+
 /// Maximum number of problems that are shown in full; the rest are only counted.
 const MAX_SHOWN: usize = 100;
 
@@ -43,12 +46,12 @@ impl Source {
 
 /// A range of a file.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Place {
+pub struct Location {
     source: Arc<Source>,
     span: Range<usize>,
 }
 
-impl Place {
+impl Location {
     /// Creates a place from a byte range, which is clamped to the text.
     pub fn new(source: &Arc<Source>, span: Range<usize>) -> Self {
         let end = floor(&source.text, span.end);
@@ -113,11 +116,11 @@ pub struct Problem {
     /// The rule that was broken.
     pub message: String,
     /// Its position, if it is in a file.
-    pub place: Option<Place>,
+    pub place: Option<Location>,
     /// What was found at this position.
     pub label: String,
     /// Another relevant position, with an explanation.
-    pub related: Option<(Place, String)>,
+    pub related: Option<(Location, String)>,
     /// Suggestions for fixing it.
     pub help: Vec<String>,
 }
@@ -146,16 +149,16 @@ impl Problem {
 
     /// Sets the position and describes what was found there.
     #[must_use]
-    pub fn at(mut self, place: Place, label: impl Into<String>) -> Self {
-        self.place = Some(place);
+    pub fn at(mut self, location: Location, label: impl Into<String>) -> Self {
+        self.place = Some(location);
         self.label = label.into();
         self
     }
 
     /// Adds another relevant position.
     #[must_use]
-    pub fn related(mut self, place: Place, label: impl Into<String>) -> Self {
-        self.related = Some((place, label.into()));
+    pub fn related(mut self, location: Location, label: impl Into<String>) -> Self {
+        self.related = Some((location, label.into()));
         self
     }
 
@@ -167,10 +170,10 @@ impl Problem {
     }
 
     fn key(&self) -> (&str, usize, Severity, &str) {
-        let place = self.place.as_ref();
+        let location = self.place.as_ref();
         (
-            place.map_or("", |place| place.source.name()),
-            place.map_or(0, |place| place.span.start),
+            location.map_or("", |location| location.source.name()),
+            location.map_or(0, |location| location.span.start),
             self.severity,
             &self.message,
         )
@@ -182,17 +185,17 @@ impl Problem {
             Severity::Warning => Level::WARNING,
         };
         let mut group = Group::with_title(level.primary_title(self.message.as_str()));
-        if let Some(place) = &self.place {
-            group = quote(group, place, &self.label);
+        if let Some(location) = &self.place {
+            group = quote(group, location, &self.label);
         }
         for help in &self.help {
             group = group.element(Level::HELP.message(help.as_str()));
         }
         let mut groups = vec![group];
-        if let Some((place, label)) = &self.related {
+        if let Some((location, label)) = &self.related {
             let title =
                 Level::NOTE.secondary_title(annotate_snippets::normalize_untrusted_str(label));
-            groups.push(quote(Group::with_title(title), place, ""));
+            groups.push(quote(Group::with_title(title), location, ""));
         }
         groups
     }
@@ -200,11 +203,11 @@ impl Problem {
 
 /// Adds the first line of a place to a group, or only its position if the line is too long to
 /// quote.
-fn quote<'a>(group: Group<'a>, place: &'a Place, label: &'a str) -> Group<'a> {
-    let (line, column) = place.position();
-    let (text, span) = place.first_line();
+fn quote<'a>(group: Group<'a>, location: &'a Location, label: &'a str) -> Group<'a> {
+    let (line, column) = location.position();
+    let (text, span) = location.first_line();
     if text.len() > MAX_QUOTED_LINE {
-        let origin = Origin::path(place.source.name()).line(line).char_column(column);
+        let origin = Origin::path(location.source.name()).line(line).char_column(column);
         let group = group.element(origin);
         return match label {
             "" => group,
@@ -213,7 +216,7 @@ fn quote<'a>(group: Group<'a>, place: &'a Place, label: &'a str) -> Group<'a> {
     }
     let label = (!label.is_empty()).then_some(label);
     let annotation = AnnotationKind::Primary.span(span).label(label);
-    let snippet = Snippet::source(text).line_start(line).path(place.source.name());
+    let snippet = Snippet::source(text).line_start(line).path(location.source.name());
     group.element(snippet.annotation(annotation))
 }
 

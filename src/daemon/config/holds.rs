@@ -9,7 +9,7 @@ use super::{File, Node, Problem, Reader, validate::Setting};
 const LONGEST: Duration = Duration::from_secs(86_400);
 
 /// Checks constraints that involve several keys.
-pub(super) fn vet(reader: &mut Reader<'_>, root: &Node, file: &File) {
+pub(super) fn validate(reader: &mut Reader<'_>, root: &Node, file: &File) {
     let setting = |section, key| Setting { root, path: [section, key], flag: false };
     for (section, at_most) in
         [("guard", file.guard.hold_at_most), ("damping", file.damping.hold_at_most)]

@@ -22,10 +22,7 @@ use std::sync::Arc;
 use serde::Deserialize;
 
 use self::{de::De, fault::Kind};
-use super::{
-    diagnostic::{Place, Problem, Source},
-    tree::{Entry, Node, Span, Value},
-};
+use super::{diagnostic::{Location, Problem, Source}, tree::{Entry, Node, Span, Value}};
 use crate::{
     probe::{egress::Policy, exec},
     source::consul::same_key,
@@ -87,8 +84,8 @@ pub(super) struct Reader<'a> {
 
 impl Reader<'_> {
     /// Creates a place from a span of this file.
-    pub(super) fn place(&self, span: &Span) -> Place {
-        Place::new(self.source, span.clone())
+    pub(super) fn place(&self, span: &Span) -> Location {
+        Location::new(self.source, span.clone())
     }
 
     /// Records a problem.
@@ -157,8 +154,8 @@ impl Reader<'_> {
             Value::Null => Vec::new(),
             Value::Bool(_) | Value::Int(_) | Value::Float(_) | Value::String(_) | Value::Map(_) => {
                 let found = format!("found {}", fault::describe(&entry.value));
-                let place = self.place(&entry.value.span);
-                self.report(Problem::error("expected a list").at(place, found));
+                let location = self.place(&entry.value.span);
+                self.report(Problem::error("expected a list").at(location, found));
                 Vec::new()
             }
         }

@@ -118,10 +118,10 @@ fn table(schema: &Value, root: &Value) -> String {
         schema["required"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
     for (key, property) in properties(schema) {
         let description = property["description"].as_str().unwrap_or_default();
-        let (meaning, said) = split_default(description);
-        let default = match (said, property.get("default")) {
+        let (meaning, output) = split_default(description);
+        let default = match (output, property.get("default")) {
             _ if required.contains(&key.as_str()) => "required".to_owned(),
-            (Some(said), _) => said,
+            (Some(output), _) => output,
             (None, Some(default)) => format!("`{}`", inline(default)),
             (None, None) if property["type"] == "array" => "`[]`".to_owned(),
             (None, None) => "see type".to_owned(),
@@ -143,9 +143,9 @@ fn split_default(text: &str) -> (String, Option<String>) {
     let text = text.replace(" Required.", "");
     let Some((before, after)) = text.split_once("Default: ") else { return (text, None) };
     let end = after.find(". ").map_or(after.len(), |at| at + 1);
-    let (said, rest) = after.split_at(end);
+    let (output, rest) = after.split_at(end);
     let meaning = format!("{}{rest}", before.trim_end());
-    (meaning, Some(said.trim_end_matches('.').to_owned()))
+    (meaning, Some(output.trim_end_matches('.').to_owned()))
 }
 
 fn kind(schema: &Value, root: &Value) -> String {

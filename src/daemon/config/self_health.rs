@@ -9,7 +9,7 @@ use crate::{judge::self_health::MAX_SCORE, model::duration::Period, scheduler::c
 const INTERVALS: RangeInclusive<Duration> = Duration::from_millis(500)..=Duration::from_secs(60);
 
 /// Reports values out of range, and anchors that the egress policy denies.
-pub(super) fn vet(reader: &mut Reader<'_>, root: &Node, config: &Config) {
+pub(super) fn validate(reader: &mut Reader<'_>, root: &Node, config: &Config) {
     let setting = |key| Setting { root, path: ["self_health", key], flag: false };
     let mut blame = |key, given: String, problem: &str| {
         setting(key).blame(reader, Problem::error(problem), &given);
@@ -33,6 +33,6 @@ pub(super) fn vet(reader: &mut Reader<'_>, root: &Node, config: &Config) {
     }
     let nodes = root.get("self_health").and_then(|section| section.get("anchors"));
     for (anchor, node) in config.anchors.iter().zip(nodes.map(Node::items).unwrap_or_default()) {
-        destination::vet(reader, &anchor.endpoint().host, reader.place(&node.span));
+        destination::validate(reader, &anchor.endpoint().host, reader.place(&node.span));
     }
 }

@@ -6,20 +6,8 @@ use arcstr::ArcStr;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::{
-    HashMap, HashSet,
-    check::{self, Check, CheckDefaults, Common, Defined, head},
-    destination,
-    diagnostic::{Place, Problem},
-    read::{Reader, Reading},
-    scalar::{Address, InstanceIdText, ServiceNameText},
-    tree::Node,
-};
-use crate::{
-    model::{CheckId, InstanceId, ServiceName, compact::Pairs},
-    monitor::checks::{Assigned, Instance, Registration},
-    probe::Endpoint,
-};
+use super::{HashMap, HashSet, check::{self, Check, CheckDefaults, Common, Defined, head}, destination, diagnostic::{Location, Problem}, read::{Reader, Reading}, scalar::{Address, InstanceIdText, ServiceNameText}, tree::Node};
+use crate::{model::{CheckId, InstanceId, ServiceName, compact::Pairs}, monitor::checks::{CheckSpec, Instance, Registration}, probe::Endpoint};
 
 /// A service with its instances and checks.
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
@@ -101,11 +89,11 @@ pub(super) struct Roll {
     pub registrations: Vec<Registration>,
     pub interner: Interner,
     /// The position of each instance, with the same indices as [`Roll::registrations`].
-    pub places: Vec<Place>,
+    pub places: Vec<Location>,
     /// Services without instances.
-    pub empty: Vec<(ServiceName, Place)>,
+    pub empty: Vec<(ServiceName, Location)>,
     instances: HashMap<InstanceId, usize>,
-    services: HashMap<ServiceName, Place>,
+    services: HashMap<ServiceName, Location>,
 }
 
 impl Roll {
@@ -114,14 +102,14 @@ impl Roll {
         &mut self,
         reader: &mut Reader<'_>,
         registration: Registration,
-        place: Place,
+        location: Location,
     ) {
         let id = registration.instance.id.clone();
         if let Some(&first) = self.instances.get(&id) {
             let first = self.places[first].clone();
             reader.report(
                 Problem::error(format!("the instance id `{id}` is used twice"))
-                    .at(place, "used again")
+                    .at(location, "used again")
                     .related(first, "first used here")
                     .help("ids must be unique across all services and files; set a different `id`"),
             );
@@ -129,23 +117,23 @@ impl Roll {
         }
         self.instances.insert(id, self.registrations.len());
         self.registrations.push(registration);
-        self.places.push(place);
+        self.places.push(location);
     }
 
     /// The checks of an instance, for adding to them.
-    pub(super) fn checks_of(&mut self, id: &InstanceId) -> Option<&mut Vec<Assigned>> {
+    pub(super) fn checks_of(&mut self, id: &InstanceId) -> Option<&mut Vec<CheckSpec>> {
         let index = *self.instances.get(id)?;
         Some(&mut self.registrations[index].checks)
     }
 
-    fn claim(&mut self, reader: &mut Reader<'_>, name: &ServiceName, place: Place) {
+    fn claim(&mut self, reader: &mut Reader<'_>, name: &ServiceName, location: Location) {
         match self.services.get(name) {
             None => {
-                self.services.insert(name.clone(), place);
+                self.services.insert(name.clone(), location);
             }
             Some(first) => reader.report(
                 Problem::error(format!("the service `{name}` is defined twice"))
-                    .at(place, "defined again")
+                    .at(location, "defined again")
                     .related(first.clone(), "first defined here")
                     .help("list all its instances in one definition"),
             ),
@@ -249,8 +237,8 @@ impl Template<'_> {
         let span = key.map_or_else(|| head(&node), |node| node.span.clone());
         let Some(Reading { value, .. }) = reader.read::<Endpointed>(node) else { return };
         let Some(service) = &self.name else { return };
-        let place = reader.place(&span);
-        let Some(id) = id_of(reader, service, &value, &place) else { return };
+        let location = reader.place(&span);
+        let Some(id) = id_of(reader, service, &value, &location) else { return };
         let mut tags = Arc::clone(&self.tags);
         for tag in roll.interner.tags(&value.tags) {
             if !tags.contains(&tag) {
@@ -264,21 +252,21 @@ impl Template<'_> {
         }
         let endpoint = Endpoint { host: value.address.get().clone(), port: value.port.get() };
         let instance = Instance { id, service: service.clone(), endpoint, tags, meta };
-        let checks: Vec<_> = self.checks.all.iter().chain(&own.all).map(assigned).collect();
-        let asked = |check: &Assigned| {
+        let checks: Vec<_> = self.checks.all.iter().chain(&own.all).map(check_spec).collect();
+        let asked = |check: &CheckSpec| {
             let probe = &check.definition.probe;
             probe.protocol().uses_network() && probe.url_endpoint().is_none()
         };
         // If no check connects to the instance's own address, any address is allowed.
         if checks.iter().any(asked) {
-            destination::vet(reader, &instance.endpoint.host, address);
+            destination::validate(reader, &instance.endpoint.host, address);
         }
-        roll.add(reader, Registration { instance, checks }, place);
+        roll.add(reader, Registration { instance, checks }, location);
     }
 }
 
-fn assigned(defined: &Defined) -> Assigned {
-    Assigned { definition: Arc::clone(&defined.definition), endpoint: None, consul_id: None }
+fn check_spec(defined: &Defined) -> CheckSpec {
+    CheckSpec { definition: Arc::clone(&defined.definition), endpoint: None, consul_id: None }
 }
 
 /// The given id, or one derived from the service, address and port.
@@ -286,7 +274,7 @@ fn id_of(
     reader: &mut Reader<'_>,
     service: &ServiceName,
     instance: &Endpointed,
-    place: &Place,
+    location: &Location,
 ) -> Option<InstanceId> {
     if let Some(id) = &instance.id {
         return Some(id.get().clone());
@@ -297,7 +285,7 @@ fn id_of(
         Err(error) => {
             let problem = Problem::error(format!("invalid id `{text}`: {error}"));
             reader
-                .report(problem.at(place.clone(), "has no `id`").help("give the instance an `id`"));
+                .report(problem.at(location.clone(), "has no `id`").help("give the instance an `id`"));
             None
         }
     }

@@ -9,10 +9,7 @@ use std::{ops::Range, sync::Arc};
 use ecow::EcoString;
 use granit_parser::{Event, Parser, ScalarStyle, Tag};
 
-use super::{
-    HashMap,
-    diagnostic::{Place, Problem, Source},
-};
+use super::{HashMap, diagnostic::{Location, Problem, Source}};
 
 /// Maximum nesting depth, enforced by the parser and again when aliases are expanded.
 const MAX_DEPTH: usize = 64;
@@ -216,8 +213,8 @@ impl<'a> Builder<'a> {
         }
     }
 
-    fn place(&self, span: Span) -> Place {
-        Place::new(self.source, span)
+    fn place(&self, span: Span) -> Location {
+        Location::new(self.source, span)
     }
 
     fn problem(&self, span: Span, message: &str) -> Problem {

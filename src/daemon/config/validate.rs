@@ -70,9 +70,9 @@ pub(super) fn file(reader: &mut Reader<'_>, root: &Node, file: &File, overrides:
         setting("kubernetes", "enabled", false).blame(reader, problem, "set here");
     }
     bounds(reader, root, file);
-    holds::vet(reader, root, file);
+    holds::validate(reader, root, file);
     series::warn(reader, root, &file.metrics);
-    self_health::vet(reader, root, &file.self_health);
+    self_health::validate(reader, root, &file.self_health);
 }
 
 /// Checks that numbers are within their limits.

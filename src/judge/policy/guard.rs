@@ -21,7 +21,7 @@ use arcstr::ArcStr;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::{Crowd, Evidence, Place, Sight, survey::Context};
+use super::{Crowd, Evidence, Groups, Input, survey::Context};
 use crate::{
     judge::self_health::Confidence,
     model::{CheckKey, InstanceId, ServiceName, closed_set, duration::Period, share::Share},
@@ -141,7 +141,7 @@ pub(super) enum Ruling {
 #[derive(Debug)]
 struct Out {
     since: Duration,
-    place: Place,
+    place: Groups,
     weight: usize,
     /// The instance has been removed, and counts only until the window has passed.
     is_gone: bool,
@@ -190,7 +190,7 @@ impl Guard {
     pub(super) fn recall(
         &mut self,
         now: Duration,
-        outs: impl IntoIterator<Item = (InstanceId, Place)>,
+        outs: impl IntoIterator<Item = (InstanceId, Groups)>,
         is_holding: bool,
     ) {
         for (instance, place) in outs {
@@ -238,40 +238,40 @@ impl Guard {
     pub(super) fn rule(
         &mut self,
         now: Duration,
-        (sight, context): (&Sight<'_>, Context<'_>),
+        (input, context): (&Input<'_>, Context<'_>),
         crowd: impl FnOnce() -> Crowd,
     ) -> Ruling {
-        if self.lets_by(sight) {
-            return Ruling::Pass(self.drop_hold(sight.key, Release::Free));
+        if self.lets_by(input) {
+            return Ruling::Pass(self.drop_hold(input.key, Release::Free));
         }
         // An instance that is already published as critical needs no additional room.
-        if let Some(out) = self.outs.get_mut(&sight.key.instance).filter(|out| !out.is_gone) {
+        if let Some(out) = self.outs.get_mut(&input.key.instance).filter(|out| !out.is_gone) {
             out.since = now;
-            return Ruling::Pass(self.drop_hold(sight.key, Release::Free));
+            return Ruling::Pass(self.drop_hold(input.key, Release::Free));
         }
         let crowd = crowd();
-        let limit = self.limit(sight, context, &crowd);
-        let Some(mut hold) = self.holds.remove(sight.key) else {
+        let limit = self.limit(input, context, &crowd);
+        let Some(mut hold) = self.holds.remove(input.key) else {
             let Some(limit) = limit else {
-                self.count(now, sight, &crowd);
+                self.count(now, input, &crowd);
                 return Ruling::Pass(None);
             };
-            let mut hold = Hold::new(now, sight.place.service.clone(), limit);
-            hold.note(now, sight.evidence);
-            self.holds.insert(sight.key.clone(), hold);
+            let mut hold = Hold::new(now, input.place.service.clone(), limit);
+            hold.note(now, input.evidence);
+            self.holds.insert(input.key.clone(), hold);
             return Ruling::Hold { limit, is_new: true };
         };
         let survey = (context.survey)();
         hold.hear(now, survey.response(context.path), context.failed_at);
-        hold.note(now, sight.evidence);
+        hold.note(now, input.evidence);
         hold.note_spread(now, self.spread.is_wide(&crowd) && survey.spans_addresses());
         let fits = hold.fits(now, limit, context.failed_at).then_some(Release::Room);
         if let Some(release) = self.due(now, &hold, context.failed_at).or(fits) {
-            self.count(now, sight, &crowd);
+            self.count(now, input, &crowd);
             return Ruling::Pass(Some(release));
         }
         let limit = hold.limit;
-        self.holds.insert(sight.key.clone(), hold);
+        self.holds.insert(input.key.clone(), hold);
         Ruling::Hold { limit, is_new: false }
     }
 
@@ -285,15 +285,15 @@ impl Guard {
     }
 
     /// Whether the guard does not apply to a failure.
-    fn lets_by(&self, sight: &Sight<'_>) -> bool {
+    fn lets_by(&self, input: &Input<'_>) -> bool {
         !self.config.enabled
-            || sight.is_out
-            || sight.evidence == Evidence::Word
-            || self.is_exempt(sight.place)
+            || input.is_out
+            || input.evidence == Evidence::Word
+            || self.is_exempt(input.place)
     }
 
     /// Whether failures there are never held and do not count.
-    fn is_exempt(&self, place: &Place) -> bool {
+    fn is_exempt(&self, place: &Groups) -> bool {
         let is_named = |service: &ServiceName| {
             self.config.exempt_services.iter().any(|name| name == service.as_str())
         };
@@ -301,17 +301,17 @@ impl Guard {
     }
 
     /// The reason to hold a failure, if there is one.
-    fn limit(&self, sight: &Sight<'_>, context: Context<'_>, crowd: &Crowd) -> Option<Limit> {
-        let is_silent = sight.evidence == Evidence::Silence;
+    fn limit(&self, input: &Input<'_>, context: Context<'_>, crowd: &Crowd) -> Option<Limit> {
+        let is_silent = input.evidence == Evidence::Silence;
         let is_doubted = is_silent && self.trust.confidence == Confidence::Doubtful;
-        let limit = is_doubted.then_some(Limit::Doubt).or_else(|| self.exceeded(sight, crowd))?;
-        (self.are_many(sight, crowd) || (context.survey)().is_cut_off()).then_some(limit)
+        let limit = is_doubted.then_some(Limit::Doubt).or_else(|| self.exceeded(input, crowd))?;
+        (self.are_many(input, crowd) || (context.survey)().is_cut_off()).then_some(limit)
     }
 
     /// Whether at least `min_failures` instances fail together, this one included.
-    fn are_many(&self, sight: &Sight<'_>, crowd: &Crowd) -> bool {
+    fn are_many(&self, input: &Input<'_>, crowd: &Crowd) -> bool {
         let least = usize::try_from(self.config.min_failures.get()).unwrap_or(usize::MAX);
-        let own = &sight.key.instance;
+        let own = &input.key.instance;
         // The checks of an instance are adjacent.
         let mut previous = None;
         let held = self.holds.keys().map(|key| &key.instance);
@@ -319,13 +319,13 @@ impl Guard {
             held.filter(|id| previous.replace(*id) != Some(*id) && !self.outs.contains_key(*id));
         let out = self.outs.iter().filter(|(id, out)| out.damped == 0 && *id != own);
         let others = held.filter(|id| *id != own).map(|_| 1).chain(out.map(|(_, out)| out.weight));
-        weight(sight.place, crowd) + others.take(least).sum::<usize>() >= least
+        weight(input.place, crowd) + others.take(least).sum::<usize>() >= least
     }
 
     /// The limit that publishing this failure would exceed, if any.
-    fn exceeded(&self, sight: &Sight<'_>, crowd: &Crowd) -> Option<Limit> {
-        let place = sight.place;
-        let own = self.outs.get(&sight.key.instance).map_or(0, |out| out.weight);
+    fn exceeded(&self, input: &Input<'_>, crowd: &Crowd) -> Option<Limit> {
+        let place = input.place;
+        let own = self.outs.get(&input.key.instance).map_or(0, |out| out.weight);
         let of = |crowd, count: Option<&usize>| {
             let others = count.map_or(0, |count| count.saturating_sub(own));
             crowd >= SMALLEST_CROWD && others + 1 > self.config.max_service_share.of(crowd)
@@ -379,26 +379,26 @@ impl Guard {
         }
     }
 
-    fn count(&mut self, now: Duration, sight: &Sight<'_>, crowd: &Crowd) {
+    fn count(&mut self, now: Duration, input: &Input<'_>, crowd: &Crowd) {
         let out = Out {
             since: now,
-            place: sight.place.clone(),
-            weight: weight(sight.place, crowd),
+            place: input.place.clone(),
+            weight: weight(input.place, crowd),
             is_gone: false,
             damped: 0,
         };
         self.tally.change(&out, |count| *count += out.weight);
-        if let Some(before) = self.outs.insert(sight.key.instance.clone(), out) {
+        if let Some(before) = self.outs.insert(input.key.instance.clone(), out) {
             self.tally.change(&before, |count| *count -= before.weight);
         }
     }
 
     /// Ends the hold on a recovered check. Its instance stops counting, unless something
     /// else keeps it published as critical.
-    pub(super) fn recovered(&mut self, sight: &Sight<'_>) {
-        self.holds.remove(sight.key);
-        if !sight.is_out
-            && let Some(out) = self.outs.remove(&sight.key.instance)
+    pub(super) fn recovered(&mut self, input: &Input<'_>) {
+        self.holds.remove(input.key);
+        if !input.is_out
+            && let Some(out) = self.outs.remove(&input.key.instance)
         {
             self.tally.change(&out, |count| *count -= out.weight);
         }
@@ -407,21 +407,21 @@ impl Guard {
     /// Whether a healthy instance may be kept critical: only within the limit for all instances and
     /// the share of its service, however small the service is, and not while a real failure is held for
     /// lack of room. This never applies to a service's last instance.
-    pub(super) fn lets_damp(&self, sight: &Sight<'_>, crowd: &Crowd) -> bool {
+    pub(super) fn lets_damp(&self, input: &Input<'_>, crowd: &Crowd) -> bool {
         let share = self.config.max_service_share;
-        let is_counted = self.outs.contains_key(&sight.key.instance);
-        let more = if is_counted { 0 } else { weight(sight.place, crowd) };
+        let is_counted = self.outs.contains_key(&input.key.instance);
+        let more = if is_counted { 0 } else { weight(input.place, crowd) };
         self.holds.is_empty()
             && self.tally.all + more <= self.most(crowd)
-            && (sight.place.service.is_none() || crowd.service_out <= share.of(crowd.service))
+            && (input.place.service.is_none() || crowd.service_out <= share.of(crowd.service))
     }
 
     /// Counts an instance as critical because one of its healthy checks is kept critical.
-    pub(super) fn damped(&mut self, now: Duration, sight: &Sight<'_>, crowd: &Crowd) {
-        if !self.outs.contains_key(&sight.key.instance) {
-            self.count(now, sight, crowd);
+    pub(super) fn damped(&mut self, now: Duration, input: &Input<'_>, crowd: &Crowd) {
+        if !self.outs.contains_key(&input.key.instance) {
+            self.count(now, input, crowd);
         }
-        if let Some(out) = self.outs.get_mut(&sight.key.instance) {
+        if let Some(out) = self.outs.get_mut(&input.key.instance) {
             out.damped += 1;
         }
     }
@@ -445,7 +445,7 @@ impl Guard {
 }
 
 /// The number of instances that a failure affects: a check of the node itself affects all of them.
-fn weight(place: &Place, crowd: &Crowd) -> usize {
+fn weight(place: &Groups, crowd: &Crowd) -> usize {
     if place.service.is_some() { 1 } else { crowd.all }
 }
 

@@ -51,7 +51,7 @@ impl Survey {
     }
 }
 
-/// What is known about a failure beyond its [`Sight`](super::Sight).
+/// What is known about a failure beyond its [`Sight`](super::Input).
 #[derive(Clone, Copy)]
 pub(crate) struct Context<'a> {
     /// How the check's results arrive.

@@ -16,17 +16,17 @@ const SECOND: Duration = Duration::from_secs(1);
 /// A check as the bench has it.
 #[derive(Debug, Clone)]
 struct One {
-    place: Place,
+    place: Groups,
     observed: Verdict,
     published: Verdict,
     evidence: Evidence,
     flips: u32,
-    held: Option<Brake>,
+    held: Option<HeldBy>,
 }
 
-/// A board with the checks it decides on, one for each instance, and a clock.
+/// A policy with the checks it decides on, one for each instance, and a clock.
 struct Bench {
-    board: Board,
+    policy: Policy,
     now: Duration,
     confidence: Confidence,
     checks: BTreeMap<CheckKey, One>,
@@ -44,7 +44,7 @@ fn key(instance: &str) -> CheckKey {
 impl Bench {
     fn new(guard: guard::Config, damping: damping::Config) -> Self {
         Self {
-            board: Board::new(guard, damping),
+            policy: Policy::new(guard, damping),
             now: Duration::from_secs(1000),
             confidence: Confidence::Clear,
             checks: BTreeMap::new(),
@@ -64,7 +64,7 @@ impl Bench {
 
     fn add(&mut self, instance: &str, service: Option<&str>, zone: Option<&str>) {
         let one = One {
-            place: Place {
+            place: Groups {
                 service: service.map(|s| s.parse().unwrap()),
                 zone: zone.map(Into::into),
             },
@@ -77,7 +77,7 @@ impl Bench {
         self.checks.insert(key(instance), one);
     }
 
-    fn crowd(&self, place: &Place) -> Crowd {
+    fn crowd(&self, place: &Groups) -> Crowd {
         let instances = || self.checks.values().filter(|one| one.place.service.is_some());
         let of_service = || instances().filter(|one| one.place.service == place.service);
         Crowd {
@@ -114,7 +114,7 @@ impl Bench {
 
     fn decide(&mut self, key: &CheckKey) {
         let one = self.checks[key].clone();
-        let sight = Sight {
+        let input = Input {
             key,
             place: &one.place,
             observed: one.observed,
@@ -123,13 +123,13 @@ impl Bench {
             evidence: one.evidence,
             is_out: false,
         };
-        self.board.begin(self.now, self.confidence);
-        let mut board = std::mem::replace(&mut self.board, strict().board);
+        self.policy.begin(self.now, self.confidence);
+        let mut policy = std::mem::replace(&mut self.policy, strict().policy);
         let failed_at =
             (one.evidence != Evidence::Nothing).then(|| self.failed.unwrap_or(self.now));
         let context = Context { path: Path::Network, failed_at, survey: &|| self.survey() };
-        let decision = board.decide_in(self.now, (&sight, context), || self.crowd(&one.place));
-        self.board = board;
+        let decision = policy.decide_in(self.now, (&input, context), || self.crowd(&one.place));
+        self.policy = policy;
         self.told.extend(decision.told.iter().map(|(what, _)| format!("{} {what}", key.instance)));
         let one = self.checks.get_mut(key).unwrap();
         (one.published, one.flips, one.held) = (decision.status, 0, decision.held);
@@ -151,8 +151,8 @@ impl Bench {
     fn wait(&mut self, seconds: u64) {
         for _ in 0..seconds {
             self.now += SECOND;
-            self.board.begin(self.now, self.confidence);
-            for key in self.board.pending() {
+            self.policy.begin(self.now, self.confidence);
+            for key in self.policy.pending() {
                 self.decide(&key);
             }
         }
@@ -217,14 +217,14 @@ fn of_a_service_or_zone_of_three_no_more_than_half_goes_out() {
     let mut bench = strict().with("big", 40).with("web", 3).with("db", 2);
     bench.fail(&["web-0", "web-1", "web-2", "db-0", "db-1"], Evidence::Silence);
     assert_eq!(bench.out(), "db-0 db-1 web-0");
-    assert_eq!(bench.board.limit(&key("web-1")), Some(Limit::Service));
+    assert_eq!(bench.policy.limit(&key("web-1")), Some(Limit::Service));
     let mut bench = strict().with("big", 40);
     for (service, instance) in [("a", "a-0"), ("b", "b-0"), ("c", "c-0"), ("d", "d-0")] {
         bench.add(instance, Some(service), Some("z1"));
     }
     bench.fail(&["a-0", "b-0", "c-0"], Evidence::Silence);
     assert_eq!(bench.out(), "a-0 b-0");
-    assert_eq!(bench.board.limit(&key("c-0")), Some(Limit::Zone));
+    assert_eq!(bench.policy.limit(&key("c-0")), Some(Limit::Zone));
 }
 
 #[test]
@@ -264,7 +264,7 @@ fn what_answers_is_let_go_after_a_while_and_silence_is_not() {
     bench.wait(1);
     assert_eq!(bench.out(), "web-0 web-1 web-2");
     assert_eq!(bench.said(), "web-1 held, web-2 held, web-1 released, web-2 released");
-    assert!(!bench.board.is_guarding());
+    assert!(!bench.policy.is_guarding());
 }
 
 #[test]
@@ -304,14 +304,14 @@ fn a_doubtful_daemon_takes_nothing_out_for_silence_until_it_trusts_itself() {
     bench.fail(&["web-0", "web-1"], Evidence::Silence);
     bench.fail(&["web-2"], Evidence::Answer);
     assert_eq!(bench.out(), "web-2");
-    assert_eq!(bench.board.limit(&key("web-0")), Some(Limit::Doubt));
+    assert_eq!(bench.policy.limit(&key("web-0")), Some(Limit::Doubt));
     bench.pass(&["web-2"]);
     bench.wait(60);
     assert_eq!(bench.out(), "");
     bench.confidence = Confidence::Clear;
     bench.wait(1);
     assert_eq!(bench.out(), "web-0", "no more than there is room for");
-    assert_eq!(bench.board.limit(&key("web-1")), Some(Limit::All));
+    assert_eq!(bench.policy.limit(&key("web-1")), Some(Limit::All));
 }
 
 /// Failures seen in the moment before the daemon knows that its network is gone.
@@ -323,7 +323,7 @@ fn the_bound_of_a_hold_does_not_pass_while_the_daemon_doubts_itself() {
     bench.confidence = Confidence::Doubtful;
     bench.wait(3600);
     assert_eq!(bench.out(), "web-0", "nothing has been seen for an hour");
-    let until = bench.board.standing(bench.now, &key("web-1")).held.unwrap().until;
+    let until = bench.policy.standing(bench.now, &key("web-1")).held.unwrap().until;
     assert_eq!(until, bench.now + SECOND * 600);
     bench.confidence = Confidence::Clear;
     bench.wait(599);
@@ -336,9 +336,9 @@ fn the_bound_of_a_hold_does_not_pass_while_the_daemon_doubts_itself() {
 fn instances_that_are_gone_take_no_place_when_the_window_has_passed() {
     let mut bench = strict().with("web", 10);
     bench.fail(&["web-0", "web-1"], Evidence::Silence);
-    assert_eq!((bench.out(), bench.board.is_guarding()), ("web-0".into(), true));
+    assert_eq!((bench.out(), bench.policy.is_guarding()), ("web-0".into(), true));
     bench.wait(300);
-    bench.board.bury(|id| id.as_str() == "web-0");
+    bench.policy.bury(|id| id.as_str() == "web-0");
     bench.wait(1);
     bench.fail(&["web-1"], Evidence::Silence);
     assert_eq!(bench.out(), "web-0 web-1", "the one that is gone went out long ago");
@@ -402,7 +402,7 @@ fn what_recovers_leaves_the_hold_in_silence() {
     bench.fail(&["web-0", "web-1"], Evidence::Silence);
     assert_eq!(bench.said(), "web-1 held");
     bench.pass(&["web-1"]);
-    assert!(!bench.board.is_guarding());
+    assert!(!bench.policy.is_guarding());
     assert_eq!(bench.said(), "");
     bench.wait(60);
     bench.fail(&["web-1"], Evidence::Silence);
@@ -414,7 +414,7 @@ fn a_guard_that_is_turned_off_lets_go_at_once() {
     let mut bench = strict().with("web", 3);
     bench.fail(&["web-0", "web-1"], Evidence::Silence);
     let off = guard::Config { enabled: false, ..Default::default() };
-    bench.board.configure(off, damping::Config::default());
+    bench.policy.configure(off, damping::Config::default());
     bench.wait(1);
     assert_eq!(bench.out(), "web-0 web-1");
 }
@@ -435,7 +435,7 @@ fn what_comes_and_goes_stays_critical_until_it_has_settled() {
     flap(&mut bench, "web-0");
     assert_eq!(bench.out(), "web-0");
     assert_eq!(bench.said(), "web-0 flapping, web-0 damped");
-    assert_eq!(bench.checks[&key("web-0")].held, Some(Brake::Damping));
+    assert_eq!(bench.checks[&key("web-0")].held, Some(HeldBy::Damping));
     // 6000 points are 2000 after 1.585 half-lives.
     bench.wait(190);
     assert_eq!(bench.out(), "web-0");
@@ -449,8 +449,8 @@ fn however_much_it_flapped_it_is_held_no_longer_than_the_bound() {
     for _ in 0..50 {
         flap(&mut bench, "web-0");
     }
-    assert!(bench.board.standing(bench.now, &key("web-0")).penalty < 11_400.0);
-    let held = bench.board.standing(bench.now, &key("web-0")).held.unwrap();
+    assert!(bench.policy.standing(bench.now, &key("web-0")).penalty < 11_400.0);
+    let held = bench.policy.standing(bench.now, &key("web-0")).held.unwrap();
     assert_eq!(held.until, bench.now + SECOND * 300);
     bench.wait(299);
     assert_eq!(bench.out(), "web-0");
@@ -465,7 +465,7 @@ fn a_lasting_outage_is_not_hidden_however_much_it_flapped() {
     bench.fail(&["web-0"], Evidence::Silence);
     bench.wait(1000);
     assert_eq!(bench.out(), "web-0");
-    assert!(!bench.board.standing(bench.now, &key("web-0")).is_flapping);
+    assert!(!bench.policy.standing(bench.now, &key("web-0")).is_flapping);
     bench.pass(&["web-0"]);
     assert_eq!(bench.out(), "", "it has been steady, if only steadily critical");
 }
@@ -490,7 +490,7 @@ fn the_last_of_a_service_is_never_kept_out_nor_more_than_half_of_it() {
         flap(&mut bench, instance);
     }
     assert_eq!(bench.out(), "web-0");
-    assert!(bench.board.standing(bench.now, &key("lone-0")).is_flapping);
+    assert!(bench.policy.standing(bench.now, &key("lone-0")).is_flapping);
     // When others die, it is let in again.
     bench.fail(&["web-1"], Evidence::Word);
     bench.wait(1);
@@ -513,8 +513,8 @@ fn what_has_not_changed_for_long_is_forgotten() {
     let mut bench = strict().with("web", 4);
     flap(&mut bench, "web-0");
     bench.wait(3600);
-    assert!(bench.board.is_idle());
-    assert_eq!(bench.board.counts(), Counts::default());
+    assert!(bench.policy.is_idle());
+    assert_eq!(bench.policy.counts(), Counts::default());
 }
 
 #[test]
@@ -523,9 +523,9 @@ fn a_check_that_is_gone_leaves_nothing_behind() {
     flap(&mut bench, "web-0");
     bench.fail(&["web-1", "web-2"], Evidence::Silence);
     for instance in ["web-0", "web-1", "web-2"] {
-        bench.board.forget(bench.now, &key(instance));
+        bench.policy.forget(bench.now, &key(instance));
     }
-    assert!(bench.board.is_idle());
+    assert!(bench.policy.is_idle());
 }
 
 #[test]

@@ -11,7 +11,7 @@ pub struct Taken {
 
 /// The resources of which every probe needs one unit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Room {
+pub struct Headroom {
     /// Open files of this process.
     pub descriptors: Taken,
     /// TCP sockets in this network namespace, and the kernel's range of ephemeral ports. This is an

@@ -13,7 +13,7 @@
 //! they would hide all other failures forever. The same applies to scarce resources as long as some
 //! are left: a probe that gets none is inconclusive.
 
-use super::{Confidence, Room, Seen, Sight, Symptom, evidence::Counts};
+use super::{Confidence, Headroom, Seen, Sight, Symptom, evidence::Counts};
 
 /// The worst score, the same as in memberlist, which multiplies its timeouts by up to eight.
 pub const MAX_SCORE: u8 = 8;
@@ -69,13 +69,13 @@ pub(super) struct Sights {
     failing: usize,
     /// Whether the anchors have been probed since the last review.
     asked: bool,
-    room: Room,
+    room: Headroom,
     /// Whether most anchors have been failing for so long that they say nothing about the network.
     pub(super) outlasted: bool,
 }
 
 impl Sights {
-    pub(super) fn new(canary: &Seen, anchors: &[Seen], asked: bool, room: Room) -> Self {
+    pub(super) fn new(canary: &Seen, anchors: &[Seen], asked: bool, room: Headroom) -> Self {
         let count = |sight| anchors.iter().filter(|seen| seen.sight == sight).count();
         Self {
             canary: canary.sight,

@@ -7,13 +7,13 @@ const SECOND: Duration = Duration::from_secs(1);
 
 /// A daemon that is looked at every second.
 struct Bench {
-    doubt: Doubt,
+    doubt: SelfHealth,
     now: Instant,
 }
 
 impl Bench {
     fn new() -> Self {
-        Self { doubt: Doubt::default(), now: Instant::now() }
+        Self { doubt: SelfHealth::default(), now: Instant::now() }
     }
 
     /// One second, with the canary and the anchors like this.
@@ -145,7 +145,7 @@ fn probes_that_fail_by_our_fault_never_lead_to_abstention_alone() {
 fn little_room_is_a_strain_and_never_leads_to_abstention_alone() {
     let mut bench = Bench::new();
     let scarce = Taken { used: 1000, most: 1024 };
-    bench.doubt.has(Room { descriptors: scarce, ports: scarce });
+    bench.doubt.has(Headroom { descriptors: scarce, ports: scarce });
     bench.quiet(100);
     assert_eq!(bench.score(), DEFAULT_ABSTAIN_AT - 1);
     assert!(!bench.doubt.abstains());
@@ -160,9 +160,9 @@ fn little_room_is_a_strain_and_never_leads_to_abstention_alone() {
     assert!(bench.doubt.abstains(), "with the canary it does");
     bench.quiet(4);
     assert!(!bench.doubt.abstains(), "without it no longer");
-    bench.doubt.has(Room::default());
+    bench.doubt.has(Headroom::default());
     bench.quiet(20);
-    assert_eq!((bench.score(), bench.report().room), (0, Room::default()));
+    assert_eq!((bench.score(), bench.report().room), (0, Headroom::default()));
 }
 
 #[test]
@@ -197,7 +197,7 @@ fn one_late_start_in_a_hundred_is_no_symptom() {
 
 #[test]
 fn anchors_that_all_fail_mean_that_the_network_is_gone() {
-    use Sight::{Answers, Fails, Unknown};
+    use crate::judge::self_health::Sight::{Answers, Fails, Unknown};
     let mut bench = Bench::new();
     assert_eq!(bench.second(Answers, &[Answers, Answers]), None);
     assert_eq!(bench.doubt.confidence(), Confidence::Confirmed);
@@ -213,7 +213,7 @@ fn anchors_that_all_fail_mean_that_the_network_is_gone() {
 
 #[test]
 fn most_anchors_failing_for_some_rounds_lead_to_abstention() {
-    use Sight::{Answers, Fails};
+    use crate::judge::self_health::Sight::{Answers, Fails};
     let mut bench = Bench::new();
     let changes = [(); 3].map(|()| bench.second(Answers, &[Answers, Fails, Fails]));
     assert_eq!(changes, [None, None, Some(Change::Abstains)]);
@@ -225,7 +225,7 @@ fn most_anchors_failing_for_some_rounds_lead_to_abstention() {
 
 #[test]
 fn anchors_that_are_dead_for_good_do_not_blind_the_daemon() {
-    use Sight::{Answers, Fails};
+    use crate::judge::self_health::Sight::{Answers, Fails};
     let mut bench = Bench::new();
     let mut abstained = 0;
     for _ in 0..600 {

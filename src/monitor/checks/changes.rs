@@ -1,4 +1,4 @@
-//! Tells waiting tasks that the registry has changed.
+//! Tells waiting tasks that the check table has changed.
 //!
 //! Changes can come far more often than anyone looks, and notifying all who may be waiting takes several
 //! locks. So after a notification, nobody is notified again until somebody has looked.
@@ -34,7 +34,7 @@ impl Bell {
     }
 }
 
-/// Tells whether anything in the registry has changed since the last look.
+/// Tells whether anything in the check table has changed since the last look.
 #[derive(Debug)]
 pub struct Changes {
     has_rung: Arc<AtomicBool>,
@@ -42,7 +42,7 @@ pub struct Changes {
 }
 
 impl Changes {
-    /// Starts a look at the registry: call it before reading. Changes made from now on count as new.
+    /// Starts a look at the check table: call it before reading. Changes made from now on count as new.
     pub fn look(&mut self) {
         // In this order: a ring between the two steps would otherwise be taken as seen, but still
         // silence the next one.
@@ -55,7 +55,7 @@ impl Changes {
         self.rings.has_changed().unwrap_or(false)
     }
 
-    /// Waits for a change since the last look. Never returns once the registry is gone.
+    /// Waits for a change since the last look. Never returns once the check table is gone.
     pub async fn wait(&mut self) {
         if self.rings.changed().await.is_err() {
             std::future::pending::<()>().await;

@@ -9,16 +9,8 @@ use std::{
 
 use arcstr::ArcStr;
 
-use super::{Assigned, Class, Definition, Instance};
-use crate::{
-    model::{
-        CheckKey, InstanceId, ServiceName,
-        compact::{Blanks, Interner, Pairs, Template},
-        hash,
-    },
-    monitor::state::Slot,
-    probe::{Endpoint, Host, Target},
-};
+use super::{CheckSpec, Class, Definition, Instance};
+use crate::{model::{CheckKey, InstanceId, ServiceName, compact::{Blanks, Interner, Pairs, Template}, hash}, monitor::state::CheckState, probe::{Endpoint, Host, Target}};
 
 /// One check of one instance: its definition, its target and its current state.
 #[derive(Debug)]
@@ -28,7 +20,7 @@ pub struct Check {
     /// The probe, prepared for this check's endpoint.
     pub target: Target,
     /// The current state and counters.
-    pub slot: Slot,
+    pub slot: CheckState,
     /// What it has in common with other checks, accessible through `Deref`.
     shape: Arc<Shape>,
 }
@@ -89,7 +81,7 @@ impl Check {
     /// A check without any results.
     pub(super) fn new(
         instance: &Instance,
-        Assigned { definition, endpoint, consul_id }: Assigned,
+        CheckSpec { definition, endpoint, consul_id }: CheckSpec,
         class: Arc<Class>,
         shapes: &mut Interner<Shape>,
     ) -> Self {
@@ -106,7 +98,7 @@ impl Check {
             consul_id: consul_id.map(|id| Template::new(&id, blanks(&instance.id))),
         });
         let target = Target::new(Arc::clone(&shape.definition.probe), probed);
-        Self { instance: instance.id.clone(), target, slot: Slot::default(), shape }
+        Self { instance: instance.id.clone(), target, slot: CheckState::default(), shape }
     }
 
     /// The instance it probes, as it was registered.
@@ -144,11 +136,11 @@ impl Check {
     }
 
     /// Whether this is the check that a registration describes.
-    pub(super) fn same_as(&self, instance: &Instance, assigned: &Assigned) -> bool {
+    pub(super) fn same_as(&self, instance: &Instance, check_spec: &CheckSpec) -> bool {
         self.to_instance() == *instance
-            && self.definition.is_same_as(&assigned.definition)
-            && self.consul_id().as_deref() == assigned.consul_id.as_deref()
-            && self.target.endpoint() == assigned.endpoint.as_ref().unwrap_or(&instance.endpoint)
+            && self.definition.is_same_as(&check_spec.definition)
+            && self.consul_id().as_deref() == check_spec.consul_id.as_deref()
+            && self.target.endpoint() == check_spec.endpoint.as_ref().unwrap_or(&instance.endpoint)
     }
 
     /// Whether the results are pushed instead of probed.

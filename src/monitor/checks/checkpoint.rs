@@ -18,14 +18,7 @@ use std::{
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    judge::{Machine, Maintenance, Streak, Verdict},
-    model::{
-        Answer, CheckKey, InstanceId, Outcome,
-        clock::{self, Timestamp},
-    },
-    monitor::state::Facts,
-};
+use crate::{judge::{Machine, Maintenance, Streak, Verdict}, model::{Answer, CheckKey, InstanceId, Outcome, clock::{self, Timestamp}}, monitor::state::Stats};
 
 use super::{Check, checkpoint::log::Record};
 
@@ -76,7 +69,7 @@ impl Maintained {
 
 /// The saved state of all checks, and what is in maintenance.
 #[derive(Debug, Default)]
-pub struct Snapshot {
+pub struct Checkpoint {
     checks: Saved,
     /// Whether it includes the latest results. After a power failure it may not, except for those
     /// of some checks.
@@ -129,22 +122,22 @@ pub enum Error {
 }
 
 #[cfg(test)]
-impl super::Registry {
+impl super::CheckTable {
     /// Everything that must survive a restart.
-    pub(crate) fn snapshot(&self) -> Snapshot {
-        Snapshot::take(self.checks(), self.read().maintenance.clone())
+    pub(crate) fn snapshot(&self) -> Checkpoint {
+        Checkpoint::take(self.checks(), self.read().maintenance.clone())
     }
 }
 
-impl Snapshot {
+impl Checkpoint {
     /// Captures the current state of these checks, without their counts, as the file does.
     #[cfg(test)]
     fn take(checks: impl IntoIterator<Item = Arc<Check>>, maintenance: Maintained) -> Self {
         let mut saved = Saved::default();
         for check in checks {
-            let facts = check.slot.read();
+            let stats = check.slot.read();
             *saved.entry(check.key().stable_hash()) =
-                Facts { probes: 0, failures: 0, inconclusive: 0, ..facts };
+                Stats { probes: 0, failures: 0, inconclusive: 0, ..stats };
         }
         Self { checks: saved, maintenance, ..Self::default() }
     }
@@ -163,27 +156,27 @@ impl Snapshot {
             // results were lost. Only this source knows when that was.
             let keeps_since = !is_complete && self.maintenance.of(&key.instance) == Maintenance::On;
             let Some(known) = known else {
-                match self.checks.remove(&key).filter(|facts| !facts.is_judged()) {
+                match self.checks.remove(&key).filter(|stats| !stats.is_judged()) {
                     // Results that say nothing about the target are no state, but explain why.
-                    Some(facts) if is_complete => *self.checks.entry(hash) = facts,
-                    Some(facts) if keeps_since => self.checks.entry(hash).changed = facts.changed,
+                    Some(stats) if is_complete => *self.checks.entry(hash) = stats,
+                    Some(stats) if keeps_since => self.checks.entry(hash).changed = stats.changed,
                     Some(_) | None => {}
                 }
                 continue;
             };
-            let facts = self.checks.entry(hash);
-            let since = facts.changed.filter(|_| keeps_since);
-            adapt(facts, known, is_complete);
-            facts.changed = since.or(facts.changed);
+            let stats = self.checks.entry(hash);
+            let since = stats.changed.filter(|_| keeps_since);
+            adapt(stats, known, is_complete);
+            stats.changed = since.or(stats.changed);
         }
     }
 
-    /// Returns the machine from which a check continues, and fills its slot with the saved state.
+    /// Returns the machine from which a check continues, and fills its state with the saved state.
     /// The saved state is removed, so this works once per check.
     pub(super) fn recall(&mut self, check: &Check, maintenance: Maintenance) -> Machine {
         let remembered = self.checks.remove(&check.key());
         let machine = match &remembered {
-            Some(facts) => Machine::restore(facts.verdict, facts.streak, maintenance),
+            Some(stats) => Machine::restore(stats.verdict, stats.streak, maintenance),
             None => Machine::new(maintenance),
         };
         check.slot.overwrite(&remembered.unwrap_or_default());
@@ -194,22 +187,22 @@ impl Snapshot {
     /// Reads the state from a data directory, up to the latest results. It is empty if there is no
     /// file.
     pub fn load(directory: &Path) -> Result<Self, Error> {
-        let mut snapshot = Self::load_file(directory)?;
+        let mut checkpoint = Self::load_file(directory)?;
         log::results(directory, |line, is_current| {
-            let check = wire::take_in(line, &mut snapshot.checks);
-            let tells_more = is_current && !snapshot.is_complete;
-            snapshot.complete.extend(check.filter(|_| tells_more));
+            let check = wire::take_in(line, &mut checkpoint.checks);
+            let tells_more = is_current && !checkpoint.is_complete;
+            checkpoint.complete.extend(check.filter(|_| tells_more));
         })?;
         log::streaks(directory, |check, Record { started, duration, streak, is_conclusive }| {
-            let facts = snapshot.checks.entry(check);
+            let stats = checkpoint.checks.entry(check);
             if is_conclusive {
-                go_on(facts, streak, started);
+                go_on(stats, streak, started);
             }
-            if facts.last_started <= Some(started) {
-                (facts.last_started, facts.last_duration) = (Some(started), duration);
+            if stats.last_started <= Some(started) {
+                (stats.last_started, stats.last_duration) = (Some(started), duration);
             }
         })?;
-        Ok(snapshot)
+        Ok(checkpoint)
     }
 
     fn load_file(directory: &Path) -> Result<Self, Error> {
@@ -222,7 +215,7 @@ impl Snapshot {
             Err(source) => return Err(Error::Io { doing: "read", path, source }),
         };
         match wire::read(io::BufReader::with_capacity(1 << 16, file)) {
-            Ok(snapshot) => Ok(snapshot),
+            Ok(checkpoint) => Ok(checkpoint),
             Err(wire::Unread::Io(source)) => Err(Error::Io { doing: "read", path, source }),
             Err(wire::Unread::Damaged(source)) => {
                 let aside = path.with_extension(format!("json.damaged-{}", clock::now().millis()));
@@ -255,53 +248,53 @@ impl Snapshot {
 
 /// Adapts the saved state of a check to what another source knows of it. `is_complete` tells whether
 /// the saved state includes the latest results.
-fn adapt(facts: &mut Facts, known: Known, is_complete: bool) {
-    let is_other = facts.verdict != known.verdict;
-    if known.is_held && is_other && is_complete && facts.verdict != Verdict::Unknown {
+fn adapt(stats: &mut Stats, known: Known, is_complete: bool) {
+    let is_other = stats.verdict != known.verdict;
+    if known.is_held && is_other && is_complete && stats.verdict != Verdict::Unknown {
         // Only the saved state tells what was observed.
         return;
     }
-    let is_later = is_other && known.since > facts.changed;
+    let is_later = is_other && known.since > stats.changed;
     let tells_more = !is_complete || known.is_reported || is_later;
     if let Some((streak, last)) = known.streak {
-        go_on(facts, streak, last);
-    } else if Machine::restore(known.verdict, facts.streak, Maintenance::Off).is_wavering() {
-        facts.streak = if tells_more {
+        go_on(stats, streak, last);
+    } else if Machine::restore(known.verdict, stats.streak, Maintenance::Off).is_wavering() {
+        stats.streak = if tells_more {
             // The verdict was reached since.
             Streak::NONE
         } else {
             // Either another verdict was held back, and takes new results, or the last one that is
             // saved is not the last there was.
-            facts.streak.interrupted()
+            stats.streak.interrupted()
         };
     }
     if tells_more && is_other {
         // The last result in this source is older than the verdict.
-        (facts.last_outcome, facts.answer) = (None, Answer::None);
-        facts.detail = known.output;
-    } else if tells_more && known.output.is_some() && tells(facts.last_outcome, known.verdict) {
-        facts.detail = known.output;
+        (stats.last_outcome, stats.answer) = (None, Answer::None);
+        stats.detail = known.output;
+    } else if tells_more && known.output.is_some() && tells(stats.last_outcome, known.verdict) {
+        stats.detail = known.output;
     }
-    facts.verdict = known.verdict;
-    facts.changed = match (is_other, tells_more) {
+    stats.verdict = known.verdict;
+    stats.changed = match (is_other, tells_more) {
         (true, _) => known.since,
         // The end of maintenance is a change too, which the other source does not know.
-        (false, true) => facts.changed.max(known.since),
+        (false, true) => stats.changed.max(known.since),
         // Nor does it know that there was none during maintenance.
-        (false, false) => facts.changed.or(known.since),
+        (false, false) => stats.changed.or(known.since),
     };
 }
 
 /// Takes over the streak after a result whose probe started at `last`, unless that is known already.
-fn go_on(facts: &mut Facts, streak: Streak, last: Timestamp) {
-    let is_known = facts.last_conclusive.is_some_and(|known| {
+fn go_on(stats: &mut Stats, streak: Streak, last: Timestamp) {
+    let is_known = stats.last_conclusive.is_some_and(|known| {
         // What is known of the same result may include a gap since.
-        last < known || (last == known && streak.signed() == facts.streak.signed())
+        last < known || (last == known && streak.signed() == stats.streak.signed())
     });
     if !is_known {
-        facts.streak = streak;
-        facts.last_started = facts.last_started.max(Some(last));
-        facts.last_conclusive = Some(last);
+        stats.streak = streak;
+        stats.last_started = stats.last_started.max(Some(last));
+        stats.last_conclusive = Some(last);
     }
 }
 
@@ -377,7 +370,7 @@ mod tests {
             (false, None, None),
             (false, Some(published), judged),
         ] {
-            let mut saved = Snapshot { is_complete: false, ..Snapshot::default() };
+            let mut saved = Checkpoint { is_complete: false, ..Checkpoint::default() };
             saved.maintenance.set(&key.instance, is_out.then(|| "disk".into()));
             saved.checks.entry(key.stable_hash()).changed = began;
             saved.correct([(key.clone(), known)]);

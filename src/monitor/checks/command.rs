@@ -1,4 +1,4 @@
-//! Orders: how the registry tells the scheduler and the receiver of pushed results what to run.
+//! Commands: how the check table tells the scheduler and the receiver of pushed results what to run.
 
 use std::{
     mem,
@@ -20,7 +20,7 @@ use crate::{
 
 /// An instruction to whoever runs the checks.
 #[derive(Debug, Clone)]
-pub enum Order {
+pub enum Command {
     /// Run this check, replacing the one with the same key if there is one.
     Run(Arc<Check>, Start),
     /// Stop this check.
@@ -47,92 +47,92 @@ pub enum Start {
     InPlace,
 }
 
-/// Where orders are sent, depending on how a check gets its results.
+/// Where commands are sent, depending on how a check gets its results.
 #[derive(Debug, Clone)]
-pub struct Orders {
+pub struct CommandSenders {
     /// For checks that are probed.
-    pub probed: mpsc::Sender<Vec<Order>>,
+    pub probed: mpsc::Sender<Vec<Command>>,
     /// For checks whose results are pushed: heartbeats and aliases.
-    pub pushed: mpsc::Sender<Vec<Order>>,
+    pub pushed: mpsc::Sender<Vec<Command>>,
 }
 
-/// How long further orders may gather once some have been taken.
+/// How long further commands may gather once some have been taken.
 const GATHER: Duration = Duration::from_millis(1);
 
-/// Receives orders, many at once. Clients may register thousands of instances a second, one by one,
-/// and to wake a thread for each would cost more than the orders themselves.
+/// Receives commands, many at once. Clients may register thousands of instances a second, one by one,
+/// and to wake a thread for each would cost more than the commands themselves.
 #[derive(Debug)]
 pub struct Intake {
-    from: mpsc::Receiver<Vec<Order>>,
-    /// When to look for orders again.
+    from: mpsc::Receiver<Vec<Command>>,
+    /// When to look for commands again.
     next: Instant,
 }
 
 impl Intake {
     /// Takes over the receiving end of a channel.
-    pub fn new(from: mpsc::Receiver<Vec<Order>>) -> Self {
+    pub fn new(from: mpsc::Receiver<Vec<Command>>) -> Self {
         Self { from, next: Instant::now() }
     }
 
-    /// Waits for orders and takes all that have arrived; `None` if there will be no more. If the
-    /// future is dropped, no orders are lost.
-    pub async fn next(&mut self) -> Option<Vec<Order>> {
+    /// Waits for commands and takes all that have arrived; `None` if there will be no more. If the
+    /// future is dropped, no commands are lost.
+    pub async fn next(&mut self) -> Option<Vec<Command>> {
         if self.next > Instant::now() {
             sleep_until(self.next).await;
         }
-        let mut orders = self.from.recv().await?;
-        orders.extend(self.arrived());
+        let mut commands = self.from.recv().await?;
+        commands.extend(self.arrived());
         self.next = Instant::now() + GATHER;
-        Some(orders)
+        Some(commands)
     }
 
-    /// Takes the orders that have arrived, without waiting.
-    pub fn arrived(&mut self) -> impl Iterator<Item = Order> {
+    /// Takes the commands that have arrived, without waiting.
+    pub fn arrived(&mut self) -> impl Iterator<Item = Command> {
         std::iter::from_fn(|| self.from.try_recv().ok()).flatten()
     }
 }
 
-/// Orders waiting to be sent, in the order of the changes that caused them. They are queued while
-/// the registry is locked and sent once it is safe to wait for the receivers.
+/// Commands waiting to be sent, in the order of the changes that caused them. They are queued while
+/// the check table is locked and sent once it is safe to wait for the receivers.
 #[derive(Debug)]
 pub(super) struct Outbox {
-    to: Orders,
+    to: CommandSenders,
     left: Mutex<Left>,
 }
 
 #[derive(Debug, Default)]
 struct Left {
-    probed: Vec<Order>,
-    pushed: Vec<Order>,
+    probed: Vec<Command>,
+    pushed: Vec<Command>,
 }
 
 impl Outbox {
-    pub(super) fn new(to: Orders) -> Self {
+    pub(super) fn new(to: CommandSenders) -> Self {
         Self { to, left: Mutex::default() }
     }
 
-    /// Queues orders. Call it while holding the lock under which the change was made, to keep the
+    /// Queues commands. Call it while holding the lock under which the change was made, to keep the
     /// order.
-    pub(super) fn leave(&self, orders: Vec<Order>) {
-        if orders.is_empty() {
+    pub(super) fn leave(&self, commands: Vec<Command>) {
+        if commands.is_empty() {
             return;
         }
         let mut left = self.left();
-        for order in orders {
-            match &order {
-                Order::Run(check, _) if check.definition.probe.pushed().is_some() => {
-                    left.pushed.push(order);
+        for command in commands {
+            match &command {
+                Command::Run(check, _) if check.definition.probe.pushed().is_some() => {
+                    left.pushed.push(command);
                 }
-                Order::Run(..) | Order::Recheck(_) => left.probed.push(order),
-                Order::Stop(_) | Order::Maintain { .. } => {
-                    left.pushed.push(order.clone());
-                    left.probed.push(order);
+                Command::Run(..) | Command::Recheck(_) => left.probed.push(command),
+                Command::Stop(_) | Command::Maintain { .. } => {
+                    left.pushed.push(command.clone());
+                    left.probed.push(command);
                 }
             }
         }
     }
 
-    /// Sends the queued orders unless another caller has done so. If the future is dropped, they
+    /// Sends the queued commands unless another caller has done so. If the future is dropped, they
     /// stay queued for the next call.
     pub(super) async fn send(&self) {
         let is_empty = {
@@ -148,22 +148,22 @@ impl Outbox {
 
     async fn send_some(
         &self,
-        to: &mpsc::Sender<Vec<Order>>,
-        some: impl Fn(&mut Left) -> &mut Vec<Order>,
+        to: &mpsc::Sender<Vec<Command>>,
+        some: impl Fn(&mut Left) -> &mut Vec<Command>,
     ) {
         if some(&mut self.left()).is_empty() {
             return;
         }
         let place = to.reserve().await;
         let mut left = self.left();
-        let orders = mem::take(some(&mut left));
-        // The channel closes only when the daemon stops, and then nobody needs the orders. The
+        let commands = mem::take(some(&mut left));
+        // The channel closes only when the daemon stops, and then nobody needs the commands. The
         // queue is empty if another caller has sent it meanwhile.
         if let Ok(place) = place
-            && !orders.is_empty()
+            && !commands.is_empty()
         {
-            // Sent under the lock, so that orders queued later cannot overtake these.
-            place.send(orders);
+            // Sent under the lock, so that commands queued later cannot overtake these.
+            place.send(commands);
         }
         drop(left);
     }
@@ -174,9 +174,9 @@ impl Outbox {
 }
 
 #[cfg(test)]
-impl Orders {
-    /// Delivers only the orders for probed checks; the others are discarded.
-    pub(crate) fn probed(probed: mpsc::Sender<Vec<Order>>) -> Self {
+impl CommandSenders {
+    /// Delivers only the commands for probed checks; the others are discarded.
+    pub(crate) fn probed(probed: mpsc::Sender<Vec<Command>>) -> Self {
         Self { probed, pushed: mpsc::channel(1).0 }
     }
 }

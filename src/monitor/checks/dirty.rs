@@ -4,7 +4,7 @@
 //! current state of their checks, so several changes of one check are published as one. There are
 //! never more keys than checks.
 //!
-//! Who has heard of a change elsewhere can wait until it has been published ([`News::told`]).
+//! Who has heard of a change elsewhere can wait until it has been published ([`DirtySet::published`]).
 
 use std::{
     collections::{HashMap, HashSet},
@@ -18,17 +18,17 @@ use crate::{model::CheckKey, runtime::tasks::Progress};
 
 /// The keys of checks with something to publish.
 #[derive(Debug, Default)]
-pub struct News {
+pub struct DirtySet {
     left: Mutex<Left>,
     urgent: Notify,
     /// How many changes had been recorded when the publisher took those it has dealt with.
-    told: Progress,
+    published: Progress,
 }
 
 #[derive(Debug, Default)]
 struct Left {
     changed: HashSet<CheckKey, foldhash::fast::RandomState>,
-    said: HashSet<CheckKey, foldhash::fast::RandomState>,
+    outputs: HashSet<CheckKey, foldhash::fast::RandomState>,
     /// Outputs that may still have to be published.
     kept: HashMap<CheckKey, String, foldhash::fast::RandomState>,
     /// How many changes have been recorded.
@@ -44,7 +44,7 @@ impl Left {
     }
 }
 
-impl News {
+impl DirtySet {
     /// Records that a check's status, or its progress towards another one, has changed.
     pub fn changed(&self, key: &CheckKey) {
         self.lock().change(key);
@@ -52,8 +52,8 @@ impl News {
     }
 
     /// Records that a check's output has changed while its status has not.
-    pub fn said(&self, key: &CheckKey) {
-        self.lock().said.insert(key.clone());
+    pub fn output_changed(&self, key: &CheckKey) {
+        self.lock().outputs.insert(key.clone());
     }
 
     /// Records that a check's latest result is not in favour of its status. Its output is not shown, so
@@ -77,7 +77,7 @@ impl News {
         self.urgent.notified().await;
     }
 
-    /// Takes the checks recorded by [`News::changed`].
+    /// Takes the checks recorded by [`DirtySet::changed`].
     pub fn take_changed(&self) -> Vec<CheckKey> {
         // Takes the allocation too: it may be large after a rare moment when all checks changed at
         // once.
@@ -92,29 +92,29 @@ impl News {
     /// Records that the changes taken last have been published.
     pub fn done(&self) {
         let taken = self.lock().taken;
-        self.told.reach(taken);
+        self.published.reach(taken);
     }
 
     /// Records that publishing has failed. Until it succeeds again, nobody has to wait for it.
     pub fn failed(&self) {
-        self.told.end();
+        self.published.end();
     }
 
     /// Waits until all changes recorded so far have been published, or until this has failed or
     /// takes longer than a second.
-    pub async fn told(&self) {
+    pub async fn published(&self) {
         let recorded = self.lock().recorded;
-        self.told.wait_for(recorded).await;
+        self.published.wait_for(recorded).await;
     }
 
-    /// Takes the checks recorded by [`News::said`].
-    pub fn take_said(&self) -> Vec<CheckKey> {
+    /// Takes the checks recorded by [`DirtySet::output_changed`].
+    pub fn take_outputs(&self) -> Vec<CheckKey> {
         let mut left = self.lock();
-        let Left { changed, said, kept, .. } = &mut *left;
-        kept.retain(|key, _| changed.contains(key) || said.contains(key));
-        let said = mem::take(said);
+        let Left { changed, outputs, kept, .. } = &mut *left;
+        kept.retain(|key, _| changed.contains(key) || outputs.contains(key));
+        let outputs = mem::take(outputs);
         drop(left);
-        said.into_iter().collect()
+        outputs.into_iter().collect()
     }
 
     fn lock(&self) -> MutexGuard<'_, Left> {

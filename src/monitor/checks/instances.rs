@@ -78,14 +78,14 @@ impl Instances {
     }
 
     /// Adds an instance, in place of any with its id.
-    pub(super) fn put(&mut self, held: Held) {
-        match self.position(held.id().as_str()) {
-            Some(at) if self.all[at].service() == held.service() => return self.all[at] = held,
-            Some(_) => drop(self.remove(held.id())),
+    pub(super) fn put(&mut self, existing: Held) {
+        match self.position(existing.id().as_str()) {
+            Some(at) if self.all[at].service() == existing.service() => return self.all[at] = existing,
+            Some(_) => drop(self.remove(existing.id())),
             None => {}
         }
-        let service = self.services.entry(held.service().clone()).or_default();
-        let at = self.all.insert(held);
+        let service = self.services.entry(existing.service().clone()).or_default();
+        let at = self.all.insert(existing);
         service.insert(at, ids(&self.all));
         self.by_id.insert(at, ids(&self.all));
     }

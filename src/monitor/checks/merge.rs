@@ -8,23 +8,8 @@ use std::{
 use arcstr::ArcStr;
 use foldhash::fast::RandomState;
 
-use super::{
-    Assigned, Check, Class, Definition, Difference, Instance, Listed, Order, Registration, Shape,
-    Source, Start,
-    checkpoint::{Maintained, Snapshot},
-    discovered,
-    instances::{Held, Instances},
-};
-use crate::{
-    judge::{Machine, Streak},
-    model::{
-        CheckId, InstanceId, ServiceName, clock,
-        compact::{Interner, Pairs},
-    },
-    monitor::state::ClassSlot,
-    probe::Protocol,
-    runtime::metrics::text,
-};
+use super::{CheckSpec, Check, Class, Definition, Difference, Instance, InstanceView, Command, Registration, Shape, Source, Start, checkpoint::{Maintained, Checkpoint}, discovered, instances::{Held, Instances}};
+use crate::{judge::{Machine, Streak}, model::{CheckId, InstanceId, ServiceName, clock, compact::{Interner, Pairs}}, monitor::state::ClassState, probe::Protocol, runtime::metrics::text};
 
 /// Everything that is registered.
 #[derive(Debug, Default)]
@@ -47,8 +32,8 @@ struct Kin {
 
 /// What a merge reads and writes besides [`State`].
 struct Merge<'a> {
-    remembered: &'a mut Snapshot,
-    orders: Vec<Order>,
+    remembered: &'a mut Checkpoint,
+    commands: Vec<Command>,
     /// Checks that were stopped or replaced. They leave their classes last, so that one whose checks
     /// are all replaced goes on counting.
     gone: Vec<Arc<Check>>,
@@ -61,28 +46,28 @@ impl State {
     }
 
     /// An instance as readers see it.
-    pub(super) fn listed(&self, held: &Held) -> Listed {
-        Listed {
-            source: held.source(),
-            instance: held.to_instance(),
-            checks: held.checks().to_vec(),
-            maintenance: self.maintenance.get(held.id()).or_else(|| self.maintenance.node.clone()),
+    pub(super) fn listed(&self, existing: &Held) -> InstanceView {
+        InstanceView {
+            source: existing.source(),
+            instance: existing.to_instance(),
+            checks: existing.checks().to_vec(),
+            maintenance: self.maintenance.get(existing.id()).or_else(|| self.maintenance.node.clone()),
         }
     }
 
     /// Replaces the configured instances for which `contains` holds with this list. Returns what
-    /// changed, and the orders to carry it out.
+    /// changed, and the commands to carry it out.
     pub(super) fn replace(
         &mut self,
         contains: impl Fn(&str, &Pairs) -> bool,
         registrations: impl IntoIterator<Item = Registration>,
-        remembered: &mut Snapshot,
-    ) -> (Difference, Vec<Order>) {
-        let configured = self.instances.values().filter(|held| held.source() == Source::Config);
-        let configured = configured.filter(|held| contains(held.id().as_str(), held.meta()));
+        remembered: &mut Checkpoint,
+    ) -> (Difference, Vec<Command>) {
+        let configured = self.instances.values().filter(|existing| existing.source() == Source::Config);
+        let configured = configured.filter(|existing| contains(existing.id().as_str(), existing.meta()));
         let mut missing: HashSet<_, RandomState> =
-            configured.map(|held| held.id().clone()).collect();
-        let mut merge = Merge { remembered, orders: Vec::new(), gone: Vec::new() };
+            configured.map(|existing| existing.id().clone()).collect();
+        let mut merge = Merge { remembered, commands: Vec::new(), gone: Vec::new() };
         let mut difference = Difference::default();
         for registration in registrations {
             missing.remove(&registration.instance.id);
@@ -94,30 +79,30 @@ impl State {
         difference.deregistered = missing.len();
         let mut missing = Vec::from_iter(missing);
         missing.sort_unstable();
-        merge.orders.extend(missing.iter().flat_map(|id| self.remove(id)));
+        merge.commands.extend(missing.iter().flat_map(|id| self.remove(id)));
         self.leave_classes(&merge.gone);
-        (difference, merge.orders)
+        (difference, merge.commands)
     }
 
-    /// Registers one instance, replacing any with the same id. Returns the resulting orders.
+    /// Registers one instance, replacing any with the same id. Returns the resulting commands.
     pub(super) fn put(
         &mut self,
         registration: Registration,
         source: Source,
-        remembered: &mut Snapshot,
-    ) -> Vec<Order> {
-        let mut merge = Merge { remembered, orders: Vec::new(), gone: Vec::new() };
+        remembered: &mut Checkpoint,
+    ) -> Vec<Command> {
+        let mut merge = Merge { remembered, commands: Vec::new(), gone: Vec::new() };
         self.list(registration, source, &mut merge);
         self.leave_classes(&merge.gone);
-        merge.orders
+        merge.commands
     }
 
-    /// Removes an instance. Returns the resulting orders.
-    pub(super) fn remove(&mut self, id: &InstanceId) -> Vec<Order> {
+    /// Removes an instance. Returns the resulting commands.
+    pub(super) fn remove(&mut self, id: &InstanceId) -> Vec<Command> {
         self.maintenance.set(id, None);
-        let Some(held) = self.instances.remove(id) else { return Vec::new() };
-        self.leave_classes(held.checks());
-        held.checks().iter().map(|check| Order::Stop(check.key())).collect()
+        let Some(existing) = self.instances.remove(id) else { return Vec::new() };
+        self.leave_classes(existing.checks());
+        existing.checks().iter().map(|check| Command::Stop(check.key())).collect()
     }
 
     /// Takes checks out of their classes, and removes those that have no other.
@@ -145,56 +130,56 @@ impl State {
         let old = self.instances.get(instance.id.as_str());
         let is_other = old.map(|old| old.to_instance() != instance);
         let mut before = old.map(|old| old.checks().to_vec()).unwrap_or_default();
-        let ordered = merge.orders.len();
+        let ordered = merge.commands.len();
         let mut checks = Vec::with_capacity(registration.checks.len());
-        for assigned in registration.checks {
-            let held =
-                before.iter().position(|check| check.definition.id == assigned.definition.id);
-            match held.map(|index| before.swap_remove(index)) {
-                Some(check) if check.same_as(&instance, &assigned) => checks.push(check),
-                held => {
+        for check_spec in registration.checks {
+            let existing =
+                before.iter().position(|check| check.definition.id == check_spec.definition.id);
+            match existing.map(|index| before.swap_remove(index)) {
+                Some(check) if check.same_as(&instance, &check_spec) => checks.push(check),
+                existing => {
                     // A different Consul id makes it a different check, of which nothing is known.
-                    let id = assigned.consul_id.as_deref();
-                    let (same, other) = match held.as_deref() {
-                        Some(held) if held.consul_id().as_deref() == id => (Some(held), None),
+                    let id = check_spec.consul_id.as_deref();
+                    let (same, other) = match existing.as_deref() {
+                        Some(existing) if existing.consul_id().as_deref() == id => (Some(existing), None),
                         other => (None, other),
                     };
-                    merge.orders.extend(other.map(|other| Order::Stop(other.key())));
-                    checks.push(self.run(&instance, assigned, same, merge));
-                    merge.gone.extend(held);
+                    merge.commands.extend(other.map(|other| Command::Stop(other.key())));
+                    checks.push(self.run(&instance, check_spec, same, merge));
+                    merge.gone.extend(existing);
                 }
             }
         }
-        merge.orders.extend(before.iter().map(|gone| Order::Stop(gone.key())));
+        merge.commands.extend(before.iter().map(|gone| Command::Stop(gone.key())));
         merge.gone.append(&mut before);
         checks.sort_unstable_by(|a, b| a.definition.id.cmp(&b.definition.id));
         self.instances.put(Held::new(source, instance, checks));
-        is_other.map(|is_other| is_other || merge.orders.len() > ordered)
+        is_other.map(|is_other| is_other || merge.commands.len() > ordered)
     }
 
-    /// Creates a check from its previous or saved state, and orders it to run.
+    /// Creates a check from its previous or saved state, and has it run.
     fn run(
         &mut self,
         instance: &Instance,
-        assigned: Assigned,
-        held: Option<&Check>,
+        check_spec: CheckSpec,
+        existing: Option<&Check>,
         merge: &mut Merge<'_>,
     ) -> Arc<Check> {
-        let (class, definition) = self.kin(instance, assigned.definition);
-        let assigned = Assigned { definition, ..assigned };
-        let check = Check::new(instance, assigned, class, &mut self.shapes);
+        let (class, definition) = self.kin(instance, check_spec.definition);
+        let check_spec = CheckSpec { definition, ..check_spec };
+        let check = Check::new(instance, check_spec, class, &mut self.shapes);
         let maintenance = self.maintenance.of(&instance.id);
-        let start = match held {
-            Some(held) if held.is_continued_by(&check) => {
-                check.continue_from(held);
+        let start = match existing {
+            Some(existing) if existing.is_continued_by(&check) => {
+                check.continue_from(existing);
                 Start::InPlace
             }
             // The check goes on, but its results say nothing of the new target.
-            Some(held) => {
-                if held.is_pushed() != check.is_pushed() {
-                    merge.orders.push(Order::Stop(check.key()));
+            Some(existing) => {
+                if existing.is_pushed() != check.is_pushed() {
+                    merge.commands.push(Command::Stop(check.key()));
                 }
-                check.slot.inherit_for_another_target(&held.slot, clock::now());
+                check.slot.inherit_for_another_target(&existing.slot, clock::now());
                 let verdict = check.slot.read_numbers().verdict;
                 let machine = Machine::restore(verdict, Streak::NONE, maintenance);
                 check.slot.judged(&machine);
@@ -203,7 +188,7 @@ impl State {
             None => Start::Afresh(merge.remembered.recall(&check, maintenance)),
         };
         let check = Arc::new(check);
-        merge.orders.push(Order::Run(Arc::clone(&check), start));
+        merge.commands.push(Command::Run(Arc::clone(&check), start));
         check
     }
 
@@ -222,26 +207,26 @@ impl State {
             text::push_label(&mut labels, "service_name", instance.service.as_str());
             text::push_label(&mut labels, "protocol", protocol.as_str());
             discovered::push_labels(&mut labels, &instance.meta, discovered::CLASS_LABELS);
-            let class = Arc::new(Class { labels: labels.into(), slot: ClassSlot::default() });
+            let class = Arc::new(Class { labels: labels.into(), slot: ClassState::default() });
             Kin { class, members: 0, definition: Weak::new() }
         });
         kin.members += 1;
-        let shared = kin.definition.upgrade().filter(|held| held.is_same_as(&definition));
+        let shared = kin.definition.upgrade().filter(|existing| existing.is_same_as(&definition));
         let definition = shared.unwrap_or(definition);
         kin.definition = Arc::downgrade(&definition);
         (Arc::clone(&kin.class), definition)
     }
 
-    /// Orders that announce the current maintenance state of these instances.
-    pub(super) fn maintenance_orders<'a>(
+    /// Commands that announce the current maintenance state of these instances.
+    pub(super) fn maintenance_commands<'a>(
         &self,
         instances: impl IntoIterator<Item = &'a Held>,
         reason: Option<ArcStr>,
-    ) -> Vec<Order> {
+    ) -> Vec<Command> {
         let reason = reason.unwrap_or_else(|| "maintenance ended".into());
         let checks = instances.into_iter().flat_map(Held::checks);
         checks
-            .map(|check| Order::Maintain {
+            .map(|check| Command::Maintain {
                 key: check.key(),
                 maintenance: self.maintenance.of(&check.instance),
                 reason: reason.clone(),

@@ -1,27 +1,23 @@
 //! What a check says, in the words that consumers read.
 
 use super::Check;
-use crate::{
-    judge::{Machine, Maintenance},
-    model::Outcome,
-    monitor::state::Facts,
-};
+use crate::{judge::{Machine, Maintenance}, model::Outcome, monitor::state::Stats};
 
 impl Check {
     /// The output of the last result, if that is in favour of the verdict.
-    pub fn said(&self, facts: &Facts) -> Option<String> {
-        let machine = Machine::restore(facts.verdict, facts.streak, Maintenance::Off);
-        let outcome = facts.last_outcome?;
+    pub fn current_output(&self, stats: &Stats) -> Option<String> {
+        let machine = Machine::restore(stats.verdict, stats.streak, Maintenance::Off);
+        let outcome = stats.last_outcome?;
         let agrees = machine.agrees(&self.definition.thresholds, outcome);
-        agrees.then(|| self.output(facts)).flatten()
+        agrees.then(|| self.output(stats)).flatten()
     }
 
     /// The output of the last result, as Consul formats it; `None` if there is no result.
-    fn output(&self, facts: &Facts) -> Option<String> {
-        match facts.last_outcome? {
-            Outcome::Success => Some(self.target.success(facts.answer, facts.detail.as_deref())),
+    fn output(&self, stats: &Stats) -> Option<String> {
+        match stats.last_outcome? {
+            Outcome::Success => Some(self.target.success(stats.answer, stats.detail.as_deref())),
             Outcome::Warning(reason) | Outcome::Failure(reason) | Outcome::Inconclusive(reason) => {
-                Some(facts.detail.as_deref().unwrap_or(reason.as_str()).to_owned())
+                Some(stats.detail.as_deref().unwrap_or(reason.as_str()).to_owned())
             }
         }
     }

@@ -1,19 +1,11 @@
-//! The registry against lists that change, and over restarts.
+//! The check table against lists that change, and over restarts.
 
 use std::{num::NonZeroU32, time::Duration};
 
 use super::*;
 use tokio::sync::mpsc;
 
-use crate::{
-    judge::Streak,
-    model::{
-        Observation, Outcome, Reason,
-        clock::{self, Timestamp},
-    },
-    monitor::state::Facts,
-    probe::Spec,
-};
+use crate::{judge::Streak, model::{Observation, Outcome, Reason, clock::{self, Timestamp}}, monitor::state::Stats, probe::Spec};
 
 fn definition(id: &str, seconds: u64) -> Arc<Definition> {
     let one = NonZeroU32::MIN;
@@ -37,7 +29,7 @@ fn definition(id: &str, seconds: u64) -> Arc<Definition> {
 }
 
 fn registration(service: &str, id: &str, checks: &[&Arc<Definition>]) -> Registration {
-    let assigned = |definition: &&Arc<Definition>| Assigned {
+    let check_spec = |definition: &&Arc<Definition>| CheckSpec {
         definition: Arc::clone(definition),
         endpoint: None,
         consul_id: None,
@@ -50,35 +42,35 @@ fn registration(service: &str, id: &str, checks: &[&Arc<Definition>]) -> Registr
             tags: Arc::default(),
             meta: Arc::default(),
         },
-        checks: checks.iter().map(assigned).collect(),
+        checks: checks.iter().map(check_spec).collect(),
     }
 }
 
 struct Rig {
-    registry: Registry,
-    orders: mpsc::Receiver<Vec<Order>>,
+    check_table: CheckTable,
+    commands: mpsc::Receiver<Vec<Command>>,
 }
 
 impl Rig {
-    fn new(remembered: Snapshot) -> Self {
-        let (sender, orders) = mpsc::channel(10);
-        Self { registry: Registry::new(remembered, Orders::probed(sender)), orders }
+    fn new(remembered: Checkpoint) -> Self {
+        let (sender, commands) = mpsc::channel(10);
+        Self { check_table: CheckTable::new(remembered, CommandSenders::probed(sender)), commands }
     }
 
     /// What was ordered since the last call.
     fn ordered(&mut self) -> Vec<String> {
         let mut lines = Vec::new();
-        while let Ok(batch) = self.orders.try_recv() {
-            lines.extend(batch.iter().map(|order| match order {
-                Order::Run(check, Start::Afresh(machine)) => {
+        while let Ok(batch) = self.commands.try_recv() {
+            lines.extend(batch.iter().map(|command| match command {
+                Command::Run(check, Start::Afresh(machine)) => {
                     format!("run {} {}", check.key(), machine.status())
                 }
-                Order::Run(check, Start::InPlace) => format!("run {} in place", check.key()),
-                Order::Stop(key) => format!("stop {key}"),
-                Order::Maintain { key, maintenance, reason } => {
+                Command::Run(check, Start::InPlace) => format!("run {} in place", check.key()),
+                Command::Stop(key) => format!("stop {key}"),
+                Command::Maintain { key, maintenance, reason } => {
                     format!("maintain {key} {maintenance:?} {reason}")
                 }
-                Order::Recheck(key) => format!("recheck {key}"),
+                Command::Recheck(key) => format!("recheck {key}"),
             }));
         }
         lines.sort();
@@ -88,11 +80,11 @@ impl Rig {
 
 #[tokio::test]
 async fn only_what_changed_is_ordered() {
-    let mut rig = Rig::new(Snapshot::default());
+    let mut rig = Rig::new(Checkpoint::default());
     let (up, port) = (definition("up", 10), definition("port", 10));
     let both = registration("web", "web-1", &[&up, &port]);
     let first =
-        rig.registry.replace(vec![both.clone(), registration("web", "web-2", &[&up])]).await;
+        rig.check_table.replace(vec![both.clone(), registration("web", "web-2", &[&up])]).await;
     assert_eq!(first, Difference { registered: 2, ..Difference::default() });
     assert_eq!(
         rig.ordered(),
@@ -101,7 +93,7 @@ async fn only_what_changed_is_ordered() {
 
     let slower = definition("up", 20);
     let second = rig
-        .registry
+        .check_table
         .replace(vec![
             registration("web", "web-1", &[&slower, &port]),
             registration("api", "api-1", &[]),
@@ -110,47 +102,47 @@ async fn only_what_changed_is_ordered() {
     assert_eq!(second, Difference { registered: 1, deregistered: 1, changed: 1 });
     assert_eq!(rig.ordered(), ["run web-1:up in place", "stop web-2:up"]);
 
-    let third = rig.registry.replace(vec![registration("web", "web-1", &[&port])]).await;
+    let third = rig.check_table.replace(vec![registration("web", "web-1", &[&port])]).await;
     assert_eq!(third, Difference { deregistered: 1, changed: 1, ..Difference::default() });
     assert_eq!(rig.ordered(), ["stop web-1:up"]);
 }
 
 #[tokio::test]
 async fn services_and_instances_are_listed_in_order() {
-    let rig = Rig::new(Snapshot::default());
+    let rig = Rig::new(Checkpoint::default());
     let up = definition("up", 10);
     let ids = [("web", "web-2"), ("api", "z"), ("web", "web-1")];
-    rig.registry.replace(ids.iter().map(|(s, i)| registration(s, i, &[&up]))).await;
-    let listed: Vec<_> = rig.registry.list().iter().map(|l| l.instance.id.to_string()).collect();
+    rig.check_table.replace(ids.iter().map(|(s, i)| registration(s, i, &[&up]))).await;
+    let listed: Vec<_> = rig.check_table.list().iter().map(|l| l.instance.id.to_string()).collect();
     assert_eq!(listed, ["z", "web-1", "web-2"]);
-    assert_eq!(rig.registry.service("web").len(), 2);
-    assert!(rig.registry.service("nope").is_empty());
-    let names: Vec<_> = rig.registry.services().iter().map(ToString::to_string).collect();
+    assert_eq!(rig.check_table.service("web").len(), 2);
+    assert!(rig.check_table.service("nope").is_empty());
+    let names: Vec<_> = rig.check_table.services().iter().map(ToString::to_string).collect();
     assert_eq!(names, ["api", "web"]);
 }
 
 #[tokio::test]
 async fn checks_of_one_id_in_a_service_are_counted_together() {
-    let rig = Rig::new(Snapshot::default());
+    let rig = Rig::new(Checkpoint::default());
     let up = definition("up", 10);
     let web = |id| registration("web", id, &[&up]);
-    rig.registry.replace(vec![web("a"), web("b"), registration("api", "c", &[&up])]).await;
-    let class = |id: &str| Arc::as_ptr(&rig.registry.instance(id).unwrap().checks[0].class);
+    rig.check_table.replace(vec![web("a"), web("b"), registration("api", "c", &[&up])]).await;
+    let class = |id: &str| Arc::as_ptr(&rig.check_table.instance(id).unwrap().checks[0].class);
     assert_eq!(class("a"), class("b"));
     assert_ne!(class("a"), class("c"));
 }
 
 #[tokio::test]
 async fn maintenance_of_the_node_and_of_an_instance_are_separate() {
-    let mut rig = Rig::new(Snapshot::default());
+    let mut rig = Rig::new(Checkpoint::default());
     let up = definition("up", 10);
-    rig.registry
+    rig.check_table
         .replace(vec![registration("web", "a", &[&up]), registration("web", "b", &[&up])])
         .await;
     rig.ordered();
-    rig.registry.maintain("a", Some("disk".into())).await.unwrap();
-    rig.registry.maintain_node(Some("kernel".into())).await;
-    rig.registry.maintain_node(None).await;
+    rig.check_table.maintain("a", Some("disk".into())).await.unwrap();
+    rig.check_table.maintain_node(Some("kernel".into())).await;
+    rig.check_table.maintain_node(None).await;
     assert_eq!(
         rig.ordered(),
         [
@@ -162,31 +154,31 @@ async fn maintenance_of_the_node_and_of_an_instance_are_separate() {
         ]
     );
     assert_eq!(
-        rig.registry.maintain("c", None).await.unwrap_err().to_string(),
+        rig.check_table.maintain("c", None).await.unwrap_err().to_string(),
         "unknown instance \"c\""
     );
 }
 
 #[tokio::test]
 async fn maintenance_of_what_is_not_listed_any_more_ends() {
-    let mut rig = Rig::new(Snapshot::default());
+    let mut rig = Rig::new(Checkpoint::default());
     let up = definition("up", 10);
     let list =
         |ids: &[&str]| ids.iter().map(|id| registration("web", id, &[&up])).collect::<Vec<_>>();
-    rig.registry.replace(list(&["a", "b"])).await;
+    rig.check_table.replace(list(&["a", "b"])).await;
     for id in ["a", "b"] {
-        rig.registry.maintain(id, Some("disk".into())).await.unwrap();
+        rig.check_table.maintain(id, Some("disk".into())).await.unwrap();
     }
-    rig.registry.replace(list(&["b"])).await;
+    rig.check_table.replace(list(&["b"])).await;
     rig.ordered();
-    rig.registry.replace(list(&["a", "b"])).await;
+    rig.check_table.replace(list(&["a", "b"])).await;
     assert_eq!(rig.ordered(), ["run a:up unknown"]);
-    let maintained = |id: &str| rig.registry.instance(id).unwrap().maintenance.is_some();
+    let maintained = |id: &str| rig.check_table.instance(id).unwrap().maintenance.is_some();
     assert_eq!((maintained("a"), maintained("b")), (false, true));
 }
 
 fn seen(rig: &Rig, id: &str, verdict: Verdict, last: Timestamp) {
-    let facts = Facts {
+    let stats = Stats {
         probes: 7,
         failures: 3,
         changes: 1,
@@ -198,12 +190,12 @@ fn seen(rig: &Rig, id: &str, verdict: Verdict, last: Timestamp) {
         answer: crate::model::Answer::Http(503),
         changed: Some(last),
         detail: Some("refused".into()),
-        ..Facts::default()
+        ..Stats::default()
     };
-    let listed = rig.registry.instance(id).unwrap();
+    let listed = rig.check_table.instance(id).unwrap();
     let check = &listed.checks[0];
     // What a prober thread would have written, in two steps.
-    check.slot.overwrite(&facts);
+    check.slot.overwrite(&stats);
 }
 
 #[tokio::test]
@@ -211,31 +203,31 @@ async fn a_check_goes_on_where_a_restart_left_it() {
     let directory = tempfile::tempdir().unwrap();
     let up = definition("up", 10);
     let list = || ["a", "b"].map(|id| registration("web", id, &[&up])).to_vec();
-    let rig = Rig::new(Snapshot::default());
-    rig.registry.replace(list()).await;
+    let rig = Rig::new(Checkpoint::default());
+    rig.check_table.replace(list()).await;
     seen(&rig, "a", Verdict::Critical, clock::now());
     seen(&rig, "b", Verdict::Critical, Timestamp::from_seconds(1));
-    rig.registry.maintain("b", Some("disk".into())).await.unwrap();
-    rig.registry.save(directory.path(), || {}).unwrap();
+    rig.check_table.maintain("b", Some("disk".into())).await.unwrap();
+    rig.check_table.save(directory.path(), || {}).unwrap();
 
-    let mut rig = Rig::new(Snapshot::load(directory.path()).unwrap());
-    rig.registry.replace(list()).await;
+    let mut rig = Rig::new(Checkpoint::load(directory.path()).unwrap());
+    rig.check_table.replace(list()).await;
     assert_eq!(
         rig.ordered(),
         ["run a:up critical", "run b:up maintenance"],
         "fresh evidence counts, maintenance lasts"
     );
-    let facts = |id: &str| rig.registry.instance(id).unwrap().checks[0].slot.read();
-    assert_eq!((facts("a").probes, facts("a").streak), (0, Streak::new(-3).with_gap(254)));
-    assert_eq!(facts("a").detail.as_deref(), Some("refused"));
-    assert_eq!(facts("a").last_outcome, Some(Outcome::Failure(Reason::Status)));
-    assert_eq!(facts("a").answer, crate::model::Answer::Http(503));
+    let stats = |id: &str| rig.check_table.instance(id).unwrap().checks[0].slot.read();
+    assert_eq!((stats("a").probes, stats("a").streak), (0, Streak::new(-3).with_gap(254)));
+    assert_eq!(stats("a").detail.as_deref(), Some("refused"));
+    assert_eq!(stats("a").last_outcome, Some(Outcome::Failure(Reason::Status)));
+    assert_eq!(stats("a").answer, crate::model::Answer::Http(503));
     assert_eq!(
-        (facts("b").changed, facts("b").streak),
+        (stats("b").changed, stats("b").streak),
         (Some(Timestamp::from_seconds(1)), Streak::new(-3).with_gap(254)),
         "old results stand"
     );
-    assert_eq!(facts("b").verdict, Verdict::Critical);
+    assert_eq!(stats("b").verdict, Verdict::Critical);
 }
 
 #[tokio::test]
@@ -243,26 +235,26 @@ async fn results_after_the_last_save_count_after_a_kill() {
     let directory = tempfile::tempdir().unwrap();
     let (up, ids) = (definition("up", 10), ["saved", "new", "marked", "failing"]);
     let list = || ids.map(|id| registration("web", id, &[&up])).to_vec();
-    let rig = Rig::new(Snapshot::default());
-    rig.registry.replace(list()).await;
+    let rig = Rig::new(Checkpoint::default());
+    rig.check_table.replace(list()).await;
     let now = clock::now();
     let at = |seconds: i64| Timestamp::from_millis(now.millis() + seconds * 1000);
     seen(&rig, "saved", Verdict::Critical, at(0));
-    rig.registry.save(directory.path(), || {}).unwrap();
+    rig.check_table.save(directory.path(), || {}).unwrap();
     let add = |id: &str, streak, started| {
-        let check = &rig.registry.instance(id).unwrap().checks[0];
+        let check = &rig.check_table.instance(id).unwrap().checks[0];
         let observation = Observation::new(started, Duration::ZERO, Outcome::Success);
-        rig.registry.recent().begin().add(check, &observation, streak);
+        rig.check_table.recent().begin().add(check, &observation, streak);
     };
     add("saved", Streak::new(-4), at(1));
     add("new", Streak::new(-1), at(1));
     add("saved", Streak::new(-20), at(2));
     add("marked", Streak::new(1), at(2));
     add("failing", Streak::new(-2).with_gap(254), at(2));
-    let batch = rig.registry.recent().take();
-    checkpoint::log::Log::open(directory.path()).unwrap().append(&batch, &rig.registry).unwrap();
+    let batch = rig.check_table.recent().take();
+    checkpoint::log::Log::open(directory.path()).unwrap().append(&batch, &rig.check_table).unwrap();
 
-    let rig = Rig::new(Snapshot::load(directory.path()).unwrap());
+    let rig = Rig::new(Checkpoint::load(directory.path()).unwrap());
     let known = |id: &str, verdict, streak| {
         let key = CheckKey { instance: id.parse().unwrap(), check: "up".parse().unwrap() };
         let since = Some(at(0));
@@ -279,20 +271,20 @@ async fn results_after_the_last_save_count_after_a_kill() {
         )
     };
     // The store does not know yet of the last results of the marked ones.
-    rig.registry.remember([
+    rig.check_table.remember([
         known("new", Verdict::Critical, None),
         known("marked", Verdict::Passing, Some((Streak::new(-2), at(1)))),
         known("failing", Verdict::Passing, Some((Streak::new(-1), at(1)))),
     ]);
-    rig.registry.replace(list()).await;
-    let facts = |id: &str| rig.registry.instance(id).unwrap().checks[0].slot.read();
-    assert_eq!(facts("saved").streak, Streak::new(-20));
-    assert_eq!(facts("saved").last_conclusive, Some(at(2)));
-    assert_eq!((facts("saved").verdict, facts("saved").changed), (Verdict::Critical, Some(at(0))));
-    assert_eq!((facts("new").verdict, facts("new").streak), (Verdict::Critical, Streak::new(-1)));
-    assert_eq!(facts("marked").streak, Streak::new(1), "it had recovered");
+    rig.check_table.replace(list()).await;
+    let stats = |id: &str| rig.check_table.instance(id).unwrap().checks[0].slot.read();
+    assert_eq!(stats("saved").streak, Streak::new(-20));
+    assert_eq!(stats("saved").last_conclusive, Some(at(2)));
+    assert_eq!((stats("saved").verdict, stats("saved").changed), (Verdict::Critical, Some(at(0))));
+    assert_eq!((stats("new").verdict, stats("new").streak), (Verdict::Critical, Streak::new(-1)));
+    assert_eq!(stats("marked").streak, Streak::new(1), "it had recovered");
     let failures = Streak::new(-2).with_gap(254);
-    assert_eq!(facts("failing").streak, failures, "one more had failed");
+    assert_eq!(stats("failing").streak, failures, "one more had failed");
 }
 
 #[tokio::test]
@@ -300,30 +292,30 @@ async fn what_was_recorded_is_known_after_a_kill_whatever_the_store_says() {
     let directory = tempfile::tempdir().unwrap();
     let (up, ids) = (definition("up", 10), ["told", "held", "moved", "unclear"]);
     let list = || ids.map(|id| registration("web", id, &[&up])).to_vec();
-    let rig = Rig::new(Snapshot::default());
-    rig.registry.replace(list()).await;
-    rig.registry.save(directory.path(), || {}).unwrap();
+    let rig = Rig::new(Checkpoint::default());
+    rig.check_table.replace(list()).await;
+    rig.check_table.save(directory.path(), || {}).unwrap();
     let now = clock::now();
     let at = |seconds: i64| Timestamp::from_millis(now.millis() + seconds * 1000);
-    let facts = |rig: &Rig, id: &str| rig.registry.instance(id).unwrap().checks[0].slot.read();
+    let stats = |rig: &Rig, id: &str| rig.check_table.instance(id).unwrap().checks[0].slot.read();
     for (id, verdict) in ids.into_iter().zip([Verdict::Critical, Verdict::Critical]) {
         seen(&rig, id, verdict, at(1));
     }
     seen(&rig, "moved", Verdict::Passing, at(1));
-    let unclear = Facts {
+    let unclear = Stats {
         last_started: Some(at(1)),
         last_outcome: Some(Outcome::Inconclusive(Reason::Dns)),
         detail: Some("no such host".into()),
-        ..Facts::default()
+        ..Stats::default()
     };
-    rig.registry.instance("unclear").unwrap().checks[0].slot.overwrite(&unclear);
+    rig.check_table.instance("unclear").unwrap().checks[0].slot.overwrite(&unclear);
     for id in ids {
-        let facts = facts(&rig, id);
-        let outcome = facts.last_outcome.unwrap();
+        let stats = stats(&rig, id);
+        let outcome = stats.last_outcome.unwrap();
         let observation = Observation::new(at(1), Duration::from_millis(4), outcome);
-        let check = &rig.registry.instance(id).unwrap().checks[0];
-        let mut recording = rig.registry.recent().begin();
-        recording.add(check, &observation, facts.streak);
+        let check = &rig.check_table.instance(id).unwrap().checks[0];
+        let mut recording = rig.check_table.recent().begin();
+        recording.add(check, &observation, stats.streak);
         recording.changed(check);
     }
     let elsewhere = || {
@@ -331,62 +323,62 @@ async fn what_was_recorded_is_known_after_a_kill_whatever_the_store_says() {
         moved.instance.endpoint.port = 81;
         moved
     };
-    rig.registry.put(elsewhere(), Source::Config);
-    let batch = rig.registry.recent().take();
-    checkpoint::log::Log::open(directory.path()).unwrap().append(&batch, &rig.registry).unwrap();
+    rig.check_table.put(elsewhere(), Source::Config);
+    let batch = rig.check_table.recent().take();
+    checkpoint::log::Log::open(directory.path()).unwrap().append(&batch, &rig.check_table).unwrap();
 
-    let rig = Rig::new(Snapshot::load(directory.path()).unwrap());
+    let rig = Rig::new(Checkpoint::load(directory.path()).unwrap());
     let known = |id: &str, verdict| {
         let key = CheckKey { instance: id.parse().unwrap(), check: "up".parse().unwrap() };
         let (since, output) = (Some(at(0)), Some("older".into()));
         let (streak, is_reported, is_held) = (None, false, false);
         (key, Some(Known { verdict, since, streak, output, is_reported, is_held }))
     };
-    rig.registry.remember([
+    rig.check_table.remember([
         known("told", Verdict::Critical),
         known("held", Verdict::Passing),
         known("moved", Verdict::Passing),
         (known("unclear", Verdict::Unknown).0, None),
     ]);
-    let [told, held, _, unclear] = list().try_into().unwrap();
-    rig.registry.replace(vec![told, held, elsewhere(), unclear]).await;
-    let told = facts(&rig, "told");
+    let [told, existing, _, unclear] = list().try_into().unwrap();
+    rig.check_table.replace(vec![told, existing, elsewhere(), unclear]).await;
+    let told = stats(&rig, "told");
     assert_eq!((told.detail.as_deref(), told.changed), (Some("refused"), Some(at(1))));
     assert_eq!(told.last_duration, Duration::from_millis(4));
-    let held = facts(&rig, "held");
-    assert_eq!((held.verdict, held.changed), (Verdict::Passing, Some(at(0))), "as published");
-    assert_eq!((held.detail.as_deref(), held.streak.failures()), (Some("refused"), 3));
-    assert!(held.streak.since_gap().is_empty(), "it takes new results");
-    let moved = facts(&rig, "moved");
+    let existing = stats(&rig, "held");
+    assert_eq!((existing.verdict, existing.changed), (Verdict::Passing, Some(at(0))), "as published");
+    assert_eq!((existing.detail.as_deref(), existing.streak.failures()), (Some("refused"), 3));
+    assert!(existing.streak.since_gap().is_empty(), "it takes new results");
+    let moved = stats(&rig, "moved");
     assert_eq!((moved.last_outcome, moved.streak), (None, Streak::NONE), "nothing of the old one");
-    assert_eq!(facts(&rig, "unclear").detail.as_deref(), Some("no such host"));
+    assert_eq!(stats(&rig, "unclear").detail.as_deref(), Some("no such host"));
 }
 
 #[tokio::test]
 async fn what_stays_is_seen_once_by_who_goes_through_all_in_parts() {
     let up = definition("up", 10);
     let id = |n: usize| format!("i{n:04}");
-    let rig = Rig::new(Snapshot::default());
+    let rig = Rig::new(Checkpoint::default());
     let service = |n: usize| ["api", "web", "zoo"][n % 3];
-    rig.registry.replace((0..3000).map(|n| registration(service(n), &id(n), &[&up]))).await;
-    let everyone: Vec<_> = rig.registry.checks().iter().map(|check| check.key()).collect();
+    rig.check_table.replace((0..3000).map(|n| registration(service(n), &id(n), &[&up]))).await;
+    let everyone: Vec<_> = rig.check_table.checks().iter().map(|check| check.key()).collect();
 
-    let mut walk = rig.registry.walk();
+    let mut walk = rig.check_table.walk();
     let mut seen: Vec<_> = walk.by_ref().take(2).flatten().map(|check| check.key()).collect();
     assert!(seen.len() < 2000, "in parts: {}", seen.len());
     assert_eq!(seen, everyone[..seen.len()], "by service name and id");
     // The one seen last goes with its whole service; others come before and after.
     let last = seen.last().unwrap().instance.clone();
-    assert_eq!(rig.registry.instance(last.as_str()).unwrap().instance.service.as_str(), "web");
+    assert_eq!(rig.check_table.instance(last.as_str()).unwrap().instance.service.as_str(), "web");
     for n in (1..3000).step_by(3) {
-        rig.registry.remove(&id(n).parse().unwrap());
+        rig.check_table.remove(&id(n).parse().unwrap());
     }
-    rig.registry.put(registration("abc", "early", &[&up]), Source::Api);
-    rig.registry.put(registration("zoo", "i0001x", &[&up]), Source::Api);
+    rig.check_table.put(registration("abc", "early", &[&up]), Source::Api);
+    rig.check_table.put(registration("zoo", "i0001x", &[&up]), Source::Api);
     seen.extend(walk.flatten().map(|check| check.key()));
 
     let stays = |n: usize| n % 3 != 1;
-    let stayed = |key: &&CheckKey| everyone.contains(key) && rig.registry.check(key).is_some();
+    let stayed = |key: &&CheckKey| everyone.contains(key) && rig.check_table.check(key).is_some();
     assert_eq!(seen.iter().filter(stayed).count(), (0..3000).filter(|n| stays(*n)).count());
     assert!(seen.iter().any(|key| key.instance.as_str() == "i0001x"));
     assert!(!seen.iter().any(|key| key.instance.as_str() == "early"), "it is not gone back to");
@@ -402,39 +394,39 @@ fn a_damaged_state_is_set_aside_and_told() {
         "{\"version\":99,\"saved\":0,\"node_maintenance\":null,\"maintenance\":{},\"checks\":[]}",
     ] {
         std::fs::write(&path, text).unwrap();
-        let error = Snapshot::load(directory.path()).unwrap_err();
+        let error = Checkpoint::load(directory.path()).unwrap_err();
         let checkpoint::Error::Damaged { aside, .. } = error else { panic!("{error}") };
         assert!(!path.exists());
         assert_eq!(std::fs::read_to_string(aside).unwrap(), text);
     }
-    assert!(Snapshot::load(directory.path()).is_ok(), "none at all is a fresh start");
+    assert!(Checkpoint::load(directory.path()).is_ok(), "none at all is a fresh start");
 }
 
 #[tokio::test]
 async fn an_instance_out_of_service_is_so_whatever_its_checks_say() {
-    let rig = Rig::new(Snapshot::default());
-    rig.registry.replace(vec![registration("web", "a", &[])]).await;
-    let status = || rig.registry.service("web")[0].status();
+    let rig = Rig::new(Checkpoint::default());
+    rig.check_table.replace(vec![registration("web", "a", &[])]).await;
+    let status = || rig.check_table.service("web")[0].status();
     assert_eq!(status(), Status::Passing, "no check, no complaint");
-    rig.registry.maintain("a", Some("disk".into())).await.unwrap();
+    rig.check_table.maintain("a", Some("disk".into())).await.unwrap();
     assert_eq!(status(), Status::Maintenance);
-    rig.registry.maintain("a", None).await.unwrap();
-    rig.registry.maintain_node(Some("kernel".into())).await;
-    assert_eq!(rig.registry.instance("a").unwrap().maintenance.as_deref(), Some("kernel"));
-    rig.registry.maintain_node(None).await;
+    rig.check_table.maintain("a", None).await.unwrap();
+    rig.check_table.maintain_node(Some("kernel".into())).await;
+    assert_eq!(rig.check_table.instance("a").unwrap().maintenance.as_deref(), Some("kernel"));
+    rig.check_table.maintain_node(None).await;
     assert_eq!(status(), Status::Passing);
 }
 
 #[tokio::test]
 async fn checks_that_are_registered_one_by_one_and_ask_the_same_share_one_definition() {
-    let Rig { registry, orders } = Rig::new(Snapshot::default());
+    let Rig { check_table, commands } = Rig::new(Checkpoint::default());
     let put = async |id: &str, seconds| {
         let own = definition("up", seconds);
-        registry.put(registration("web", id, &[&own]), Source::Api);
-        registry.flush().await;
+        check_table.put(registration("web", id, &[&own]), Source::Api);
+        check_table.flush().await;
         Arc::downgrade(&own)
     };
-    let held = |id: &str| Arc::clone(&registry.instance(id).unwrap().checks[0]);
+    let held = |id: &str| Arc::clone(&check_table.instance(id).unwrap().checks[0]);
     let first = put("a", 10).await;
     assert_eq!(put("b", 10).await.strong_count(), 0);
     assert!(Arc::ptr_eq(&held("a").definition, &held("b").definition));
@@ -450,9 +442,9 @@ async fn checks_that_are_registered_one_by_one_and_ask_the_same_share_one_defini
     put("a", 10).await;
     assert!(Arc::ptr_eq(&before, &held("a")), "what is the same goes on undisturbed");
     drop(before);
-    registry.remove(&"a".parse().unwrap());
-    registry.flush().await;
-    drop(orders);
+    check_table.remove(&"a".parse().unwrap());
+    check_table.flush().await;
+    drop(commands);
     assert_eq!(first.strong_count(), 0, "nothing is held for what may come");
 }
 
@@ -463,31 +455,31 @@ fn a_check_and_its_instance_stay_small() {
 
 #[tokio::test]
 async fn a_check_of_another_id_under_the_same_name_takes_the_place_of_the_one_before() {
-    let mut rig = Rig::new(Snapshot::default());
+    let mut rig = Rig::new(Checkpoint::default());
     let up = definition("up", 10);
     let named = |id: &str| {
         let mut registration = registration("web", "web-1", &[&up]);
         registration.checks[0].consul_id = Some(id.into());
         registration
     };
-    rig.registry.replace(vec![named("one")]).await;
+    rig.check_table.replace(vec![named("one")]).await;
     assert_eq!(rig.ordered(), ["run web-1:up unknown"]);
-    rig.registry.replace(vec![named("two")]).await;
+    rig.check_table.replace(vec![named("two")]).await;
     // It may be asked by another engine: the one before must be stopped wherever it is.
     assert_eq!(rig.ordered(), ["run web-1:up unknown", "stop web-1:up"]);
 }
 
 #[tokio::test]
 async fn checks_share_their_shape_and_still_know_their_instances() {
-    let (rig, up) = (Rig::new(Snapshot::default()), definition("up", 10));
+    let (rig, up) = (Rig::new(Checkpoint::default()), definition("up", 10));
     let given = ["web-1", "web-2"].map(|id| {
         let mut registration = registration("web", id, &[&up]);
         registration.checks[0].consul_id = Some(format!("service:{id}").into());
         registration.checks[0].endpoint = Some(Endpoint::new(id.parse().unwrap(), 9999));
         registration
     });
-    rig.registry.replace(given.clone()).await;
-    let checks = rig.registry.checks();
+    rig.check_table.replace(given.clone()).await;
+    let checks = rig.check_table.checks();
     assert!(std::ptr::eq::<Shape>(&raw const **checks[0], &raw const **checks[1]));
     assert_eq!(checks[1].public_id(), "service:web-2");
     assert_eq!(checks[1].to_instance(), given[1].instance);

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use super::{Check, Held, Registry};
+use super::{Check, Held, CheckTable};
 
 /// Instances per slice; looking them up takes a few tenths of a millisecond.
 const PART: usize = 512;
@@ -15,13 +15,13 @@ const PART: usize = 512;
 /// be missing.
 #[derive(Debug)]
 pub struct Walk<'a> {
-    registry: &'a Registry,
+    check_table: &'a CheckTable,
     last: Option<Held>,
 }
 
 impl<'a> Walk<'a> {
-    pub(super) const fn new(registry: &'a Registry) -> Self {
-        Self { registry, last: None }
+    pub(super) const fn new(check_table: &'a CheckTable) -> Self {
+        Self { check_table, last: None }
     }
 }
 
@@ -29,12 +29,12 @@ impl Iterator for Walk<'_> {
     type Item = Vec<Arc<Check>>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let state = self.registry.read();
+        let state = self.check_table.read();
         let mut checks = Vec::with_capacity(PART);
         let mut last = None;
-        for held in state.instances.after(self.last.as_ref()).take(PART) {
-            checks.extend_from_slice(held.checks());
-            last = Some(held);
+        for existing in state.instances.after(self.last.as_ref()).take(PART) {
+            checks.extend_from_slice(existing.checks());
+            last = Some(existing);
         }
         self.last = Some(last?.clone());
         Some(checks)

@@ -19,7 +19,7 @@ use bytes::Splice;
 /// Bytes of attempts that need no allocation: enough for five successes at an IPv4 address.
 const INLINE: usize = 62;
 
-/// Most bytes of a failure's text that are kept per attempt. The slot holds the full text of the
+/// Most bytes of a failure's text that are kept per attempt. The state holds the full text of the
 /// last one.
 const MAX_TEXT: usize = 160;
 
@@ -72,7 +72,7 @@ pub(super) enum Attempts {
     /// So many of these bytes, and no rare parts.
     Inline(u8, [u8; INLINE]),
     /// The bytes, and the rare parts of the newest attempts, from the first that has any.
-    Spilled(Vec<u8>, VecDeque<Option<Arc<Aside>>>),
+    Spilled(Vec<u8>, VecDeque<Option<Arc<Rare>>>),
 }
 
 impl Default for Attempts {
@@ -83,7 +83,7 @@ impl Default for Attempts {
 
 /// The rare parts of an attempt.
 #[derive(Debug, PartialEq, Eq, Default)]
-pub(super) struct Aside {
+pub(super) struct Rare {
     certificate: Option<Arc<Certificate>>,
     ask_again: Option<Duration>,
     text: Option<Box<str>>,
@@ -97,20 +97,20 @@ impl Attempts {
             return;
         }
         let aside = self.aside(observation);
-        let mut asides = match self {
+        let mut additionals = match self {
             Self::Inline(..) => VecDeque::new(),
-            Self::Spilled(_, asides) => mem::take(asides),
+            Self::Spilled(_, additionals) => mem::take(additionals),
         };
-        while asides.len() >= most || asides.front().is_some_and(Option::is_none) {
-            asides.pop_front();
+        while additionals.len() >= most || additionals.front().is_some_and(Option::is_none) {
+            additionals.pop_front();
         }
-        if aside.is_some() || !asides.is_empty() {
-            asides.push_back(aside);
+        if aside.is_some() || !additionals.is_empty() {
+            additionals.push_back(aside);
         }
         let splice = Splice::new(self.bytes(), observation, most);
         let parts = splice.parts();
         *self = match u8::try_from(parts.iter().map(|part| part.len()).sum::<usize>()) {
-            Ok(len) if usize::from(len) <= INLINE && asides.is_empty() => {
+            Ok(len) if usize::from(len) <= INLINE && additionals.is_empty() => {
                 let (mut bytes, mut at) = ([0; INLINE], 0);
                 for part in parts {
                     bytes[at..][..part.len()].copy_from_slice(part);
@@ -118,7 +118,7 @@ impl Attempts {
                 }
                 Self::Inline(len, bytes)
             }
-            Ok(_) | Err(_) => Self::Spilled(parts.concat(), asides),
+            Ok(_) | Err(_) => Self::Spilled(parts.concat(), additionals),
         };
     }
 
@@ -130,16 +130,16 @@ impl Attempts {
     }
 
     /// The rare parts of the attempts, newest first.
-    fn asides(&self) -> impl Iterator<Item = Option<&Arc<Aside>>> {
-        let asides = if let Self::Spilled(_, asides) = self { Some(asides) } else { None };
-        asides.into_iter().flatten().rev().map(Option::as_ref)
+    fn additionals(&self) -> impl Iterator<Item = Option<&Arc<Rare>>> {
+        let additionals = if let Self::Spilled(_, additionals) = self { Some(additionals) } else { None };
+        additionals.into_iter().flatten().rev().map(Option::as_ref)
     }
 
     /// All attempts, oldest first. Times are exact to the microsecond. Texts are truncated, and
     /// those of successes are not kept.
     pub(super) fn read(&self) -> Vec<Observation> {
         let mut all = bytes::read(self.bytes()).unwrap_or_default();
-        for (attempt, aside) in all.iter_mut().rev().zip(self.asides()) {
+        for (attempt, aside) in all.iter_mut().rev().zip(self.additionals()) {
             if let Some(aside) = aside {
                 attempt.certificate.clone_from(&aside.certificate);
                 attempt.ask_again = aside.ask_again;
@@ -150,13 +150,13 @@ impl Attempts {
     }
 
     /// The rare parts of an attempt, if any; shared with the previous attempt if they are equal.
-    fn aside(&self, observation: &Observation) -> Option<Arc<Aside>> {
+    fn aside(&self, observation: &Observation) -> Option<Arc<Rare>> {
         let text = text_of(observation);
         let Observation { certificate, ask_again, .. } = observation;
         if text.is_none() && certificate.is_none() && ask_again.is_none() {
             return None;
         }
-        let newest = self.asides().next().flatten();
+        let newest = self.additionals().next().flatten();
         let held = newest.filter(|held| {
             held.certificate == *certificate
                 && held.ask_again == *ask_again
@@ -164,7 +164,7 @@ impl Attempts {
         });
         Some(held.map_or_else(
             || {
-                Arc::new(Aside {
+                Arc::new(Rare {
                     certificate: certificate.clone(),
                     ask_again: *ask_again,
                     text: text.map(Into::into),
@@ -271,7 +271,7 @@ mod tests {
             attempts.push(&attempt(second, Outcome::Failure(Reason::Status)), 3);
         }
         attempts.push(&attempt(5, Outcome::Success), 3);
-        let aside = |index: usize| attempts.asides().nth(2 - index).unwrap().unwrap();
+        let aside = |index: usize| attempts.additionals().nth(2 - index).unwrap().unwrap();
         assert!(Arc::ptr_eq(aside(0), aside(1)));
         assert!(!Arc::ptr_eq(aside(1), aside(2)), "a success has no text");
     }
@@ -301,16 +301,16 @@ mod tests {
     #[test]
     fn a_long_text_is_cut_between_letters() {
         let mut attempts = Attempts::default();
-        let said = Observation {
+        let output = Observation {
             detail: Some("x".repeat(MAX_TEXT - 1).as_str().to_owned().into()),
             ..attempt(1, Outcome::Failure(Reason::Body))
         };
-        attempts.push(&said, 2);
+        attempts.push(&output, 2);
         let long = format!("{}é and more", "x".repeat(MAX_TEXT - 1));
-        attempts.push(&Observation { detail: Some(long.into()), ..said.clone() }, 2);
+        attempts.push(&Observation { detail: Some(long.into()), ..output.clone() }, 2);
         let read = attempts.read();
-        assert_eq!(read[0].detail, said.detail);
-        assert_eq!(read[1].detail, said.detail);
+        assert_eq!(read[0].detail, output.detail);
+        assert_eq!(read[1].detail, output.detail);
     }
 
     #[test]

@@ -35,7 +35,7 @@ const MAX_CODES: usize = 20;
 
 /// Counters over all checks of a class.
 #[derive(Debug, Default)]
-pub struct ClassSlot {
+pub struct ClassState {
     buckets: [AtomicU64; DURATION_BUCKETS.len() + 1],
     total_nanos: AtomicU64,
     reasons: [AtomicU64; Reason::COUNT],
@@ -46,7 +46,7 @@ pub struct ClassSlot {
     serving: [AtomicU64; Serving::COUNT],
 }
 
-/// The contents of a [`ClassSlot`].
+/// The contents of a [`ClassState`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClassTotals {
     /// Number of probes in each duration bucket, not cumulative; the last bucket has no upper
@@ -67,7 +67,7 @@ pub struct ClassTotals {
     pub serving: [u64; Serving::COUNT],
 }
 
-impl ClassSlot {
+impl ClassState {
     /// Records a finished probe.
     pub fn record(&self, observation: &Observation) {
         let took = nanos(observation.duration);

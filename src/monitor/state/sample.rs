@@ -1,17 +1,17 @@
-//! The values of a slot that are exported per target, read once and packed.
+//! The values of a state that are exported per target, read once and packed.
 //!
-//! A scrape passes over all checks once per metric family. Slots are scattered in memory, and the
-//! cache misses would be most of the cost of a line. So a scrape reads each slot once and then
+//! A scrape passes over all checks once per metric family. States are scattered in memory, and the
+//! cache misses would be most of the cost of a line. So a scrape reads each state once and then
 //! works on these copies.
 
 use std::time::Duration;
 
-use super::{Rare, Slot, State, moment};
+use super::{Rare, CheckState, State, moment};
 use crate::model::{Status, clock::Timestamp};
 
 /// The exported values of a target at one moment.
 #[derive(Debug, Clone, Copy)]
-pub struct Glance {
+pub struct Sample {
     /// Conclusive probes.
     pub conclusive: u64,
     /// Probes that failed.
@@ -27,7 +27,7 @@ pub struct Glance {
     pub consecutive_failures: u32,
     /// The status.
     pub status: Status,
-    /// See [`Slot::current_status`].
+    /// See [`CheckState::current_status`].
     pub(crate) current_status: Option<Status>,
 }
 
@@ -38,7 +38,7 @@ impl State {
     }
 }
 
-impl Slot {
+impl CheckState {
     /// The status for metrics; `None` if it is healthy, but by a result that is stale. A critical
     /// status stays, so that no alert ends for lack of results.
     pub(crate) fn current_status(&self) -> Option<Status> {
@@ -64,10 +64,10 @@ impl Slot {
     }
 
     /// Reads the exported values, without allocating.
-    pub fn glance(&self) -> Glance {
+    pub fn sample(&self) -> Sample {
         let state = self.state();
         let Rare { certificate_expiry, chain_expiry, .. } = state.rare();
-        Glance {
+        Sample {
             conclusive: state.conclusive.into(),
             failures: state.failures.into(),
             started: state.last_started.get(),
@@ -83,7 +83,7 @@ impl Slot {
     }
 }
 
-impl Glance {
+impl Sample {
     /// When the last probe started.
     pub fn last_started(&self) -> Option<Timestamp> {
         moment(self.started)
@@ -117,15 +117,15 @@ mod tests {
 
     /// At 100,000 targets each byte costs 0.1 MB for the duration of a scrape.
     #[test]
-    fn a_glance_is_small() {
-        assert!(size_of::<Glance>() <= 72, "{}", size_of::<Glance>());
+    fn a_sample_is_small() {
+        assert!(size_of::<Sample>() <= 72, "{}", size_of::<Sample>());
     }
 
     #[test]
     fn the_last_sign_of_a_target_is_an_answer_or_a_word_of_its_own() {
         let at = Timestamp::from_seconds;
         let finds = |started, outcome| Observation::new(at(started), Duration::ZERO, outcome);
-        let slot = Slot::default();
+        let slot = CheckState::default();
         assert_eq!(slot.last_sign(), None);
         slot.record(&finds(10, Outcome::Success), 0);
         assert_eq!(slot.last_sign(), Some(at(10)));

@@ -1,4 +1,4 @@
-//! Slots read back what was put into them.
+//! States read back what was put into them.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ fn observation(outcome: Outcome, millis: u64) -> Observation {
 
 #[test]
 fn a_slot_overwritten_with_a_reading_reads_the_same() {
-    let slot = Slot::default();
+    let slot = CheckState::default();
     let mut refused = observation(Outcome::Failure(Reason::TlsName), 7);
     refused.certificate = Some(Arc::new(Certificate {
         start: Timestamp::from_seconds(1),
@@ -29,25 +29,25 @@ fn a_slot_overwritten_with_a_reading_reads_the_same() {
     slot.record(&refused, 5);
     slot.judged(&Machine::restore(Verdict::Critical, Streak::new(-3), Maintenance::Off));
     slot.changed(Timestamp::from_seconds(101));
-    let facts = slot.read();
-    assert_eq!(facts.failures, 1);
-    assert_eq!(facts.certificate_expiry, Some(Timestamp::from_seconds(9)));
-    assert_eq!(facts.chain_expiry, Some(Timestamp::from_seconds(8)));
-    assert_eq!(facts.last_outcome, Some(Outcome::Failure(Reason::TlsName)));
-    assert_eq!(facts.streak, Streak::new(-3));
-    let other = Slot::default();
-    other.overwrite(&facts);
-    assert_eq!(other.read(), facts);
+    let stats = slot.read();
+    assert_eq!(stats.failures, 1);
+    assert_eq!(stats.certificate_expiry, Some(Timestamp::from_seconds(9)));
+    assert_eq!(stats.chain_expiry, Some(Timestamp::from_seconds(8)));
+    assert_eq!(stats.last_outcome, Some(Outcome::Failure(Reason::TlsName)));
+    assert_eq!(stats.streak, Streak::new(-3));
+    let other = CheckState::default();
+    other.overwrite(&stats);
+    assert_eq!(other.read(), stats);
     assert_eq!(other.attempts(), []);
     other.inherit(&slot);
-    assert_eq!((other.read(), other.attempts()), (facts, slot.attempts()));
+    assert_eq!((other.read(), other.attempts()), (stats, slot.attempts()));
     assert_eq!(other.attempts().len(), 1);
 }
 
 #[test]
 fn a_check_costs_little_with_its_attempts() {
-    assert_eq!(size_of::<Slot>(), 144);
-    let slot = Slot::default();
+    assert_eq!(size_of::<CheckState>(), 144);
+    let slot = CheckState::default();
     slot.record(&observation(Outcome::Failure(Reason::Status), 1), 5);
     slot.hinted(Timestamp::from_seconds(99));
     assert!(slot.state().rare.is_some());
@@ -57,7 +57,7 @@ fn a_check_costs_little_with_its_attempts() {
 
 #[test]
 fn the_text_of_a_failure_goes_with_the_next_success() {
-    let slot = Slot::default();
+    let slot = CheckState::default();
     slot.record(&observation(Outcome::Failure(Reason::Status), 1), 5);
     assert_eq!(slot.read().detail.as_deref(), Some("status"));
     slot.record(&observation(Outcome::Success, 1), 5);
@@ -66,9 +66,9 @@ fn the_text_of_a_failure_goes_with_the_next_success() {
 
 #[test]
 fn the_text_of_a_success_goes_with_the_next_one_without() {
-    let slot = Slot::default();
-    let said = Observation { detail: Some("ok".into()), ..observation(Outcome::Success, 1) };
-    slot.record(&said, 5);
+    let slot = CheckState::default();
+    let output = Observation { detail: Some("ok".into()), ..observation(Outcome::Success, 1) };
+    slot.record(&output, 5);
     assert_eq!(slot.read().detail.as_deref(), Some("ok"));
     slot.record(&observation(Outcome::Success, 1), 5);
     assert_eq!(slot.read().detail, None);
@@ -76,7 +76,7 @@ fn the_text_of_a_success_goes_with_the_next_one_without() {
 
 #[test]
 fn a_probe_that_says_anything_else_than_the_one_before_is_told_apart() {
-    let slot = Slot::default();
+    let slot = CheckState::default();
     let saying = |text: Option<&str>| Observation {
         detail: text.map(Into::into),
         ..observation(Outcome::Success, 1)
@@ -111,7 +111,7 @@ fn every_outcome_and_answer_survives_its_encoding() {
 
 #[test]
 fn durations_fall_into_their_buckets_with_bounds_inclusive() {
-    let class = ClassSlot::default();
+    let class = ClassState::default();
     for millis in [0, 5, 6, 30_000, 30_001] {
         class.record(&observation(Outcome::Success, millis));
     }
@@ -129,7 +129,7 @@ fn durations_fall_into_their_buckets_with_bounds_inclusive() {
 
 #[test]
 fn codes_beyond_the_first_twenty_are_counted_together() {
-    let class = ClassSlot::default();
+    let class = ClassState::default();
     for code in 100..130 {
         let answer = Answer::Http(code);
         class.record(&Observation { answer, ..observation(Outcome::Success, 1) });
@@ -141,7 +141,7 @@ fn codes_beyond_the_first_twenty_are_counted_together() {
 
 #[test]
 fn turns_are_counted_until_they_are_taken_and_warnings_are_none() {
-    let slot = Slot::default();
+    let slot = CheckState::default();
     let judged = |verdict| {
         slot.judged(&Machine::restore(verdict, Streak::NONE, Maintenance::Off));
     };
@@ -155,15 +155,15 @@ fn turns_are_counted_until_they_are_taken_and_warnings_are_none() {
 
 #[test]
 fn a_probe_that_says_nothing_is_no_evidence() {
-    let slot = Slot::default();
+    let slot = CheckState::default();
     slot.record(&observation(Outcome::Success, 1), 0);
     slot.grow_stale();
     let later = Timestamp::from_seconds(500);
     let void = Outcome::Inconclusive(Reason::Internal);
     slot.record(&Observation::new(later, Duration::ZERO, void), 0);
-    let facts = slot.read();
-    assert_eq!((facts.last_started, facts.stale), (Some(later), true));
-    assert_eq!(facts.last_conclusive, Some(Timestamp::from_seconds(100)));
+    let stats = slot.read();
+    assert_eq!((stats.last_started, stats.stale), (Some(later), true));
+    assert_eq!(stats.last_conclusive, Some(Timestamp::from_seconds(100)));
     slot.record(&observation(Outcome::Failure(Reason::Status), 1), 0);
     assert!(!slot.read().stale);
 }

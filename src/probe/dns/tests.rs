@@ -74,12 +74,12 @@ async fn serve_tcp(mut stream: TcpStream, script: Script) {
     let length = stream.read_u16().await.unwrap();
     let mut query = vec![0; usize::from(length)];
     stream.read_exact(&mut query).await.unwrap();
-    let mut said = Vec::new();
+    let mut text = Vec::new();
     for answer in script(&Message::from_vec(&query).unwrap()) {
-        said.extend_from_slice(&u16::try_from(answer.len()).unwrap().to_be_bytes());
-        said.extend_from_slice(&answer);
+        text.extend_from_slice(&u16::try_from(answer.len()).unwrap().to_be_bytes());
+        text.extend_from_slice(&answer);
     }
-    testing::say_and_close(&mut stream, &said).await;
+    testing::say_and_close(&mut stream, &text).await;
 }
 
 fn response(query: &Message) -> Message {
@@ -377,7 +377,7 @@ fn a_url_says_what_is_asked() {
     assert_eq!(server, "10.0.0.53:53");
     assert_eq!((found.kind, found.transport), (QueryType::Mx, Transport::Tcp));
     assert_eq!(found.name.0.to_string(), "example.org.");
-    for (url, said) in [
+    for (url, text) in [
         ("dns://10.0.0.53/", "`` is not a domain name"),
         ("dns://10.0.0.53/a..b", "`a..b` is not a domain name"),
         ("dns://10.0.0.53/a?type=mx", "`type`: unknown variant `mx`"),
@@ -385,6 +385,6 @@ fn a_url_says_what_is_asked() {
         ("dns://10.0.0.53:0/a", "the URL needs a port"),
     ] {
         let error = spec(url).unwrap_err();
-        assert!(error.starts_with(said), "{error}");
+        assert!(error.starts_with(text), "{error}");
     }
 }

@@ -105,8 +105,8 @@ impl Data {
     }
 
     fn has(&self, pattern: &Pattern) -> bool {
-        let said = self.said.as_deref().unwrap_or_default();
-        pattern.is_match(self.text.as_bytes()) || pattern.is_match(said.as_bytes())
+        let text = self.said.as_deref().unwrap_or_default();
+        pattern.is_match(self.text.as_bytes()) || pattern.is_match(text.as_bytes())
     }
 }
 
@@ -137,7 +137,7 @@ fn are_same(expected: &[String], found: &[Data]) -> bool {
     let mut expected: Vec<_> = expected.iter().map(|text| normal(text)).collect();
     // Quoted texts are matched first, because they cannot stand for anything else.
     expected.retain(|text| !take(&mut left, |(whole, _)| whole == text));
-    expected.retain(|text| !take(&mut left, |(_, said)| said.as_ref() == Some(text)));
+    expected.retain(|text| !take(&mut left, |(_, message)| message.as_ref() == Some(text)));
     expected.is_empty() && left.is_empty()
 }
 

@@ -21,7 +21,7 @@ use crate::{
 
 /// What addresses say, one letter each: well, struggling, unknown, failing.
 #[track_caller]
-fn check(require: Value, said: &str, expected: &str) {
+fn check(require: Value, text: &str, expected: &str) {
     let fault = |letter: char| match letter {
         'w' => None,
         's' => Some(Fault::warning(Reason::Status, "busy")),
@@ -29,7 +29,7 @@ fn check(require: Value, said: &str, expected: &str) {
         'f' => Some(Fault::new(Reason::ConnectionRefused, "refused")),
         _ => panic!("{letter}"),
     };
-    let faults: Vec<_> = said.chars().map(fault).collect();
+    let faults: Vec<_> = text.chars().map(fault).collect();
     let answers = faults
         .iter()
         .enumerate()
@@ -43,7 +43,7 @@ fn check(require: Value, said: &str, expected: &str) {
             Outcome::Failure(reason) => format!("failure {reason}"),
         },
     };
-    assert_eq!(verdict, expected, "{said}");
+    assert_eq!(verdict, expected, "{text}");
 }
 
 #[test]
@@ -82,8 +82,8 @@ fn the_addresses_that_fail_are_named() {
         .enumerate()
         .map(|(n, fault)| (IpAddr::from([10, 0, 0, u8::try_from(n).unwrap()]), fault.as_ref()));
     let fault = judge(Require::All, answers).unwrap_err();
-    let said = "1 of 3 addresses are healthy, expected 3; 10.0.0.1: 503; 10.0.0.2: no socket";
-    assert_eq!(fault.detail, said);
+    let text = "1 of 3 addresses are healthy, expected 3; 10.0.0.1: 503; 10.0.0.2: no socket";
+    assert_eq!(fault.detail, text);
 }
 
 /// Web servers on 127.0.0.1 and following, all on one port, that answer with these statuses; no

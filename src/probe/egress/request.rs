@@ -38,7 +38,7 @@ pub(super) struct Terms {
 
 /// The parts of a request that are checked, besides the names of its headers.
 #[derive(Debug, Clone, Copy)]
-pub struct Asked<'a> {
+pub struct RequestParts<'a> {
     /// The method.
     pub method: &'a Method,
     /// The `Host` header, if it differs from the target.
@@ -80,9 +80,9 @@ impl Terms {
 
 impl Policy {
     /// Checks whether a request with headers of these names may be sent.
-    pub fn vet_request<'a>(
+    pub fn validate_request<'a>(
         &self,
-        asked: Asked<'_>,
+        asked: RequestParts<'_>,
         mut headers: impl Iterator<Item = &'a str>,
     ) -> Result<(), Improper> {
         let Some(terms) = &self.requests else { return Ok(()) };
@@ -113,8 +113,8 @@ impl Policy {
         let authority = host.parse::<::http::uri::Authority>();
         let name = authority.as_ref().map_or(host, |authority| authority.host());
         match Host::parse(name) {
-            Ok(Host::Ipv4(ip)) => self.vet(ip.into()).is_err(),
-            Ok(Host::Ipv6(ip)) => self.vet(ip.into()).is_err(),
+            Ok(Host::Ipv4(ip)) => self.validate(ip.into()).is_err(),
+            Ok(Host::Ipv6(ip)) => self.validate(ip.into()).is_err(),
             Ok(Host::Domain(name)) => METADATA.contains(&name.trim_end_matches('.')),
             Err(_) => false,
         }
@@ -138,9 +138,9 @@ mod tests {
         Policy::for_api(&serde_json::from_value(json!({ "api": api })).unwrap())
     }
 
-    fn vet(policy: &Policy, method: &str, host: Option<&str>, headers: &[&str]) -> String {
+    fn validate(policy: &Policy, method: &str, host: Option<&str>, headers: &[&str]) -> String {
         let method = method.parse().unwrap();
-        match policy.vet_request(Asked { method: &method, host }, headers.iter().copied()) {
+        match policy.validate_request(RequestParts { method: &method, host }, headers.iter().copied()) {
             Ok(()) => "may".to_owned(),
             Err(Improper::Method(method)) => format!("method {method}"),
             Err(Improper::Header(name)) => format!("header {name}"),
@@ -151,15 +151,15 @@ mod tests {
     #[test]
     fn who_registers_checks_may_ask_and_no_more() {
         let policy = policy(&json!({}));
-        assert_eq!(vet(&policy, "GET", None, &["Accept", "X-Meta"]), "may");
-        assert_eq!(vet(&policy, "head", Some("shop.example:8080"), &[]), "may");
+        assert_eq!(validate(&policy, "GET", None, &["Accept", "X-Meta"]), "may");
+        assert_eq!(validate(&policy, "head", Some("shop.example:8080"), &[]), "may");
         for method in ["POST", "PUT", "DELETE", "OPTIONS", "PURGE"] {
-            assert_eq!(vet(&policy, method, None, &[]), format!("method {method}"));
+            assert_eq!(validate(&policy, method, None, &[]), format!("method {method}"));
         }
         for header in
             ["Metadata", "metadata-flavor", "X-AWS-EC2-Metadata-Token-TTL-Seconds", "METADATA-x"]
         {
-            assert_eq!(vet(&policy, "GET", None, &["A", header]), format!("header {header}"));
+            assert_eq!(validate(&policy, "GET", None, &["A", header]), format!("header {header}"));
         }
     }
 
@@ -170,11 +170,11 @@ mod tests {
             Policy::for_local_api(&config)
         };
         let free = policy(json!({}));
-        assert_eq!(vet(&free, "POST", None, &[]), "may");
-        assert_eq!(vet(&free, "POST", None, &["Metadata"]), "header Metadata");
-        assert_eq!(vet(&free, "PURGE", Some("metadata"), &[]), "host metadata");
+        assert_eq!(validate(&free, "POST", None, &[]), "may");
+        assert_eq!(validate(&free, "POST", None, &["Metadata"]), "header Metadata");
+        assert_eq!(validate(&free, "PURGE", Some("metadata"), &[]), "host metadata");
         let listed = policy(json!({ "methods": ["GET"] }));
-        assert_eq!(vet(&listed, "POST", None, &[]), "method POST");
+        assert_eq!(validate(&listed, "POST", None, &[]), "method POST");
         assert_eq!(listed.most_redirects(), u8::MAX);
     }
 
@@ -193,19 +193,19 @@ mod tests {
             "METADATA.google.internal.",
             "instance-data:80",
         ] {
-            assert_eq!(vet(&policy, "GET", Some(host), &[]), format!("host {host}"));
+            assert_eq!(validate(&policy, "GET", Some(host), &[]), format!("host {host}"));
         }
         for host in ["11.0.0.1", "[2001:db8::1]:443", "metadata.shop.example", "shop.example"] {
-            assert_eq!(vet(&policy, "GET", Some(host), &[]), "may", "{host}");
+            assert_eq!(validate(&policy, "GET", Some(host), &[]), "may", "{host}");
         }
     }
 
     #[test]
     fn the_configuration_says_which_methods_and_its_own_checks_are_free() {
         let policy = policy(&json!({ "methods": ["get", "POST"] }));
-        assert_eq!(vet(&policy, "POST", None, &[]), "may");
-        assert_eq!(vet(&policy, "HEAD", None, &[]), "method HEAD");
+        assert_eq!(validate(&policy, "POST", None, &[]), "may");
+        assert_eq!(validate(&policy, "HEAD", None, &[]), "method HEAD");
         let own = Policy::new(&super::super::Config::default());
-        assert_eq!(vet(&own, "DELETE", Some("169.254.169.254"), &["Metadata"]), "may");
+        assert_eq!(validate(&own, "DELETE", Some("169.254.169.254"), &["Metadata"]), "may");
     }
 }

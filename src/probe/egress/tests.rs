@@ -14,11 +14,11 @@ fn config(allow: &[&str], deny: &[&str]) -> Config {
 
 #[track_caller]
 fn check(config: &Config, ip: &str, expected: &str) {
-    let said = match Policy::new(config).vet(ip.parse().unwrap()) {
+    let text = match Policy::new(config).validate(ip.parse().unwrap()) {
         Ok(()) => "allowed".to_owned(),
         Err(denied) => format!("{denied}; {}", denied.remedy()),
     };
-    assert_eq!(said.strip_prefix("probes may not connect to ").unwrap_or(&said), expected);
+    assert_eq!(text.strip_prefix("probes may not connect to ").unwrap_or(&text), expected);
 }
 
 #[test]
@@ -40,16 +40,16 @@ fn what_is_meant_is_allowed() {
 
 #[test]
 fn a_denial_says_which_rule_and_what_to_do() {
-    let said = "`169.254.169.254`: cloud metadata (169.254.169.254/32); \
+    let text = "`169.254.169.254`: cloud metadata (169.254.169.254/32); \
                 if this is intended, add 169.254.169.254/32 to `egress.allow`";
-    check(&Config::default(), "169.254.169.254", said);
-    let said = "`64:ff9b::a9fe:101`, which maps to `169.254.1.1`: link-local \
+    check(&Config::default(), "169.254.169.254", text);
+    let text = "`64:ff9b::a9fe:101`, which maps to `169.254.1.1`: link-local \
                 (169.254.0.0/16); \
                 if this is intended, add 169.254.1.1/32 to `egress.allow`";
-    check(&Config::default(), "64:ff9b::a9fe:101", said);
-    let said = "`10.1.2.3`: `egress.deny` contains 10.0.0.0/8; \
+    check(&Config::default(), "64:ff9b::a9fe:101", text);
+    let text = "`10.1.2.3`: `egress.deny` contains 10.0.0.0/8; \
                 if this is intended, change 10.0.0.0/8 in `egress.deny`";
-    check(&config(&["10.1.2.3"], &["10.0.0.0/8"]), "10.1.2.3", said);
+    check(&config(&["10.1.2.3"], &["10.0.0.0/8"]), "10.1.2.3", text);
 }
 
 #[test]
@@ -58,19 +58,19 @@ fn a_list_of_all_that_is_allowed_leaves_nothing_else() {
     for ip in ["10.1.2.3", "::ffff:10.1.2.3", "fd00::1"] {
         check(&config, ip, "allowed");
     }
-    let said = "`11.0.0.1`: not in `egress.only`; if this is intended, add 11.0.0.1/32 to \
+    let text = "`11.0.0.1`: not in `egress.only`; if this is intended, add 11.0.0.1/32 to \
                 `egress.only`";
-    check(&config, "11.0.0.1", said);
-    let said = "`169.254.1.1`: link-local (169.254.0.0/16); \
+    check(&config, "11.0.0.1", text);
+    let text = "`169.254.1.1`: link-local (169.254.0.0/16); \
                 if this is intended, add 169.254.1.1/32 to `egress.allow`";
-    check(&config, "169.254.1.1", said);
+    check(&config, "169.254.1.1", text);
     // What carries an address must be allowed itself, too.
-    let denied = |ip: &str| Policy::new(&config).vet(ip.parse().unwrap()).is_err();
+    let denied = |ip: &str| Policy::new(&config).validate(ip.parse().unwrap()).is_err();
     for ip in ["64:ff9b::10.1.2.3", "2002:a01:203::", "127.0.0.1", "::1", "::ffff:11.0.0.1"] {
         assert!(denied(ip), "{ip}");
     }
     check(&spec(json!({ "only": ["10.0.0.0/8", "64:ff9b::/96"] })), "64:ff9b::a01:203", "allowed");
-    assert!(Policy::new(&spec(json!({ "only": [] }))).vet("10.0.0.1".parse().unwrap()).is_err());
+    assert!(Policy::new(&spec(json!({ "only": [] }))).validate("10.0.0.1".parse().unwrap()).is_err());
 }
 
 #[test]
@@ -81,14 +81,14 @@ fn checks_of_the_api_have_a_stricter_policy() {
     }));
     let verdicts = |ip: &str| {
         let ip = ip.parse().unwrap();
-        [Policy::new(&config), Policy::for_api(&config)].map(|policy| policy.vet(ip).is_ok())
+        [Policy::new(&config), Policy::for_api(&config)].map(|policy| policy.validate(ip).is_ok())
     };
     assert_eq!(verdicts("169.254.1.1"), [true, false]);
     assert_eq!(verdicts("169.254.1.2"), [true, true]);
     assert_eq!(verdicts("169.254.1.3"), [false, false]);
     assert_eq!(verdicts("127.0.0.1"), [true, false]);
     assert_eq!(verdicts("10.0.0.1"), [true, true]);
-    let denied = Policy::for_api(&config).vet("127.0.0.1".parse().unwrap()).unwrap_err();
+    let denied = Policy::for_api(&config).validate("127.0.0.1".parse().unwrap()).unwrap_err();
     assert_eq!(
         format!("{denied}; {}", denied.remedy()),
         "probes may not connect to `127.0.0.1`: `egress.api.deny` contains 127.0.0.0/8; \
@@ -99,7 +99,7 @@ fn checks_of_the_api_have_a_stricter_policy() {
 #[test]
 fn an_exception_must_name_what_it_opens() {
     let denied = |allow: &[&str], ip: &str| {
-        Policy::new(&config(allow, &[])).vet(ip.parse().unwrap()).is_err()
+        Policy::new(&config(allow, &[])).validate(ip.parse().unwrap()).is_err()
     };
     assert!(denied(&["0.0.0.0/0", "::/0"], "169.254.1.1"));
     assert!(denied(&["169.254.0.0/15"], "169.254.1.1"));

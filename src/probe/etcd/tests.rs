@@ -106,10 +106,10 @@ fn etcd(spec: Value, entry: &Fake) -> Target {
 }
 
 #[track_caller]
-fn check(found: &Observation, expected: &str, said: &str) {
+fn check(found: &Observation, expected: &str, text: &str) {
     assert_eq!(verdict(found), expected, "{found:?}");
     let detail = found.detail.as_deref().unwrap_or_default();
-    assert!(detail.contains(said), "{detail}");
+    assert!(detail.contains(text), "{detail}");
 }
 
 #[tokio::test]
@@ -192,9 +192,9 @@ async fn a_member_that_is_stuck_leaves_time_to_say_so() {
     let addresses = [members[0].server.address, stuck.address, members[2].server.address];
     let target = etcd(json!({ "members": addresses.map(|a| a.to_string()) }), &members[0]);
     let found = ask_within(&target, Duration::from_millis(400)).await;
-    let said =
+    let text =
         format!("etcd {}: {}: no response within ", members[0].server.address, stuck.address);
-    check(&found, "warning timeout_response", &said);
+    check(&found, "warning timeout_response", &text);
     assert!(found.duration < Duration::from_millis(400), "{found:?}");
 }
 
@@ -228,11 +228,11 @@ async fn alarms_room_and_latency_are_looked_at() {
     members[1].change(|says| says.status = status(2));
     // From the metrics, from the status as etcd 3.6 has it, and from the configuration.
     members[2].change(|says| says.metrics = "etcd_server_quota_backend_bytes 21000\n".to_owned());
-    let said = ": etcd-3: the database uses 97% of its quota";
-    check(&ask(&target(json!({}))).await, "failure status", said);
+    let text = ": etcd-3: the database uses 97% of its quota";
+    check(&ask(&target(json!({}))).await, "failure status", text);
     members[2].change(|says| says.status["dbSizeQuota"] = json!("22000"));
-    let said = ": etcd-3: the database uses 93% of its quota";
-    check(&ask(&target(json!({}))).await, "warning status", said);
+    let text = ": etcd-3: the database uses 93% of its quota";
+    check(&ask(&target(json!({}))).await, "warning status", text);
     check(&ask(&target(json!({ "db_quota": 1 << 30 }))).await, "success", "");
 
     let slow = |count: u32| {
@@ -242,8 +242,8 @@ async fn alarms_room_and_latency_are_looked_at() {
     members[1].change(|says| says.metrics = slow(100));
     check(&ask(&limited).await, "success", "");
     members[1].change(|says| says.metrics = slow(200));
-    let said = ": etcd-2: fsyncs take 506.88ms (99th percentile), limit 10ms";
-    check(&ask(&limited).await, "warning status", said);
+    let text = ": etcd-2: fsyncs take 506.88ms (99th percentile), limit 10ms";
+    check(&ask(&limited).await, "warning status", text);
 }
 
 #[tokio::test]
@@ -251,9 +251,9 @@ async fn a_quota_that_is_not_found_is_told() {
     let members = cluster().await;
     let target = |spec| etcd(spec, &members[0]);
     members[1].change(|says| says.metrics = "# none\n".to_owned());
-    let said =
+    let text =
         ": etcd-2: no metrics: the part that was read does not contain the quota; set `db_quota`";
-    check(&ask(&target(json!({}))).await, "warning status", said);
+    check(&ask(&target(json!({}))).await, "warning status", text);
     check(&ask(&target(json!({ "db_quota": 1 << 30 }))).await, "success", "");
     // There is none.
     members[1].change(|says| says.metrics = "etcd_server_quota_backend_bytes -1\n".to_owned());

@@ -107,7 +107,7 @@ impl Complaint {
 fn told(complaints: &[Complaint]) -> String {
     let mut groups: Vec<(String, &str)> = Vec::new();
     for complaint in complaints {
-        match groups.iter_mut().find(|(_, said)| *said == complaint.said) {
+        match groups.iter_mut().find(|(_, text)| *text == complaint.said) {
             Some((members, _)) => {
                 members.push_str(", ");
                 members.push_str(&complaint.members);
@@ -115,7 +115,7 @@ fn told(complaints: &[Complaint]) -> String {
             None => groups.push((complaint.members.clone(), &complaint.said)),
         }
     }
-    let texts: Vec<_> = groups.iter().map(|(members, said)| format!("{members}: {said}")).collect();
+    let texts: Vec<_> = groups.iter().map(|(members, text)| format!("{members}: {text}")).collect();
     texts.join("; ")
 }
 

@@ -93,7 +93,7 @@ async fn a_check_in_consuls_form_shows_what_the_program_wrote() {
     let target = |script: &str| {
         let args = ["/bin/sh", "-c", script].map(Into::into).to_vec();
         let spec =
-            AnySpec::Exec(Spec { args, form: Form::Consul { shown: 4096 }, is_stopped: false });
+            AnySpec::Exec(Spec { args, form: Dialect::Consul { shown: 4096 }, is_stopped: false });
         testing::target(&spec, testing::endpoint("169.254.169.254:1".parse().unwrap()))
     };
     for (script, outcome, output) in [
@@ -146,7 +146,7 @@ async fn what_is_in_the_pipe_at_the_exit_is_not_lost() {
 async fn endless_output_takes_no_more_memory() {
     let probe = Probe::prepare(&testing::spec(json!({ "args": ["yes"] }))).unwrap();
     let mut trace = Trace::new(SHORT, Arc::default());
-    let places = Places::default();
+    let places = Permits::default();
     let asked = super::probe(&probe, &places, &mut trace);
     assert!(timeout(SHORT, asked).await.is_err());
     assert!(trace.dropped > 1 << 20, "{} bytes", trace.dropped);
@@ -163,8 +163,8 @@ async fn at_the_timeout_the_whole_group_is_killed_and_reaped() {
     let observation = ask(&shell("sleep 100 & echo $$ $!; wait"), SHORT).await;
     let (outcome, detail) = found(&observation);
     assert_eq!(outcome, "failure timeout_response");
-    let (said, pids) = detail.rsplit_once(": ").unwrap();
-    assert_eq!(said, "/bin/sh: did not exit within 600ms and was killed");
+    let (text, pids) = detail.rsplit_once(": ").unwrap();
+    assert_eq!(text, "/bin/sh: did not exit within 600ms and was killed");
     let (own, grandchild) = pids.split_once(' ').unwrap();
     becomes(|| !is_alive(grandchild)).await;
     becomes(|| !Path::new("/proc").join(own).exists()).await;
@@ -247,7 +247,7 @@ async fn arguments_are_taken_as_they_are() {
 #[tokio::test]
 async fn a_program_that_gets_no_turn_is_our_fault() {
     let network = Network::default();
-    let Places(places) = &network.programs;
+    let Permits(places) = &network.programs;
     let held = Arc::clone(places).acquire_many_owned(u32::try_from(MOST).unwrap()).await.unwrap();
     let target = shell("exit 0");
     let observation = network.probe(&target, Duration::from_millis(20)).await;

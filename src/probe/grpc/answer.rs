@@ -2,7 +2,7 @@
 //!
 //! Nothing is read or awaited here: frames go in, and the response comes out once its stream has
 //! ended. A violation of HTTP/2 is a fault of the connection; what is valid HTTP/2 but not gRPC is
-//! [`Said::Broken`].
+//! [`Contents::Broken`].
 
 use std::time::Duration;
 
@@ -33,14 +33,14 @@ const PREFIX: usize = 5;
 /// The response to a call.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Reply {
-    pub(super) said: Said,
+    pub(super) said: Contents,
     /// How long the response is valid, according to the server.
     pub(super) ttl: Option<Duration>,
 }
 
 /// The contents of a response.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Said {
+pub(super) enum Contents {
     /// The number of a serving status.
     Status(i32),
     /// A status other than OK, with its message.
@@ -183,39 +183,39 @@ impl Answer {
             },
             Some(_) => Some("a compressed or invalid message".to_owned()),
         });
-        problem.map(|problem| Reply { said: Said::Broken(problem), ttl: head.ttl() })
+        problem.map(|problem| Reply { said: Contents::Broken(problem), ttl: head.ttl() })
     }
 
     /// The response, once its stream has ended.
     fn end(&self) -> Reply {
         let Some(head) = &self.head else {
-            return Reply { said: Said::Broken("no headers".to_owned()), ttl: None };
+            return Reply { said: Contents::Broken("no headers".to_owned()), ttl: None };
         };
         let said = match (head.code, head.status) {
             (Some(Code::Ok), _) => match self.early() {
                 Some(reply) => reply.said,
                 None => self.status(),
             },
-            (Some(code), _) => Said::Refused(code, head.message.clone()),
-            (None, Some(200) | None) => Said::Broken("a response without grpc-status".to_owned()),
+            (Some(code), _) => Contents::Refused(code, head.message.clone()),
+            (None, Some(200) | None) => Contents::Broken("a response without grpc-status".to_owned()),
             (None, Some(status)) => {
-                Said::Refused(code_of(status), format!("no grpc-status; HTTP status {status}"))
+                Contents::Refused(code_of(status), format!("no grpc-status; HTTP status {status}"))
             }
         };
         Reply { said, ttl: head.ttl() }
     }
 
     /// Decodes the message.
-    fn status(&self) -> Said {
+    fn status(&self) -> Contents {
         let Some(([_, length @ ..], message)) = self.message.split_first_chunk::<PREFIX>() else {
-            return Said::Broken("a response without a message".to_owned());
+            return Contents::Broken("a response without a message".to_owned());
         };
         if message.len() != u32::from_be_bytes(*length) as usize {
-            return Said::Broken("a truncated message".to_owned());
+            return Contents::Broken("a truncated message".to_owned());
         }
         match HealthCheckResponse::decode(message) {
-            Ok(HealthCheckResponse { status }) => Said::Status(status),
-            Err(error) => Said::Broken(format!("a message that cannot be decoded: {error}")),
+            Ok(HealthCheckResponse { status }) => Contents::Status(status),
+            Err(error) => Contents::Broken(format!("a message that cannot be decoded: {error}")),
         }
     }
 }

@@ -163,11 +163,11 @@ impl Connection {
         }
         let Self { stream, state, .. } = self;
         let owed = std::mem::take(&mut state.owed);
-        let said = async {
+        let text = async {
             stream.write_all(&owed).await?;
             stream.flush().await
         };
-        matches!(said.now_or_never(), Some(Ok(())))
+        matches!(text.now_or_never(), Some(Ok(())))
     }
 
     /// Whether another call can be made on it: it is open, has room in its window, and is not too
@@ -273,12 +273,12 @@ impl Pending {
 
 /// An unencrypted call on a fresh connection that is driven by the caller.
 #[derive(Debug)]
-pub(in crate::probe) struct Lone {
+pub(in crate::probe) struct OneShot {
     state: State,
     pending: Pending,
 }
 
-impl Lone {
+impl OneShot {
     /// Writes the call, with what opens a connection, into the trace's buffer.
     pub(in crate::probe) fn begin(probe: &Probe, endpoint: &Endpoint, trace: &mut Trace) -> Self {
         let mut state = State::default();

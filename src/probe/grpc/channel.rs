@@ -29,11 +29,7 @@ use tonic::{
 };
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse, health_client::HealthClient};
 
-use super::{
-    Probe,
-    answer::{MAX_HEADERS, MAX_MESSAGE, Reply, Said},
-    watch::{Stream, Watch},
-};
+use super::{Probe, answer::{MAX_HEADERS, MAX_MESSAGE, Reply, Contents}, watch::{Stream, Watch}};
 use crate::{
     model::{Certificate, Outcome, Phase, Reason},
     probe::{
@@ -247,9 +243,9 @@ fn answered(response: &tonic::Response<HealthCheckResponse>) -> Reply {
     let content_type = response.metadata().get("content-type").map(MetadataValue::as_bytes);
     let is_grpc = content_type.is_none_or(|kind| kind.starts_with(b"application/grpc"));
     let said = if is_grpc {
-        Said::Status(response.get_ref().status)
+        Contents::Status(response.get_ref().status)
     } else {
-        Said::Broken("the response's content type is not application/grpc".to_owned())
+        Contents::Broken("the response's content type is not application/grpc".to_owned())
     };
     Reply { said, ttl: ttl(response.metadata()) }
 }
@@ -279,7 +275,7 @@ fn refused(status: &tonic::Status) -> Reply {
         | Code::DataLoss
         | Code::Unauthenticated => false,
     };
-    let said = if is_its_own { Said::Broken(message) } else { Said::Refused(code, message) };
+    let said = if is_its_own { Contents::Broken(message) } else { Contents::Refused(code, message) };
     Reply { said, ttl: ttl(status.metadata()) }
 }
 

@@ -24,21 +24,21 @@ use super::{call::Connection, channel::Channel, watch::Watch};
 
 /// Slots for kept connections, shared by all clones.
 #[derive(Debug, Clone)]
-pub(in crate::probe) struct Places {
+pub(in crate::probe) struct Permits {
     taken: Arc<AtomicUsize>,
     most: usize,
 }
 
-/// One of the [`Places`]; free again when dropped.
+/// One of the [`Permits`]; free again when dropped.
 #[derive(Debug)]
-pub(in crate::probe) struct Place(Arc<AtomicUsize>);
+pub(in crate::probe) struct Permit(Arc<AtomicUsize>);
 
 /// A connection with its slot.
 #[derive(Debug)]
 pub(super) enum Held {
-    Connection(Box<(Connection, Place)>),
+    Connection(Box<(Connection, Permit)>),
     /// For a target that is watched.
-    Channel(Box<(Channel, Place)>),
+    Channel(Box<(Channel, Permit)>),
 }
 
 /// The kept connection of one target.
@@ -62,21 +62,21 @@ struct Slot {
     driver: Option<(AbortHandle, Option<Waker>)>,
 }
 
-impl Places {
+impl Permits {
     pub(in crate::probe) fn new(most: usize) -> Self {
         Self { taken: Arc::default(), most }
     }
 
     /// Takes a slot, unless all are taken.
-    pub(in crate::probe) fn take(&self) -> Option<Place> {
+    pub(in crate::probe) fn take(&self) -> Option<Permit> {
         let one_more = |taken| (taken < self.most).then_some(taken + 1);
         // Relaxed, because no other memory depends on the count.
         let taken = self.taken.fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_more);
-        taken.is_ok().then(|| Place(Arc::clone(&self.taken)))
+        taken.is_ok().then(|| Permit(Arc::clone(&self.taken)))
     }
 }
 
-impl Drop for Place {
+impl Drop for Permit {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }

@@ -179,7 +179,7 @@ async fn in_consuls_form_a_detail_is_consuls() {
     let running = start().await;
     let at = running.server.address;
     let said = async |service: &str| {
-        let form = Form::Consul { shown: 4096 };
+        let form = Dialect::Consul { shown: 4096 };
         let asked = Spec { service: service.to_owned(), form, ..Spec::default() };
         let target = target(&crate::probe::Spec::Grpc(asked), running.server.endpoint());
         ask(&target).await.detail.unwrap()

@@ -32,10 +32,7 @@ use tonic_health::pb::{
     HealthCheckRequest, HealthCheckResponse, health_check_response::ServingStatus,
 };
 
-use super::{
-    answer::{Reply, Said},
-    channel::Client,
-};
+use super::{answer::{Reply, Contents}, channel::Client};
 use crate::probe::http::Allowance;
 
 /// Minimum time between opening two streams. Servers end streams gracefully after minutes, to
@@ -157,10 +154,10 @@ impl Watch {
 /// The status that a stream would report, given the response to a call.
 pub(super) fn seen(reply: &Reply) -> Option<i32> {
     match reply.said {
-        Said::Status(status) => Some(status),
+        Contents::Status(status) => Some(status),
         // For an unknown service, a call is refused, but a stream reports a status.
-        Said::Refused(Code::NotFound, _) => Some(ServingStatus::ServiceUnknown.into()),
-        Said::Refused(..) | Said::Broken(_) => None,
+        Contents::Refused(Code::NotFound, _) => Some(ServingStatus::ServiceUnknown.into()),
+        Contents::Refused(..) | Contents::Broken(_) => None,
     }
 }
 

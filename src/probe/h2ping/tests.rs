@@ -177,7 +177,7 @@ async fn tls_without_http2_is_a_failure() {
 
 #[tokio::test]
 async fn the_conversation_ends_in_order() {
-    let (sender, mut said) = tokio::sync::mpsc::channel(8);
+    let (sender, mut text) = tokio::sync::mpsc::channel(8);
     let server = Server::start(move |mut stream| {
         let sender = sender.clone();
         async move {
@@ -194,10 +194,10 @@ async fn the_conversation_ends_in_order() {
     })
     .await;
     assert_eq!(verdict(&ask(&plaintext(server.endpoint())).await), "success");
-    assert_eq!(said.recv().await, Some((SETTINGS, ACK, vec![])));
-    assert_eq!(said.recv().await, Some((PING, ACK, b"are you?".to_vec())));
-    assert_eq!(said.recv().await, Some((GOAWAY, 0, vec![0; 8])));
-    assert_eq!(said.recv().await, Some((0, 0, vec![])), "the connection has ended");
+    assert_eq!(text.recv().await, Some((SETTINGS, ACK, vec![])));
+    assert_eq!(text.recv().await, Some((PING, ACK, b"are you?".to_vec())));
+    assert_eq!(text.recv().await, Some((GOAWAY, 0, vec![0; 8])));
+    assert_eq!(text.recv().await, Some((0, 0, vec![])), "the connection has ended");
 }
 
 #[tokio::test]
@@ -285,10 +285,10 @@ fn frames_that_cannot_come_break_the_protocol() {
 
 #[test]
 fn a_refusal_is_told_with_its_reason() {
-    let said = "protocol: the target sent GOAWAY with error code";
-    check(&[settings(), frame(GOAWAY, 0, &[0; 8])], &format!("{said} 0"));
+    let text = "protocol: the target sent GOAWAY with error code";
+    check(&[settings(), frame(GOAWAY, 0, &[0; 8])], &format!("{text} 0"));
     let calm = [&[0, 0, 0, 0, 0, 0, 0, 11][..], b"calm"].concat();
-    check(&[settings(), frame(GOAWAY, 0, &calm)], &format!("{said} 11: calm"));
+    check(&[settings(), frame(GOAWAY, 0, &calm)], &format!("{text} 11: calm"));
     check(&[settings(), frame(GOAWAY, 0, &[0; 7])], "protocol: a GOAWAY shorter than 8 bytes");
 }
 

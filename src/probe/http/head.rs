@@ -12,13 +12,7 @@ use super::{
     body::After,
     expected::{self, ExpectedHeaders},
 };
-use crate::{
-    model::Reason,
-    probe::{
-        dialect::Form,
-        fault::{Fault, printable},
-    },
-};
+use crate::{model::Reason, probe::{dialect::Dialect, fault::{Fault, printable}}};
 
 /// Maximum size of a head, in bytes.
 pub(super) const MAX_HEAD: usize = 32 * 1024;
@@ -60,7 +54,7 @@ pub(super) struct Terms<'a> {
     pub(super) body: Body,
     pub(super) after: After,
     pub(super) expected: &'a ExpectedHeaders,
-    pub(super) form: Form,
+    pub(super) form: Dialect,
 }
 
 /// Whether the request allows a body in its response.
@@ -80,7 +74,7 @@ pub(super) struct Scan {
 impl Scan {
     /// The length of the head at the start of `buffer`, if it is complete. Takes linear time,
     /// however slowly the bytes arrive.
-    pub(super) fn find_end(&mut self, buffer: &[u8], form: Form) -> Result<Option<usize>, Fault> {
+    pub(super) fn find_end(&mut self, buffer: &[u8], form: Dialect) -> Result<Option<usize>, Fault> {
         const START: &[u8; 7] = b"HTTP/1.";
         if buffer.first_chunk().map_or_else(|| !START.starts_with(buffer), |start| start != START) {
             return Err(not_http(buffer));

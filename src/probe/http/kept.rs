@@ -14,7 +14,7 @@ use std::{
 use tokio::time::Instant;
 
 use super::session::Connection;
-use crate::probe::{Held, grpc::Place, poller::pool::Line};
+use crate::probe::{Held, grpc::Permit, poller::pool::Pooled};
 
 /// The kept connection of one target. It has one of the slots that all targets share.
 #[derive(Debug, Default)]
@@ -33,7 +33,7 @@ pub(in crate::probe) enum Idle {
     /// Used by probes that are tasks.
     Session(Box<Connection>),
     /// Used by plain probes.
-    Plain(Box<Line>),
+    Plain(Box<Pooled>),
 }
 
 #[derive(Debug, Default)]
@@ -44,11 +44,11 @@ enum State {
     /// A probe is using it.
     Taken,
     /// It has been idle since then.
-    Idle(Idle, Place, Instant),
+    Idle(Idle, Permit, Instant),
 }
 
 impl Kept {
-    pub(in crate::probe) fn take(&self) -> Option<(Idle, Place)> {
+    pub(in crate::probe) fn take(&self) -> Option<(Idle, Permit)> {
         let mut slot = self.lock();
         match std::mem::take(&mut slot.state) {
             State::Idle(idle, place, _) => {
@@ -62,7 +62,7 @@ impl Kept {
         }
     }
 
-    pub(in crate::probe) fn put(&self, idle: Idle, place: Place) {
+    pub(in crate::probe) fn put(&self, idle: Idle, place: Permit) {
         self.lock().turn(State::Idle(idle, place, Instant::now()));
     }
 

@@ -5,11 +5,7 @@ use std::{collections::BTreeMap, io::Write, net::IpAddr};
 use super::{
     Authority, HeaderName, HeaderValues, auth::Credentials, body::After, traceparent::Ids,
 };
-use crate::probe::{
-    dialect::Form,
-    endpoint::{Endpoint, Host},
-    url::Scheme,
-};
+use crate::probe::{dialect::Dialect, endpoint::{Endpoint, Host}, url::Scheme};
 
 /// The configured headers.
 pub(super) type Headers = BTreeMap<HeaderName, HeaderValues>;
@@ -25,7 +21,7 @@ pub(super) struct Request<'a> {
     pub(super) credentials: Option<&'a Credentials>,
     pub(super) body: &'a str,
     pub(super) after: After,
-    pub(super) form: Form,
+    pub(super) form: Dialect,
 }
 
 impl Request<'_> {
@@ -48,14 +44,14 @@ impl Request<'_> {
     }
 
     /// Writes the whole request for HTTP/1.1.
-    pub(super) fn write(&self, place: Place<'_>, out: &mut Vec<u8>) {
+    pub(super) fn write(&self, place: Destination<'_>, out: &mut Vec<u8>) {
         out.extend_from_slice(&self.before_host());
         write_host(self.host, place, out);
         out.extend_from_slice(&self.after_host());
     }
 
     /// The head of the request for HTTP/2. Fails if the path cannot be sent that way.
-    pub(super) fn fields(&self, place: Place<'_>) -> Result<http::Request<()>, http::Error> {
+    pub(super) fn fields(&self, place: Destination<'_>) -> Result<http::Request<()>, http::Error> {
         let authority = match self.host {
             Some(host) => host.as_str().to_owned(),
             None => place.scheme.authority(place.endpoint).to_string(),
@@ -114,7 +110,7 @@ impl Request<'_> {
 
 /// Where a request goes, and its trace IDs.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Place<'a> {
+pub(super) struct Destination<'a> {
     pub(super) scheme: Scheme,
     pub(super) endpoint: &'a Endpoint,
     pub(super) ids: Option<&'a Ids>,
@@ -127,7 +123,7 @@ pub(super) fn is_given(headers: &Headers, name: &str) -> bool {
 
 /// Writes the endpoint that is probed. Most are IPv4 addresses, and formatting one costs as much as
 /// the rest of a request, so these are written digit by digit.
-fn write_authority(place: Place<'_>, out: &mut Vec<u8>) {
+fn write_authority(place: Destination<'_>, out: &mut Vec<u8>) {
     let Endpoint { host: Host::Ip(IpAddr::V4(ip)), port } = place.endpoint else {
         return write!(out, "{}", place.scheme.authority(place.endpoint))
             .expect("a Vec takes every write");
@@ -158,7 +154,7 @@ fn write_number(number: u16, out: &mut Vec<u8>) {
 }
 
 /// Writes the value of the `Host` header, and the trace IDs in the next line.
-pub(super) fn write_host(host: Option<&Authority>, place: Place<'_>, out: &mut Vec<u8>) {
+pub(super) fn write_host(host: Option<&Authority>, place: Destination<'_>, out: &mut Vec<u8>) {
     match host {
         Some(host) => out.extend_from_slice(host.as_str().as_bytes()),
         None => write_authority(place, out),

@@ -442,7 +442,7 @@ fn exchange_of(bytes: Vec<u8>) -> Result<Received, Fault> {
             body: Body::Allowed,
             after: After::Close,
             expected: &expected,
-            form: Form::Own,
+            form: Dialect::Own,
         };
         let received = exchange::exchange(&mut stream, |_| None, terms, &mut trace).await;
         assert!(trace.buffer.len() <= 2 * body::MAX_BODY);
@@ -484,7 +484,7 @@ fn a_plain_request_is_known_beforehand() {
     let probe = Probe::prepare(&Spec::default()).unwrap();
     let mut request = Vec::new();
     let endpoint = testing::endpoint(address);
-    let place = Place { scheme: Scheme::Http, endpoint: &endpoint, ids: None };
+    let place = Destination { scheme: Scheme::Http, endpoint: &endpoint, ids: None };
     probe.render(place, &mut request);
     assert!(request.starts_with(b"GET / HTTP/1.1\r\nHost: [::1]\r\n"));
 }

@@ -37,9 +37,9 @@ impl Probe {
         trace: &Trace,
     ) -> Option<String> {
         let is_answer = fault.outcome.reason() == Some(Reason::Status);
-        let said = self.said(trace).filter(|_| is_answer)?;
+        let text = self.said(trace).filter(|_| is_answer)?;
         let detail = printable(fault.detail.as_bytes(), DETAIL_LEN);
-        Some(format!("HTTP {} {url}: {detail} Output: {said}", self.spec.method.as_str()))
+        Some(format!("HTTP {} {url}: {detail} Output: {text}", self.spec.method.as_str()))
     }
 
     /// The result of a probe with this fault. In Consul's form, the status decides once it has

@@ -167,7 +167,7 @@ async fn a_host_that_may_not_be_probed_is_not_pinged() {
 
 #[test]
 fn settings_that_cannot_be_are_refused() {
-    for (spec, said) in [
+    for (spec, text) in [
         (json!({ "count": 0 }), "`count` must be from 1 to 16"),
         (json!({ "count": 17 }), "`count` must be from 1 to 16"),
         (json!({ "count": 3, "may_lose": 3 }), "`may_lose` must be less than `count`"),
@@ -175,7 +175,7 @@ fn settings_that_cannot_be_are_refused() {
         (json!({ "interval": "2m" }), "`interval` must be at most 1m"),
     ] {
         let spec = AnySpec::Icmp(testing::spec(spec));
-        assert_eq!(crate::probe::Probe::prepare(&spec).unwrap_err().to_string(), said);
+        assert_eq!(crate::probe::Probe::prepare(&spec).unwrap_err().to_string(), text);
     }
     let (spec, endpoint) = parse_url("icmp://[::1]").unwrap();
     assert_eq!(target(&spec, endpoint).url(), "[::1]");

@@ -11,13 +11,7 @@ use rustix::{
 use socket2::SockRef;
 
 use super::{Ticket, spare::Own};
-use crate::{
-    model::{Phase, clock::Timestamp},
-    probe::{
-        Host, Kind, Target, fault::Fault, grpc, http, poller::pool::Line, resolve, tls,
-        trace::Trace,
-    },
-};
+use crate::{model::{Phase, clock::Timestamp}, probe::{Host, Kind, Target, fault::Fault, grpc, http, poller::pool::Pooled, resolve, tls, trace::Trace}};
 
 /// One probe in flight.
 pub(super) struct Flight<T> {
@@ -28,7 +22,7 @@ pub(super) struct Flight<T> {
     pub(super) wire: Wire,
     pub(super) stage: Stage,
     /// The gRPC call, until its request has been sent.
-    pub(super) call: Option<Box<grpc::Lone>>,
+    pub(super) call: Option<Box<grpc::OneShot>>,
     /// Whether the socket is registered with the poller.
     pub(super) is_known: bool,
     /// Whether the response left the connection fit for another request.
@@ -41,7 +35,7 @@ pub(super) enum Wire {
     /// Used for this probe only.
     Own(Own),
     /// To be kept if possible; has a slot if it was already kept.
-    Kept(Box<Line>, Option<grpc::Place>),
+    Kept(Box<Pooled>, Option<grpc::Permit>),
 }
 
 #[derive(Debug)]
@@ -60,13 +54,13 @@ pub(super) enum Stage {
 #[derive(Debug)]
 pub(super) enum Ear {
     /// With TLS, if any, which also finishes the handshake and sends the request.
-    Http(http::Reader, Option<Box<tls::Lone>>),
-    Grpc(Box<grpc::Lone>),
+    Http(http::Reader, Option<Box<tls::OneShot>>),
+    Grpc(Box<grpc::OneShot>),
 }
 
 /// What the poller reports about a socket. It reports each event only once.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct News {
+pub(super) struct Readiness {
     /// There is an error, or the socket can no longer be written to.
     pub(super) may_have_failed: bool,
     /// There is something to read, possibly the end of the stream.
@@ -112,7 +106,7 @@ impl<T: Ticket> Flight<T> {
     /// A probe with its connection: a kept one, or one that is being opened.
     pub(super) fn new(
         (ticket, started): (T, Timestamp),
-        (trace, call): (Trace, Option<Box<grpc::Lone>>),
+        (trace, call): (Trace, Option<Box<grpc::OneShot>>),
         address: SocketAddr,
         wire: Wire,
     ) -> Self {
@@ -155,11 +149,11 @@ impl<T: Ticket> Flight<T> {
         matches!(self.wire, Wire::Kept(_, Some(_))) && !self.trace.has_answer_begun()
     }
 
-    /// Advances as far as possible. `news` is `None` on the first call.
-    pub(super) fn advance(&mut self, news: Option<News>) -> Result<Progress, Fault> {
+    /// Advances as far as possible. `readiness` is `None` on the first call.
+    pub(super) fn advance(&mut self, readiness: Option<Readiness>) -> Result<Progress, Fault> {
         if let Stage::Connecting = self.stage {
-            let is_made = match news {
-                Some(news) => self.settle(news).map(|()| true),
+            let is_made = match readiness {
+                Some(readiness) => self.settle(readiness).map(|()| true),
                 None => self.is_there_at_once(),
             };
             if !is_made.map_err(|error| Fault::connect(&error))? {
@@ -169,7 +163,7 @@ impl<T: Ticket> Flight<T> {
             if let Wire::Kept(line, _) = &self.wire {
                 resolve::give_up_after(self.trace.timeout() / 2, &line.socket);
             }
-            if matches!(self.stage, Stage::Listening(_)) && !news.is_some_and(|news| news.has_input)
+            if matches!(self.stage, Stage::Listening(_)) && !readiness.is_some_and(|readiness| readiness.has_input)
             {
                 return Ok(Progress::Waits);
             }
@@ -190,7 +184,7 @@ impl<T: Ticket> Flight<T> {
             let http = || Ear::Http(http::Reader::default(), None);
             *stage = Stage::Listening(call.take().map_or_else(http, Ear::Grpc));
             // If the response is not there yet, an event will report it.
-            if !news.is_some_and(|news| news.has_input) {
+            if !readiness.is_some_and(|readiness| readiness.has_input) {
                 return Ok(Progress::Waits);
             }
         }
@@ -214,7 +208,7 @@ impl<T: Ticket> Flight<T> {
             if place.is_some() && answer.is_farewell() {
                 return Ok(Progress::Dismissed);
             }
-            let has_failed = news.is_some_and(|news| news.has_ended || news.may_have_failed);
+            let has_failed = readiness.is_some_and(|readiness| readiness.has_ended || readiness.may_have_failed);
             *is_reusable = answer.is_reusable() && !has_failed;
         }
         http::conclude(probe, received, trace).map(|()| Progress::Done)
@@ -227,7 +221,7 @@ impl<T: Ticket> Flight<T> {
             return Ok(Stage::Asking(0));
         };
         let host = Host::Ip(self.address.ip());
-        let tls = tls::Lone::begin(client, &host, self.wire.socket(), &mut self.trace)?;
+        let tls = tls::OneShot::begin(client, &host, self.wire.socket(), &mut self.trace)?;
         Ok(Stage::Listening(Ear::Http(http::Reader::default(), Some(Box::new(tls)))))
     }
 
@@ -237,9 +231,9 @@ impl<T: Ticket> Flight<T> {
     }
 
     /// Checks whether the connection that there is an event for was established.
-    fn settle(&self, news: News) -> io::Result<()> {
+    fn settle(&self, readiness: Readiness) -> io::Result<()> {
         let socket = SockRef::from(self.wire.socket());
-        if news.may_have_failed {
+        if readiness.may_have_failed {
             resolve::settle(&socket, self.address)
         } else {
             resolve::settle_made(&socket, self.address)
@@ -278,7 +272,7 @@ fn tell(socket: &TcpStream, request: &[u8], sent: &mut usize) -> io::Result<bool
 /// will not be reported again.
 fn hear(
     socket: &TcpStream,
-    (reader, mut tls): (&mut http::Reader, Option<&mut tls::Lone>),
+    (reader, mut tls): (&mut http::Reader, Option<&mut tls::OneShot>),
     probe: &http::Probe,
     trace: &mut Trace,
 ) -> Result<Option<http::Received>, Fault> {
@@ -309,20 +303,20 @@ fn hear(
 /// responds.
 fn converse(
     socket: &TcpStream,
-    call: &mut grpc::Lone,
+    call: &mut grpc::OneShot,
     trace: &mut Trace,
 ) -> Result<Progress, Fault> {
     loop {
         match receive(socket, trace)? {
             None => break,
-            Some((0, _)) => return Err(grpc::Lone::closed(trace)),
+            Some((0, _)) => return Err(grpc::OneShot::closed(trace)),
             Some(_) if call.take_in(trace)? => return Ok(Progress::Done),
             Some(_) => {}
         }
     }
-    let mut said = 0;
-    let result = tell(socket, call.owed(), &mut said);
-    call.owed().drain(..said);
+    let mut text = 0;
+    let result = tell(socket, call.owed(), &mut text);
+    call.owed().drain(..text);
     result.map(|_| Progress::Waits).map_err(|error| Fault::exchange(&error))
 }
 

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 /// An open connection to one target. Closed when dropped, on any thread.
 #[derive(Debug)]
-pub(in crate::probe) struct Line {
+pub(in crate::probe) struct Pooled {
     pub(in crate::probe) socket: TcpStream,
     pub(in crate::probe) peer: SocketAddr,
     /// Its name in the poller.
@@ -41,7 +41,7 @@ struct Home(Mutex<Vec<usize>>);
 
 /// The kept connections of one thread, whether in use or idle.
 #[derive(Debug, Default)]
-pub(in crate::probe) struct Lines {
+pub(in crate::probe) struct Pool {
     rows: Vec<Option<Row>>,
     free: Vec<usize>,
     home: Arc<Home>,
@@ -55,7 +55,7 @@ struct Row {
     user: Option<usize>,
 }
 
-impl Line {
+impl Pooled {
     /// Whether another request may be sent on it: the target has not closed it or sent unsolicited
     /// data, and it is not too old.
     pub(in crate::probe) fn is_fit(&self) -> bool {
@@ -70,13 +70,13 @@ impl Line {
     }
 }
 
-impl Drop for Line {
+impl Drop for Pooled {
     fn drop(&mut self) {
         self.home.0.lock().unwrap_or_else(PoisonError::into_inner).push(self.row);
     }
 }
 
-impl Lines {
+impl Pool {
     /// The largest number of connections at any one time.
     pub(in crate::probe) fn len(&self) -> usize {
         self.rows.len()
@@ -97,22 +97,22 @@ impl Lines {
     }
 
     /// Adds a connection that is used by `user` and may serve until `fit_until`, in a row from
-    /// [`Lines::room`].
+    /// [`Pool::room`].
     pub(in crate::probe) fn open(
         &mut self,
         (row, token): (usize, Token),
         (socket, peer): (TcpStream, SocketAddr),
         fit_until: Instant,
         user: usize,
-    ) -> Line {
+    ) -> Pooled {
         let end = Arc::<End>::default();
         self.rows[row] = Some(Row { token, end: Arc::clone(&end), user: Some(user) });
         let home = Arc::clone(&self.home);
-        Line { socket, peer, token, row, fit_until, end, home }
+        Pooled { socket, peer, token, row, fit_until, end, home }
     }
 
     /// Marks a connection as used by `user`. Returns `false` if it belongs to another thread.
-    pub(in crate::probe) fn lend(&mut self, line: &Line, user: usize) -> bool {
+    pub(in crate::probe) fn lend(&mut self, line: &Pooled, user: usize) -> bool {
         let is_ours = Arc::ptr_eq(&line.home, &self.home);
         if is_ours && let Some(row) = &mut self.rows[line.row] {
             row.user = Some(user);
@@ -121,7 +121,7 @@ impl Lines {
     }
 
     /// Marks a connection as idle.
-    pub(in crate::probe) fn rest(&mut self, line: &Line) {
+    pub(in crate::probe) fn rest(&mut self, line: &Pooled) {
         if let Some(row) = &mut self.rows[line.row] {
             row.user = None;
         }

@@ -9,7 +9,7 @@ use foldhash::fast::RandomState;
 use hashbrown::HashTable;
 use tokio::time::Instant;
 
-use super::grpc::Place;
+use super::grpc::Permit;
 
 /// A waiting socket takes some 4 KiB of the kernel's memory, and saves some 10 µs. At this interval
 /// that is 6 GiB for a core, about the ratio in which servers have them.
@@ -44,7 +44,7 @@ struct Waiting<S> {
     target: SocketAddr,
     socket: S,
     since: Instant,
-    _place: Place,
+    _permit: Permit,
 }
 
 impl<S> Reserved<S> {
@@ -56,9 +56,9 @@ impl<S> Reserved<S> {
         self.waiting.len()
     }
 
-    pub(super) fn put(&mut self, target: SocketAddr, socket: S, place: Place) {
+    pub(super) fn put(&mut self, target: SocketAddr, socket: S, permit: Permit) {
         let hash = |waiting: &Waiting<S>| self.hasher.hash_one(waiting.target);
-        let waiting = Waiting { target, socket, since: Instant::now(), _place: place };
+        let waiting = Waiting { target, socket, since: Instant::now(), _permit: permit };
         self.waiting.insert_unique(hash(&waiting), waiting, hash);
     }
 
@@ -87,24 +87,24 @@ impl<S> Reserved<S> {
 mod tests {
     use tokio::time::advance;
 
-    use super::{super::grpc::Places, *};
+    use super::{super::grpc::Permits, *};
 
     #[tokio::test(start_paused = true)]
     async fn those_that_wait_in_vain_are_swept_a_few_at_a_time_and_free_their_slots() {
         let target = |port| SocketAddr::from(([10, 0, 0, 1], port));
-        let (mut reserved, places) = (Reserved::new(), Places::new(201));
+        let (mut reserved, permits) = (Reserved::new(), Permits::new(201));
         for port in 0..200 {
-            reserved.put(target(port), port, places.take().unwrap());
+            reserved.put(target(port), port, permits.take().unwrap());
         }
         advance(PATIENCE).await;
         assert_eq!(reserved.sweep().len(), 0);
-        reserved.put(target(7), 1007, places.take().unwrap());
-        assert!(places.take().is_none());
+        reserved.put(target(7), 1007, permits.take().unwrap());
+        assert!(permits.take().is_none());
         for swept in [128, 72, 0] {
             advance(SWEEP_EVERY).await;
             assert_eq!([reserved.sweep().len(), reserved.sweep().len()], [swept, 0]);
         }
-        assert!(places.take().is_some());
+        assert!(permits.take().is_some());
         assert_eq!([8, 7, 7].map(|port| reserved.take(target(port))), [None, Some(1007), None]);
     }
 }

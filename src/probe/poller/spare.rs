@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     acknowledge,
-    grpc::{Place, Places},
+    grpc::{Permit, Permits},
     renumber,
     reserved::{self, Reserved},
 };
@@ -107,15 +107,15 @@ pub(super) type Spare = (usize, Own);
 pub(super) struct Spares {
     heir: Heir,
     /// Each takes one of these, which all threads share.
-    places: Places,
+    permits: Permits,
     /// For any target with IPv4, and with IPv6.
-    shared: [Vec<(Spare, Place)>; 2],
+    shared: [Vec<(Spare, Permit)>; 2],
     reserved: Reserved<Spare>,
 }
 
 impl Spares {
-    pub(super) fn new(heir: Heir, places: Places) -> Self {
-        Self { heir, places, shared: Default::default(), reserved: Reserved::new() }
+    pub(super) fn new(heir: Heir, permits: Permits) -> Self {
+        Self { heir, permits, shared: Default::default(), reserved: Reserved::new() }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -143,14 +143,14 @@ impl Spares {
             Heir::SameTarget if reserved::admits(reuses, interval) => false,
             Heir::AnyTarget { .. } | Heir::SameTarget | Heir::Nobody => return false,
         };
-        let Some(place) = self.places.take() else { return false };
+        let Some(permit) = self.permits.take() else { return false };
         if spare.1.disconnect(renumbers).is_err() {
             return false;
         }
         if let Heir::SameTarget = self.heir {
-            self.reserved.put(address, spare, place);
+            self.reserved.put(address, spare, permit);
         } else {
-            shared.push((spare, place));
+            shared.push((spare, permit));
         }
         true
     }

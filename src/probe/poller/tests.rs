@@ -45,7 +45,7 @@ fn tcp(endpoint: Endpoint) -> Target {
     target(&Spec::Tcp(spec(json!({}))), endpoint)
 }
 
-fn plain<T: Ticket>() -> Plain<T> {
+fn plain<T: Ticket>() -> Poller<T> {
     Network::default().plain().unwrap().unwrap()
 }
 
@@ -291,7 +291,7 @@ async fn what_is_not_there_at_once_is_waited_for() {
         return;
     }
     let policy = egress::Policy::new(&spec(json!({ "allow": ["0.0.0.0/8"] })));
-    let mut plain = Network::new(policy).plain().unwrap().unwrap();
+    let mut poller = Network::new(policy).plain().unwrap().unwrap();
     let server = Server::answering(OK).await;
     let elsewhere = |port| Endpoint::new("0.0.0.0".parse().unwrap(), port);
     let open = elsewhere(server.address.port());
@@ -301,9 +301,9 @@ async fn what_is_not_there_at_once_is_waited_for() {
         ("tcp", tcp(open), "success"),
         ("closed", tcp(elsewhere(closed_port().port())), "failure connection_refused"),
     ] {
-        assert!(plain.start(Named(name, target), PATIENCE).is_ok());
-        assert_eq!(plain.under_way(), 1, "{name}");
-        let (_, found) = landed(&mut plain).await.remove(0);
+        assert!(poller.start(Named(name, target), PATIENCE).is_ok());
+        assert_eq!(poller.under_way(), 1, "{name}");
+        let (_, found) = landed(&mut poller).await.remove(0);
         assert_eq!(verdict(&found.unwrap()), expected, "{name}");
     }
 }

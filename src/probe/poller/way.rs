@@ -19,11 +19,11 @@ impl Target {
             let http::Spec { close, keep_alive, .. } = *probe.spec();
             // A reset of a kept connection would show up as an error in the target's log.
             let close = if keep_alive { Close::Fin } else { close };
-            probe.is_lone().then_some((close, keep_alive))
+            probe.is_one_shot().then_some((close, keep_alive))
         } else if let Kind::Tcp(probe) = &self.probe.0 {
-            probe.is_lone().then_some((probe.spec().close, false))
+            probe.is_one_shot().then_some((probe.spec().close, false))
         } else if let Kind::Grpc(probe) = &self.probe.0 {
-            probe.is_lone().then_some((Close::Reset, false))
+            probe.is_one_shot().then_some((Close::Reset, false))
         } else {
             None
         }?;

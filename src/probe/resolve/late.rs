@@ -19,7 +19,7 @@ const MAX_LATE: usize = 128;
 pub(super) struct Late<K>(Arc<Mutex<HashSet<K>>>);
 
 /// Frees the place of a lookup, however its task ends.
-struct Place<K: Hash + Eq>(Late<K>, K);
+struct Permit<K: Hash + Eq>(Late<K>, K);
 
 impl<K> Default for Late<K> {
     fn default() -> Self {
@@ -27,7 +27,7 @@ impl<K> Default for Late<K> {
     }
 }
 
-impl<K: Hash + Eq> Drop for Place<K> {
+impl<K: Hash + Eq> Drop for Permit<K> {
     fn drop(&mut self) {
         self.0.lock().remove(&self.1);
     }
@@ -48,7 +48,7 @@ impl<K: Hash + Eq + Clone + Send + 'static> Late<K> {
             running.len() < MAX_LATE && running.insert(key.clone())
         };
         if has_place {
-            let place = Place(Self(Arc::clone(&self.0)), key.clone());
+            let place = Permit(Self(Arc::clone(&self.0)), key.clone());
             drop(runtime.spawn(async move {
                 rest.await;
                 drop(place);

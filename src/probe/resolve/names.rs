@@ -172,8 +172,8 @@ impl Names {
             None => self.ask(&question, deadline).await,
         };
         let found = found.map_err(|miss| match miss {
-            Miss::Absent(said) => Fault::new(Reason::Dns, said),
-            Miss::Unknown(said) => Fault::inconclusive(Reason::Dns, said),
+            Miss::Absent(text) => Fault::new(Reason::Dns, text),
+            Miss::Unknown(text) => Fault::inconclusive(Reason::Dns, text),
         })?;
         let arranged = dial.arrange(found);
         if arranged.is_empty() {
@@ -200,10 +200,10 @@ impl Names {
                 self.good().remember(question, &found, false);
                 Ok(found.ips)
             }
-            Err(Miss::Unknown(said)) => self.recall(question).unwrap_or(Err(Miss::Unknown(said))),
-            Err(Miss::Absent(said)) => {
+            Err(Miss::Unknown(text)) => self.recall(question).unwrap_or(Err(Miss::Unknown(text))),
+            Err(Miss::Absent(text)) => {
                 self.good().kept.remove(question);
-                Err(Miss::Absent(said))
+                Err(Miss::Absent(text))
             }
         }
     }

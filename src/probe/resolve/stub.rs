@@ -90,9 +90,9 @@ impl Wrong {
                 Miss::Absent(format!("`{name}` {why}, according to the resolver {at}"))
             }
             Self::Code(code) => {
-                let said = u16::from(*code);
+                let text = u16::from(*code);
                 Miss::Unknown(format!(
-                    "cannot resolve `{name}`: the resolver {at} returned {code} ({said})"
+                    "cannot resolve `{name}`: the resolver {at} returned {code} ({text})"
                 ))
             }
         }
@@ -141,9 +141,9 @@ fn together(v6: Result<Vec<IpAddr>, Miss>, v4: Result<Vec<IpAddr>, Miss>) -> Res
     match (v6, v4) {
         (Ok(v6), Ok(v4)) => Ok(whole(alternate(v6, v4))),
         // The family that could not be resolved may be the only one that the name has.
-        (Err(Miss::Unknown(said)), _) | (_, Err(Miss::Unknown(said))) => Err(Miss::Unknown(said)),
+        (Err(Miss::Unknown(text)), _) | (_, Err(Miss::Unknown(text))) => Err(Miss::Unknown(text)),
         (Ok(ips), Err(Miss::Absent(_))) | (Err(Miss::Absent(_)), Ok(ips)) => Ok(whole(ips)),
-        (Err(Miss::Absent(_)), Err(Miss::Absent(said))) => Err(Miss::Absent(said)),
+        (Err(Miss::Absent(_)), Err(Miss::Absent(text))) => Err(Miss::Absent(text)),
     }
 }
 

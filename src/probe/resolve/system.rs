@@ -154,8 +154,8 @@ fn getaddrinfo(name: &str) -> io::Result<Vec<IpAddr>> {
     Ok((name, 0).to_socket_addrs()?.map(|address| address.ip()).collect())
 }
 
-fn unknown(name: &str, said: &str) -> Miss {
-    Miss::Unknown(format!("cannot resolve `{name}`: {said}"))
+fn unknown(name: &str, text: &str) -> Miss {
+    Miss::Unknown(format!("cannot resolve `{name}`: {text}"))
 }
 
 /// Interprets the result of `getaddrinfo`: either the name has no address, or nothing is known. The

@@ -97,8 +97,8 @@ async fn a_connection_comes_from_the_address_that_is_asked_for() {
     let ours = Outcome::Inconclusive(Reason::Internal);
     let fault = connect(&endpoint, OPTIONS, &mut from("192.0.2.1")).await.unwrap_err();
     assert_eq!(fault.outcome, ours);
-    let said = "cannot connect from `source_address` 192.0.2.1: Cannot assign requested address";
-    assert!(fault.detail.starts_with(said), "{}", fault.detail);
+    let text = "cannot connect from `source_address` 192.0.2.1: Cannot assign requested address";
+    assert!(fault.detail.starts_with(text), "{}", fault.detail);
     let fault = connect(&endpoint, OPTIONS, &mut from("::1")).await.unwrap_err();
     assert_eq!(fault.outcome, ours);
     assert!(fault.detail.contains("is IPv6, but the target's address is IPv4"), "{}", fault.detail);

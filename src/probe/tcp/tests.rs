@@ -183,13 +183,13 @@ async fn a_dialogue_of_several_steps_goes_on_where_the_one_before_has_ended() {
 #[test]
 fn a_dialogue_that_says_nothing_or_too_much_is_refused() {
     let steps = |count| vec![json!({ "expect": "x" }); count];
-    for (spec, said) in [
+    for (spec, text) in [
         (json!({ "dialogue": [{ "expect": "220" }, {}] }), "neither sends nor expects"),
         (json!({ "dialogue": steps(1), "send": "x" }), "not both"),
         (json!({ "dialogue": steps(17) }), "more than 16 steps"),
     ] {
         let error = Probe::prepare(&testing::spec(spec)).unwrap_err().to_string();
-        assert!(error.contains(said), "{error}");
+        assert!(error.contains(text), "{error}");
     }
     assert!(Probe::prepare(&testing::spec(json!({ "dialogue": steps(16) }))).is_ok());
 }

@@ -16,7 +16,7 @@ const MOST_OVERHEAD: usize = 256 << 10;
 
 /// A connection, from the first message of its handshake to the end of the response.
 #[derive(Debug)]
-pub(in crate::probe) struct Lone {
+pub(in crate::probe) struct OneShot {
     connection: ClientConnection,
     /// `None` once the handshake has succeeded.
     pending: Option<Pending>,
@@ -24,7 +24,7 @@ pub(in crate::probe) struct Lone {
     overhead: usize,
 }
 
-impl Lone {
+impl OneShot {
     /// Begins a handshake like that of [`Client::connect`], which the request in the trace's buffer
     /// is to follow.
     pub(in crate::probe) fn begin(
@@ -39,9 +39,9 @@ impl Lone {
             .map_err(|error| refused(&io::Error::other(error)))?;
         queue(&mut connection, &trace.buffer);
         trace.buffer.clear();
-        let mut lone = Self { connection, pending: Some(pending), overhead: 0 };
-        lone.send(socket).map_err(|error| refused(&error))?;
-        Ok(lone)
+        let mut one_shot = Self { connection, pending: Some(pending), overhead: 0 };
+        one_shot.send(socket).map_err(|error| refused(&error))?;
+        Ok(one_shot)
     }
 
     /// Goes on until more of the response is in the trace's buffer. Returns how many bytes, which is

@@ -29,10 +29,7 @@ use rustls::{
 use tokio::time::Instant;
 
 use super::verify::{Presented, Verifier};
-use crate::{
-    model::{Certificate, clock},
-    probe::grpc::{Place, Places},
-};
+use crate::{model::{Certificate, clock}, probe::grpc::{Permit, Permits}};
 
 /// Maximum time between two full handshakes. A certificate that has expired, been revoked or been
 /// replaced in the meantime is noticed only by the next one. An hour is short compared with the
@@ -49,7 +46,7 @@ pub(in crate::probe) struct Session {
 
 #[derive(Debug, Default)]
 struct State {
-    place: Option<Place>,
+    place: Option<Permit>,
     ticket: Option<Ticket>,
     group: Option<NamedGroup>,
     full: Option<Full>,
@@ -84,7 +81,7 @@ impl Full {
 
 impl Session {
     /// Whether there is a slot for it; takes one if necessary.
-    pub(in crate::probe) fn has_place(&self, places: &Places) -> bool {
+    pub(in crate::probe) fn has_place(&self, places: &Permits) -> bool {
         let state = &mut *self.state();
         if state.place.is_none() {
             state.place = places.take();

@@ -169,18 +169,18 @@ fn protocol(detail: impl Into<String>) -> Fault {
 }
 
 /// The target says that it cannot serve.
-fn unwell(said: &str) -> Fault {
-    let said = printable(said.as_bytes(), SHOWN);
-    Fault::new(Reason::Status, format!("the target refuses service: \"{said}\""))
+fn unwell(text: &str) -> Fault {
+    let text = printable(text.as_bytes(), SHOWN);
+    Fault::new(Reason::Status, format!("the target refuses service: \"{text}\""))
 }
 
 /// The target serves, but not over TLS.
-fn declined(said: &str) -> Fault {
-    let said = printable(said.as_bytes(), SHOWN);
-    Fault::new(Reason::TlsOther, format!("the target rejected STARTTLS: \"{said}\""))
+fn declined(text: &str) -> Fault {
+    let text = printable(text.as_bytes(), SHOWN);
+    Fault::new(Reason::TlsOther, format!("the target rejected STARTTLS: \"{text}\""))
 }
 
-fn unexpected(said: &str) -> Fault {
-    let said = printable(said.as_bytes(), SHOWN);
-    protocol(format!("not a valid response in this protocol: \"{said}\""))
+fn unexpected(text: &str) -> Fault {
+    let text = printable(text.as_bytes(), SHOWN);
+    protocol(format!("not a valid response in this protocol: \"{text}\""))
 }

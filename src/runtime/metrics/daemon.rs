@@ -19,12 +19,7 @@ use crate::{
     probe::Protocol,
 };
 
-use super::{
-    catalogue::{self, Family},
-    process,
-    self_health::Doubts,
-    text::Writer,
-};
+use super::{catalogue::{self, Family}, process, self_health::SelfHealthMetrics, text::Writer};
 
 /// Fine-grained around the usual ticks, to show delays beyond those that the tick itself causes.
 const LAG_BUCKETS: [f64; 18] = [
@@ -139,7 +134,7 @@ pub struct Daemon {
     dns_requests: IntCounterVec,
     dns_duration: HistogramVec,
     /// Metrics about the daemon's self-doubt.
-    pub doubt: Doubts,
+    pub doubt: SelfHealthMetrics,
     /// Series that were dropped, by family.
     pub series_dropped: IntCounterVec,
 }
@@ -239,7 +234,7 @@ impl Daemon {
             http_duration: add(r, HistogramVec::new(buckets(http, &HTTP_BUCKETS), http.labels))?,
             dns_requests: counters(r, &catalogue::DNS_REQUESTS)?,
             dns_duration: add(r, HistogramVec::new(buckets(dns, &DNS_BUCKETS), dns.labels))?,
-            doubt: Doubts::try_new(r)?,
+            doubt: SelfHealthMetrics::try_new(r)?,
             series_dropped: counters(r, &catalogue::SERIES_DROPPED)?,
             registry,
             started: clock::now(),

@@ -44,7 +44,7 @@ impl Void {
 
 /// The metrics about the daemon's self-doubt.
 #[derive(Debug, Clone)]
-pub struct Doubts {
+pub struct SelfHealthMetrics {
     score: IntGauge,
     abstaining: IntGauge,
     symptoms: [IntGauge; Symptom::COUNT],
@@ -54,7 +54,7 @@ pub struct Doubts {
     voids: [IntCounter; Void::ALL.len()],
 }
 
-impl Doubts {
+impl SelfHealthMetrics {
     pub(super) fn try_new(r: &Registry) -> prometheus::Result<Self> {
         let gauge = |family| add(r, IntGauge::with_opts(opts(family)));
         let gauges =

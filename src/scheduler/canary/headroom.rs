@@ -11,10 +11,7 @@ use rustix::{
     process::{Resource, getrlimit},
 };
 
-use crate::{
-    judge::self_health::{Room, Taken},
-    probe::ephemeral_ports,
-};
+use crate::{judge::self_health::{Headroom, Taken}, probe::ephemeral_ports};
 
 /// The kernel's socket statistics, for IPv4 and IPv6.
 const SOCKETS: [&str; 2] = ["/proc/self/net/sockstat", "/proc/self/net/sockstat6"];
@@ -24,7 +21,7 @@ const SOCKETS: [&str; 2] = ["/proc/self/net/sockstat", "/proc/self/net/sockstat6
 /// A new descriptor gets the lowest free number. The number of a file just opened is therefore a
 /// lower bound for the number of open files, and exact when they are about to run out. Counting all
 /// of them would take milliseconds if there are many.
-pub(super) fn look() -> Room {
+pub(super) fn look() -> Headroom {
     let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     let mut descriptors = Taken { used: 0, most: limit };
     let mut text = String::new();
@@ -36,7 +33,7 @@ pub(super) fn look() -> Room {
         }
     }
     let most = ephemeral_ports().map_or(0, |ports| u64::try_from(ports.count()).unwrap_or(0));
-    Room { descriptors, ports: Taken { used: sockets(&text), most } }
+    Headroom { descriptors, ports: Taken { used: sockets(&text), most } }
 }
 
 /// Appends the file's content to `text` and returns the number of the file's descriptor.

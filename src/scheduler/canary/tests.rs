@@ -47,22 +47,22 @@ fn config(anchors: &[&str]) -> Config {
 fn start(
     played: &Played,
     config: Config,
-) -> (Doubt, metrics::Daemon, crate::runtime::tasks::Tasks) {
-    let (doubt, metrics) = (Doubt::new(config.abstain_at), metrics::Daemon::new());
-    let vantage = Vantage {
+) -> (SelfHealth, metrics::Daemon, crate::runtime::tasks::Tasks) {
+    let (doubt, metrics) = (SelfHealth::new(config.abstain_at), metrics::Daemon::new());
+    let canary = Canary {
         own: played.clone(),
         prober: played.clone(),
         doubt: doubt.clone(),
         metrics: metrics.clone(),
     };
     let mut tasks = crate::runtime::tasks::Tasks::default();
-    tasks.spawn("vantage", vantage.run(config, CancellationToken::new()));
+    tasks.spawn("vantage", canary.run(config, CancellationToken::new()));
     (doubt, metrics, tasks)
 }
 
 #[tokio::test]
 async fn the_canary_is_reached_as_a_target_is() {
-    let canary = Canary::open().await;
+    let canary = OwnListener::open().await;
     let network = Network::new(Policy::unrestricted());
     tokio::select! {
         never = canary.answer() => match never {},
@@ -75,7 +75,7 @@ async fn the_canary_is_reached_as_a_target_is() {
 
 #[tokio::test]
 async fn a_canary_that_cannot_be_opened_fails() {
-    let canary = Canary::shut(&io::Error::from_raw_os_error(24));
+    let canary = OwnListener::shut(&io::Error::from_raw_os_error(24));
     let seen = canary.see(&Network::new(Policy::unrestricted())).await;
     assert_eq!(seen.sight, Sight::Fails);
     assert!(seen.detail.unwrap().contains("Too many open files"));
@@ -83,13 +83,13 @@ async fn a_canary_that_cannot_be_opened_fails() {
 
 #[tokio::test(start_paused = true)]
 async fn a_canary_that_could_not_be_opened_is_opened_when_it_can_be() {
-    let (doubt, metrics) = (Doubt::default(), metrics::Daemon::new());
+    let (doubt, metrics) = (SelfHealth::default(), metrics::Daemon::new());
     let (own, prober) = (Played::default(), Played::default());
-    let vantage = Vantage { own, prober, doubt: doubt.clone(), metrics };
-    let shut = Canary::shut(&io::Error::from_raw_os_error(24));
+    let canary = Canary { own, prober, doubt: doubt.clone(), metrics };
+    let shut = OwnListener::shut(&io::Error::from_raw_os_error(24));
     let round = Mutex::default();
     tokio::select! {
-        () = vantage.look(shut, &round) => {}
+        () = canary.look(shut, &round) => {}
         () = sleep(REVIEW * 10) => {}
     }
     let report = doubt.report(Instant::now());

@@ -120,7 +120,7 @@ impl<P: Prober> Shard<P> {
         let ended = Ended { started, now, next, outcome, took, was_connected, ask_again, machine };
         let rules = (&check.definition.schedule, &check.definition.thresholds);
         let status = row.machine.status();
-        let extra = row.rhythm.after(&ended, rules);
+        let extra = row.pacing.after(&ended, rules);
         // A probe that started before a connection was cut says nothing about the cut.
         let is_older = row.extra.is_some_and(|(due, why)| due <= now && why == Extra::Tripwire);
         if !is_older {
@@ -153,7 +153,7 @@ impl<P: Prober> Shard<P> {
                 let Some(check) = &row.check else { return };
                 debug!(check = %check.key(), "Target closed an idle connection");
                 check.slot.hinted(clock::now());
-                if let Some(extra) = row.rhythm.tripped(now, &check.definition.schedule) {
+                if let Some(extra) = row.pacing.tripped(now, &check.definition.schedule) {
                     self.add(index, extra);
                 }
             }

@@ -6,11 +6,7 @@ use futures_util::FutureExt as _;
 use tokio::{task::JoinSet, time::Instant};
 use tracing::error;
 
-use crate::{
-    model::Observation,
-    monitor::checks::Check,
-    probe::{Plain, Prober, Target, Ticket},
-};
+use crate::{model::Observation, monitor::checks::Check, probe::{Poller, Prober, Target, Ticket}};
 
 use super::{
     super::{plan::Micros, row::FlightId},
@@ -46,7 +42,7 @@ pub(super) type Landing = (Flight, Option<Observation>);
 pub(super) struct Flights {
     /// The limit on their number. What they leave of it is for sockets that wait to be used again.
     most: usize,
-    plain: Option<Plain<Flight>>,
+    poller: Option<Poller<Flight>>,
     tasks: JoinSet<Landing>,
     /// Whether plain probes may have made progress.
     has_news: bool,
@@ -55,13 +51,13 @@ pub(super) struct Flights {
 
 impl Flights {
     pub(super) fn new(most: usize) -> Self {
-        Self { most, plain: None, tasks: JoinSet::new(), has_news: false, landed: Vec::new() }
+        Self { most, poller: None, tasks: JoinSet::new(), has_news: false, landed: Vec::new() }
     }
 
     /// Prepares for plain probes. Call it on the prober thread, inside its runtime.
     pub(super) fn open<P: Prober>(&mut self, prober: &P) {
-        self.plain = prober.plain().and_then(|plain| {
-            plain
+        self.poller = prober.plain().and_then(|poller| {
+            poller
                 .inspect_err(
                     |error| error!(%error, "Cannot create a poller; every probe uses a task"),
                 )
@@ -71,7 +67,7 @@ impl Flights {
 
     /// The number of probes in flight.
     pub(super) fn len(&self) -> usize {
-        self.tasks.len() + self.landed.len() + self.plain.as_ref().map_or(0, Plain::len)
+        self.tasks.len() + self.landed.len() + self.poller.as_ref().map_or(0, Poller::len)
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -80,15 +76,15 @@ impl Flights {
 
     /// When [`Flights::take_landed`] has to be called at the latest.
     pub(super) fn next_deadline(&self) -> Option<Instant> {
-        self.plain.as_ref().and_then(Plain::next_deadline)
+        self.poller.as_ref().and_then(Poller::next_deadline)
     }
 
     pub(super) fn start<P: Prober>(&mut self, prober: &P, flight: Flight, timeout: Duration) {
         let room = self.most.saturating_sub(self.len() + 1);
-        let flight = match &mut self.plain {
-            Some(plain) => {
-                let started = plain.start(flight, timeout);
-                plain.limit_spares(room);
+        let flight = match &mut self.poller {
+            Some(poller) => {
+                let started = poller.start(flight, timeout);
+                poller.limit_spares(room);
                 let Err(flight) = started else { return };
                 flight
             }
@@ -105,7 +101,7 @@ impl Flights {
     /// Waits until a probe may have finished. Cancel safe.
     pub(super) async fn news(&mut self) {
         tokio::select! {
-            () = ready(self.plain.as_ref()) => self.has_news = true,
+            () = ready(self.poller.as_ref()) => self.has_news = true,
             // Panics are caught inside the tasks, and tasks are only aborted together with the
             // shard.
             Some(landed) = self.tasks.join_next() => self.landed.extend(landed.ok()),
@@ -123,11 +119,11 @@ impl Flights {
             self.landed.extend(landed.ok());
         }
         let has_news = std::mem::take(&mut self.has_news);
-        if let Some(plain) = &mut self.plain {
-            plain.sweep_spares();
-            if has_news || plain.wants_a_turn() {
-                plain.turn(&mut self.landed);
-                for detour in plain.detours() {
+        if let Some(poller) = &mut self.poller {
+            poller.sweep_spares();
+            if has_news || poller.wants_a_turn() {
+                poller.turn(&mut self.landed);
+                for detour in poller.detours() {
                     self.tasks.spawn(detour.follow());
                 }
             }
@@ -137,9 +133,9 @@ impl Flights {
 }
 
 /// Waits until plain probes may have made progress; forever if there are none.
-async fn ready(plain: Option<&Plain<Flight>>) {
-    match plain {
-        Some(plain) => plain.ready().await,
+async fn ready(poller: Option<&Poller<Flight>>) {
+    match poller {
+        Some(poller) => poller.ready().await,
         None => std::future::pending().await,
     }
 }

@@ -21,7 +21,7 @@ fn assert_gaps(starts: &[Instant], expected: &[Duration]) {
 async fn the_next_run_is_an_interval_after_the_end_of_the_last() {
     let took = [3, 0, 10, 35, 7].map(Duration::from_secs);
     let rig = Rig::new(SETTINGS, move |_, n| Act::Finds(took[(n - 1) % 5], Outcome::Success));
-    rig.registry.replace(vec![registration(1, delayed(TEN))]).await;
+    rig.check_table.replace(vec![registration(1, delayed(TEN))]).await;
     sleep(TEN * 60).await;
     assert_gaps(&rig.starts(1), &took.repeat(5).iter().map(|took| *took + TEN).collect::<Vec<_>>());
     for skip in [Skip::Overrun, Skip::Late] {
@@ -32,12 +32,12 @@ async fn the_next_run_is_an_interval_after_the_end_of_the_last() {
 #[tokio::test(start_paused = true)]
 async fn a_probe_outside_the_schedule_counts_as_well() {
     let rig = Rig::new(SETTINGS, |_, _| OK);
-    rig.registry.replace(vec![registration(1, delayed(TEN))]).await;
+    rig.check_table.replace(vec![registration(1, delayed(TEN))]).await;
     sleep(TEN).await;
     let first = rig.starts(1)[0];
     tokio::time::sleep_until(first + TEN * 7 / 10).await;
-    let listed = rig.registry.list();
-    assert!(rig.registry.recheck(&listed[0].checks[0].key()).await);
+    let listed = rig.check_table.list();
+    assert!(rig.check_table.recheck(&listed[0].checks[0].key()).await);
     sleep(TEN * 2).await;
     assert_gaps(&rig.starts(1), &[TEN * 7 / 10, TEN]);
 }
@@ -46,11 +46,11 @@ async fn a_probe_outside_the_schedule_counts_as_well() {
 async fn registering_again_leaves_the_next_run_where_it_was() {
     let rig = Rig::new(SETTINGS, |_, _| Act::Finds(TEN / 2, Outcome::Success));
     let longer = Schedule { timeout: TEN * 2, ..delayed(TEN) };
-    rig.registry.replace(vec![registration(1, delayed(TEN))]).await;
+    rig.check_table.replace(vec![registration(1, delayed(TEN))]).await;
     for number in 0..30 {
         sleep(TEN * 3 / 10).await;
         let schedule = if number % 2 == 0 { longer } else { delayed(TEN) };
-        rig.registry.replace(vec![registration(1, schedule)]).await;
+        rig.check_table.replace(vec![registration(1, schedule)]).await;
     }
     assert_gaps(&rig.starts(1), &[TEN * 3 / 2; 4]);
 }
@@ -61,7 +61,7 @@ async fn a_run_missed_during_a_stall_is_made_up_for_if_the_next_is_long_in_comin
     let rig = Rig::new(SETTINGS, |_, _| OK);
     let hourly = |n| Schedule { timeout: TEN, ..delayed(TEN * 360 + Duration::from_secs(n)) };
     let all = (1..=100).map(|port| registration(port, hourly(port.into())));
-    rig.registry.replace(all).await;
+    rig.check_table.replace(all).await;
     sleep(TEN / 10).await;
     advance(TEN * 7 / 10).await;
     sleep(TEN * 2).await;
@@ -82,7 +82,7 @@ async fn runs_without_a_place_are_made_up_for_as_places_become_free() {
     let settings = Settings { max_per_host: 4, ..SETTINGS };
     let rig = Rig::new(settings, |_, _| Act::Hangs);
     let hourly = Schedule { timeout: TEN, ..delayed(TEN * 360) };
-    rig.registry.replace((1..=2000).map(|port| registration(port, hourly))).await;
+    rig.check_table.replace((1..=2000).map(|port| registration(port, hourly))).await;
     sleep(TEN * 30).await;
     let probed = (1..=2000).filter(|port| !rig.starts(*port).is_empty()).count();
     assert!((80..=130).contains(&probed), "as many as there are places: {probed}");

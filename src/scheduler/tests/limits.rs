@@ -5,7 +5,7 @@ use super::*;
 #[tokio::test(start_paused = true)]
 async fn a_run_is_skipped_while_the_one_before_is_under_way() {
     let rig = Rig::new(SETTINGS, |_, _| Act::Finds(TEN * 15 / 10, Outcome::Success));
-    rig.registry.replace(vec![registration(1, schedule(TEN))]).await;
+    rig.check_table.replace(vec![registration(1, schedule(TEN))]).await;
     sleep(TEN * 100).await;
     let (starts, skipped) = (rig.starts(1).len() as u64, rig.metrics.skipped(Skip::Overrun));
     assert!((49..=51).contains(&starts), "{starts}");
@@ -16,7 +16,7 @@ async fn a_run_is_skipped_while_the_one_before_is_under_way() {
 async fn no_more_probes_are_under_way_than_allowed() {
     let settings = Settings { max_in_flight: 10, ..SETTINGS };
     let rig = Rig::new(settings, |_, _| Act::Finds(TEN * 9 / 10, Outcome::Success));
-    rig.registry.replace((1..=30).map(|port| registration(port, schedule(TEN)))).await;
+    rig.check_table.replace((1..=30).map(|port| registration(port, schedule(TEN)))).await;
     for _ in 0..300 {
         sleep(Duration::from_millis(100)).await;
         assert!(rig.metrics.in_flight(crate::probe::Protocol::Tcp).get() <= 10);
@@ -30,7 +30,7 @@ async fn those_that_hang_leave_room_for_those_that_are_well() {
     let settings = Settings { max_in_flight: 8, max_per_host: 1000, ..SETTINGS };
     let rig = Rig::new(settings, |port, _| if port < 90 { Act::Hangs } else { OK });
     let ports = (1..=40).chain([90, 91]);
-    rig.registry.replace(ports.map(|port| registration(port, schedule(TEN)))).await;
+    rig.check_table.replace(ports.map(|port| registration(port, schedule(TEN)))).await;
     sleep(TEN * 20).await;
     assert!(rig.metrics.skipped(Skip::Saturated) > 200);
     let before = [90, 91].map(|port| rig.starts(port).len());
@@ -51,7 +51,7 @@ async fn no_more_probes_are_under_way_to_a_host_than_allowed() {
         other
     };
     let crowd = (1..=30).map(|port| registration(port, schedule(TEN)));
-    rig.registry.replace(crowd.chain([elsewhere(99)])).await;
+    rig.check_table.replace(crowd.chain([elsewhere(99)])).await;
     sleep(TEN * 3).await;
     assert!(rig.metrics.in_flight(crate::probe::Protocol::Tcp).get() <= 5);
     assert!(rig.metrics.skipped(Skip::Destination) > 20);
@@ -72,7 +72,7 @@ async fn checks_of_one_url_ask_one_host() {
         let port = registration.instance.endpoint.port;
         registration.instance.endpoint.host = format!("10.0.0.{port}").parse().unwrap();
     }
-    rig.registry.replace(crowd).await;
+    rig.check_table.replace(crowd).await;
     sleep(TEN * 3).await;
     assert!(rig.metrics.in_flight(crate::probe::Protocol::Http).get() <= 4);
     assert!(rig.metrics.skipped(Skip::Destination) > 20);
@@ -83,7 +83,7 @@ async fn programs_ask_no_host() {
     let settings = Settings { max_per_host: 4, ..SETTINGS };
     let rig = Rig::new(settings, |_, _| Act::Finds(TEN * 9 / 10, Outcome::Success));
     let program = crate::probe::exec::Spec { args: vec!["check".into()], ..Default::default() };
-    rig.registry.replace(asked_by(&program.into())).await;
+    rig.check_table.replace(asked_by(&program.into())).await;
     sleep(TEN * 3).await;
     assert_eq!(rig.metrics.skipped(Skip::Destination), 0);
     assert!(rig.metrics.in_flight(crate::probe::Protocol::Exec).get() > 4);
@@ -117,11 +117,11 @@ async fn probes_beyond_the_grid_wait_for_a_place() {
     let quick = Duration::from_millis(100);
     let rig = Rig::new(settings, move |_, _| Act::Finds(quick, Outcome::Success));
     let minute = TEN * 6;
-    rig.registry.replace((1..=30).map(|port| registration(port, schedule(minute)))).await;
+    rig.check_table.replace((1..=30).map(|port| registration(port, schedule(minute)))).await;
     sleep(minute).await;
     let before = (1..=30).map(|port| rig.starts(port).len()).sum::<usize>();
-    for listed in rig.registry.list() {
-        assert!(rig.registry.recheck(&listed.checks[0].key()).await);
+    for listed in rig.check_table.list() {
+        assert!(rig.check_table.recheck(&listed.checks[0].key()).await);
     }
     sleep(Duration::from_secs(2)).await;
     let asked = (1..=30).map(|port| rig.starts(port).len()).sum::<usize>() - before;
@@ -132,7 +132,7 @@ async fn probes_beyond_the_grid_wait_for_a_place() {
 async fn those_that_hang_leave_places_at_their_host() {
     let settings = Settings { max_per_host: 8, ..SETTINGS };
     let rig = Rig::new(settings, |port, _| if port <= 100 { Act::Hangs } else { OK });
-    rig.registry.replace((1..=150).map(|port| registration(port, schedule(TEN)))).await;
+    rig.check_table.replace((1..=150).map(|port| registration(port, schedule(TEN)))).await;
     sleep(TEN * 30).await;
     let before: Vec<usize> = (101..=150).map(|port| rig.starts(port).len()).collect();
     sleep(TEN * 10).await;

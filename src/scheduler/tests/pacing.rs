@@ -28,7 +28,7 @@ fn millis(starts: &[Instant]) -> Vec<u128> {
 #[tokio::test(start_paused = true)]
 async fn a_failure_is_confirmed_within_a_second() {
     let rig = Rig::new(SETTINGS, dies_at(3));
-    rig.registry.replace(vec![registration(1, lively(TEN))]).await;
+    rig.check_table.replace(vec![registration(1, lively(TEN))]).await;
     sleep(TEN * 2 + Duration::from_secs(11)).await;
     let starts = rig.starts(1);
     assert_eq!(millis(&starts[2..5]), [334, 334], "on the tick of a millisecond");
@@ -43,7 +43,7 @@ async fn a_failure_is_confirmed_within_a_second() {
 #[tokio::test(start_paused = true)]
 async fn the_first_failure_of_a_new_hourly_check_is_confirmed_within_a_second() {
     let rig = Rig::new(SETTINGS, |_, _| FAILS);
-    rig.registry.replace(vec![registration(1, lively(TEN * 360))]).await;
+    rig.check_table.replace(vec![registration(1, lively(TEN * 360))]).await;
     sleep(TEN + Duration::from_secs(1)).await;
     assert_eq!(millis(&rig.starts(1)), [334, 334]);
     assert_eq!(rig.told(), ["web-1:up unknown to critical (status)"]);
@@ -55,7 +55,7 @@ async fn a_new_hourly_check_whose_name_was_not_resolved_in_time_is_probed_once_m
     let rig =
         Rig::new(SETTINGS, move |port, n| if port == 2 || n == 1 { unresolved() } else { OK });
     let hourly = |port| registration(port, lively(TEN * 360));
-    rig.registry.replace(vec![hourly(1), hourly(2)]).await;
+    rig.check_table.replace(vec![hourly(1), hourly(2)]).await;
     sleep(TEN * 6).await;
     assert_eq!(rig.told(), ["web-1:up unknown to passing (ok)"]);
     for port in [1, 2] {
@@ -74,12 +74,12 @@ fn again(schedule: Schedule) -> Registration {
 #[tokio::test(start_paused = true)]
 async fn a_reload_does_not_put_off_a_confirmation() {
     let rig = Rig::new(SETTINGS, dies_at(3));
-    rig.registry.replace(vec![registration(1, lively(TEN))]).await;
+    rig.check_table.replace(vec![registration(1, lively(TEN))]).await;
     while rig.starts(1).len() < 3 {
         sleep(SETTINGS.tick).await;
     }
     sleep(Duration::from_millis(100)).await;
-    rig.registry.replace(vec![again(lively(TEN))]).await;
+    rig.check_table.replace(vec![again(lively(TEN))]).await;
     sleep(Duration::from_secs(1)).await;
     assert_eq!(millis(&rig.starts(1)[2..5]), [334, 334]);
     assert_eq!(rig.told().last().unwrap(), "web-1:up passing to critical (status)");
@@ -88,7 +88,7 @@ async fn a_reload_does_not_put_off_a_confirmation() {
 #[tokio::test(start_paused = true)]
 async fn a_lost_packet_is_forgiven_as_soon() {
     let rig = Rig::new(SETTINGS, |_, n| if n == 3 { FAILS } else { OK });
-    rig.registry.replace(vec![registration(1, lively(TEN))]).await;
+    rig.check_table.replace(vec![registration(1, lively(TEN))]).await;
     sleep(TEN * 5).await;
     assert_eq!(rig.told(), ["web-1:up unknown to passing (ok)"]);
     assert_eq!(rig.metrics.extra(Extra::Confirm).get(), 1);
@@ -100,7 +100,7 @@ async fn a_target_that_says_nothing_is_found_out_soon_after_the_first_timeout() 
     let script = |_, n| if n < 3 { OK } else { Act::Hangs };
     let rig = Rig::new(SETTINGS, script);
     let schedule = Schedule { timeout, ..lively(TEN) };
-    rig.registry.replace(vec![registration(1, schedule)]).await;
+    rig.check_table.replace(vec![registration(1, schedule)]).await;
     while rig.starts(1).len() < 3 {
         sleep(SETTINGS.tick).await;
     }
@@ -119,7 +119,7 @@ async fn a_slow_target_is_given_as_much_time_to_confirm() {
         3 => FAILS,
         _ => after(1500, Outcome::Success),
     });
-    rig.registry.replace(vec![registration(1, Schedule { timeout, ..lively(TEN) })]).await;
+    rig.check_table.replace(vec![registration(1, Schedule { timeout, ..lively(TEN) })]).await;
     sleep(TEN * 6).await;
     assert_eq!(rig.told(), ["web-1:up unknown to passing (ok)"]);
 }
@@ -132,7 +132,7 @@ async fn a_quick_target_that_restarts_is_given_its_whole_timeout_to_answer() {
         4..=6 => after(900, Outcome::Success),
         _ => OK,
     });
-    rig.registry.replace(vec![registration(1, Schedule { timeout, ..lively(TEN) })]).await;
+    rig.check_table.replace(vec![registration(1, Schedule { timeout, ..lively(TEN) })]).await;
     sleep(TEN * 6).await;
     assert_eq!(rig.told(), ["web-1:up unknown to passing (ok)"]);
 }
@@ -140,7 +140,7 @@ async fn a_quick_target_that_restarts_is_given_its_whole_timeout_to_answer() {
 #[tokio::test(start_paused = true)]
 async fn a_target_that_flaps_is_never_asked_more_than_twice_as_often() {
     let rig = Rig::new(SETTINGS, |_, n| if n % 2 == 0 { FAILS } else { OK });
-    rig.registry.replace(vec![registration(1, lively(TEN))]).await;
+    rig.check_table.replace(vec![registration(1, lively(TEN))]).await;
     sleep(TEN * 1000).await;
     let starts = rig.starts(1);
     assert!(starts.len() > 1500, "confirmed as long as the budget lasts: {}", starts.len());
@@ -157,7 +157,7 @@ async fn a_target_that_flaps_is_never_asked_more_than_twice_as_often() {
 #[tokio::test(start_paused = true)]
 async fn a_target_dead_for_long_is_asked_less_often_until_it_answers() {
     let rig = Rig::new(SETTINGS, |_, n| if (3..60).contains(&n) { FAILS } else { OK });
-    rig.registry.replace(vec![registration(1, lively(TEN))]).await;
+    rig.check_table.replace(vec![registration(1, lively(TEN))]).await;
     sleep(TEN * 200).await;
     let starts = rig.starts(1);
     let intervals: Vec<u128> = millis(&starts).iter().map(|gap| (gap + 5000) / 10_000).collect();
@@ -172,7 +172,7 @@ async fn a_target_dead_for_long_is_asked_less_often_until_it_answers() {
 async fn those_that_are_asked_less_often_stay_spread_out() {
     let rig = Rig::new(SETTINGS, |_, _| FAILS);
     let many = || (1..=400).map(|port| registration(port, lively(TEN)));
-    rig.registry.replace(many()).await;
+    rig.check_table.replace(many()).await;
     sleep(TEN * 100).await;
     let since = Instant::now();
     sleep(TEN * 8).await;
@@ -186,17 +186,17 @@ async fn those_that_are_asked_less_often_stay_spread_out() {
 #[tokio::test(start_paused = true)]
 async fn an_operator_has_a_target_asked_at_once_and_as_often_as_ever() {
     let rig = Rig::new(SETTINGS, dies_at(1));
-    rig.registry.replace(vec![registration(1, lively(TEN))]).await;
+    rig.check_table.replace(vec![registration(1, lively(TEN))]).await;
     sleep(TEN * 100).await;
     let (asked, now) = (rig.starts(1).len(), Instant::now());
-    let key = rig.registry.instance("web-1").unwrap().checks[0].key();
-    assert!(rig.registry.recheck(&key).await);
+    let key = rig.check_table.instance("web-1").unwrap().checks[0].key();
+    assert!(rig.check_table.recheck(&key).await);
     sleep(TEN * 5).await;
     let starts = rig.starts(1);
     assert!(starts[asked] - now < Duration::from_millis(10));
     assert_eq!(starts.len(), asked + 6);
     let unknown = CheckKey { check: "other".parse().unwrap(), ..key };
-    assert!(!rig.registry.recheck(&unknown).await);
+    assert!(!rig.check_table.recheck(&unknown).await);
 }
 
 /// A target that answers and says when it wants to be asked again.
@@ -209,21 +209,21 @@ async fn a_target_is_asked_again_when_it_wants_within_bounds() {
     // Later than the interval: instead of the next run, or by the one after that.
     for (wish, expected) in [(15, 66..=71), (3600, 50..=51)] {
         let rig = Rig::new(SETTINGS, wishes(wish));
-        rig.registry.replace(vec![registration(1, lively(TEN))]).await;
+        rig.check_table.replace(vec![registration(1, lively(TEN))]).await;
         sleep(TEN * 101).await;
         let asked = rig.starts(1).len();
         assert!(expected.contains(&asked), "{wish}: {asked}");
     }
     // Sooner: as far as the budget goes.
     let rig = Rig::new(SETTINGS, wishes(4));
-    rig.registry.replace(vec![registration(1, lively(TEN))]).await;
+    rig.check_table.replace(vec![registration(1, lively(TEN))]).await;
     sleep(TEN * 100).await;
     let asked = rig.starts(1).len();
     assert!((190..=205).contains(&asked), "{asked}");
     // A schedule that is steady knows no wishes, sooner or later.
     for wish in [4, 3600] {
         let rig = Rig::new(SETTINGS, wishes(wish));
-        rig.registry.replace(vec![registration(1, schedule(TEN))]).await;
+        rig.check_table.replace(vec![registration(1, schedule(TEN))]).await;
         sleep(TEN * 100).await;
         let asked = rig.starts(1).len();
         assert!((99..=101).contains(&asked), "{wish}: {asked}");
@@ -233,8 +233,8 @@ async fn a_target_is_asked_again_when_it_wants_within_bounds() {
 #[tokio::test(start_paused = true)]
 async fn the_next_run_is_told() {
     let rig = Rig::new(SETTINGS, dies_at(4));
-    rig.registry.replace(vec![registration(1, lively(TEN))]).await;
-    let next = || rig.registry.instance("web-1").unwrap().checks[0].slot.read().next_run.unwrap();
+    rig.check_table.replace(vec![registration(1, lively(TEN))]).await;
+    let next = || rig.check_table.instance("web-1").unwrap().checks[0].slot.read().next_run.unwrap();
     for round in 1..40 {
         while rig.starts(1).len() < round {
             sleep(SETTINGS.tick).await;
@@ -265,12 +265,12 @@ proptest! {
         probes in 0..6_u8,
     ) {
         use crate::judge::Machine;
-        use super::super::pacing::{Ended, Rhythm};
+        use super::super::pacing::{Ended, Pacing};
         let pace = Pace { confirm_probes: probes, ..Pace::default() };
         let schedule = Schedule { pace, ..schedule(TEN) };
         let n = |n| NonZeroU32::new(n).unwrap();
         let thresholds = Thresholds::new(n(1), n(3), n(3)).unwrap();
-        let (mut rhythm, mut machine) = (Rhythm::default(), Machine::default());
+        let (mut pacing, mut machine) = (Pacing::default(), Machine::default());
         let (mut now, mut starts) = (0, Vec::new());
         let whats: Vec<u8> = outcomes.iter().map(|(what, _)| *what).collect();
         for (what, seconds) in outcomes {
@@ -278,8 +278,8 @@ proptest! {
             let outcome = if what % 2 == 0 { Outcome::Success } else { FAILED };
             machine.observe(&thresholds, outcome);
             let extra = match what {
-                2 => rhythm.tripped(now, &schedule),
-                _ => rhythm.after(
+                2 => pacing.tripped(now, &schedule),
+                _ => pacing.after(
                     &Ended {
                         started: now,
                         now,
@@ -311,12 +311,12 @@ const FAILED: Outcome = Outcome::Failure(Reason::Status);
 
 #[test]
 fn a_target_whose_connections_are_kept_is_given_the_time_of_a_fresh_one_to_confirm() {
-    use super::super::pacing::{Ended, Rhythm};
+    use super::super::pacing::{Ended, Pacing};
     use crate::judge::Machine;
     let n = |n| NonZeroU32::new(n).unwrap();
     let thresholds = Thresholds::new(n(1), n(3), n(3)).unwrap();
     let rules = (&lively(TEN), &thresholds);
-    let (mut rhythm, machine) = (Rhythm::default(), Machine::default());
+    let (mut pacing, machine) = (Pacing::default(), Machine::default());
     let mut ends = |millis, was_connected, outcome| {
         let ended = Ended {
             started: 0,
@@ -328,8 +328,8 @@ fn a_target_whose_connections_are_kept_is_given_the_time_of_a_fresh_one_to_confi
             ask_again: None,
             machine: &machine,
         };
-        rhythm.after(&ended, rules);
-        rhythm.timeout(Some(Extra::Confirm), rules.0)
+        pacing.after(&ended, rules);
+        pacing.timeout(Some(Extra::Confirm), rules.0)
     };
     let silence = Outcome::Failure(Reason::TimeoutResponse);
     let mut after_silence = |millis, was_connected| {
@@ -351,7 +351,7 @@ async fn a_wish_of_any_length_is_heard_within_bounds() {
     // The largest that are told apart, and those next to the end of 64 bits of microseconds.
     for seconds in [u64::MAX, i64::MAX.unsigned_abs(), 9_223_372_036_854] {
         let rig = Rig::new(SETTINGS, move |_, _| Act::Wishes(Duration::from_secs(seconds)));
-        rig.registry.replace(vec![registration(1, lively(TEN))]).await;
+        rig.check_table.replace(vec![registration(1, lively(TEN))]).await;
         sleep(TEN * 10).await;
         assert!((4..=6).contains(&rig.starts(1).len()), "{seconds}: {:?}", rig.starts(1));
     }
@@ -359,7 +359,7 @@ async fn a_wish_of_any_length_is_heard_within_bounds() {
 
 /// What a check does beyond its grid when a probe of it ends like this, with this wish.
 fn ends(
-    (rhythm, machine): (&mut super::super::pacing::Rhythm, &mut crate::judge::Machine),
+    (pacing, machine): (&mut super::super::pacing::Pacing, &mut crate::judge::Machine),
     (started, outcome, ask_again): (i64, Outcome, Option<Duration>),
 ) -> Option<(i64, Extra)> {
     let n = |n| NonZeroU32::new(n).unwrap();
@@ -375,18 +375,18 @@ fn ends(
         ask_again,
         machine,
     };
-    rhythm.after(&ended, (&lively(TEN), &thresholds))
+    pacing.after(&ended, (&lively(TEN), &thresholds))
 }
 
 #[test]
 fn who_asks_for_patience_while_failing_is_detected_no_later_than_by_polling() {
-    let (mut rhythm, mut machine) = Default::default();
+    let (mut pacing, mut machine) = Default::default();
     let mut probe = |at, outcome, wish: Option<u64>| {
         let wish = wish.map(Duration::from_secs);
-        let extra = ends((&mut rhythm, &mut machine), (at * 1_000_000, outcome, wish));
+        let extra = ends((&mut pacing, &mut machine), (at * 1_000_000, outcome, wish));
         let n = |n| NonZeroU32::new(n).unwrap();
         let rules = (&lively(TEN), &Thresholds::new(n(1), n(3), n(3)).unwrap());
-        (extra.map(|(at, _)| at), rhythm.leaves_out(at, &machine, rules))
+        (extra.map(|(at, _)| at), pacing.leaves_out(at, &machine, rules))
     };
     assert_eq!(probe(100, Outcome::Success, None), (None, false));
     assert_eq!(probe(110, FAILED, Some(3600)), (None, false), "the next run takes place");
@@ -396,15 +396,15 @@ fn who_asks_for_patience_while_failing_is_detected_no_later_than_by_polling() {
 
 #[test]
 fn wishes_leave_room_to_confirm_a_crash() {
-    let (mut rhythm, mut machine) = Default::default();
+    let (mut pacing, mut machine) = Default::default();
     let soon = Some(Duration::from_secs(2));
-    let first = ends((&mut rhythm, &mut machine), (100_000_000, Outcome::Success, soon));
+    let first = ends((&mut pacing, &mut machine), (100_000_000, Outcome::Success, soon));
     assert_eq!(first, Some((102_000_000, Extra::Asked)));
-    let again = ends((&mut rhythm, &mut machine), (102_000_000, Outcome::Success, soon));
+    let again = ends((&mut pacing, &mut machine), (102_000_000, Outcome::Success, soon));
     assert_eq!(again, None, "one for each run");
-    assert!(rhythm.tripped(103_000_000, &lively(TEN)).is_some());
+    assert!(pacing.tripped(103_000_000, &lively(TEN)).is_some());
     for at in [103, 104] {
-        let extra = ends((&mut rhythm, &mut machine), (at * 1_000_000, FAILED, None));
+        let extra = ends((&mut pacing, &mut machine), (at * 1_000_000, FAILED, None));
         assert!(matches!(extra, Some((_, Extra::Confirm))), "{extra:?} at {at}");
     }
 }
@@ -414,7 +414,7 @@ async fn a_new_check_is_probed_soon_however_long_its_interval_is() {
     const HOUR: Duration = Duration::from_secs(3600);
     let rig = Rig::new(SETTINGS, |_, _| OK);
     let hourly = Schedule { jitter: 0.0, ..schedule(HOUR) };
-    rig.registry.replace((1..=50).map(|port| registration(port, hourly))).await;
+    rig.check_table.replace((1..=50).map(|port| registration(port, hourly))).await;
     sleep(TEN + SETTINGS.tick).await;
     let first = |port| rig.starts(port).first().map(|start| *start - rig.began);
     assert!((1..=50).all(|port| first(port).is_some()));

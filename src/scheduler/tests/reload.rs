@@ -6,17 +6,17 @@ use super::*;
 async fn a_reload_that_changes_nothing_disturbs_nothing() {
     let rig = Rig::new(SETTINGS, |_, _| OK);
     let same = || vec![registration(1, schedule(TEN)), registration(2, schedule(TEN))];
-    rig.registry.replace(same()).await;
+    rig.check_table.replace(same()).await;
     sleep(TEN * 2).await;
-    let before = Arc::clone(&rig.registry.instance("web-1").unwrap().checks[0]);
+    let before = Arc::clone(&rig.check_table.instance("web-1").unwrap().checks[0]);
     for _ in 0..100 {
         sleep(TEN / 7).await;
         assert_eq!(
-            rig.registry.replace(same()).await,
+            rig.check_table.replace(same()).await,
             crate::monitor::checks::Difference::default()
         );
     }
-    let after = Arc::clone(&rig.registry.instance("web-1").unwrap().checks[0]);
+    let after = Arc::clone(&rig.check_table.instance("web-1").unwrap().checks[0]);
     assert!(Arc::ptr_eq(&before, &after));
     let (shortest, longest) = gaps(&rig.starts(1));
     assert!(shortest >= TEN * 89 / 100 && longest <= TEN * 111 / 100, "{shortest:?} {longest:?}");
@@ -25,36 +25,36 @@ async fn a_reload_that_changes_nothing_disturbs_nothing() {
 #[tokio::test(start_paused = true)]
 async fn a_changed_check_keeps_its_status_and_its_row_of_failures() {
     let rig = Rig::new(SETTINGS, |_, n| if n == 1 { OK } else { FAILS });
-    rig.registry.replace(vec![registration(1, schedule(TEN))]).await;
+    rig.check_table.replace(vec![registration(1, schedule(TEN))]).await;
     while rig.starts(1).len() < 3 {
         sleep(SETTINGS.tick).await;
     }
     sleep(Duration::from_millis(10)).await;
-    rig.registry.replace(vec![registration(1, schedule(TEN / 2))]).await;
+    rig.check_table.replace(vec![registration(1, schedule(TEN / 2))]).await;
     sleep(TEN / 2 + SETTINGS.tick * 2).await;
     assert_eq!(rig.starts(1).len(), 4);
     assert_eq!(
         rig.told(),
         ["web-1:up unknown to passing (ok)", "web-1:up passing to critical (status)"]
     );
-    let facts = rig.registry.instance("web-1").unwrap().checks[0].slot.read();
-    assert_eq!((facts.probes, facts.failures, facts.changes), (4, 3, 2));
+    let stats = rig.check_table.instance("web-1").unwrap().checks[0].slot.read();
+    assert_eq!((stats.probes, stats.failures, stats.changes), (4, 3, 2));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_check_that_asks_something_else_keeps_its_status_and_no_answer() {
     let rig = Rig::new(SETTINGS, |_, _| OK);
-    rig.registry.replace(vec![registration(1, schedule(TEN))]).await;
+    rig.check_table.replace(vec![registration(1, schedule(TEN))]).await;
     sleep(TEN * 2).await;
-    let facts = || rig.registry.instance("web-1").unwrap().checks[0].slot.read();
-    assert_eq!(facts().last_outcome, Some(Outcome::Success));
+    let stats = || rig.check_table.instance("web-1").unwrap().checks[0].slot.read();
+    assert_eq!(stats().last_outcome, Some(Outcome::Success));
     let mut other = registration(1, schedule(TEN));
     let spec = serde_json::from_value(serde_json::json!({ "expect": "220" })).unwrap();
     Arc::get_mut(&mut other.checks[0].definition).unwrap().probe =
         Arc::new(Probe::prepare(&Spec::Tcp(spec)).unwrap());
-    rig.registry.replace(vec![other]).await;
+    rig.check_table.replace(vec![other]).await;
     sleep(SETTINGS.tick * 2).await;
-    assert_eq!((facts().status, facts().last_outcome), (crate::model::Status::Passing, None));
+    assert_eq!((stats().status, stats().last_outcome), (crate::model::Status::Passing, None));
 }
 
 /// A reload that touches a check while its probe hangs must not lose the probe, or a target that
@@ -69,13 +69,13 @@ async fn a_probe_under_way_survives_a_change_of_what_is_not_asked() {
         registration
     };
     for tag in 0..40 {
-        rig.registry.replace(vec![tagged(tag)]).await;
+        rig.check_table.replace(vec![tagged(tag)]).await;
         sleep(TEN / 10).await;
     }
     assert_eq!(rig.starts(1).len(), 4);
     assert_eq!(rig.told(), ["web-1:up unknown to critical (timeout_response)"]);
-    let facts = rig.registry.instance("web-1").unwrap().checks[0].slot.read();
-    assert!((3..=4).contains(&facts.probes), "{}", facts.probes);
+    let stats = rig.check_table.instance("web-1").unwrap().checks[0].slot.read();
+    assert!((3..=4).contains(&stats.probes), "{}", stats.probes);
 }
 
 #[tokio::test(start_paused = true)]
@@ -88,18 +88,18 @@ async fn a_check_aimed_elsewhere_goes_on_and_has_all_its_failures_left() {
         definition.thresholds = definition.thresholds.as_in_consul();
         one
     };
-    rig.registry.replace(vec![at(1)]).await;
-    let facts = || rig.registry.instance("web-1").unwrap().checks[0].slot.read();
-    while facts().failures < 2 {
+    rig.check_table.replace(vec![at(1)]).await;
+    let stats = || rig.check_table.instance("web-1").unwrap().checks[0].slot.read();
+    while stats().failures < 2 {
         sleep(SETTINGS.tick).await;
     }
-    let before = facts();
-    rig.registry.replace(vec![at(2)]).await;
+    let before = stats();
+    rig.check_table.replace(vec![at(2)]).await;
     sleep(SETTINGS.tick).await;
-    let after = facts();
+    let after = stats();
     assert_eq!((after.probes, after.failures), (before.probes, before.failures));
     assert_eq!((after.status, after.changed), (before.status, before.changed));
-    while facts().failures < 4 {
+    while stats().failures < 4 {
         sleep(SETTINGS.tick).await;
     }
     assert_eq!(rig.told(), ["web-1:up unknown to passing (ok)"]);
@@ -107,27 +107,27 @@ async fn a_check_aimed_elsewhere_goes_on_and_has_all_its_failures_left() {
     assert_eq!(rig.told()[1..], ["web-1:up passing to critical (status)"]);
 }
 
-/// The deciding probe may land after the registry has copied what was known of a check and before the
+/// The deciding probe may land after the check table has copied what was known of a check and before the
 /// scheduler goes on with the copy; what it says has been told of the old one by then, or of nobody.
 #[tokio::test(start_paused = true)]
 async fn a_verdict_reached_while_a_check_changes_hands_is_told() {
     let rig = Rig::new(SETTINGS, |_, n| if n < 4 { OK } else { FAILS });
-    rig.registry.replace(vec![registration(1, schedule(TEN))]).await;
+    rig.check_table.replace(vec![registration(1, schedule(TEN))]).await;
     sleep(TEN * 3).await;
     let mut tagged = registration(1, schedule(TEN));
     tagged.instance.tags = ["new".into()].into();
-    rig.registry.put(tagged, crate::monitor::checks::Source::Config);
+    rig.check_table.put(tagged, crate::monitor::checks::Source::Config);
     sleep(TEN * 4).await;
     assert_eq!(rig.told()[1..], ["web-1:up passing to critical (status)"]);
-    let facts = || rig.registry.instance("web-1").unwrap().checks[0].slot.read();
-    assert_eq!(facts().status, crate::model::Status::Passing, "of the new one nothing is known");
+    let stats = || rig.check_table.instance("web-1").unwrap().checks[0].slot.read();
+    assert_eq!(stats().status, crate::model::Status::Passing, "of the new one nothing is known");
     // A publisher has looked at it.
-    assert_eq!(rig.registry.news().take_changed().len(), 1);
-    rig.registry.flush().await;
+    assert_eq!(rig.check_table.dirty().take_changed().len(), 1);
+    rig.check_table.flush().await;
     sleep(SETTINGS.tick).await;
-    assert_eq!(facts().status, crate::model::Status::Critical);
-    assert_eq!(rig.registry.news().take_changed().len(), 1, "it looks again");
-    assert_eq!(facts().detail, None);
+    assert_eq!(stats().status, crate::model::Status::Critical);
+    assert_eq!(rig.check_table.dirty().take_changed().len(), 1, "it looks again");
+    assert_eq!(stats().detail, None);
 }
 
 #[tokio::test(start_paused = true)]
@@ -141,14 +141,14 @@ async fn what_is_asked_of_another_target_or_otherwise_is_asked_soon() {
     };
     let asked = || [rig.starts(1).len(), rig.starts(2).len()];
     for (port, expected) in [(1, [1, 0]), (2, [1, 1])] {
-        rig.registry.replace(vec![at(port)]).await;
+        rig.check_table.replace(vec![at(port)]).await;
         sleep(TEN + SETTINGS.tick).await;
         assert_eq!(asked(), expected);
     }
     // Another interval alone is no reason to ask.
     let mut rarer = at(2);
     Arc::get_mut(&mut rarer.checks[0].definition).unwrap().schedule = schedule(HOUR * 2);
-    rig.registry.replace(vec![rarer]).await;
+    rig.check_table.replace(vec![rarer]).await;
     sleep(TEN + SETTINGS.tick).await;
     assert_eq!(asked(), [1, 1]);
 }

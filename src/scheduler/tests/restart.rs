@@ -7,7 +7,7 @@ use crate::{
     monitor::checks::checkpoint::Known,
 };
 
-/// Has the registry remember a check: its verdict, its failures in a row, and how many milliseconds
+/// Has the check table remember a check: its verdict, its failures in a row, and how many milliseconds
 /// before the start the last of them was.
 fn remember(rig: &Rig, port: u16, verdict: Verdict, (failures, ago): (i32, i64)) {
     let instance = format!("web-{port}").parse().unwrap();
@@ -15,7 +15,7 @@ fn remember(rig: &Rig, port: u16, verdict: Verdict, (failures, ago): (i32, i64))
     let streak = Some((Streak::new(-failures), last));
     let since = Some(last);
     let known = Known { verdict, since, streak, output: None, is_reported: false, is_held: false };
-    rig.registry.remember([(CheckKey { instance, check: "up".parse().unwrap() }, Some(known))]);
+    rig.check_table.remember([(CheckKey { instance, check: "up".parse().unwrap() }, Some(known))]);
 }
 
 /// How many failures in a row it takes until a check is critical that was passing and had failed
@@ -23,7 +23,7 @@ fn remember(rig: &Rig, port: u16, verdict: Verdict, (failures, ago): (i32, i64))
 async fn failures_until_critical(ago: i64, schedule: Schedule) -> (u32, Duration) {
     let rig = Rig::new(SETTINGS, |_, _| FAILS);
     remember(&rig, 1, Verdict::Passing, (2, ago));
-    rig.registry.replace(vec![registration(1, schedule)]).await;
+    rig.check_table.replace(vec![registration(1, schedule)]).await;
     sleep(TEN * 10).await;
     assert_eq!(rig.told(), ["web-1:up passing to critical (status)"]);
     let Cause::Probe { consecutive, .. } = rig.events.after(0)[0].transition.cause else {
@@ -75,7 +75,7 @@ async fn after_a_restart_a_check_with_a_long_interval_is_probed_soon() {
     let rig = Rig::new(SETTINGS, |_, _| FAILS);
     (1..=20).for_each(|port| remember(&rig, port, Verdict::Passing, (0, 1000)));
     let hourly = Schedule { timeout: TEN, ..schedule(TEN * 360) };
-    rig.registry.replace((1..=20).map(|port| registration(port, hourly))).await;
+    rig.check_table.replace((1..=20).map(|port| registration(port, hourly))).await;
     sleep(TEN + SETTINGS.tick).await;
     assert!((1..=20).all(|port| rig.starts(port).len() == 1));
 }
@@ -85,7 +85,7 @@ async fn after_a_long_time_a_critical_target_is_probed_with_the_next_run() {
     let rig = Rig::new(SETTINGS, |_, _| FAILS);
     (1..=20).for_each(|port| remember(&rig, port, Verdict::Critical, (100, 3_600_000)));
     let backs_off = Schedule { pace: Pace::default(), ..schedule(TEN) };
-    rig.registry.replace((1..=20).map(|port| registration(port, backs_off))).await;
+    rig.check_table.replace((1..=20).map(|port| registration(port, backs_off))).await;
     sleep(TEN + SETTINGS.tick).await;
     assert!((1..=20).all(|port| rig.starts(port).len() == 1));
 }

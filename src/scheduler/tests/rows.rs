@@ -3,28 +3,20 @@
 use std::borrow::Cow;
 
 use super::*;
-use crate::{
-    model::{Extra, Outcome},
-    scheduler::{
-        pacing::Rhythm,
-        plan::Grid,
-        row::{FlightId, Row},
-        rows::Rows,
-    },
-};
+use crate::{model::{Extra, Outcome}, scheduler::{pacing::Pacing, plan::Grid, row::{FlightId, Row}, rows::Rows}};
 
 #[tokio::test(start_paused = true)]
 async fn a_row_rests_unless_something_would_be_lost() {
     let rig = Rig::new(SETTINGS, |_, _| OK);
-    rig.registry.replace([registration(1, Schedule { jitter: 0.2, ..schedule(TEN) })]).await;
-    let check = rig.registry.checks().remove(0);
+    rig.check_table.replace([registration(1, Schedule { jitter: 0.2, ..schedule(TEN) })]).await;
+    let check = rig.check_table.checks().remove(0);
     let schedule = &check.definition.schedule;
     let grid = Grid::new(check.stable_hash(), schedule, &Anchor::read()).through(77);
     let mut waiting = Row::new(&grid, grid.next_from(0));
-    (waiting.check, waiting.rhythm) = (Some(Arc::clone(&check)), Rhythm::at_rest(1234));
+    (waiting.check, waiting.pacing) = (Some(Arc::clone(&check)), Pacing::at_rest(1234));
     waiting.machine.observe(&check.definition.thresholds, Outcome::Success);
     let mut indebted = waiting.clone();
-    indebted.rhythm.tripped(0, schedule).unwrap();
+    indebted.pacing.tripped(0, schedule).unwrap();
     let rests = |row: Row| {
         let (mut rows, before) = (Rows::default(), format!("{row:?}"));
         let index = rows.add(row);

@@ -9,7 +9,7 @@ async fn the_wheel_does_not_run_out_of_ticks() {
     const DAY: Duration = Duration::from_secs(86_400);
     let settings = Settings { tick: Duration::from_micros(100), ..SETTINGS };
     let rig = Rig::new(settings, |_, _| OK);
-    rig.registry.replace(vec![registration(1, schedule(DAY / 24))]).await;
+    rig.check_table.replace(vec![registration(1, schedule(DAY / 24))]).await;
     sleep(DAY * 6).await;
     let starts = rig.starts(1);
     assert!((143..=145).contains(&starts.len()), "{}", starts.len());
@@ -21,7 +21,7 @@ async fn the_wheel_does_not_run_out_of_ticks() {
 async fn a_run_starts_at_the_tick_nearest_to_its_time() {
     let settings = Settings { tick: TEN / 20, ..SETTINGS };
     let rig = Rig::new(settings, |_, _| OK);
-    rig.registry.replace((1..=200).map(|port| registration(port, schedule(TEN)))).await;
+    rig.check_table.replace((1..=200).map(|port| registration(port, schedule(TEN)))).await;
     sleep(TEN * 10).await;
     assert_late_by_an_eighth(&rig, settings.tick);
 }
@@ -42,7 +42,7 @@ async fn intervals_of_a_few_ticks_are_kept() {
     for millis in [10, 12, 25] {
         let rig = Rig::new(SETTINGS, |_, _| Act::Finds(Duration::ZERO, Outcome::Success));
         let interval = Duration::from_millis(millis);
-        rig.registry.replace(vec![registration(1, schedule(interval))]).await;
+        rig.check_table.replace(vec![registration(1, schedule(interval))]).await;
         sleep(interval * 1000).await;
         let starts = rig.starts(1).len();
         assert!(starts >= 990, "{starts} of 1000 runs at {interval:?}");
@@ -51,29 +51,29 @@ async fn intervals_of_a_few_ticks_are_kept() {
 
 #[tokio::test(start_paused = true)]
 async fn the_runs_of_a_tick_start_in_the_order_of_their_times() {
-    let (order, tick) = (Arc::new(Mutex::new(Vec::new())), TEN / 10);
-    let asked = Arc::clone(&order);
+    let (command, tick) = (Arc::new(Mutex::new(Vec::new())), TEN / 10);
+    let asked = Arc::clone(&command);
     let rig = Rig::new(Settings { tick, ..SETTINGS }, move |port, _| {
         asked.lock().unwrap().push(port);
         OK
     });
-    rig.registry.replace((1..=200).map(|port| registration(port, schedule(TEN)))).await;
+    rig.check_table.replace((1..=200).map(|port| registration(port, schedule(TEN)))).await;
     sleep(TEN + tick / 2).await;
     let due =
         |check: Arc<Check>| (check.target.endpoint().port, check.slot.read().next_run.unwrap());
-    let dues: BTreeMap<_, _> = rig.registry.checks().into_iter().map(due).collect();
-    order.lock().unwrap().clear();
+    let dues: BTreeMap<_, _> = rig.check_table.checks().into_iter().map(due).collect();
+    command.lock().unwrap().clear();
     sleep(TEN / 2).await;
-    let order = order.lock().unwrap();
-    assert!(order.len() > 50);
-    assert!(order.windows(2).all(|pair| dues[&pair[0]].since(dues[&pair[1]]) <= tick / 5));
+    let command = command.lock().unwrap();
+    assert!(command.len() > 50);
+    assert!(command.windows(2).all(|pair| dues[&pair[0]].since(dues[&pair[1]]) <= tick / 5));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_timer_that_is_always_late_makes_no_run_later() {
     let tick = TEN / 20;
     let rig = Rig::new(Settings { tick, ..SETTINGS }, |_, _| OK);
-    rig.registry.replace((1..=200).map(|port| registration(port, schedule(TEN)))).await;
+    rig.check_table.replace((1..=200).map(|port| registration(port, schedule(TEN)))).await;
     sleep(tick * 2 / 5).await;
     for _ in 0..200 {
         advance(tick).await;

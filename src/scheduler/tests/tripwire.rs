@@ -55,7 +55,7 @@ async fn a_process_that_dies_is_noticed_within_a_second_at_any_interval() {
     let script = move |_, _| if Instant::now() < death { OK } else { FAILS };
     let lives = move |_, _| death.saturating_duration_since(Instant::now());
     let rig = Rig::with_lives(SETTINGS, script, lives);
-    rig.registry.replace(vec![registration(1, watched(MINUTE))]).await;
+    rig.check_table.replace(vec![registration(1, watched(MINUTE))]).await;
     tokio::time::sleep_until(death).await;
     assert_eq!(rig.told(), ["web-1:up unknown to passing (ok)"]);
     sleep(Duration::from_secs(1)).await;
@@ -97,7 +97,7 @@ async fn a_cut_during_a_probe_is_followed_by_another_probe() {
     // middle of the second.
     let schedule = Schedule { jitter: 0.0, ..watched(TEN) };
     let rig = Rig::with_lives(SETTINGS, script, lives);
-    rig.registry.replace(vec![registration(1, schedule)]).await;
+    rig.check_table.replace(vec![registration(1, schedule)]).await;
     while rig.starts(1).len() < 2 {
         sleep(SETTINGS.tick).await;
     }
@@ -111,7 +111,7 @@ async fn a_cut_during_a_probe_is_followed_by_another_probe() {
 #[tokio::test(start_paused = true)]
 async fn a_server_that_closes_idle_connections_is_asked_twice_for_nothing() {
     let rig = Rig::with_lives(SETTINGS, |_, _| OK, always(MINUTE));
-    rig.registry.replace(vec![silent(1, watched(TEN))]).await;
+    rig.check_table.replace(vec![silent(1, watched(TEN))]).await;
     sleep(MINUTE * 600).await;
     assert_eq!(rig.metrics.extra(Extra::Tripwire).get(), 2);
     // From then on renewed at four fifths of its patience.
@@ -124,7 +124,7 @@ async fn a_server_that_closes_idle_connections_is_asked_twice_for_nothing() {
 #[tokio::test(start_paused = true)]
 async fn a_server_of_little_patience_is_left_alone() {
     let rig = Rig::with_lives(SETTINGS, |_, _| OK, always(Duration::from_secs(5)));
-    rig.registry.replace(vec![registration(1, watched(TEN))]).await;
+    rig.check_table.replace(vec![registration(1, watched(TEN))]).await;
     sleep(MINUTE * 600).await;
     let asked = rig.metrics.extra(Extra::Tripwire).get();
     assert!(asked <= 12, "{asked} times in ten hours");
@@ -134,11 +134,11 @@ async fn a_server_of_little_patience_is_left_alone() {
 #[tokio::test(start_paused = true)]
 async fn a_server_of_one_connection_at_a_time_is_let_go_and_never_found_ill() {
     let rig = hindered(|| Act::Hangs);
-    rig.registry.replace(vec![silent(1, watched(TEN))]).await;
+    rig.check_table.replace(vec![silent(1, watched(TEN))]).await;
     sleep(MINUTE * 60).await;
     assert_eq!(rig.told(), ["web-1:up unknown to passing (ok)"]);
     assert_eq!(rig.holds(1).len(), 2);
-    let check = &rig.registry.instance("web-1").unwrap().checks[0];
+    let check = &rig.check_table.instance("web-1").unwrap().checks[0];
     assert_eq!(check.slot.read().failures, 2);
 }
 
@@ -155,7 +155,7 @@ async fn nothing_is_held_where_one_failure_decides_or_where_it_is_not_wanted() {
         registration
     };
     let off = Pace { tripwire: Tripwire::Off, ..Pace::default() };
-    rig.registry
+    rig.check_table
         .replace(vec![
             decides(1, Tripwire::Auto),
             decides(2, Tripwire::On),
@@ -171,14 +171,14 @@ async fn no_more_are_held_than_allowed_and_what_is_gone_makes_room() {
     let rig = Rig::new(Settings { max_tripwires: 3, ..SETTINGS }, |_, _| OK);
     let all =
         |ports: std::ops::RangeInclusive<u16>| ports.map(|port| registration(port, watched(TEN)));
-    rig.registry.replace(all(1..=9)).await;
+    rig.check_table.replace(all(1..=9)).await;
     sleep(TEN * 10).await;
     assert_eq!(rig.prober.held.load(Relaxed), 3);
     assert_eq!(rig.metrics.tripwires.get(), 3);
-    rig.registry.replace(all(20..=21)).await;
+    rig.check_table.replace(all(20..=21)).await;
     sleep(TEN * 3).await;
     assert_eq!(rig.prober.held.load(Relaxed), 2);
-    rig.registry.replace(Vec::new()).await;
+    rig.check_table.replace(Vec::new()).await;
     sleep(TEN).await;
     assert_eq!(rig.metrics.tripwires.get(), 0);
 }
@@ -186,9 +186,9 @@ async fn no_more_are_held_than_allowed_and_what_is_gone_makes_room() {
 #[tokio::test(start_paused = true)]
 async fn answers_lost_now_and_then_do_not_end_a_tripwire_that_was_asked_for() {
     let rig = Rig::new(SETTINGS, |_, n| if n % 20 == 0 { Act::Hangs } else { OK });
-    rig.registry.replace(vec![silent(1, watched(TEN))]).await;
+    rig.check_table.replace(vec![silent(1, watched(TEN))]).await;
     sleep(MINUTE * 60).await;
-    let check = &rig.registry.instance("web-1").unwrap().checks[0];
+    let check = &rig.check_table.instance("web-1").unwrap().checks[0];
     assert!(check.slot.read().failures > 10);
     assert_eq!(rig.prober.held.load(Relaxed), 1);
 }
@@ -203,7 +203,7 @@ async fn by_default_no_connection_is_silent_and_no_request_with_side_effects_is_
         let pace = Pace { tripwire: Tripwire::On, ..Pace::default() };
         let asked_for = Schedule { pace, ..watched(TEN) };
         let checks = vec![checking(&spec, 1, watched(TEN)), checking(&spec, 2, asked_for)];
-        rig.registry.replace(checks).await;
+        rig.check_table.replace(checks).await;
         sleep(TEN * 4).await;
         assert_eq!([1, 2].map(|port| rig.holds(port).len()), [0, 1], "{spec:?}");
     }
@@ -220,7 +220,7 @@ async fn by_default_a_target_that_fails_or_slows_down_is_let_go_for_good() {
     ];
     for (number, act) in acts.into_iter().enumerate() {
         let rig = hindered(act);
-        rig.registry.replace(vec![registration(1, watched(TEN))]).await;
+        rig.check_table.replace(vec![registration(1, watched(TEN))]).await;
         sleep(MINUTE * 600).await;
         assert_eq!((rig.holds(1).len(), rig.prober.held.load(Relaxed)), (1, 0), "{number}");
         assert!(rig.told().iter().all(|told| !told.contains("critical")), "{number}");
@@ -231,7 +231,7 @@ async fn by_default_a_target_that_fails_or_slows_down_is_let_go_for_good() {
 async fn one_slow_probe_now_and_then_does_not_end_the_tripwire() {
     let slow = || Act::Finds(Duration::from_secs(1), Outcome::Success);
     let rig = Rig::new(SETTINGS, move |_, n| if n % 2 == 0 { slow() } else { OK });
-    rig.registry.replace(vec![registration(1, watched(TEN))]).await;
+    rig.check_table.replace(vec![registration(1, watched(TEN))]).await;
     sleep(MINUTE * 60).await;
     assert_eq!(rig.prober.held.load(Relaxed), 1);
 }
@@ -242,7 +242,7 @@ async fn a_target_that_was_killed_gets_a_connection_again() {
     let is_dead = move || (death..death + MINUTE).contains(&Instant::now());
     let lives = move |_, _| death.checked_duration_since(Instant::now()).unwrap_or(Duration::MAX);
     let rig = Rig::with_lives(SETTINGS, move |_, _| if is_dead() { FAILS } else { OK }, lives);
-    rig.registry.replace(vec![registration(1, watched(TEN))]).await;
+    rig.check_table.replace(vec![registration(1, watched(TEN))]).await;
     sleep(MINUTE * 5).await;
     assert_eq!((rig.told().len(), rig.prober.held.load(Relaxed)), (3, 1));
 }
@@ -251,7 +251,7 @@ async fn a_target_that_was_killed_gets_a_connection_again() {
 #[tokio::test(start_paused = true)]
 async fn a_connection_is_renewed_before_a_usual_web_server_closes_it() {
     let rig = Rig::with_lives(SETTINGS, |_, _| OK, always(Duration::from_secs(65)));
-    rig.registry.replace(vec![registration(1, watched(MINUTE))]).await;
+    rig.check_table.replace(vec![registration(1, watched(MINUTE))]).await;
     sleep(MINUTE * 60).await;
     assert_eq!(rig.metrics.extra(Extra::Tripwire).get(), 0);
     let renewal = Duration::from_secs(50);
@@ -262,7 +262,7 @@ async fn a_connection_is_renewed_before_a_usual_web_server_closes_it() {
 #[tokio::test(start_paused = true)]
 async fn a_server_without_keep_alive_costs_no_probes_and_few_requests() {
     let rig = Rig::with_lives(SETTINGS, |_, _| OK, always(NOT_KEPT));
-    rig.registry.replace(vec![registration(1, watched(TEN))]).await;
+    rig.check_table.replace(vec![registration(1, watched(TEN))]).await;
     sleep(MINUTE * 60).await;
     assert_eq!(rig.metrics.extra(Extra::Tripwire).get(), 0);
     assert_eq!(rig.holds(1).len(), 5);

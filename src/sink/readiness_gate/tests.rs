@@ -8,15 +8,7 @@ use serde_json::json;
 use tokio::sync::mpsc;
 
 use super::*;
-use crate::{
-    monitor::checks::{Orders, checkpoint::Snapshot},
-    runtime::metrics::Daemon,
-    source::{SourceId, testing::discovered},
-    store::{
-        Unwritten,
-        row::{Check, CheckShape, Node, Service, ServiceShape},
-    },
-};
+use crate::{monitor::checks::{CommandSenders, checkpoint::Checkpoint}, runtime::metrics::Daemon, source::{SourceId, testing::discovered}, store::{WriteError, row::{Check, CheckShape, Node, Service, ServiceShape}}};
 
 /// The conditions of a workload's pods, behind requests that take their time.
 #[derive(Default)]
@@ -99,8 +91,8 @@ impl Pods for &Cluster {
 
 /// The gate of a node that has the instance `pod`.
 fn gate(cluster: &Cluster) -> ReadinessGate<&Cluster> {
-    let registry = Registry::new(Snapshot::default(), Orders::probed(mpsc::channel(1).0));
-    registry.put(
+    let check_table = CheckTable::new(Checkpoint::default(), CommandSenders::probed(mpsc::channel(1).0));
+    check_table.put(
         discovered(SourceId("test"), "pod", "").registration,
         crate::monitor::checks::Source::Config,
     );
@@ -108,7 +100,7 @@ fn gate(cluster: &Cluster) -> ReadinessGate<&Cluster> {
         pods: cluster,
         node: "node".into(),
         store: Arc::new(Store::in_memory()),
-        registry: Arc::new(registry),
+        check_table: Arc::new(check_table),
         metrics: Metrics::register(&Daemon::new()),
     }
 }
@@ -138,7 +130,7 @@ async fn publish(gate: &ReadinessGate<&Cluster>, uid: usize, status: Option<Heal
                 .into(),
             ..Check::default()
         });
-        Ok::<_, Unwritten>(())
+        Ok::<_, WriteError>(())
     });
     written.await.unwrap();
 }

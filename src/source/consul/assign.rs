@@ -3,14 +3,7 @@
 use std::{collections::HashSet, num::NonZeroU32, sync::Arc, time::Duration};
 
 use super::{CheckDefinition, Invalid, Kind, ask, check::set, prepared};
-use crate::{
-    judge::{Thresholds, Verdict},
-    model::{
-        CheckId, InstanceId, MAX_ID_LEN, Pace, Schedule, ServiceName, Tripwire, duration::Period,
-    },
-    monitor::checks::{Assigned, Definition},
-    probe::{Alias, Spec, egress::Origin},
-};
+use crate::{judge::{Thresholds, Verdict}, model::{CheckId, InstanceId, MAX_ID_LEN, Pace, Schedule, ServiceName, Tripwire, duration::Period}, monitor::checks::{CheckSpec, Definition}, probe::{Alias, Spec, egress::Origin}};
 
 /// Consul's default timeout; ours is shorter.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -65,7 +58,7 @@ impl CheckDefinition {
     /// Determines what is probed, where, how often, and how many consecutive results decide.
     ///
     /// Reads no files, but sets up TLS if the check needs it.
-    pub fn assigned(&self, naming: &Naming, programs: Programs) -> Result<Assigned, Invalid> {
+    pub fn assigned(&self, naming: &Naming, programs: Programs) -> Result<CheckSpec, Invalid> {
         self.assigned_by(Origin::Configuration, naming, programs)
     }
 
@@ -75,7 +68,7 @@ impl CheckDefinition {
         origin: Origin,
         naming: &Naming,
         programs: Programs,
-    ) -> Result<Assigned, Invalid> {
+    ) -> Result<CheckSpec, Invalid> {
         let kind = self.runnable(programs)?;
         let schedule = self.schedule(kind)?;
         let thresholds = self.thresholds(kind)?;
@@ -104,7 +97,7 @@ impl CheckDefinition {
             slo_objective: Definition::DEFAULT_OBJECTIVE,
         };
         let consul_id = self.id.as_ref().map_or(naming.id.as_str(), CheckId::as_str);
-        Ok(Assigned {
+        Ok(CheckSpec {
             definition: Arc::new(definition),
             endpoint,
             consul_id: Some(consul_id.into()),
@@ -184,7 +177,7 @@ impl CheckDefinition {
             | Kind::Alias => DEFAULT_TIMEOUT,
         });
         for (field, value) in [("interval", interval), ("timeout", timeout)] {
-            Schedule::vet(value).map_err(|rule| Invalid {
+            Schedule::validate(value).map_err(|rule| Invalid {
                 note: format!("set to {}", Period::from(value)).into(),
                 ..Invalid::new(field, format!("`{field}` {rule}"), "")
             })?;
@@ -233,21 +226,21 @@ impl CheckDefinition {
 
 /// Adds a check, changing its id if the instance already has one with that id. Consul's ids need
 /// not be unique if they are derived from names, but ours are metric labels.
-pub fn add(all: &mut Vec<Assigned>, mut assigned: Assigned) {
+pub fn add(all: &mut Vec<CheckSpec>, mut check_spec: CheckSpec) {
     let taken: HashSet<_> = all.iter().map(|other| other.definition.id.clone()).collect();
-    let base = assigned.definition.id.to_string();
+    let base = check_spec.definition.id.to_string();
     // There is one more number than there are ids, so one of them is free.
     for n in 2..=taken.len() + 1 {
-        if !taken.contains(&assigned.definition.id) {
+        if !taken.contains(&check_spec.definition.id) {
             break;
         }
-        if let Some(definition) = Arc::get_mut(&mut assigned.definition)
+        if let Some(definition) = Arc::get_mut(&mut check_spec.definition)
             && let Ok(id) = numbered(&base, n).parse()
         {
             definition.id = id;
         }
     }
-    all.push(assigned);
+    all.push(check_spec);
 }
 
 /// Appends a number to an id, truncated to the maximum length of an id.

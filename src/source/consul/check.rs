@@ -5,11 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::scalar::{Time, parsed, text};
-use crate::{
-    judge::Verdict,
-    model::{CheckId, InstanceId},
-    probe::{Form, Protocol},
-};
+use crate::{judge::Verdict, model::{CheckId, InstanceId}, probe::{Dialect, Protocol}};
 
 /// Maximum size of the output that Consul keeps, in bytes.
 const MAX_OUTPUT: u16 = 4096;
@@ -306,8 +302,8 @@ impl CheckDefinition {
     }
 
     /// The form of its output: Consul's wording.
-    pub(super) fn form(&self) -> Form {
-        Form::Consul { shown: self.max_output() }
+    pub(super) fn form(&self) -> Dialect {
+        Dialect::Consul { shown: self.max_output() }
     }
 
     /// The status it starts with; critical if none is given.

@@ -13,7 +13,7 @@ const LONGEST_VALUE: usize = 512;
 const RESERVED: &str = "consul-";
 
 /// Checks the metadata of an instance against Consul's limits. The error is Consul's text.
-pub fn vet<'a, T, I>(pairs: I) -> Result<(), String>
+pub fn validate<'a, T, I>(pairs: I) -> Result<(), String>
 where
     T: AsRef<str> + Display + 'a,
     I: IntoIterator<Item = (&'a T, &'a T), IntoIter: ExactSizeIterator>,

@@ -11,11 +11,7 @@ use super::{
     mesh,
     scalar::{parsed, text},
 };
-use crate::{
-    model::{InstanceId, ServiceName},
-    monitor::checks::Assigned,
-    probe::{Endpoint, Host},
-};
+use crate::{model::{InstanceId, ServiceName}, monitor::checks::CheckSpec, probe::{Endpoint, Host}};
 
 /// A service as Consul defines it, with only the fields that are set. Strings are never empty. Mesh
 /// settings are only kept to be shown.
@@ -106,7 +102,7 @@ impl ServiceDefinition {
     /// Determines what its own checks mean, and makes their ids unique.
     ///
     /// Reads no files, but sets up TLS if a check needs it.
-    pub fn assigned(&self, programs: Programs) -> Result<Vec<Assigned>, Invalid> {
+    pub fn assigned(&self, programs: Programs) -> Result<Vec<CheckSpec>, Invalid> {
         let missing = || Invalid::new("name", "a service needs a name", "has no `name`");
         let name = self.name.as_ref().ok_or_else(missing)?;
         let id = self.instance_id().ok_or_else(missing)?;

@@ -5,11 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use proptest::prelude::*;
 
 use super::*;
-use crate::{
-    judge::Machine,
-    model::{InstanceId, Outcome, Pace, Reason, Status as Shown, Tripwire},
-    probe::{Alias, Pushed, exec},
-};
+use crate::{judge::Machine, model::{InstanceId, Outcome, Pace, Reason, Status as Shown, Tripwire}, probe::{Alias, Passive, exec}};
 
 mod ask;
 
@@ -206,8 +202,8 @@ fn checks_are_refused_in_consuls_words() {
 #[test]
 fn an_active_check_has_consuls_defaults_and_its_first_result_counts_at_once() {
     let check = check(r#"{"tcp":"10.0.0.1:80","interval":10,"failures_before_critical":3}"#);
-    let assigned = check.assigned(&naming(), Programs::Refused).unwrap();
-    let definition = &assigned.definition;
+    let check_spec = check.assigned(&naming(), Programs::Refused).unwrap();
+    let definition = &check_spec.definition;
     assert_eq!(definition.schedule.interval, Duration::from_secs(1));
     assert_eq!(definition.schedule.timeout, Duration::from_secs(10));
     // So that three failures are three runs, each an interval after the end of the last.
@@ -217,8 +213,8 @@ fn an_active_check_has_consuls_defaults_and_its_first_result_counts_at_once() {
         (definition.id.as_str(), definition.name.as_deref()),
         ("tcp", Some("Service 'web' check"))
     );
-    assert_eq!(assigned.consul_id.as_deref(), Some("service:web"));
-    assert_eq!(assigned.endpoint.unwrap().to_string(), "10.0.0.1:80");
+    assert_eq!(check_spec.consul_id.as_deref(), Some("service:web"));
+    assert_eq!(check_spec.endpoint.unwrap().to_string(), "10.0.0.1:80");
     let mut machine = Machine::default();
     machine.observe(&definition.thresholds, Outcome::Failure(Reason::Dns));
     assert_eq!(machine.status(), Shown::Critical);
@@ -228,8 +224,8 @@ fn an_active_check_has_consuls_defaults_and_its_first_result_counts_at_once() {
 fn a_check_in_consuls_form_may_ask_for_confirmation_and_a_tripwire() {
     let pace = |more: &str| {
         let check = check(&format!(r#"{{"HTTP":"http://10.0.0.1/","Interval":"10s"{more}}}"#));
-        let assigned = check.assigned(&naming(), Programs::Refused);
-        assigned.map(|a| a.definition.schedule.pace).map_err(|invalid| invalid.message)
+        let check_spec = check.assigned(&naming(), Programs::Refused);
+        check_spec.map(|a| a.definition.schedule.pace).map_err(|invalid| invalid.message)
     };
     assert_eq!(pace(""), Ok(CONSULS));
     let confirmed = Pace { confirm_probes: 3, ..CONSULS };
@@ -247,14 +243,14 @@ fn checks_that_are_told_are_assigned_without_an_address() {
     let ttl =
         check(r#"{"TTL":"720h","Notes":"n"}"#).assigned(&naming(), Programs::Refused).unwrap();
     let month = Duration::from_secs(720 * 3600);
-    assert_eq!(ttl.definition.probe.pushed(), Some(Pushed::Ttl(month)));
+    assert_eq!(ttl.definition.probe.pushed(), Some(Passive::Ttl(month)));
     assert_eq!((ttl.definition.schedule.interval, &ttl.endpoint), (month, &None));
     assert_eq!(ttl.definition.id.as_str(), "ttl");
     let alias = check(r#"{"AliasNode":"n","AliasService":"db-1"}"#)
         .assigned(&naming(), Programs::Refused)
         .unwrap();
     let expected = Alias { node: Some("n".into()), service: Some("db-1".parse().unwrap()) };
-    assert_eq!(alias.definition.probe.pushed(), Some(Pushed::Alias(&expected)));
+    assert_eq!(alias.definition.probe.pushed(), Some(Passive::Alias(&expected)));
     assert_eq!(alias.definition.id.as_str(), "alias");
 }
 
@@ -270,15 +266,15 @@ fn a_program_is_assigned_only_where_programs_are_allowed() {
                                                              allowed"
         )
     );
-    let assigned = check.assigned(&naming(), Programs::Allowed).unwrap();
-    let definition = &assigned.definition;
+    let check_spec = check.assigned(&naming(), Programs::Allowed).unwrap();
+    let definition = &check_spec.definition;
     let args = vec!["df".to_owned(), "-h".to_owned()];
     assert_eq!(
         definition.probe.spec(),
         exec::Spec { args, form: check.form(), is_stopped: false }.into()
     );
     assert_eq!(definition.schedule.timeout, Duration::from_secs(30));
-    assert_eq!((definition.id.as_str(), &assigned.endpoint), ("exec", &None));
+    assert_eq!((definition.id.as_str(), &check_spec.endpoint), ("exec", &None));
     assert_eq!((type_word(definition.probe.protocol()), check.type_word()), ("script", "script"));
 }
 
@@ -306,8 +302,8 @@ fn the_checks_of_a_service_have_ids_of_their_own() {
         .assigned(Programs::Refused)
         .unwrap()
         .iter()
-        .map(|assigned| {
-            format!("{} {}", assigned.definition.id, assigned.consul_id.as_ref().unwrap())
+        .map(|check_spec| {
+            format!("{} {}", check_spec.definition.id, check_spec.consul_id.as_ref().unwrap())
         })
         .collect();
     assert_eq!(ids, ["ttl service:web:1", "ttl-2 service:web:2", "x x"]);

@@ -3,16 +3,7 @@
 use std::{net::IpAddr, num::NonZeroU32, sync::Arc, time::Duration};
 
 use super::annotations::{Annotations, Family, Tuning};
-use crate::{
-    judge::{Thresholds, Verdict},
-    model::{Pace, Schedule},
-    monitor::checks::{Assigned, Definition, Instance, Registration, discovered::SOURCE},
-    probe::{
-        Endpoint, Host,
-        kubernetes::{Action, Destination},
-    },
-    source::SourceId,
-};
+use crate::{judge::{Thresholds, Verdict}, model::{Pace, Schedule}, monitor::checks::{CheckSpec, Definition, Instance, Registration, discovered::SOURCE}, probe::{Endpoint, Host, kubernetes::{Action, Destination}}, source::SourceId};
 
 /// A check before the annotations have tuned it.
 #[derive(Debug, Clone)]
@@ -51,7 +42,7 @@ impl Draft {
         hosts: &[Host],
         destination: Destination,
         tuning: &Tuning,
-    ) -> Result<Vec<Assigned>, String> {
+    ) -> Result<Vec<CheckSpec>, String> {
         let each = hosts.iter().enumerate().map(|(index, host)| {
             let suffix = match (index, host) {
                 (0, _) => "",
@@ -60,7 +51,7 @@ impl Draft {
             };
             let definition = self.define(&format!("{}{suffix}", self.id), destination, tuning)?;
             let endpoint = Some(Endpoint::new(host.clone(), self.port));
-            Ok(Assigned { definition: Arc::new(definition), endpoint, consul_id: None })
+            Ok(CheckSpec { definition: Arc::new(definition), endpoint, consul_id: None })
         });
         each.collect()
     }
@@ -129,10 +120,10 @@ pub(super) fn annotated(
     annotations: &mut Annotations,
     hosts: &[Host],
     destination: Destination,
-    taken: &[&Assigned],
+    taken: &[&CheckSpec],
     port_of: impl Fn(&str) -> Option<u16>,
-) -> Vec<Assigned> {
-    let mut checks: Vec<Assigned> = Vec::new();
+) -> Vec<CheckSpec> {
+    let mut checks: Vec<CheckSpec> = Vec::new();
     for defined in std::mem::take(&mut annotations.checks) {
         let port = port_of(&defined.port).ok_or_else(|| format!("no port {:?}", defined.port));
         let made = port.and_then(|port| {
@@ -140,7 +131,7 @@ pub(super) fn annotated(
             let draft = Draft { id, action, port, timing: Timing::default() };
             draft.at(hosts, destination, &annotations.tuning)
         });
-        let is_taken = |new: &Assigned| {
+        let is_taken = |new: &CheckSpec| {
             let mut all = taken.iter().copied().chain(&checks);
             all.any(|other| other.definition.id == new.definition.id)
         };
@@ -167,7 +158,7 @@ pub(super) fn registration(
     id: &str,
     service: &str,
     meta: &[(&str, &str)],
-    checks: Vec<Assigned>,
+    checks: Vec<CheckSpec>,
 ) -> Option<Registration> {
     let meta = meta.iter().copied().chain([(SOURCE, source.0)]);
     let instance = Instance {

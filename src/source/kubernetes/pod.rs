@@ -25,16 +25,7 @@ use super::{
     gate::{self, Checks, Gated},
     workload::Workload,
 };
-use crate::{
-    model::clock::Timestamp,
-    monitor::checks::{
-        Assigned,
-        discovered::{KIND, NAMESPACE, NODE, POD, UID, WORKLOAD, WORKLOAD_KIND},
-        grace::Grace,
-    },
-    probe::{Host, kubernetes::Destination},
-    source::Discovered,
-};
+use crate::{model::clock::Timestamp, monitor::checks::{CheckSpec, discovered::{KIND, NAMESPACE, NODE, POD, UID, WORKLOAD, WORKLOAD_KIND}, grace::Grace}, probe::{Host, kubernetes::Destination}, source::Discovered};
 
 /// What is kept of a pod that has not ended.
 #[derive(Debug, PartialEq)]
@@ -52,7 +43,7 @@ pub(super) struct Pod {
 
 #[derive(Debug, PartialEq)]
 struct Check {
-    assigned: Assigned,
+    assigned: CheckSpec,
     role: Role,
     initial_delay: Duration,
     /// Of its container; of all together for a check from an annotation.

@@ -15,18 +15,7 @@ use super::{
     config::{INGRESSES, SERVICES},
     events::Problems,
 };
-use crate::{
-    model::InstanceId,
-    monitor::checks::{
-        Assigned,
-        discovered::{KIND, NAMESPACE, UID, WORKLOAD, WORKLOAD_KIND},
-    },
-    probe::{
-        Host,
-        kubernetes::{Action, Destination, HttpGet, Transport},
-    },
-    source::{Discovered, SourceId},
-};
+use crate::{model::InstanceId, monitor::checks::{CheckSpec, discovered::{KIND, NAMESPACE, UID, WORKLOAD, WORKLOAD_KIND}}, probe::{Host, kubernetes::{Action, Destination, HttpGet, Transport}}, source::{Discovered, SourceId}};
 
 const PROBE: &str = "rollcall.dev/probe";
 
@@ -52,7 +41,7 @@ impl Shared {
         object: &K,
         naming: (Kind, SourceId, &str),
         config: &Config,
-        checks_of: fn(&K, &mut Annotations) -> Vec<Assigned>,
+        checks_of: fn(&K, &mut Annotations) -> Vec<CheckSpec>,
     ) -> Option<Self> {
         let (kind, source, suffix) = naming;
         let namespace = object.namespace().filter(|namespace| config.selects(namespace))?;
@@ -78,7 +67,7 @@ impl Shared {
 }
 
 /// The checks that the annotations define, or else one for each TCP port.
-fn service_checks(service: &Service, annotations: &mut Annotations) -> Vec<Assigned> {
+fn service_checks(service: &Service, annotations: &mut Annotations) -> Vec<CheckSpec> {
     let Some(spec) = &service.spec else { return Vec::new() };
     if spec.type_.as_deref() == Some("ExternalName") {
         let problem =
@@ -137,7 +126,7 @@ fn any_answer(path: Option<&str>, transport: Transport) -> Action {
 }
 
 /// One check for each host, by its name, as its users reach it.
-fn ingress_checks(ingress: &Ingress, annotations: &mut Annotations) -> Vec<Assigned> {
+fn ingress_checks(ingress: &Ingress, annotations: &mut Annotations) -> Vec<CheckSpec> {
     let Some(spec) = &ingress.spec else { return Vec::new() };
     let secured = || spec.tls.iter().flatten().flat_map(|tls| tls.hosts.iter().flatten());
     let mut drafts: Vec<(Draft, Vec<Host>)> = Vec::new();
@@ -177,7 +166,7 @@ fn defaults(
     drafts: impl IntoIterator<Item = (Draft, Vec<Host>)>,
     if_none: &str,
     annotations: &mut Annotations,
-) -> Vec<Assigned> {
+) -> Vec<CheckSpec> {
     let mut drafts = drafts.into_iter().peekable();
     if drafts.peek().is_none() {
         annotations.complain(PROBE, if_none);

@@ -335,8 +335,8 @@ impl Latest {
             deregister_after,
             origin,
         } = &**latest;
-        let held = [node, name, run, notes, word, kind, interval, timeout];
-        let is_same = held.into_iter().map(|text| &**text).eq([
+        let existing = [node, name, run, notes, word, kind, interval, timeout];
+        let is_same = existing.into_iter().map(|text| &**text).eq([
             &*form.node,
             &*form.name,
             &*form.run,

@@ -125,10 +125,10 @@ impl Tables {
         self.indexes.pairs = index;
         let before = self.pairs.remove(key);
         if let Some(holder) = before.as_ref().map(|pair| &pair.session)
-            && let Some(held) = self.held.get_mut(holder)
+            && let Some(existing) = self.held.get_mut(holder)
         {
-            held.remove(key);
-            if held.is_empty() {
+            existing.remove(key);
+            if existing.is_empty() {
                 self.held.remove(holder);
             }
         }
@@ -136,8 +136,8 @@ impl Tables {
         if let Some(pair) = after {
             self.graves.remove(key);
             if !pair.session.is_empty() {
-                let held = self.held.entry(pair.session.clone()).or_default();
-                held.insert(pair.key.clone());
+                let existing = self.held.entry(pair.session.clone()).or_default();
+                existing.insert(pair.key.clone());
             }
             self.pairs.insert(pair.key.clone(), pair);
         } else {
@@ -190,7 +190,7 @@ impl Tables {
         let Some(entry) = self.nodes.get(node) else { return };
         // Instances of a service share its name with other attributes, so few names are compared.
         let mut seen = HashSet::<_, foldhash::fast::RandomState>::default();
-        let shapes = entry.instances(&self.instances).map(|held| &held.row.shape);
+        let shapes = entry.instances(&self.instances).map(|existing| &existing.row.shape);
         let shapes = shapes.filter(|shape| seen.insert(Arc::as_ptr(shape)));
         let names: BTreeSet<_> = shapes.map(|shape| shared(&shape.name)).collect();
         for name in names {
@@ -210,10 +210,10 @@ impl Tables {
         trace: &mut Trace,
     ) {
         let folded = self.node_name(node);
-        let held = self.nodes.get(&folded).and_then(|entry| entry.position(&self.instances, id));
-        let before = held.map(|at| self.instances[at].row.clone());
+        let existing = self.nodes.get(&folded).and_then(|entry| entry.position(&self.instances, id));
+        let before = existing.map(|at| self.instances[at].row.clone());
         let name = now.map(|now| shared(&now.name));
-        if let Some(at) = held {
+        if let Some(at) = existing {
             self.leave(index, at, name.as_ref(), trace);
         }
         let entry = self.nodes.entry(folded.clone()).or_insert_with(|| NodeEntry::new(index));
@@ -222,7 +222,7 @@ impl Tables {
         (self.indexes.catalog, self.indexes.services) = (index, index);
         trace.topics.extend([Topic::Catalog, Topic::Node(folded.clone())]);
         entry.tally.replace(before.as_ref().map(Tally::of_instance), now.map(Tally::of_instance));
-        let position = match (held, now.cloned()) {
+        let position = match (existing, now.cloned()) {
             (None, now) => now.map(|now| entry.add_instance(&mut self.instances, now)),
             (Some(at), Some(now)) => {
                 self.instances[at].replace(now, &mut self.texts);
@@ -309,8 +309,8 @@ impl Tables {
     /// Updates the service of the instance that a check belongs to, or all services on the node if
     /// the check belongs to none.
     fn touch_check(&mut self, index: Index, node: &str, of: &str, trace: &mut Trace) {
-        let held = self.nodes.get(node).and_then(|entry| entry.position(&self.instances, of));
-        let Some(at) = held else {
+        let existing = self.nodes.get(node).and_then(|entry| entry.position(&self.instances, of));
+        let Some(at) = existing else {
             return self.touch_groups_on(index, node, trace);
         };
         if let Some(group) = self.groups.get_mut(&*folded(&self.instances[at].row.name)) {
@@ -325,7 +325,7 @@ impl Tables {
     /// The name of a node in lower case, without a copy if there is such a node.
     fn node_name(&self, node: &str) -> ArcStr {
         let name = folded(node);
-        self.nodes.get_key_value(&*name).map_or_else(|| (&*name).into(), |(held, _)| held.clone())
+        self.nodes.get_key_value(&*name).map_or_else(|| (&*name).into(), |(existing, _)| existing.clone())
     }
 
     fn touch_checks(&mut self, index: Index, node: &ArcStr, trace: &mut Trace) {

@@ -66,7 +66,7 @@ pub(super) struct NodeEntry {
 }
 
 /// Where a check is: the position of its instance, if any, and its place among the checks there.
-type Place = (Option<u32>, usize);
+type Position = (Option<u32>, usize);
 
 /// The instance that a check with a default id belongs to: `service:INSTANCE` or `INSTANCE:CHECK`.
 fn named(check: &str) -> Option<&str> {
@@ -160,7 +160,7 @@ impl NodeEntry {
                 self.owned += 1;
                 if named(&check.id) != Some(&check.service) {
                     let hash = self.hash(&check.id);
-                    self.owners.insert_unique(widened(hash), (hash, owner), |held| widened(held.0));
+                    self.owners.insert_unique(widened(hash), (hash, owner), |existing| widened(existing.0));
                 }
             }
         }
@@ -173,7 +173,7 @@ impl NodeEntry {
                 all[owner].checks.remove(at);
                 self.owned -= 1;
                 let hash = self.hash(id);
-                let entry = self.owners.find_entry(widened(hash), |held| *held == (hash, owner));
+                let entry = self.owners.find_entry(widened(hash), |existing| *existing == (hash, owner));
                 if let Ok(entry) = entry
                     && named(id) != Some(&all[owner].row.id)
                 {
@@ -185,11 +185,11 @@ impl NodeEntry {
         }
     }
 
-    fn place(&self, all: &Instances, id: &str) -> Option<Place> {
+    fn place(&self, all: &Instances, id: &str) -> Option<Position> {
         let hash = self.hash(id);
-        let listed = self.owners.iter_hash(widened(hash)).filter(|held| held.0 == hash);
+        let listed = self.owners.iter_hash(widened(hash)).filter(|existing| existing.0 == hash);
         let named = named(id).and_then(|instance| self.position(all, instance));
-        let owned = named.into_iter().chain(listed.map(|held| held.1)).find_map(|owner| {
+        let owned = named.into_iter().chain(listed.map(|existing| existing.1)).find_map(|owner| {
             let Checked { row, checks } = &all[owner];
             Some((Some(owner), search(checks, Some(row), id).ok()?))
         });

@@ -17,12 +17,7 @@ use proptest::{collection::vec, prelude::*};
 use tempfile::TempDir;
 use tokio::{runtime::Runtime, task::JoinSet};
 
-use crate::store::{
-    Gone, Index, Keeper, Key, Row, Seen, Store, TakenBack, Topic, Tx, Unwritten,
-    log::{self, Disk, Os},
-    replay,
-    row::{Check, Coordinate, Health, Node, Pair, Service, ServiceShape, Stamp},
-};
+use crate::store::{Compacted, Index, Writer, Key, Row, Seen, Store, TakenBack, Topic, Tx, WriteError, log::{self, Disk, Os}, replay, row::{Check, Coordinate, Health, Node, Pair, Service, ServiceShape, Stamp}};
 
 /// A disk that can be full, and does nothing while its second field is locked.
 #[derive(Debug, Default, Clone)]
@@ -71,7 +66,7 @@ impl Disk for Shaky {
 }
 
 /// A store whose log is cut into small pieces, with a snapshot every so many bytes.
-pub(super) fn open(directory: &Path, disk: &Shaky, snapshot_after: u64) -> (Arc<Store>, Keeper) {
+pub(super) fn open(directory: &Path, disk: &Shaky, snapshot_after: u64) -> (Arc<Store>, Writer) {
     let options = log::Options { segment_bytes: 4096, ahead_bytes: 512 };
     let opened =
         replay::open(|each| log::open_on(Box::new(disk.clone()), directory, options, each));
@@ -90,7 +85,7 @@ fn pair(key: &str, value: &str) -> Pair {
     Pair { key: key.into(), value: value.as_bytes().into(), ..Pair::default() }
 }
 
-pub(super) async fn set(store: &Store, key: &str, value: &str) -> Result<(), Unwritten> {
+pub(super) async fn set(store: &Store, key: &str, value: &str) -> Result<(), WriteError> {
     let written = store.write(|tx| {
         tx.put(pair(key, value));
         Ok(())
@@ -106,7 +101,7 @@ pub(super) fn value(store: &Store, key: &str) -> Option<String> {
 #[tokio::test]
 async fn a_write_that_cannot_be_put_on_disk_has_not_happened_and_the_next_may() {
     let (folder, disk) = (tempfile::tempdir().unwrap(), Shaky::default());
-    let (store, keeper) = open(folder.path(), &disk, u64::MAX);
+    let (store, store_writer) = open(folder.path(), &disk, u64::MAX);
     set(&store, "a", "1").await.unwrap();
     let index = store.read().index();
     let mut listener = store.listen(&[Topic::Pair("a".into())]);
@@ -118,9 +113,9 @@ async fn a_write_that_cannot_be_put_on_disk_has_not_happened_and_the_next_may() 
     listener.changed().await;
     disk.fails(false);
     set(&store, "b", "3").await.unwrap();
-    drop(keeper);
+    drop(store_writer);
     drop(store);
-    let (store, _keeper) = open(folder.path(), &disk, u64::MAX);
+    let (store, _store_writer) = open(folder.path(), &disk, u64::MAX);
     assert_eq!(value(&store, "a").as_deref(), Some("1"));
     assert_eq!(value(&store, "b").as_deref(), Some("3"));
 }
@@ -128,7 +123,7 @@ async fn a_write_that_cannot_be_put_on_disk_has_not_happened_and_the_next_may() 
 #[tokio::test]
 async fn a_reader_of_what_is_taken_back_is_told_to_read_again() {
     let (folder, disk) = (tempfile::tempdir().unwrap(), Shaky::default());
-    let (store, _keeper) = open(folder.path(), &disk, u64::MAX);
+    let (store, _store_writer) = open(folder.path(), &disk, u64::MAX);
     set(&store, "a", "1").await.unwrap();
     let before = store.read().seen();
     assert!(store.settled(before).await, "what is on disk is settled");
@@ -144,9 +139,9 @@ async fn a_reader_of_what_is_taken_back_is_told_to_read_again() {
 #[tokio::test]
 async fn a_write_that_rests_on_what_is_taken_back_fails_too() {
     let (folder, disk) = (tempfile::tempdir().unwrap(), Shaky::default());
-    let (store, _keeper) = open(folder.path(), &disk, u64::MAX);
+    let (store, _store_writer) = open(folder.path(), &disk, u64::MAX);
     disk.fails(true);
-    let change = |tx: &mut Tx<'_>| Ok::<_, Unwritten>(tx.put(pair("a", "1")));
+    let change = |tx: &mut Tx<'_>| Ok::<_, WriteError>(tx.put(pair("a", "1")));
     let busy = disk.1.lock().unwrap();
     let (one, same) = (store.apply(change).unwrap(), store.apply(change).unwrap());
     drop(busy);
@@ -159,8 +154,8 @@ async fn a_write_that_rests_on_what_is_taken_back_fails_too() {
 #[tokio::test]
 async fn a_closed_store_takes_no_writes() {
     let (folder, disk) = (tempfile::tempdir().unwrap(), Shaky::default());
-    let (store, keeper) = open(folder.path(), &disk, u64::MAX);
-    drop(keeper);
+    let (store, store_writer) = open(folder.path(), &disk, u64::MAX);
+    drop(store_writer);
     let refused = set(&store, "a", "1").await.unwrap_err();
     assert_eq!(refused.0.to_string(), "the store is closed");
 }
@@ -168,7 +163,7 @@ async fn a_closed_store_takes_no_writes() {
 #[tokio::test(flavor = "multi_thread")]
 async fn many_writers_and_snapshots_at_once_lose_nothing() {
     let (folder, disk) = (tempfile::tempdir().unwrap(), Shaky::default());
-    let (store, keeper) = open(folder.path(), &disk, 10_000);
+    let (store, store_writer) = open(folder.path(), &disk, 10_000);
     let mut writers = JoinSet::new();
     for writer in 0..16 {
         let store = Arc::clone(&store);
@@ -182,12 +177,12 @@ async fn many_writers_and_snapshots_at_once_lose_nothing() {
     writers.join_all().await;
     let (rows, index) = (rows(&store), store.read().index());
     assert_eq!(rows.len(), 16 * 101);
-    drop(keeper);
+    drop(store_writer);
     drop(store);
     let names = fs::read_dir(folder.path()).unwrap().map(|entry| entry.unwrap().file_name());
     let snapshots = names.filter(|name| name.to_string_lossy().starts_with("snapshot-")).count();
     assert!(snapshots > 0, "snapshots were taken meanwhile");
-    let (store, _keeper) = open(folder.path(), &disk, 10_000);
+    let (store, _store_writer) = open(folder.path(), &disk, 10_000);
     assert_eq!(self::rows(&store), rows);
     assert_eq!(store.read().index(), index);
 }
@@ -229,7 +224,7 @@ fn step() -> impl Strategy<Value = Step> {
 async fn make(store: &Store, step: &Step) {
     let written = store.write(|tx| {
         step.make(tx);
-        Ok::<_, Unwritten>(())
+        Ok::<_, WriteError>(())
     });
     written.await.unwrap();
 }
@@ -351,7 +346,7 @@ proptest! {
                 for step in &failing {
                     step.make(tx);
                 }
-                Err::<(), _>(Unwritten(Arc::new(TakenBack)))
+                Err::<(), _>(WriteError(Arc::new(TakenBack)))
             });
             failed.await.unwrap_err();
             assert_eq!(self::rows(&store), rows);
@@ -366,7 +361,7 @@ proptest! {
         let mut folder = tempfile::tempdir().unwrap();
         let model = Store::in_memory();
         let mut opened = Some(open(folder.path(), &disk, 2000));
-        let store = |opened: &Option<(Arc<Store>, Keeper)>| Arc::clone(&opened.as_ref().unwrap().0);
+        let store = |opened: &Option<(Arc<Store>, Writer)>| Arc::clone(&opened.as_ref().unwrap().0);
         Runtime::new().unwrap().block_on(async {
             for step in &steps {
                 let index = store(&opened).read().index();
@@ -416,17 +411,17 @@ proptest! {
 #[tokio::test]
 async fn nothing_is_refused_for_what_was_never_on_disk() {
     let (folder, disk) = (tempfile::tempdir().unwrap(), Shaky::default());
-    let (store, _keeper) = open(folder.path(), &disk, u64::MAX);
+    let (store, _store_writer) = open(folder.path(), &disk, u64::MAX);
     let refuse = |tx: &mut Tx<'_>| match tx.pair("a") {
-        Some(_) => Err(Unwritten(Arc::new(Gone))),
+        Some(_) => Err(WriteError(Arc::new(Compacted))),
         None => Ok(()),
     };
-    store.write(|tx| Ok::<_, Unwritten>(tx.put(pair("a", "1")))).await.unwrap();
-    assert!(store.write(refuse).await.unwrap_err().0.is::<Gone>());
-    store.write(|tx| Ok::<_, Unwritten>(tx.delete(Key::Pair("a".into())))).await.unwrap();
+    store.write(|tx| Ok::<_, WriteError>(tx.put(pair("a", "1")))).await.unwrap();
+    assert!(store.write(refuse).await.unwrap_err().0.is::<Compacted>());
+    store.write(|tx| Ok::<_, WriteError>(tx.delete(Key::Pair("a".into())))).await.unwrap();
     disk.fails(true);
     let busy = disk.1.lock().unwrap();
-    let written = store.apply(|tx| Ok::<_, Unwritten>(tx.put(pair("a", "1")))).map_err(|e| e.0);
+    let written = store.apply(|tx| Ok::<_, WriteError>(tx.put(pair("a", "1")))).map_err(|e| e.0);
     let mut refused = std::pin::pin!(store.write(refuse));
     assert!(refused.as_mut().now_or_never().is_none());
     drop(busy);

@@ -11,14 +11,7 @@ use proptest::{collection::vec, option, prelude::*, sample::select};
 use tokio::runtime::Runtime;
 
 use super::durable::{Shaky, leave, open};
-use crate::{
-    model::clock::Anchor,
-    store::{
-        Key, Tables, Topic, Tx, Unwritten,
-        kv::{Entry, InvalidSession},
-        row::{Behavior, Node, Session},
-    },
-};
+use crate::{model::clock::Anchor, store::{Key, Tables, Topic, Tx, WriteError, kv::{Entry, InvalidSession}, row::{Behavior, Node, Session}}};
 
 const KEYS: &[&str] = &["a", "a/1", "a/2", "b", ""];
 const SESSIONS: &[&str] = &["s1", "s2", "s3", ""];
@@ -258,14 +251,14 @@ proptest! {
         Runtime::new().unwrap().block_on(async {
             let node = |tx: &mut Tx<'_>| {
                 tx.put(Node { name: "n".into(), ..Node::default() });
-                Ok::<_, Unwritten>(())
+                Ok::<_, WriteError>(())
             };
             opened.0.write(node).await.unwrap();
             for op in &ops {
                 let index = opened.0.read().index();
                 if let Some(op) = op {
                     let expected = model.apply(index + 1, op);
-                    let answer = opened.0.write(|tx| Ok::<_, Unwritten>(apply(tx, op))).await;
+                    let answer = opened.0.write(|tx| Ok::<_, WriteError>(apply(tx, op))).await;
                     assert_eq!(answer.unwrap(), expected, "{op:?}");
                 } else {
                     let left = leave(folder.path());

@@ -10,18 +10,10 @@ use std::{
 use serde_json::{Value, json};
 
 use super::durable::{Shaky, leave, open, set, value};
-use crate::{
-    model::clock::{Timestamp, played},
-    store::{
-        Store, Tx, Unwritten,
-        kv::Entry,
-        row::{Extras, Node, Service, ServiceShape, Session, Tombstone},
-        with_causes,
-    },
-};
+use crate::{model::clock::{Timestamp, played}, store::{Store, Tx, WriteError, kv::Entry, row::{Extras, Node, Service, ServiceShape, Session, Tombstone}, with_causes}};
 
 async fn write<T>(store: &Store, change: impl FnOnce(&mut Tx<'_>) -> T) -> T {
-    store.write(|tx| Ok::<_, Unwritten>(change(tx))).await.unwrap()
+    store.write(|tx| Ok::<_, WriteError>(change(tx))).await.unwrap()
 }
 
 fn segments(directory: &Path) -> Vec<PathBuf> {
@@ -34,7 +26,7 @@ fn segments(directory: &Path) -> Vec<PathBuf> {
 
 /// Writes the keys `0` to `count - 1`, and closes the store.
 async fn fill(directory: &Path, count: usize) {
-    let (store, _keeper) = open(directory, &Shaky::default(), u64::MAX);
+    let (store, _store_writer) = open(directory, &Shaky::default(), u64::MAX);
     for n in 0..count {
         set(&store, &n.to_string(), "a value").await.unwrap();
     }
@@ -63,16 +55,16 @@ async fn json_that_is_kept_as_given_is_read_back_from_the_log_and_from_a_snapsho
             let service =
                 Service { id: "web".into(), shape: Arc::new(shape), ..Service::default() };
             let (folder, disk) = (tempfile::tempdir().unwrap(), Shaky::default());
-            let (store, keeper) = open(folder.path(), &disk, snapshot_after);
+            let (store, store_writer) = open(folder.path(), &disk, snapshot_after);
             write(&store, |tx| {
                 tx.put(Node { name: "n".into(), ..Node::default() });
                 tx.put(service.clone());
                 tx.put(Tombstone { service, ..Tombstone::default() });
             })
             .await;
-            drop(keeper);
+            drop(store_writer);
             assert_eq!(store.totals().snapshots, u64::from(snapshot_after == 1));
-            let (again, _keeper) = open(folder.path(), &disk, u64::MAX);
+            let (again, _store_writer) = open(folder.path(), &disk, u64::MAX);
             let rows = |store: &Store| store.read().all().collect::<Vec<_>>();
             assert_eq!((rows(&again).len(), rows(&again)), (3, rows(&store)));
         }
@@ -91,13 +83,13 @@ async fn a_closed_log_that_is_cut_at_any_byte_is_refused_and_left_alone() {
         let mut left = whole[..cut].to_vec();
         left.resize(length, 0);
         fs::write(&segment, &left).unwrap();
-        let said = refusal(folder.path());
-        assert!(said.contains(segment.to_str().unwrap()), "cut at {cut}: {said}");
-        assert!(said.contains("lost changes that were acknowledged"), "cut at {cut}: {said}");
+        let output = refusal(folder.path());
+        assert!(output.contains(segment.to_str().unwrap()), "cut at {cut}: {output}");
+        assert!(output.contains("lost changes that were acknowledged"), "cut at {cut}: {output}");
         assert_eq!(fs::read(&segment).unwrap(), left);
     }
     fs::write(&segment, &whole[..end]).unwrap();
-    let (store, _keeper) = Store::open(folder.path()).unwrap();
+    let (store, _store_writer) = Store::open(folder.path()).unwrap();
     assert!(value(&store, "2").is_some(), "the zeros after the data are not needed");
 }
 
@@ -110,11 +102,11 @@ async fn a_missing_last_segment_is_named_and_the_advice_works() {
         assert_eq!(all.len() == 1, is_only);
         let last = all.pop().unwrap();
         fs::remove_file(&last).unwrap();
-        let said = refusal(folder.path());
-        assert!(said.contains(last.to_str().unwrap()) && said.contains("is missing"), "{said}");
-        assert!(said.contains("delete the file `closed`") && said.contains("backup"), "{said}");
+        let output = refusal(folder.path());
+        assert!(output.contains(last.to_str().unwrap()) && output.contains("is missing"), "{output}");
+        assert!(output.contains("delete the file `closed`") && output.contains("backup"), "{output}");
         fs::remove_file(folder.path().join("closed")).unwrap();
-        let (store, _keeper) = Store::open(folder.path()).unwrap();
+        let (store, _store_writer) = Store::open(folder.path()).unwrap();
         assert_eq!(value(&store, "0").is_some(), !is_only);
         assert_eq!(value(&store, &(keys - 1).to_string()), None);
     }
@@ -124,7 +116,7 @@ async fn a_missing_last_segment_is_named_and_the_advice_works() {
 async fn the_last_shutdown_still_counts_after_a_crash() {
     let folder = tempfile::tempdir().unwrap();
     fill(folder.path(), 3).await;
-    let (store, _keeper) = open(folder.path(), &Shaky::default(), u64::MAX);
+    let (store, _store_writer) = open(folder.path(), &Shaky::default(), u64::MAX);
     set(&store, "later", "1").await.unwrap();
     let crashed = leave(folder.path());
     assert_eq!(value(&Store::open(crashed.path()).unwrap().0, "later").as_deref(), Some("1"));
@@ -164,14 +156,14 @@ async fn no_write_is_acknowledged_into_files_that_the_next_start_will_not_find()
     for (n, harm) in harms.into_iter().enumerate() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("registry");
-        let (store, _keeper) = Store::open(&path).unwrap();
+        let (store, _store_writer) = Store::open(&path).unwrap();
         set(&store, "a", "1").await.unwrap();
         harm(&path);
         // The second attempt must not start a new segment that follows nothing.
         for _ in 0..2 {
-            let said = set(&store, "a", "2").await.unwrap_err().cause();
-            assert!(said.contains("while rollcall was running"), "{n}: {said}");
-            assert!(said.contains(path.to_str().unwrap()) && said.contains("backup"), "{said}");
+            let output = set(&store, "a", "2").await.unwrap_err().cause();
+            assert!(output.contains("while rollcall was running"), "{n}: {output}");
+            assert!(output.contains(path.to_str().unwrap()) && output.contains("backup"), "{output}");
         }
         assert_eq!(value(&store, "a").as_deref(), Some("1"));
     }
@@ -181,13 +173,13 @@ async fn no_write_is_acknowledged_into_files_that_the_next_start_will_not_find()
 async fn a_directory_that_is_moved_back_is_written_to_again() {
     let folder = tempfile::tempdir().unwrap();
     let (path, away) = (folder.path().join("registry"), folder.path().join("away"));
-    let (store, keeper) = Store::open(&path).unwrap();
+    let (store, store_writer) = Store::open(&path).unwrap();
     fs::rename(&path, &away).unwrap();
     set(&store, "a", "1").await.unwrap_err();
     fs::rename(&away, &path).unwrap();
     set(&store, "b", "2").await.unwrap();
-    drop(keeper);
-    let (store, _keeper) = Store::open(&path).unwrap();
+    drop(store_writer);
+    let (store, _store_writer) = Store::open(&path).unwrap();
     assert_eq!((value(&store, "a"), value(&store, "b")), (None, Some("2".into())));
 }
 
@@ -195,11 +187,11 @@ async fn a_directory_that_is_moved_back_is_written_to_again() {
 async fn a_directory_that_took_the_place_of_the_open_one_is_not_touched() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("registry");
-    let (store, keeper) = Store::open(&path).unwrap();
+    let (store, store_writer) = Store::open(&path).unwrap();
     set(&store, "a", "1").await.unwrap();
     fs::rename(&path, folder.path().join("away")).unwrap();
     fs::create_dir(&path).unwrap();
-    drop(keeper);
+    drop(store_writer);
     assert_eq!(path.read_dir().unwrap().count(), 0);
 }
 
@@ -252,12 +244,12 @@ async fn a_lock_delay_continues_after_a_restart() {
     {
         let _clock = played::begin(Timestamp::from_seconds(1_000_000));
         let folder = tempfile::tempdir().unwrap();
-        let (store, keeper) = Store::open(folder.path()).unwrap();
+        let (store, store_writer) = Store::open(folder.path()).unwrap();
         played::jump(step_before);
         write(&store, begin_delay).await;
-        drop(keeper);
+        drop(store_writer);
         played::jump(downtime);
-        let (store, _keeper) = Store::open(folder.path()).unwrap();
+        let (store, _store_writer) = Store::open(folder.path()).unwrap();
         assert_eq!(seconds_until_free(&store).await, left, "{step_before} {downtime}");
     }
 }
@@ -268,7 +260,7 @@ async fn a_lock_delay_that_is_rolled_back_delays_nobody() {
     store.fail(true);
     let failed = store.write(|tx| {
         begin_delay(tx);
-        Ok::<_, Unwritten>(())
+        Ok::<_, WriteError>(())
     });
     failed.await.unwrap_err();
     store.fail(false);

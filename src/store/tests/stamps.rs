@@ -1,9 +1,6 @@
 //! When a row counts as modified.
 
-use crate::store::{
-    Store, Unwritten,
-    row::{Check, Service, ServiceShape, Stamp},
-};
+use crate::store::{Store, WriteError, row::{Check, Service, ServiceShape, Stamp}};
 
 /// An instance, `1`, with this tag and port.
 fn service(tag: &str, port: u16) -> Service {
@@ -22,7 +19,7 @@ async fn a_check_is_modified_with_the_tags_it_is_shown_with() {
     let put = async |service: Service| {
         let written = store.write(|tx| {
             tx.put(service);
-            Ok::<_, Unwritten>(())
+            Ok::<_, WriteError>(())
         });
         written.await.unwrap();
         store.read().check("n", "up").map(|check| check.stamp)
@@ -31,7 +28,7 @@ async fn a_check_is_modified_with_the_tags_it_is_shown_with() {
     let written = store.write(|tx| {
         let check = Check { id: "up".into(), service: "1".into(), ..Check::default() };
         tx.put(check.on(&"n".into()));
-        Ok::<_, Unwritten>(())
+        Ok::<_, WriteError>(())
     });
     written.await.unwrap();
     assert_eq!(put(service("a", 81)).await, Some(Stamp { create: 2, modify: 2 }));

@@ -4,10 +4,7 @@ use std::sync::Arc;
 
 use arcstr::ArcStr;
 
-use crate::store::{
-    Checked, Store, Unwritten,
-    row::{Service, ServiceShape},
-};
+use crate::store::{Checked, Store, WriteError, row::{Service, ServiceShape}};
 
 fn service(id: &str) -> Service {
     let text = |text: &str| ArcStr::from(text);
@@ -31,7 +28,7 @@ async fn names_tags_and_metadata_of_many_instances_are_held_once() {
     let put = store.write(|tx| {
         tx.put(service("1"));
         tx.put(service("2"));
-        Ok::<_, Unwritten>(())
+        Ok::<_, WriteError>(())
     });
     put.await.unwrap();
     let tables = store.read();
@@ -50,7 +47,7 @@ async fn what_subscribers_are_told_is_what_is_held() {
     let mut told = store.subscribe_now();
     let put = store.write(|tx| {
         tx.put(service("1"));
-        Ok::<_, Unwritten>(())
+        Ok::<_, WriteError>(())
     });
     put.await.unwrap();
     let told = told.next().await.unwrap();

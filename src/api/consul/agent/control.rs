@@ -12,14 +12,7 @@ use futures_util::{StreamExt as _, stream};
 use http::{StatusCode, header};
 use tracing::Level;
 
-use crate::{
-    api::{
-        consul::{missing_node, read::Asked},
-        router::{App, Refusal, get, put},
-    },
-    runtime::log::Form,
-    store::{Key, folded},
-};
+use crate::{api::{consul::{missing_node, read::ReadRequest}, router::{App, ApiError, get, put}}, runtime::log::Form, store::{Key, folded}};
 
 pub(super) fn routes() -> Router<Arc<App>> {
     Router::new()
@@ -31,8 +24,8 @@ pub(super) fn routes() -> Router<Arc<App>> {
         .route("/v1/agent/monitor", get(monitor))
 }
 
-fn failed(text: impl Into<String>) -> Refusal {
-    Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, text)
+fn failed(text: impl Into<String>) -> ApiError {
+    ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, text)
 }
 
 /// Stops the daemon, as a signal would.
@@ -40,12 +33,12 @@ async fn leave(State(app): State<Arc<App>>) {
     app.view.leave.cancel();
 }
 
-async fn reload(State(app): State<Arc<App>>) -> Result<(), Refusal> {
+async fn reload(State(app): State<Arc<App>>) -> Result<(), ApiError> {
     app.view.reload.reload().await.map(drop).map_err(failed)
 }
 
 /// Succeeds only for our own address, since there are no other members to join.
-async fn join(State(app): State<Arc<App>>, Path(address): Path<String>) -> Result<(), Refusal> {
+async fn join(State(app): State<Arc<App>>, Path(address): Path<String>) -> Result<(), ApiError> {
     let own = app.view.node_address;
     let is_own = address.parse() == Ok(own)
         || address.parse().is_ok_and(|address: std::net::SocketAddr| address.ip() == own)
@@ -54,7 +47,7 @@ async fn join(State(app): State<Arc<App>>, Path(address): Path<String>) -> Resul
 }
 
 /// Removes a node from the catalog, unless it is our own.
-async fn force_leave(State(app): State<Arc<App>>, Path(name): Path<String>) -> Result<(), Refusal> {
+async fn force_leave(State(app): State<Arc<App>>, Path(name): Path<String>) -> Result<(), ApiError> {
     let own = &app.view.node_name;
     let written = app.view.store.write(|tx| {
         let Some(node) = tx.node(&name).map(|node| node.name.clone()) else {
@@ -81,16 +74,16 @@ fn level(word: &str) -> Option<Level> {
 }
 
 /// Streams the log until the client disconnects or the daemon stops.
-async fn monitor(State(app): State<Arc<App>>, asked: Asked) -> Result<Response, Refusal> {
+async fn monitor(State(app): State<Arc<App>>, asked: ReadRequest) -> Result<Response, ApiError> {
     let word = asked.params.get("loglevel").filter(|level| !level.is_empty()).unwrap_or("info");
     let Some(level) = level(word) else {
-        return Err(Refusal::bad(format!("Unknown log level: {word}")));
+        return Err(ApiError::bad(format!("Unknown log level: {word}")));
     };
     let wants_json = asked.params.get("logjson").is_some_and(|v| !matches!(v, "false" | "0"));
     let form = if wants_json { Form::Json } else { Form::Text };
     let Some(listener) = app.view.log.listen(level, form) else {
         let text = "too many clients are streaming the log; try again later";
-        return Err(Refusal::new(StatusCode::TOO_MANY_REQUESTS, text));
+        return Err(ApiError::new(StatusCode::TOO_MANY_REQUESTS, text));
     };
     let lines = stream::unfold(listener, async |mut listener| {
         Some((Ok::<_, Infallible>(listener.next().await), listener))

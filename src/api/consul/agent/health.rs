@@ -12,19 +12,7 @@ use axum::{
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 
 use super::local_health;
-use crate::{
-    agent::{NODE_MAINTENANCE, SERVICE_MAINTENANCE},
-    api::{
-        consul::{
-            encode,
-            read::Asked,
-            shape::{self, Told},
-            wire::ServiceHealth,
-        },
-        router::App,
-    },
-    store::row::{Health, Service},
-};
+use crate::{agent::{NODE_MAINTENANCE, SERVICE_MAINTENANCE}, api::{consul::{encode, read::ReadRequest, shape::{self, Told}, wire::ServiceHealth}, router::App}, store::row::{Health, Service}};
 
 const MAINTENANCE: &str = "maintenance";
 
@@ -34,7 +22,7 @@ const RANKS: [&str; 4] = ["passing", "warning", "critical", MAINTENANCE];
 pub(super) async fn by_id(
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
-    asked: Asked,
+    asked: ReadRequest,
     headers: HeaderMap,
 ) -> Response {
     let is_text = wants_text(&asked, &headers);
@@ -51,7 +39,7 @@ pub(super) async fn by_id(
 pub(super) async fn by_name(
     State(app): State<Arc<App>>,
     Path(name): Path<String>,
-    asked: Asked,
+    asked: ReadRequest,
     headers: HeaderMap,
 ) -> Response {
     let is_text = wants_text(&asked, &headers);
@@ -92,7 +80,7 @@ fn code(status: &str) -> StatusCode {
     }
 }
 
-fn wants_text(asked: &Asked, headers: &HeaderMap) -> bool {
+fn wants_text(asked: &ReadRequest, headers: &HeaderMap) -> bool {
     let accept = headers.get(header::ACCEPT).and_then(|accept| accept.to_str().ok());
     asked.params.get("format") == Some("text")
         || accept.is_some_and(|accept| accept.starts_with("text/plain"))

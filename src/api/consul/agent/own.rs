@@ -6,17 +6,7 @@ use axum::{Router, extract::State, response::Response};
 use http::{HeaderMap, header};
 use serde_json::{Value, json};
 
-use crate::{
-    agent::{CONSUL_VERSION, SERVER_PORT},
-    api::{
-        consul::{DATACENTER, coordinate, filter::field, filter_of, json, read::Asked},
-        exposition,
-        router::{App, Refusal, get},
-    },
-    model::clock,
-    runtime::build,
-    store::row::Node,
-};
+use crate::{agent::{CONSUL_VERSION, SERVER_PORT}, api::{consul::{DATACENTER, coordinate, filter::field, filter_of, json, read::ReadRequest}, exposition, router::{App, ApiError, get}}, model::clock, runtime::build, store::row::Node};
 
 /// Consul's build date, which has no equivalent here. Clients only need it to be a valid time.
 const BUILD_DATE: &str = "1970-01-01T00:00:00Z";
@@ -46,17 +36,17 @@ pub(in crate::api::consul) fn own_node(app: &App) -> Arc<Node> {
     node.unwrap_or_default()
 }
 
-async fn leader(State(app): State<Arc<App>>, asked: Asked) -> Result<Response, Refusal> {
-    asked.params.vet_read(DATACENTER)?;
+async fn leader(State(app): State<Arc<App>>, asked: ReadRequest) -> Result<Response, ApiError> {
+    asked.params.validate_read(DATACENTER)?;
     Ok(json(&asked.params, &leader_address(&app)))
 }
 
-async fn peers(State(app): State<Arc<App>>, asked: Asked) -> Result<Response, Refusal> {
-    asked.params.vet_read(DATACENTER)?;
+async fn peers(State(app): State<Arc<App>>, asked: ReadRequest) -> Result<Response, ApiError> {
+    asked.params.validate_read(DATACENTER)?;
     Ok(json(&asked.params, &[leader_address(&app)]))
 }
 
-async fn members(State(app): State<Arc<App>>, asked: Asked) -> Result<Response, Refusal> {
+async fn members(State(app): State<Arc<App>>, asked: ReadRequest) -> Result<Response, ApiError> {
     let filter = filter_of(&asked.params, field::MEMBER)?;
     let mut member = member(&own_node(&app));
     if asked.params.get("wan").is_some_and(|wan| !wan.is_empty()) {
@@ -96,7 +86,7 @@ fn member(node: &Node) -> Value {
     })
 }
 
-async fn own(State(app): State<Arc<App>>, asked: Asked) -> Response {
+async fn own(State(app): State<Arc<App>>, asked: ReadRequest) -> Response {
     let node = own_node(&app);
     let own = json!({
         "Config": {
@@ -163,7 +153,7 @@ fn stats(app: &App) -> Value {
     })
 }
 
-async fn version(asked: Asked) -> Response {
+async fn version(asked: ReadRequest) -> Response {
     let version = json!({
         "SHA": build::REVISION,
         "BuildDate": BUILD_DATE,
@@ -173,7 +163,7 @@ async fn version(asked: Asked) -> Response {
     json(&asked.params, &version)
 }
 
-async fn host(State(app): State<Arc<App>>, asked: Asked) -> Response {
+async fn host(State(app): State<Arc<App>>, asked: ReadRequest) -> Response {
     let host = json!({
         "Memory": {},
         "CPU": [],
@@ -190,7 +180,7 @@ async fn host(State(app): State<Arc<App>>, asked: Asked) -> Response {
 }
 
 /// The daemon's metrics: all of them in Prometheus's format, only a few counts in Consul's.
-async fn metrics(State(app): State<Arc<App>>, asked: Asked, headers: HeaderMap) -> Response {
+async fn metrics(State(app): State<Arc<App>>, asked: ReadRequest, headers: HeaderMap) -> Response {
     let accept = headers.get(header::ACCEPT).and_then(|accept| accept.to_str().ok());
     let wants_text = |accept: &str| {
         accept.contains("application/openmetrics-text") || accept.contains("text/plain; version=")

@@ -10,20 +10,13 @@ use http::{HeaderName, HeaderValue, StatusCode};
 use tokio::time::{Instant, sleep_until};
 
 use super::settled;
-use crate::{
-    api::{
-        consul::{encode, json, read::Asked, shape},
-        router::{App, Refusal},
-    },
-    model::clock,
-    store::{Topic, folded},
-};
+use crate::{api::{consul::{encode, json, read::ReadRequest, shape}, router::{App, ApiError}}, model::clock, store::{Topic, folded}};
 
 pub(super) async fn service(
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
-    asked: Asked,
-) -> Result<Response, Refusal> {
+    asked: ReadRequest,
+) -> Result<Response, ApiError> {
     let known = asked.params.get("hash").unwrap_or_default();
     let deadline = Instant::now() + asked.params.wait(clock::now().millis().unsigned_abs())?;
     let node = &app.view.node_name;
@@ -33,7 +26,7 @@ pub(super) async fn service(
         let row = settled(&app, |tables| tables.instance(node, &id).cloned()).await;
         let Some(row) = row.filter(|row| row.origin.is_local()) else {
             let text = format!("unknown service ID: {id}");
-            return Err(Refusal::new(StatusCode::NOT_FOUND, text));
+            return Err(ApiError::new(StatusCode::NOT_FOUND, text));
         };
         let mut shown = shape::agent_service(&row);
         let hash = hash(&encode(&asked.params, &shown));

@@ -38,7 +38,7 @@ pub(super) struct Service {
     pub(super) address: String,
     pub(super) port: u16,
     pub(super) socket_path: String,
-    pub(super) tagged_addresses: BTreeMap<String, Place>,
+    pub(super) tagged_addresses: BTreeMap<String, TaggedAddressBody>,
     pub(super) weights: Option<Weights>,
     pub(super) enable_tag_override: bool,
     #[serde(deserialize_with = "mesh::proxy")]
@@ -51,7 +51,7 @@ pub(super) struct Service {
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
-pub(super) struct Place {
+pub(super) struct TaggedAddressBody {
     pub(super) address: String,
     pub(super) port: u16,
 }

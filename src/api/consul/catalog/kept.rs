@@ -28,8 +28,8 @@ pub(in crate::api::consul) fn service(
     id: &str,
 ) -> Option<Service> {
     let is_kept = |row: &&Service| row.origin.is_local() || id == CONSUL;
-    let held = tables.instance(node, id).filter(|_| folded(node) == folded(own));
-    held.filter(is_kept).cloned()
+    let existing = tables.instance(node, id).filter(|_| folded(node) == folded(own));
+    existing.filter(is_kept).cloned()
 }
 
 /// The check with this id, if our agent is responsible for it.
@@ -40,14 +40,14 @@ pub(in crate::api::consul) fn check(
     id: &str,
 ) -> Option<Check> {
     let is_kept = |row: &Check| row.origin.is_local() || id == ALIVE;
-    let held = tables.check(node, id).filter(|_| folded(node) == folded(own));
-    held.filter(is_kept)
+    let existing = tables.check(node, id).filter(|_| folded(node) == folded(own));
+    existing.filter(is_kept)
 }
 
 /// The instance with these tags if it has `EnableTagOverride`, else unchanged.
-pub(in crate::api::consul) fn tagged(held: &Service, tags: Arc<[ArcStr]>) -> Service {
-    let mut row = held.clone();
-    if held.extras.as_ref().is_some_and(|extras| extras.enable_tag_override) {
+pub(in crate::api::consul) fn tagged(existing: &Service, tags: Arc<[ArcStr]>) -> Service {
+    let mut row = existing.clone();
+    if existing.extras.as_ref().is_some_and(|extras| extras.enable_tag_override) {
         Arc::make_mut(&mut row.shape).tags = tags;
     }
     row

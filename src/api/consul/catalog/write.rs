@@ -15,28 +15,16 @@ use super::{
     body::{self, Deregistration, Registration},
     kept,
 };
-use crate::{
-    api::{
-        consul::{DATACENTER, decode, json, read::Asked},
-        router::{App, Refusal},
-    },
-    source::consul::{self, mesh},
-    store::{
-        Key, Tables, Tx, folded,
-        row::{
-            Check, CheckShape, Extras, Map, Node, Origin, Place, Service, ServiceShape, Weights,
-        },
-    },
-};
+use crate::{api::{consul::{DATACENTER, decode, json, read::ReadRequest}, router::{App, ApiError}}, source::consul::{self, mesh}, store::{Key, Tables, Tx, folded, row::{Check, CheckShape, Extras, Map, Node, Origin, TaggedAddress, Service, ServiceShape, Weights}}};
 
 pub(in crate::api::consul) async fn register(
     State(app): State<Arc<App>>,
-    asked: Asked,
+    asked: ReadRequest,
     body: Bytes,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ApiError> {
     let registration: Registration = decode(&body)?;
-    vet_datacenter(asked.params.get("dc").unwrap_or_default())?;
-    let registration = vetted(registration)?;
+    validate_datacenter(asked.params.get("dc").unwrap_or_default())?;
+    let registration = validated(registration)?;
     let own = &app.view.node_name;
     app.view.store.write(|tx| put(tx, own, &registration)).await?;
     Ok(json(&asked.params, &true))
@@ -44,12 +32,12 @@ pub(in crate::api::consul) async fn register(
 
 pub(in crate::api::consul) async fn deregister(
     State(app): State<Arc<App>>,
-    asked: Asked,
+    asked: ReadRequest,
     body: Bytes,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ApiError> {
     let wanted: Deregistration = decode(&body)?;
-    vet_datacenter(asked.params.get("dc").unwrap_or_default())?;
-    vet_datacenter(&wanted.datacenter)?;
+    validate_datacenter(asked.params.get("dc").unwrap_or_default())?;
+    validate_datacenter(&wanted.datacenter)?;
     if wanted.node.is_empty() {
         return Err(refused("Must provide node"));
     }
@@ -58,18 +46,18 @@ pub(in crate::api::consul) async fn deregister(
         if let Some(key) = removable(tx, own, &wanted) {
             tx.delete(key);
         }
-        Ok::<_, Refusal>(())
+        Ok::<_, ApiError>(())
     });
     written.await?;
     Ok(json(&asked.params, &true))
 }
 
 /// Consul answers every rejected catalog write with 500.
-fn refused(text: impl Into<String>) -> Refusal {
-    Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, text)
+fn refused(text: impl Into<String>) -> ApiError {
+    ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, text)
 }
 
-fn vet_datacenter(datacenter: &str) -> Result<(), Refusal> {
+fn validate_datacenter(datacenter: &str) -> Result<(), ApiError> {
     match datacenter {
         "" | DATACENTER => Ok(()),
         _ => Err(refused("No path to datacenter")),
@@ -77,8 +65,8 @@ fn vet_datacenter(datacenter: &str) -> Result<(), Refusal> {
 }
 
 /// Validates a registration and fills in its defaults.
-fn vetted(mut registration: Registration) -> Result<Registration, Refusal> {
-    vet_datacenter(&registration.datacenter)?;
+fn validated(mut registration: Registration) -> Result<Registration, ApiError> {
+    validate_datacenter(&registration.datacenter)?;
     if registration.node.is_empty() {
         return Err(refused("Must provide node"));
     }
@@ -114,7 +102,7 @@ fn vetted(mut registration: Registration) -> Result<Registration, Refusal> {
     Ok(registration)
 }
 
-fn put(tx: &mut Tx<'_>, own: &str, registration: &Registration) -> Result<(), Refusal> {
+fn put(tx: &mut Tx<'_>, own: &str, registration: &Registration) -> Result<(), ApiError> {
     let Registration { service, checks, .. } = registration;
     let name = put_node(tx, own, registration)?;
     if let Some(service) = service {
@@ -133,13 +121,13 @@ fn put(tx: &mut Tx<'_>, own: &str, registration: &Registration) -> Result<(), Re
 /// Writes a node and returns its name as stored. An existing node is left unchanged if it is ours
 /// or if `SkipNodeUpdate` is set. As in Consul, a missing one is created even then, without an
 /// address.
-fn put_node(tx: &mut Tx<'_>, own: &str, registration: &Registration) -> Result<ArcStr, Refusal> {
+fn put_node(tx: &mut Tx<'_>, own: &str, registration: &Registration) -> Result<ArcStr, ApiError> {
     let Registration { id, node: name, address, .. } = registration;
-    let held = tx.node(name).cloned();
-    if let Some(held) = &held
+    let existing = tx.node(name).cloned();
+    if let Some(existing) = &existing
         && (registration.skip_node_update || folded(name) == folded(own))
     {
-        return Ok(held.name.clone());
+        return Ok(existing.name.clone());
     }
     // The same id under another name: the node has been renamed.
     let namesake = tx.node_by_id(id).filter(|node| folded(&node.name) != folded(name)).cloned();
@@ -150,7 +138,7 @@ fn put_node(tx: &mut Tx<'_>, own: &str, registration: &Registration) -> Result<A
         }
         tx.delete(Key::Node(namesake.name.clone()));
     }
-    let name = held.map_or_else(|| name.as_str().into(), |held| held.name.clone());
+    let name = existing.map_or_else(|| name.as_str().into(), |existing| existing.name.clone());
     let tagged = registration.tagged_addresses.as_ref();
     tx.put(Node {
         name: name.clone(),
@@ -165,10 +153,10 @@ fn put_node(tx: &mut Tx<'_>, own: &str, registration: &Registration) -> Result<A
 
 /// A tagged address: either a string or an object that contains one.
 fn address_of((name, address): (&String, &Value)) -> (ArcStr, ArcStr) {
-    let held = address.as_object().and_then(|object| {
+    let existing = address.as_object().and_then(|object| {
         object.iter().find(|(key, _)| key.eq_ignore_ascii_case("address")).map(|(_, value)| value)
     });
-    let address = held.unwrap_or(address).as_str().unwrap_or_default();
+    let address = existing.unwrap_or(address).as_str().unwrap_or_default();
     (name.as_str().into(), address.into())
 }
 
@@ -183,19 +171,19 @@ fn put_service(
     own: &str,
     node: &ArcStr,
     given: &body::Service,
-) -> Result<(), Refusal> {
+) -> Result<(), ApiError> {
     let tags: Arc<[ArcStr]> = given.tags.iter().map(|tag| tag.as_str().into()).collect();
-    if let Some(held) = kept::service(tx, own, node, &given.id) {
-        tx.put(kept::tagged(&held, tags));
+    if let Some(existing) = kept::service(tx, own, node, &given.id) {
+        tx.put(kept::tagged(&existing, tags));
         return Ok(());
     }
-    consul::vet_meta(&given.meta).map_err(|text| {
+    consul::validate_meta(&given.meta).map_err(|text| {
         let id = &given.id;
         refused(format!("Invalid Service Meta for node {node} and serviceID {id}: {text}"))
     })?;
     let places = given.tagged_addresses.iter().map(|(name, place)| {
         let address = place.address.as_str().into();
-        (name.as_str().into(), Place { address, port: place.port })
+        (name.as_str().into(), TaggedAddress { address, port: place.port })
     });
     let extras = Extras {
         tagged_addresses: places.collect(),
@@ -241,7 +229,7 @@ fn put_check(
     own: &str,
     node: &ArcStr,
     given: &body::Check,
-) -> Result<(), Refusal> {
+) -> Result<(), ApiError> {
     if kept::check(tx, own, node, &given.id).is_some() {
         return Ok(());
     }
@@ -261,9 +249,9 @@ fn put_check(
         ..CheckShape::default()
     };
     let (shape, status) = shape.with_status(&given.status);
-    let held = tx.check(node, &given.id);
-    let held = held.filter(|held| (held.status, &held.word) == (status, &shape.word));
-    let since = held.map_or_else(|| tx.now().millis(), |held| held.since);
+    let existing = tx.check(node, &given.id);
+    let existing = existing.filter(|existing| (existing.status, &existing.word) == (status, &shape.word));
+    let since = existing.map_or_else(|| tx.now().millis(), |existing| existing.since);
     tx.put(Check {
         id: given.id.as_str().into(),
         service: given.service_id.as_str().into(),
@@ -285,12 +273,12 @@ fn removable(tables: &Tables, own: &str, wanted: &Deregistration) -> Option<Key>
     match (&**service_id, &**check_id) {
         ("", "") => (folded(node) != folded(own)).then_some(Key::Node(name)),
         ("", id) => {
-            let held = kept::check(tables, own, node, id);
-            held.is_none().then(|| Key::Check(name, id.into()))
+            let existing = kept::check(tables, own, node, id);
+            existing.is_none().then(|| Key::Check(name, id.into()))
         }
         (id, _) => {
-            let held = kept::service(tables, own, node, id);
-            held.is_none().then(|| Key::Service(name, id.into()))
+            let existing = kept::service(tables, own, node, id);
+            existing.is_none().then(|| Key::Service(name, id.into()))
         }
     }
 }

@@ -6,17 +6,7 @@ use arcstr::ArcStr;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use crate::{
-    api::consul::{
-        DATACENTER,
-        catalog::{body::Definition, kept},
-    },
-    source::consul::{self, Time, mesh},
-    store::{
-        Index, Key, Row, Tx, folded,
-        row::{self, CheckShape, Extras, Node, Origin, Place, Service, ServiceShape, Weights},
-    },
-};
+use crate::{api::consul::{DATACENTER, catalog::{body::Definition, kept}}, source::consul::{self, Time, mesh}, store::{Index, Key, Row, Tx, folded, row::{self, CheckShape, Extras, Node, Origin, TaggedAddress, Service, ServiceShape, Weights}}};
 
 /// An operation on a node.
 #[derive(Debug, Default, Deserialize)]
@@ -165,11 +155,11 @@ impl NodeOp {
             .ok_or("Must provide node")?;
         let called = format!("node {name:?}");
         let key = Key::Node(name.clone());
-        let held = kept::node(tx, own, &name);
-        let target = Target { called, key, index: body.modify_index, is_kept: held.is_some() };
+        let existing = kept::node(tx, own, &name);
+        let target = Target { called, key, index: body.modify_index, is_kept: existing.is_some() };
         let row = act(tx, ("Node", &self.verb), target, |_| {
-            if let Some(held) = held {
-                return Ok(Row::Node(held));
+            if let Some(existing) = existing {
+                return Ok(Row::Node(existing));
             }
             if known.is_some_and(|known| folded(&known) == folded(own)) {
                 let id = &body.id;
@@ -220,10 +210,10 @@ impl ServiceOp {
         }
         let called = format!("service {id:?} on node {:?}", self.node);
         let key = Key::Service(self.node.clone(), id.clone());
-        let held = kept::service(tx, own, &self.node, id);
-        let target = Target { called, key, index: body.modify_index, is_kept: held.is_some() };
-        let row = act(tx, ("Service", &self.verb), target, |tx| match held {
-            Some(held) => Ok(kept::tagged(&held, body.tags.as_slice().into()).into()),
+        let existing = kept::service(tx, own, &self.node, id);
+        let target = Target { called, key, index: body.modify_index, is_kept: existing.is_some() };
+        let row = act(tx, ("Service", &self.verb), target, |tx| match existing {
+            Some(existing) => Ok(kept::tagged(&existing, body.tags.as_slice().into()).into()),
             None => self.row(tx, id),
         })?;
         Ok(row.and_then(|row| {
@@ -238,10 +228,10 @@ impl ServiceOp {
         if body.service.is_empty() {
             return Err("Must provide service name with ID".to_owned());
         }
-        consul::vet_meta(&body.meta).map_err(|text| {
+        consul::validate_meta(&body.meta).map_err(|text| {
             format!("Invalid Service Meta for node {} and serviceID {id}: {text}", node.name)
         })?;
-        let place = |at: &Address| Place { address: at.address.clone(), port: at.port };
+        let place = |at: &Address| TaggedAddress { address: at.address.clone(), port: at.port };
         let places = body.tagged_addresses.iter();
         let extras = Extras {
             tagged_addresses: places.map(|(kind, at)| (kind.clone(), place(at))).collect(),
@@ -279,7 +269,7 @@ impl ServiceOp {
 fn show_service(service: &Service) -> Value {
     let none = Extras::default();
     let extras = service.extras.as_deref().unwrap_or(&none);
-    let place = |at: &Place| json!({ "Address": at.address.as_str(), "Port": at.port });
+    let place = |at: &TaggedAddress| json!({ "Address": at.address.as_str(), "Port": at.port });
     let places: Map<String, Value> =
         extras.tagged_addresses.iter().map(|(kind, at)| (kind.to_string(), place(at))).collect();
     let mut shown = json!({
@@ -319,10 +309,10 @@ impl CheckOp {
         }
         let called = format!("check {id:?} on node {:?}", body.node);
         let key = Key::Check(body.node.clone(), id.clone());
-        let held = kept::check(tx, own, &body.node, id);
-        let target = Target { called, key, index: body.modify_index, is_kept: held.is_some() };
-        let row = act(tx, ("Check", &self.verb), target, |tx| match held {
-            Some(held) => Ok(held.into()),
+        let existing = kept::check(tx, own, &body.node, id);
+        let target = Target { called, key, index: body.modify_index, is_kept: existing.is_some() };
+        let row = act(tx, ("Check", &self.verb), target, |tx| match existing {
+            Some(existing) => Ok(existing.into()),
             None => body.row(tx, id),
         })?;
         let Some(Row::Check(check)) = row else { return Ok(None) };

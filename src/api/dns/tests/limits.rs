@@ -111,7 +111,7 @@ fn instances_come_in_an_order_of_chance() {
     let plain = query("web.service.consul.", "A").to_vec().unwrap();
     let zone = zone(Config::default());
     let order = |seed| {
-        let asking = Asking { query: &plain, transport: Transport::Tcp, seed, now: 0 };
+        let asking = Incoming { query: &plain, transport: Transport::Tcp, seed, now: 0 };
         let answer = answer(&zone, &crowd, asking).unwrap();
         let answer = Message::from_vec(&answer.message).unwrap();
         answer.answers.iter().map(|record| record.data.to_string()).collect::<Vec<_>>()
@@ -138,7 +138,7 @@ fn edns_is_answered_with_edns_and_a_later_version_refused() {
 
 /// The header of the answer to raw bytes.
 fn raw(query: &[u8]) -> Option<Vec<u8>> {
-    let asking = Asking { query, transport: Transport::Udp, seed: 1, now: 0 };
+    let asking = Incoming { query, transport: Transport::Udp, seed: 1, now: 0 };
     Some(answer(&zone(Config::default()), &town(), asking)?.message)
 }
 
@@ -172,7 +172,7 @@ fn names_are_compressed_and_keep_the_case_they_were_asked_in() {
 }
 
 #[test]
-fn a_domain_is_vetted() {
+fn a_domain_is_validated() {
     for good in ["consul", "Consul.", "a.b-c._d"] {
         assert!(good.parse::<Domain>().is_ok(), "{good}");
     }

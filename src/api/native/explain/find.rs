@@ -4,11 +4,7 @@ use std::sync::Arc;
 
 use http::StatusCode;
 
-use crate::{
-    api::router::Refusal,
-    model::{CheckKey, ServiceName, spelling},
-    monitor::checks::{Check, Registry},
-};
+use crate::{api::router::ApiError, model::{CheckKey, ServiceName, spelling}, monitor::checks::{Check, CheckTable}};
 
 /// Maximum number of suggested ids.
 const MAX_SUGGESTED: usize = 5;
@@ -19,9 +15,9 @@ const MAX_COMPARED: usize = 10_000;
 /// The checks that an id refers to: one for `instance:check` or a Consul check id, or all checks of
 /// an instance for an instance id.
 pub(in crate::api::native) fn checks(
-    registry: &Registry,
+    registry: &CheckTable,
     id: &str,
-) -> Result<Vec<Arc<Check>>, Refusal> {
+) -> Result<Vec<Arc<Check>>, ApiError> {
     let check = by_key(registry, id).or_else(|| by_consul_id(registry, id));
     if let Some(check) = check {
         return Ok(vec![check]);
@@ -33,7 +29,7 @@ pub(in crate::api::native) fn checks(
 }
 
 /// Ids may contain colons, so each colon is tried as the one between instance and check.
-fn by_key(registry: &Registry, id: &str) -> Option<Arc<Check>> {
+fn by_key(registry: &CheckTable, id: &str) -> Option<Arc<Check>> {
     id.match_indices(':').find_map(|(at, colon)| {
         let instance = id[..at].parse().ok()?;
         let check = id[at + colon.len()..].parse().ok()?;
@@ -41,7 +37,7 @@ fn by_key(registry: &Registry, id: &str) -> Option<Arc<Check>> {
     })
 }
 
-fn by_consul_id(registry: &Registry, id: &str) -> Option<Arc<Check>> {
+fn by_consul_id(registry: &CheckTable, id: &str) -> Option<Arc<Check>> {
     let mut key = None;
     registry.each_check(|check| {
         if check.consul_id().as_deref() == Some(id) {
@@ -51,7 +47,7 @@ fn by_consul_id(registry: &Registry, id: &str) -> Option<Arc<Check>> {
     registry.check(&key?)
 }
 
-fn unknown(registry: &Registry, id: &str) -> Refusal {
+fn unknown(registry: &CheckTable, id: &str) -> ApiError {
     let (instances, what) = match id.parse::<ServiceName>() {
         Ok(name) => (registry.service(name.as_str()), "it is a service with the instances"),
         Err(_) => (Vec::new(), ""),
@@ -67,11 +63,11 @@ fn unknown(registry: &Registry, id: &str) -> Refusal {
         ids => format!("; {what} {ids}"),
     };
     let text = format!("no check or instance has the id {id:?}{hint}");
-    Refusal::new(StatusCode::NOT_FOUND, text)
+    ApiError::new(StatusCode::NOT_FOUND, text)
 }
 
 /// Similar ids, the most likely first.
-fn near(registry: &Registry, id: &str) -> Vec<String> {
+fn near(registry: &CheckTable, id: &str) -> Vec<String> {
     let wanted = id.to_lowercase();
     // Up to a third of the characters may differ; beyond that it is another name.
     let most = (wanted.chars().count() / 3).max(1);
@@ -88,7 +84,7 @@ fn near(registry: &Registry, id: &str) -> Vec<String> {
 }
 
 /// The existing ids, up to the number that is compared.
-fn names(registry: &Registry) -> Vec<String> {
+fn names(registry: &CheckTable) -> Vec<String> {
     let mut names = Vec::new();
     let mut last = None;
     registry.each_check(|check| {

@@ -7,15 +7,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::Case;
-use crate::{
-    judge::{
-        Verdict,
-        policy::{Brake, guard::Limit},
-        self_health::{Confidence, MAX_SCORE, Symptom},
-    },
-    model::{Observation, Outcome, Turn, duration::Period},
-    store::row::{self, Health},
-};
+use crate::{judge::{Verdict, policy::{HeldBy, guard::Limit}, self_health::{Confidence, MAX_SCORE, Symptom}}, model::{Observation, Outcome, Turn, duration::Period}, store::row::{self, Health}};
 
 /// Something that holds a status.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,16 +65,16 @@ fn brake(case: &Case<'_>) -> Option<Holding> {
     let standing = case.view.agent.standing(&case.check.key())?;
     let held = standing.held?;
     let why = match (held.by, held.limit) {
-        (Brake::Guard, Some(Limit::All)) => "too many of all instances are critical at once",
-        (Brake::Guard, Some(Limit::Service)) => {
+        (HeldBy::Guard, Some(Limit::All)) => "too many of all instances are critical at once",
+        (HeldBy::Guard, Some(Limit::Service)) => {
             "too many instances of its service are critical at once"
         }
-        (Brake::Guard, Some(Limit::Zone)) => "too many instances in its zone are critical at once",
-        (Brake::Guard, Some(Limit::Doubt)) => {
+        (HeldBy::Guard, Some(Limit::Zone)) => "too many instances in its zone are critical at once",
+        (HeldBy::Guard, Some(Limit::Doubt)) => {
             "the daemon doubts itself, so the fault may be its own"
         }
-        (Brake::Guard, None) => "too many instances are critical at once",
-        (Brake::Damping, _) => "it is flapping",
+        (HeldBy::Guard, None) => "too many instances are critical at once",
+        (HeldBy::Damping, _) => "it is flapping",
     };
     let text = format!(
         "{why}; it stays published as {}, held since {}, until {} at the latest",
@@ -132,7 +124,7 @@ fn doubt(case: &Case<'_>) -> Option<Holding> {
 
 /// The check is probed less often than its interval says.
 fn back_off(case: &Case<'_>) -> Option<Holding> {
-    if case.facts.next_turn != Turn::BackOff {
+    if case.stats.next_turn != Turn::BackOff {
         return None;
     }
     let text = "it is probed less often, because it has long been critical or asked for it; \
@@ -142,10 +134,10 @@ fn back_off(case: &Case<'_>) -> Option<Holding> {
 
 /// The last result is too old.
 fn stale(case: &Case<'_>) -> Option<Holding> {
-    if !case.facts.stale {
+    if !case.stats.stale {
         return None;
     }
-    let age = case.facts.last_conclusive.map_or_else(
+    let age = case.stats.last_conclusive.map_or_else(
         || "there has been no result since the daemon started".to_owned(),
         |at| {
             let seconds = case.now.since(at).as_secs();
@@ -170,7 +162,7 @@ fn inconclusive(case: &Case<'_>) -> Option<Holding> {
 
 /// The daemon missed a probe, so the results before that no longer lead to another verdict.
 fn gap(case: &Case<'_>) -> Option<Holding> {
-    let streak = case.facts.streak;
+    let streak = case.stats.streak;
     let before = match streak.len() - streak.since_gap().len() {
         n if n == 0 || !case.machine().is_wavering() => return None,
         1 => "the result".to_owned(),
@@ -186,7 +178,7 @@ fn gap(case: &Case<'_>) -> Option<Holding> {
 /// There has been no verdict yet.
 fn first_result(case: &Case<'_>) -> Option<Holding> {
     let row = case.row.as_ref()?;
-    if row.judged || case.facts.verdict != Verdict::Unknown {
+    if row.judged || case.stats.verdict != Verdict::Unknown {
         return None;
     }
     let text = "there is no verdict yet; the initial status is published";
@@ -198,10 +190,10 @@ fn publishing(case: &Case<'_>) -> Option<Holding> {
     let row = case.row.as_ref()?;
     let standing = case.view.agent.standing(&case.check.key());
     let is_held = standing.is_some_and(|standing| standing.held.is_some());
-    if is_held || is_told(case.facts.verdict, row) {
+    if is_held || is_told(case.stats.verdict, row) {
         return None;
     }
-    let verdict = case.facts.verdict;
+    let verdict = case.stats.verdict;
     Some(Holding::new(
         "publishing",
         format!("the verdict of the probes, {verdict}, has not been published yet"),

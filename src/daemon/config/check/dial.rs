@@ -11,7 +11,7 @@ use crate::{
 
 /// Validates a check's own `dial` settings for its protocol. Settings inherited from defaults are
 /// not rejected, even if the protocol cannot use them.
-pub(super) fn vet(
+pub(super) fn validate(
     reader: &mut Reader<'_>,
     node: &Node,
     dial: Option<&Spec>,
@@ -19,8 +19,8 @@ pub(super) fn vet(
 ) -> Option<()> {
     let (Some(dial), Some(written)) = (dial, node.get("dial")) else { return Some(()) };
     let Err((rule, label)) = judge(dial, protocol) else { return Some(()) };
-    let place = reader.place(&head(written));
-    reader.report(Problem::error(rule).at(place, label));
+    let location = reader.place(&head(written));
+    reader.report(Problem::error(rule).at(location, label));
     None
 }
 

@@ -6,16 +6,7 @@
 use std::time::Duration;
 
 use super::{Written, head, runs_per_hang, shown};
-use crate::{
-    daemon::config::{
-        diagnostic::{Place, Problem},
-        read::{Dialect, Reader},
-        tree::Node,
-    },
-    judge::Thresholds,
-    model::{Schedule, Tripwire},
-    probe::Spec,
-};
+use crate::{daemon::config::{diagnostic::{Location, Problem}, read::{Dialect, Reader}, tree::Node}, judge::Thresholds, model::{Schedule, Tripwire}, probe::Spec};
 
 /// Below this interval, probes cause notable load; a check must confirm that it is intended.
 const FAST: Duration = Duration::from_secs(1);
@@ -30,10 +21,10 @@ impl Written<'_> {
     /// Warns about an interval that must be confirmed with `allow_fast_interval`.
     pub(super) fn warn_of_load(&self, reader: &mut Reader<'_>, interval: Duration) {
         if interval < FAST && self.check.allow_fast_interval != Some(true) {
-            let place = self.place(reader, "interval");
+            let location = self.place(reader, "interval");
             reader.report(
                 Problem::warning("an interval below 1s puts a heavy load on the target")
-                    .at(place, format!("{:.0} probes per second", 1.0 / interval.as_secs_f64()))
+                    .at(location, format!("{:.0} probes per second", 1.0 / interval.as_secs_f64()))
                     .help("if this is intended, set `allow_fast_interval: true`"),
             );
         }
@@ -58,7 +49,7 @@ pub(in crate::daemon::config) fn settings(
 
 /// The position of the first of these keys that is present. If none is, it is the check's first key
 /// in our own format, since `check_defaults` may set the value, and `None` in Consul's.
-fn place(reader: &Reader<'_>, node: &Node, keys: &[&str]) -> Option<Place> {
+fn place(reader: &Reader<'_>, node: &Node, keys: &[&str]) -> Option<Location> {
     let found = keys.iter().find_map(|key| reader.find(node, key));
     let span = match (found, reader.dialect) {
         (Some(entry), _) => entry.value.span.clone(),

@@ -1,18 +1,6 @@
 //! Reads one check of a service file and reports problems with their positions.
 
-use crate::{
-    daemon::config::{
-        check::{head, warn},
-        destination,
-        diagnostic::{Place, Problem},
-        program,
-        read::{Fidelity, Reader, Reading},
-        tree::{Entry, Node},
-    },
-    model::duration::Period,
-    monitor::checks::Assigned,
-    source::consul::{CheckDefinition, Kind, Naming, Programs},
-};
+use crate::{daemon::config::{check::{head, warn}, destination, diagnostic::{Location, Problem}, program, read::{Fidelity, Reader, Reading}, tree::{Entry, Node}}, model::duration::Period, monitor::checks::CheckSpec, source::consul::{CheckDefinition, Kind, Naming, Programs}};
 
 /// The key and the kind of a check that is a shell script, which Consul supported before 1.1.
 const SHELL: &str = "script";
@@ -22,7 +10,7 @@ pub(super) fn check(
     reader: &mut Reader<'_>,
     node: &Node,
     naming: &Naming,
-) -> Option<(CheckDefinition, Assigned)> {
+) -> Option<(CheckDefinition, CheckSpec)> {
     let Reading { value: check, fidelity } = reader.read::<CheckDefinition>(node.clone())?;
     if fidelity == Fidelity::Lossy {
         return None;
@@ -39,18 +27,18 @@ pub(super) fn check(
         return None;
     }
     if let Some(kind) = check.kind() {
-        vet_kind(reader, node, &check, kind)?;
+        validate_kind(reader, node, &check, kind)?;
     }
-    let assigned = match check.assigned(naming, Programs::Allowed) {
-        Ok(assigned) => assigned,
+    let check_spec = match check.assigned(naming, Programs::Allowed) {
+        Ok(check_spec) => check_spec,
         Err(invalid) => {
             let place = place(reader, node, invalid.field);
             reader.report(Problem::error(invalid.message).at(place, invalid.note));
             return None;
         }
     };
-    vet(reader, node, &check, &assigned);
-    Some((check, assigned))
+    validate(reader, node, &check, &check_spec);
+    Some((check, check_spec))
 }
 
 /// The key that gives a check an unsupported kind, and the name of that kind.
@@ -78,34 +66,34 @@ fn not_run<'n>(
 }
 
 /// Rejects what is not allowed for a check of this kind, and warns about its interval.
-fn vet_kind(
+fn validate_kind(
     reader: &mut Reader<'_>,
     node: &Node,
     check: &CheckDefinition,
     kind: Kind,
 ) -> Option<()> {
     if kind == Kind::Script {
-        let place = key_place(reader, node, kind);
-        program::vet(reader, place)?;
+        let location = key_place(reader, node, kind);
+        program::validate(reader, location)?;
     }
     if !kind.is_pushed() {
         warn_of_interval(reader, node, check);
     } else if let Err(invalid) = check.validate() {
-        let place = key_place(reader, node, kind);
-        reader.report(Problem::error(invalid.to_string()).at(place, ""));
+        let location = key_place(reader, node, kind);
+        reader.report(Problem::error(invalid.to_string()).at(location, ""));
         return None;
     }
     Some(())
 }
 
 /// The position of the key that determines the check's kind.
-fn key_place(reader: &Reader<'_>, node: &Node, kind: Kind) -> Place {
+fn key_place(reader: &Reader<'_>, node: &Node, kind: Kind) -> Location {
     let entry = kind.fields().iter().find_map(|key| reader.find(node, key));
     reader.place(&entry.map_or_else(|| head(node), |entry| entry.key_span.clone()))
 }
 
 /// The position of a field's value, or of the check's first key if the field is absent.
-fn place(reader: &Reader<'_>, node: &Node, field: &str) -> Place {
+fn place(reader: &Reader<'_>, node: &Node, field: &str) -> Location {
     let entry = reader.find(node, field);
     reader.place(&entry.map_or_else(|| head(node), |entry| entry.value.span.clone()))
 }
@@ -123,11 +111,11 @@ fn warn_of_interval(reader: &mut Reader<'_>, node: &Node, check: &CheckDefinitio
 }
 
 /// Rejects denied destinations, and warns about settings that are ignored or rarely intended.
-fn vet(reader: &mut Reader<'_>, node: &Node, check: &CheckDefinition, assigned: &Assigned) {
-    let definition = &assigned.definition;
-    if let Some(endpoint) = &assigned.endpoint {
+fn validate(reader: &mut Reader<'_>, node: &Node, check: &CheckDefinition, check_spec: &CheckSpec) {
+    let definition = &check_spec.definition;
+    if let Some(endpoint) = &check_spec.endpoint {
         let place = place(reader, node, definition.probe.protocol().as_str());
-        destination::vet(reader, &endpoint.host, place);
+        destination::validate(reader, &endpoint.host, place);
     }
     if check.deregister_after().is_some() {
         let place = place(reader, node, "deregister_critical_service_after");

@@ -4,10 +4,7 @@ use std::fmt;
 
 use serde::de::{self, Expected, Unexpected};
 
-use crate::daemon::config::{
-    diagnostic::{Place, Problem, counted, nearest},
-    tree::{Node, Span, Value},
-};
+use crate::daemon::config::{diagnostic::{Location, Problem, counted, nearest}, tree::{Node, Span, Value}};
 
 /// Describes a value for an error message.
 pub(super) fn describe(node: &Node) -> String {
@@ -62,8 +59,8 @@ impl Fault {
         }
     }
 
-    pub(super) fn into_problem(self, place: Place) -> Problem {
-        let mut problem = Problem::error(self.message).at(place, self.label);
+    pub(super) fn into_problem(self, location: Location) -> Problem {
+        let mut problem = Problem::error(self.message).at(location, self.label);
         problem.help = self.help;
         problem
     }

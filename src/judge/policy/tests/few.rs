@@ -35,7 +35,7 @@ fn few_are_published_by_a_daemon_in_doubt_too() {
     let mut bench = guarded().with("web", 100);
     bench.confidence = Confidence::Doubtful;
     silence(&mut bench, 5);
-    assert_eq!((outs(&bench), bench.board.limit(&key("web-4"))), (4, Some(Limit::Doubt)));
+    assert_eq!((outs(&bench), bench.policy.limit(&key("web-4"))), (4, Some(Limit::Doubt)));
 }
 
 #[test]
@@ -142,12 +142,12 @@ fn when_the_network_returns_nobody_is_taken_out_before_its_next_probe() {
         bench.failed = Some(bench.now + SECOND / 2);
         bench.pass(&["db-0", "db-1", "db-2", "db-3"]);
         bench.wait(29);
-        assert_eq!(bench.board.overdue(bench.now, 100), []);
+        assert_eq!(bench.policy.overdue(bench.now, 100), []);
         bench.wait(1);
         assert_eq!(bench.out(), "", "{evidence}");
         // Each is asked for once.
-        assert_eq!(bench.board.overdue(bench.now, 3), keys[4..7]);
-        assert_eq!(bench.board.overdue(bench.now, 3), keys[7..]);
+        assert_eq!(bench.policy.overdue(bench.now, 3), keys[4..7]);
+        assert_eq!(bench.policy.overdue(bench.now, 3), keys[7..]);
         bench.pass(&["web-0", "web-1", "web-2"]);
         bench.failed = None;
         bench.wait(1);

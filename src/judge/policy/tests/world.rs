@@ -87,7 +87,7 @@ impl Checker {
             // What has recovered does not count.
             seen.went_out = seen.went_out.filter(|_| is_critical);
             seen.was_out = is_out;
-            seen.was_held = one.held == Some(Brake::Guard);
+            seen.was_held = one.held == Some(HeldBy::Guard);
             // A status is held as it was or published as it is, and what is held says so.
             assert_eq!(is_out != is_critical, one.held.is_some(), "{key}");
             // Nothing is held for ever.
@@ -108,7 +108,7 @@ impl Checker {
 
     /// So many went out within a window without having been held before and still fail, in all and of each crowd.
     fn caps(&self, bench: &Bench) {
-        let went = |of: &dyn Fn(&Place) -> bool| {
+        let went = |of: &dyn Fn(&Groups) -> bool| {
             let window = Duration::from_secs(60);
             let mut out = self.seen.iter().filter(|(key, _)| of(&bench.checks[*key].place));
             let recent = out.by_ref().filter(|(_, seen)| {
@@ -116,16 +116,16 @@ impl Checker {
             });
             recent.count()
         };
-        let size = |of: &dyn Fn(&Place) -> bool| {
+        let size = |of: &dyn Fn(&Groups) -> bool| {
             bench.checks.values().filter(|one| of(&one.place)).count()
         };
         assert!(went(&|_| true) <= Share::percent(15).of(INSTANCES).max(1));
         for service in SERVICES {
-            let of = |place: &Place| place.service.as_ref().unwrap().as_str() == service;
+            let of = |place: &Groups| place.service.as_ref().unwrap().as_str() == service;
             assert!(went(&of) <= size(&of) / 2, "{service}");
         }
         for zone in ["z1", "z2"] {
-            let of = |place: &Place| place.zone.as_deref() == Some(zone);
+            let of = |place: &Groups| place.zone.as_deref() == Some(zone);
             assert!(went(&of) <= size(&of) / 2, "{zone}");
         }
     }
@@ -171,7 +171,7 @@ proptest! {
         for (key, one) in &bench.checks {
             prop_assert_eq!(one.observed, one.published, "{}", key);
         }
-        prop_assert!(!bench.board.is_guarding());
+        prop_assert!(!bench.policy.is_guarding());
     }
 
     /// S3 and S4 at one instant: all are well, and our own network goes and comes as it likes, in

@@ -7,7 +7,7 @@
 //!
 //! The logs are written within moments but never synced. So they cost little; they survive the death
 //! of the process, but not always a power failure. Who shows the state of a check waits until it is
-//! in them ([`Recent::kept`]).
+//! in them ([`Recent::flushed`]).
 
 use std::{
     collections::HashSet,
@@ -22,15 +22,7 @@ use std::{
 use tokio::sync::Notify;
 
 use super::Error;
-use crate::{
-    judge::Streak,
-    model::{CheckKey, Observation, Outcome, clock::Timestamp},
-    monitor::{
-        checks::{Check, Order, Registry, Start},
-        state::Facts,
-    },
-    runtime::tasks::Progress,
-};
+use crate::{judge::Streak, model::{CheckKey, Observation, Outcome, clock::Timestamp}, monitor::{checks::{Check, Command, CheckTable, Start}, state::Stats}, runtime::tasks::Progress};
 
 mod tail;
 
@@ -137,17 +129,17 @@ impl Recording<'_> {
 }
 
 impl Recent {
-    /// Starts recording a result. Call it before the check's slot changes.
+    /// Starts recording a result. Call it before the check's state changes.
     pub fn begin(&self) -> Recording<'_> {
         Recording { waiting: self.lock(), any: &self.any }
     }
 
     /// Records that checks got another target, whose results are still to come.
-    pub(in crate::monitor::checks) fn begin_afresh(&self, orders: &[Order]) {
-        for order in orders {
-            if let Order::Run(check, Start::Afresh(machine)) = order
+    pub(in crate::monitor::checks) fn begin_afresh(&self, commands: &[Command]) {
+        for command in commands {
+            if let Command::Run(check, Start::Afresh(machine)) = command
                 && machine.streak().is_empty()
-                && let Facts { last_conclusive: Some(started), last_duration: duration, .. } =
+                && let Stats { last_conclusive: Some(started), last_duration: duration, .. } =
                     check.slot.read_numbers()
             {
                 let streak = Streak::NONE;
@@ -183,7 +175,7 @@ impl Recent {
         self.written.end();
     }
 
-    /// Waits until somebody waits in [`Recent::kept`].
+    /// Waits until somebody waits in [`Recent::flushed`].
     pub async fn hurried(&self) {
         self.hurry.notified().await;
     }
@@ -195,7 +187,7 @@ impl Recent {
 
     /// Waits until this much has been written, or until that has failed or takes longer than a
     /// second.
-    pub async fn kept(&self, recorded: u64) {
+    pub async fn flushed(&self, recorded: u64) {
         if !self.written.has_reached(recorded) {
             self.hurry.notify_one();
             self.written.wait_for(recorded).await;
@@ -237,9 +229,9 @@ impl Log {
         End { streaks: self.streaks.end(), results: self.results.end() }
     }
 
-    /// Appends results, with the current state of the checks in this registry.
-    pub fn append(&mut self, batch: &Batch, registry: &Registry) -> Result<(), Error> {
-        let mut checks = batch.news.iter().filter_map(|key| registry.check(key)).peekable();
+    /// Appends results, with the current state of the checks in this check table.
+    pub fn append(&mut self, batch: &Batch, check_table: &CheckTable) -> Result<(), Error> {
+        let mut checks = batch.news.iter().filter_map(|key| check_table.check(key)).peekable();
         let mut results = Ok(());
         while results.is_ok() && checks.peek().is_some() {
             results = self.results.append(&super::lines(checks.by_ref().take(LINES)));
@@ -441,11 +433,11 @@ mod tests {
         let recent = Recent::default();
         let begun = Instant::now();
         recent.begin().count();
-        recent.kept(recent.recorded()).await;
+        recent.flushed(recent.recorded()).await;
         assert_eq!(begun.elapsed(), Duration::ZERO, "nobody writes");
 
         recent.done();
-        tokio::join!(recent.kept(recent.recorded()), async {
+        tokio::join!(recent.flushed(recent.recorded()), async {
             recent.hurried().await;
             recent.take();
             recent.begin().count();
@@ -453,10 +445,10 @@ mod tests {
             recent.done();
         });
         assert_eq!(begun.elapsed(), Duration::from_millis(5), "only for what it has seen");
-        recent.kept(recent.recorded()).await;
+        recent.flushed(recent.recorded()).await;
         assert_eq!(begun.elapsed(), Duration::from_millis(1005), "not for ever");
         recent.end();
-        recent.kept(recent.recorded()).await;
+        recent.flushed(recent.recorded()).await;
         assert_eq!(begun.elapsed(), Duration::from_millis(1005));
     }
 }

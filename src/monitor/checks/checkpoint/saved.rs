@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use crate::{model::CheckKey, monitor::state::Facts};
+use crate::{model::CheckKey, monitor::state::Stats};
 
 /// Number of maps. With 100,000 checks each takes 100 KiB.
 const MAPS: usize = 256;
@@ -20,23 +20,23 @@ pub(super) struct Saved {
     maps: Vec<Map>,
 }
 
-type Map = HashMap<u64, Facts, foldhash::fast::RandomState>;
+type Map = HashMap<u64, Stats, foldhash::fast::RandomState>;
 
 impl Saved {
     /// The state of the check with this hash, or a new one.
-    pub(super) fn entry(&mut self, hash: u64) -> &mut Facts {
+    pub(super) fn entry(&mut self, hash: u64) -> &mut Stats {
         self.map(hash).entry(hash).or_default()
     }
 
     /// Removes and returns the state of a check.
-    pub(super) fn remove(&mut self, key: &CheckKey) -> Option<Facts> {
+    pub(super) fn remove(&mut self, key: &CheckKey) -> Option<Stats> {
         let hash = key.stable_hash();
         let map = self.map(hash);
-        let facts = map.remove(&hash);
+        let stats = map.remove(&hash);
         if map.capacity() > 4 * map.len() {
             map.shrink_to_fit();
         }
-        facts
+        stats
     }
 
     fn map(&mut self, hash: u64) -> &mut Map {

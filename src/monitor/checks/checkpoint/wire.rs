@@ -10,10 +10,7 @@ use std::{
     mem,
 };
 
-use super::{
-    Arc, BTreeMap, Deserialize, Duration, Facts, Maintained, Saved, Serialize, Snapshot, Streak,
-    VERSION, Verdict, boot, clock,
-};
+use super::{Arc, BTreeMap, Deserialize, Duration, Stats, Maintained, Saved, Serialize, Checkpoint, Streak, VERSION, Verdict, boot, clock};
 use crate::{
     model::{self, Reason, Serving, clock::Timestamp, hash},
     monitor::checks,
@@ -56,16 +53,16 @@ impl From<serde_json::Error> for Unread {
 }
 
 /// Reads a file.
-pub(super) fn read(mut file: impl BufRead) -> Result<Snapshot, Unread> {
+pub(super) fn read(mut file: impl BufRead) -> Result<Checkpoint, Unread> {
     let mut line = Vec::new();
     file.read_until(b'\n', &mut line)?;
-    let mut snapshot = serde_json::from_slice::<Head<'_>>(&line)?.into_snapshot()?;
+    let mut checkpoint = serde_json::from_slice::<Head<'_>>(&line)?.into_snapshot()?;
     loop {
         line.clear();
         if file.read_until(b'\n', &mut line)? == 0 {
-            return Ok(snapshot);
+            return Ok(checkpoint);
         }
-        serde_json::from_slice::<Check<'_>>(&line)?.keep(&mut snapshot.checks);
+        serde_json::from_slice::<Check<'_>>(&line)?.keep(&mut checkpoint.checks);
     }
 }
 
@@ -173,7 +170,7 @@ impl<'a> Head<'a> {
         }
     }
 
-    fn into_snapshot(self) -> serde_json::Result<Snapshot> {
+    fn into_snapshot(self) -> serde_json::Result<Checkpoint> {
         if !(1..=VERSION).contains(&self.version) {
             let found = self.version;
             let text =
@@ -192,51 +189,51 @@ impl<'a> Head<'a> {
         for check in self.checks {
             check.keep(&mut checks);
         }
-        Ok(Snapshot { checks, is_complete, maintenance, ..Snapshot::default() })
+        Ok(Checkpoint { checks, is_complete, maintenance, ..Checkpoint::default() })
     }
 }
 
 impl<'a> Check<'a> {
-    fn of((instance, id): (&'a str, &'a str), facts: &'a Facts) -> Self {
+    fn of((instance, id): (&'a str, &'a str), stats: &'a Stats) -> Self {
         Self {
             instance: instance.into(),
             id: id.into(),
-            verdict: facts.verdict.as_str().into(),
-            successes: facts.streak.successes(),
-            failures_in_a_row: facts.streak.failures(),
-            gap: facts.streak.gap(),
-            changed: facts.changed.map(Timestamp::millis),
-            last_started: facts.last_started.map(Timestamp::millis),
-            last_conclusive: (facts.last_conclusive != facts.last_started)
-                .then(|| facts.last_conclusive.map_or(0, Timestamp::millis)),
-            last_duration_nanos: u64::try_from(facts.last_duration.as_nanos()).unwrap_or(u64::MAX),
-            certificate_expiry: facts.certificate_expiry.map(Timestamp::millis),
-            chain_expiry: facts.chain_expiry.map(Timestamp::millis),
-            outcome: facts.last_outcome.map(Outcome::of),
-            answer: Answer::of(facts.answer),
-            detail: facts.detail.as_deref().map(Into::into),
+            verdict: stats.verdict.as_str().into(),
+            successes: stats.streak.successes(),
+            failures_in_a_row: stats.streak.failures(),
+            gap: stats.streak.gap(),
+            changed: stats.changed.map(Timestamp::millis),
+            last_started: stats.last_started.map(Timestamp::millis),
+            last_conclusive: (stats.last_conclusive != stats.last_started)
+                .then(|| stats.last_conclusive.map_or(0, Timestamp::millis)),
+            last_duration_nanos: u64::try_from(stats.last_duration.as_nanos()).unwrap_or(u64::MAX),
+            certificate_expiry: stats.certificate_expiry.map(Timestamp::millis),
+            chain_expiry: stats.chain_expiry.map(Timestamp::millis),
+            outcome: stats.last_outcome.map(Outcome::of),
+            answer: Answer::of(stats.answer),
+            detail: stats.detail.as_deref().map(Into::into),
         }
     }
 
     /// Keeps the state, unless a newer one is there. Returns the check's hash.
     fn keep(mut self, checks: &mut Saved) -> Option<u64> {
         let (instance, id) = (mem::take(&mut self.instance), mem::take(&mut self.id));
-        let (facts, hash) = (self.into_facts()?, hash::check(&instance, &id));
-        let held = checks.entry(hash);
-        if facts.last_started >= held.last_started {
-            *held = facts;
+        let (stats, hash) = (self.into_stats()?, hash::check(&instance, &id));
+        let existing = checks.entry(hash);
+        if stats.last_started >= existing.last_started {
+            *existing = stats;
         }
         Some(hash)
     }
 
-    fn into_facts(self) -> Option<Facts> {
+    fn into_stats(self) -> Option<Stats> {
         let verdict = Verdict::ALL.iter().copied().find(|v| v.as_str() == self.verdict)?;
         let count = |n: u32| i32::try_from(n).unwrap_or(i32::MAX);
         let streak = Streak::new(match self.failures_in_a_row {
             0 => count(self.successes),
             n => -count(n),
         });
-        Some(Facts {
+        Some(Stats {
             changed: self.changed.map(Timestamp::from_millis),
             last_started: self.last_started.map(Timestamp::from_millis),
             last_conclusive: match self.last_conclusive {
@@ -251,7 +248,7 @@ impl<'a> Check<'a> {
             detail: self.detail.map(|detail| detail.into_owned().into_boxed_str()),
             streak: streak.with_gap(self.gap),
             verdict,
-            ..Facts::default()
+            ..Stats::default()
         })
     }
 }

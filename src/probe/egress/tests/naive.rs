@@ -172,8 +172,8 @@ proptest! {
         allow in any_list(), deny in any_list(), ip in any_ip(),
     ) {
         let config = Config { allow, deny, ..Config::default() };
-        prop_assert_eq!(Policy::new(&config).vet(ip).is_ok(), naive(&config, ip));
-        prop_assert!(Policy::unrestricted().vet(ip).is_ok());
+        prop_assert_eq!(Policy::new(&config).validate(ip).is_ok(), naive(&config, ip));
+        prop_assert!(Policy::unrestricted().validate(ip).is_ok());
     }
 
     #[test]
@@ -186,11 +186,11 @@ proptest! {
         let [only, api_only] = only;
         let api = ApiConfig { allow: Some(api_allow), deny: api_deny, only: api_only, methods: None };
         let config = Config { allow, deny, only, api };
-        let (own, of_api) = (Policy::new(&config).vet(ip), Policy::for_api(&config).vet(ip));
+        let (own, of_api) = (Policy::new(&config).validate(ip), Policy::for_api(&config).validate(ip));
         prop_assert!(own.is_ok() || of_api.is_err());
         let unlisted = Config { only: None, ..config.clone() };
-        prop_assert!(own.is_err() || Policy::new(&unlisted).vet(ip).is_ok());
+        prop_assert!(own.is_err() || Policy::new(&unlisted).validate(ip).is_ok());
         let as_own = Config { api: ApiConfig::default(), ..config };
-        prop_assert_eq!(Policy::for_api(&as_own).vet(ip).is_ok(), own.is_ok());
+        prop_assert_eq!(Policy::for_api(&as_own).validate(ip).is_ok(), own.is_ok());
     }
 }

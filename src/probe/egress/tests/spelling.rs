@@ -201,7 +201,7 @@ fn every_spelling_is_read_as_an_address_that_is_denied() {
         let by_url = parse_url(&format!("http://{host}/")).ok().map(|(_, endpoint)| endpoint.host);
         for parsed in host.parse::<Host>().into_iter().chain(by_url) {
             let Host::Ip(ip) = parsed else { panic!("{host} is taken for a name") };
-            assert!(Policy::default().vet(ip).is_err(), "{host}");
+            assert!(Policy::default().validate(ip).is_err(), "{host}");
             read += 1;
         }
     }

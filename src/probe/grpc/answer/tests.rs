@@ -51,15 +51,15 @@ fn come_of(frames: &[Vec<u8>]) -> Result<Option<Reply>, String> {
 }
 
 #[track_caller]
-fn said(frames: &[Vec<u8>]) -> Said {
+fn said(frames: &[Vec<u8>]) -> Contents {
     come_of(frames).unwrap().expect("an answer").said
 }
 
 #[track_caller]
 fn check_broken(frames: &[Vec<u8>], expected: &str) {
     match said(frames) {
-        Said::Broken(problem) => assert!(problem.contains(expected), "{problem}"),
-        other @ (Said::Status(_) | Said::Refused(..)) => panic!("{other:?}; expected {expected}"),
+        Contents::Broken(problem) => assert!(problem.contains(expected), "{problem}"),
+        other @ (Contents::Status(_) | Contents::Refused(..)) => panic!("{other:?}; expected {expected}"),
     }
 }
 
@@ -71,7 +71,7 @@ fn check_fault(frames: &[Vec<u8>], expected: &str) {
 
 #[test]
 fn an_answer_may_come_in_many_pieces() {
-    let serving = Said::Status(1);
+    let serving = Contents::Status(1);
     assert_eq!(said(&[head(OPEN), data(&OK), last(DONE)]), serving);
     // A byte at a time, with padding, with nothing, and with credit for what was sent.
     let mut pieces = vec![head(OPEN), data(&[]), frame(WINDOW_UPDATE, 0, 1, &[0, 0, 0, 9])];
@@ -99,7 +99,7 @@ fn an_answer_may_come_in_many_pieces() {
 #[test]
 fn a_refusal_needs_no_more_than_headers() {
     let alone = [(":status", "200"), ("grpc-status", "14"), ("grpc-message", "a%20b%%3")];
-    let refused = |code, text: &str| Said::Refused(code, text.to_owned());
+    let refused = |code, text: &str| Contents::Refused(code, text.to_owned());
     assert_eq!(said(&[last(&alone)]), refused(Code::Unavailable, "a b%%3"));
     let trailers = [("grpc-status", "5"), ("grpc-message", "no%0asuch")];
     assert_eq!(said(&[head(OPEN), last(&trailers)]), refused(Code::NotFound, "no\nsuch"));
@@ -128,7 +128,7 @@ fn what_no_grpc_server_said_is_known_by_its_http_status() {
     ] {
         let page = [(":status", status), ("content-type", "text/html")];
         let end = frame(DATA, END_STREAM, 1, b"</html>");
-        let Said::Refused(seen, text) = said(&[head(&page), data(b"<html>"), end]) else {
+        let Contents::Refused(seen, text) = said(&[head(&page), data(b"<html>"), end]) else {
             panic!("{status}")
         };
         assert_eq!((seen, text), (code, format!("no grpc-status; HTTP status {status}")));
@@ -152,7 +152,7 @@ fn what_is_http2_but_not_grpc_is_broken() {
     let html = [(":status", "200"), ("content-type", "text/html")];
     check_broken(&[head(&html)], "not application/grpc");
     // An empty message is one all the same: a status of 0.
-    assert_eq!(said(&[head(OPEN), data(&[0; 5]), last(DONE)]), Said::Status(0));
+    assert_eq!(said(&[head(OPEN), data(&[0; 5]), last(DONE)]), Contents::Status(0));
 }
 
 #[test]

@@ -223,8 +223,8 @@ async fn what_comes_between_two_calls_is_taken_in() {
 #[tokio::test]
 async fn a_connection_that_ends_in_order_is_not_used_again() {
     let goaway = b"\0\0\x08\x07\0\0\0\0\0\x7f\xff\xff\xff\0\0\0\0";
-    for said in [[goaway, &answered(1)[9..]].concat(), [&answered(1)[9..], goaway].concat()] {
-        let first = [b"\0\0\0\x04\0\0\0\0\0", &said[..]].concat();
+    for text in [[goaway, &answered(1)[9..]].concat(), [&answered(1)[9..], goaway].concat()] {
+        let first = [b"\0\0\0\x04\0\0\0\0\0", &text[..]].concat();
         let server = saying(vec![first]).await;
         let target = grpc(json!({}), server.endpoint());
         for _ in 0..2 {
@@ -258,19 +258,19 @@ async fn a_slow_target_has_its_settings_and_pings_answered() {
         let answer = answer.clone();
         async move {
             stream.write_all(b"\0\0\0\x04\0\0\0\0\0\0\0\x08\x06\0\0\0\0\0question").await.unwrap();
-            let mut said = Vec::new();
-            while !said.ends_with(b"question") {
-                stream.read_buf(&mut said).await.unwrap();
+            let mut text = Vec::new();
+            while !text.ends_with(b"question") {
+                stream.read_buf(&mut text).await.unwrap();
             }
-            answer.send(said).await.unwrap();
+            answer.send(text).await.unwrap();
             stream.write_all(&answered(1)[9..]).await.unwrap();
             hold(&mut stream).await;
         }
     })
     .await;
     assert_eq!(verdict(&ask(&grpc(json!({}), server.endpoint())).await), "success SERVING");
-    let said = answers.recv().await.unwrap();
-    assert!(said.ends_with(b"\0\0\0\x04\x01\0\0\0\0\0\0\x08\x06\x01\0\0\0\0question"));
+    let text = answers.recv().await.unwrap();
+    assert!(text.ends_with(b"\0\0\0\x04\x01\0\0\0\0\0\0\x08\x06\x01\0\0\0\0question"));
 }
 
 #[tokio::test]

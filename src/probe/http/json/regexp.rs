@@ -36,7 +36,7 @@ const MAX_KEPT: usize = 256;
 
 /// Where in a text an expression must match.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-enum Place {
+enum Anchoring {
     Whole,
     Anywhere,
 }
@@ -51,7 +51,7 @@ struct Sized {
 #[derive(Default)]
 struct Compiled {
     /// `None` for a text that is not an expression.
-    kept: HashMap<(Place, String), Option<Rc<Sized>>>,
+    kept: HashMap<(Anchoring, String), Option<Rc<Sized>>>,
     foreign: usize,
     work: usize,
 }
@@ -73,15 +73,15 @@ pub(super) fn is_within_bounds() -> bool {
 
 #[serde_json_path::function(name = "match")]
 fn whole(text: ValueType, expression: ValueType) -> LogicalType {
-    finds(&text, &expression, Place::Whole).into()
+    finds(&text, &expression, Anchoring::Whole).into()
 }
 
 #[serde_json_path::function(name = "search")]
 fn anywhere(text: ValueType, expression: ValueType) -> LogicalType {
-    finds(&text, &expression, Place::Anywhere).into()
+    finds(&text, &expression, Anchoring::Anywhere).into()
 }
 
-fn finds(text: &ValueType<'_>, expression: &ValueType<'_>, place: Place) -> bool {
+fn finds(text: &ValueType<'_>, expression: &ValueType<'_>, place: Anchoring) -> bool {
     let (Some(Value::String(text)), Some(Value::String(written))) =
         (text.as_value(), expression.as_value())
     else {
@@ -105,7 +105,7 @@ fn finds(text: &ValueType<'_>, expression: &ValueType<'_>, place: Place) -> bool
 }
 
 impl Compiled {
-    fn foreign(&mut self, written: &str, place: Place) -> Option<Rc<Sized>> {
+    fn foreign(&mut self, written: &str, place: Anchoring) -> Option<Rc<Sized>> {
         self.foreign += 1;
         if written.len() > MAX_FOREIGN_LEN {
             self.foreign = MAX_FOREIGN + 1;
@@ -116,7 +116,7 @@ impl Compiled {
         compile(written, place, MAX_FOREIGN_SIZE).map(Rc::new)
     }
 
-    fn literal(&mut self, written: &str, place: Place) -> Option<Rc<Sized>> {
+    fn literal(&mut self, written: &str, place: Anchoring) -> Option<Rc<Sized>> {
         if self.kept.len() >= MAX_KEPT {
             self.kept.clear();
         }
@@ -127,7 +127,7 @@ impl Compiled {
 }
 
 /// Compiles an expression. What is not a regular expression matches nothing (RFC 9535, 2.4.6).
-fn compile(written: &str, place: Place, most: usize) -> Option<Sized> {
+fn compile(written: &str, place: Anchoring, most: usize) -> Option<Sized> {
     let within = |expression: &str, size: usize| {
         // A dot matches any character except the two that end a line (RFC 9485, 5.3).
         let mut builder = RegexBuilder::new(expression);
@@ -135,9 +135,9 @@ fn compile(written: &str, place: Place, most: usize) -> Option<Sized> {
     };
     for size in SIZES.into_iter().filter(|size| *size <= most) {
         match (within(written, size), place) {
-            (Ok(regex), Place::Anywhere) => return Some(Sized { regex, size }),
+            (Ok(regex), Anchoring::Anywhere) => return Some(Sized { regex, size }),
             // It is valid by itself, so what is put around it cannot be taken for a part of it.
-            (Ok(_), Place::Whole) => {
+            (Ok(_), Anchoring::Whole) => {
                 let regex = within(&format!(r"\A(?:{written})\z"), size * 2).ok()?;
                 return Some(Sized { regex, size });
             }

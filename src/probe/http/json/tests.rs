@@ -31,14 +31,14 @@ fn every_selected_value_must_be_as_expected() {
     ] {
         assert_eq!(check(met.clone(), &body), None, "{met}");
     }
-    for (unmet, said) in [
+    for (unmet, text) in [
         (json!({ "path": "$.up[*].n", "equals": "a" }), "$.up[*].n is \"b\"; expected \"a\""),
         (json!({ "path": "$.down", "equals": "a" }), "$.down is missing; expected \"a\""),
         (json!({ "path": "$..n", "matches": "^a" }), "$..n is \"b\"; expected /^a/"),
         (json!({ "path": "$.down" }), "$.down is missing; expected a value"),
         (json!({ "path": "$.none", "exists": false }), "$.none is null; expected none"),
     ] {
-        assert_eq!(check(unmet, &body).unwrap(), said);
+        assert_eq!(check(unmet, &body).unwrap(), text);
     }
     let long = json!({ "a": "x".repeat(9000) });
     assert!(check(json!({ "path": "$.a", "equals": 1 }), &long).unwrap().len() < 100);
@@ -60,11 +60,11 @@ fn what_cannot_be_meant_is_refused() {
 fn a_path_that_costs_too_much_on_a_body_is_not_evaluated_and_says_so() {
     let deep = format!("{}1{}", "[".repeat(100), "]".repeat(100));
     let expectation = read(json!({ "path": "$..*..*..*..*", "exists": false })).unwrap();
-    let said = unmet(&[expectation], deep.as_bytes()).unwrap();
-    assert!(said.starts_with("$..*..*..*..* would take up to"), "{said}");
+    let text = unmet(&[expectation], deep.as_bytes()).unwrap();
+    assert!(text.starts_with("$..*..*..*..* would take up to"), "{text}");
     assert!(
-        said.ends_with("(101 values, 101 deep); at most 4000000 are allowed for all paths"),
-        "{said}"
+        text.ends_with("(101 values, 101 deep); at most 4000000 are allowed for all paths"),
+        "{text}"
     );
 }
 
@@ -74,8 +74,8 @@ fn paths_share_what_they_may_cost() {
     let one = || read(json!({ "path": "$[?@ && @ && @ && @ && @ && @ && @ && @ == 1]" })).unwrap();
     let expected: Vec<_> = std::iter::repeat_with(one).take(16).collect();
     assert_eq!(unmet(&expected[..4], values.as_bytes()), None);
-    let said = unmet(&expected, values.as_bytes()).unwrap();
-    assert!(said.contains("are allowed for all paths"), "{said}");
+    let text = unmet(&expected, values.as_bytes()).unwrap();
+    assert!(text.contains("are allowed for all paths"), "{text}");
 }
 
 #[test]
@@ -85,6 +85,6 @@ fn an_expression_does_not_look_at_a_text_again_and_again() {
     };
     let all = || [read(json!({ "path": "$..*", "matches": "a" })).unwrap()];
     assert_eq!(unmet(&all(), deep(4).as_bytes()), None);
-    let said = unmet(&all(), deep(6).as_bytes()).unwrap();
-    assert_eq!(said, "$..* selects more than 262144 bytes");
+    let text = unmet(&all(), deep(6).as_bytes()).unwrap();
+    assert_eq!(text, "$..* selects more than 262144 bytes");
 }

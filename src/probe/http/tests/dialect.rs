@@ -2,7 +2,7 @@
 
 use super::*;
 
-const CONSULS: Form = Form::Consul { shown: 4096 };
+const CONSULS: Dialect = Dialect::Consul { shown: 4096 };
 
 fn consul(json: Value, endpoint: Endpoint) -> Target {
     let spec = Spec { form: CONSULS, ..testing::spec(json) };
@@ -43,7 +43,7 @@ async fn a_user_of_a_url_is_sent_and_not_shown() {
 /// What is shown of an answer, be it a success or not.
 async fn shown(shown: u16, json: Value, answer: impl AsRef<[u8]>) -> String {
     let server = Server::answering(answer).await;
-    let spec = Spec { form: Form::Consul { shown }, ..testing::spec(json) };
+    let spec = Spec { form: Dialect::Consul { shown }, ..testing::spec(json) };
     let target = target(&AnySpec::Http(spec), server.endpoint());
     let Observation { outcome, answer, detail, .. } = ask(&target).await;
     let text = match outcome {

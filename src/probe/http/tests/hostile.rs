@@ -22,7 +22,7 @@ pub(super) struct Suffered {
 pub(super) async fn suffer(spec: Value, server: &Server, timeout: Duration) -> Suffered {
     let probe = Probe::prepare(&testing::spec(spec)).unwrap();
     let kept = Kept::default();
-    let places = Places::new(1);
+    let places = Permits::new(1);
     let kept = probe.spec.keep_alive.then_some((&kept, &places));
     let mut trace = Trace::new(timeout, Arc::default());
     let endpoint = server.endpoint();
@@ -122,8 +122,8 @@ async fn a_bomb_is_not_unpacked() {
         let server = Server::answering(&bomb).await;
         let suffered = suffer(json!({ "body_contains": "x" }), &server, testing::PATIENCE).await;
         assert_eq!(suffered.verdict, "failure body 200");
-        let said = format!("the body is encoded ({encoding}), which was not requested");
-        assert!(suffered.detail.contains(&said), "{}", suffered.detail);
+        let text = format!("the body is encoded ({encoding}), which was not requested");
+        assert!(suffered.detail.contains(&text), "{}", suffered.detail);
         assert!(suffered.capacity <= 3 * body::MAX_BODY, "{} bytes", suffered.capacity);
     }
 }

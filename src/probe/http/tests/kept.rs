@@ -8,10 +8,7 @@ use std::{
 use tokio::net::TcpStream;
 
 use super::*;
-use crate::{
-    model::Observation,
-    probe::{Held, Network, Plain, Prober, Ticket, egress, resolve},
-};
+use crate::{model::Observation, probe::{Held, Network, Poller, Prober, Ticket, egress, resolve}};
 
 const OK: &str = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok";
 
@@ -23,7 +20,7 @@ struct Asker {
 
 /// What a prober thread has.
 struct Thread {
-    plain: Plain<Asked>,
+    plain: Poller<Asked>,
     landed: Vec<(Asked, Observation)>,
 }
 
@@ -436,7 +433,7 @@ async fn the_kept_connection_is_the_tripwire_and_no_other_is_made(asker: Asker) 
 }
 
 async fn nothing_is_sent_over_a_kept_connection_that_is_held(asker: Asker) {
-    let (sender, mut said) = tokio::sync::mpsc::channel(1);
+    let (sender, mut text) = tokio::sync::mpsc::channel(1);
     let server = scripted(move |_, mut stream| {
         let sender = sender.clone();
         async move {
@@ -451,7 +448,7 @@ async fn nothing_is_sent_over_a_kept_connection_that_is_held(asker: Asker) {
     assert_eq!(hold_after_a_probe(&asker, &target, SHORT).await, Held::Expired);
     assert_eq!(server.connections(), 1);
     drop(target);
-    assert_eq!(said.recv().await.unwrap(), b"");
+    assert_eq!(text.recv().await.unwrap(), b"");
 }
 
 async fn a_probe_may_use_the_connection_that_is_held(asker: Asker) {

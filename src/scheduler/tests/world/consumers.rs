@@ -1,4 +1,4 @@
-//! What consumers are told: the board, shown what the agent shows it.
+//! What consumers are told: the policy, shown what the agent shows it.
 
 use std::{cell::RefCell, collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -6,22 +6,13 @@ use super::{
     history::Told,
     plan::{Figures, Ms, Subject, World},
 };
-use crate::{
-    agent::survey::{self, Surveyor},
-    judge::{
-        Verdict,
-        policy::{Board, Crowd, Evidence, Place, Sight, damping, guard, survey::Context},
-        self_health::Confidence,
-    },
-    model::{CheckKey, Outcome, duration::Period, share::Share},
-    monitor::checks::Registry,
-};
+use crate::{agent::survey::{self, Surveyor}, judge::{Verdict, policy::{Policy, Crowd, Evidence, Groups, Input, damping, guard, survey::Context}, self_health::Confidence}, model::{CheckKey, Outcome, duration::Period, share::Share}, monitor::checks::CheckTable};
 
 /// Who tells consumers.
 #[derive(Debug)]
 pub(super) struct Publisher {
     world: Arc<World>,
-    board: Board,
+    policy: Policy,
     published: BTreeMap<u16, Verdict>,
     told: Vec<Told>,
 }
@@ -30,7 +21,7 @@ fn period(millis: Ms) -> Period {
     Period::from_millis(millis)
 }
 
-fn board(figures: &Figures) -> Board {
+fn policy(figures: &Figures) -> Policy {
     let guard = guard::Config {
         window: period(figures.window),
         min_failures: u32::try_from(figures.min_failures).unwrap().try_into().unwrap(),
@@ -47,7 +38,7 @@ fn board(figures: &Figures) -> Board {
         ..damping::Config::default()
     };
     assert!(damping.is_consistent(), "{damping:?}");
-    Board::new(guard, damping)
+    Policy::new(guard, damping)
 }
 
 pub(super) fn service_of(subject: &Subject) -> String {
@@ -58,7 +49,7 @@ impl Publisher {
     /// One by whom all are told to be well, as before a restart.
     pub(super) fn new(world: Arc<World>) -> Self {
         let published = world.subjects.iter().map(|one| (one.port, Verdict::Passing)).collect();
-        Self { board: board(&world.figures), world, published, told: Vec::new() }
+        Self { policy: policy(&world.figures), world, published, told: Vec::new() }
     }
 
     pub(super) fn into_told(self) -> Vec<Told> {
@@ -67,53 +58,53 @@ impl Publisher {
 
     /// The checks to be decided again.
     pub(super) fn pending(&mut self, now: Ms, confidence: Confidence) -> Vec<CheckKey> {
-        self.board.begin(Duration::from_millis(now), confidence);
-        self.board.pending()
+        self.policy.begin(Duration::from_millis(now), confidence);
+        self.policy.pending()
     }
 
     /// Decides what is told of these checks.
     pub(super) fn decide(
         &mut self,
         (now, confidence): (Ms, Confidence),
-        registry: &Registry,
+        check_table: &CheckTable,
         mut keys: Vec<CheckKey>,
     ) {
         let time = Duration::from_millis(now);
-        self.board.begin(time, confidence);
+        self.policy.begin(time, confidence);
         let surveyor = RefCell::new(Surveyor::default());
         // Hash sets have no order of their own.
         keys.sort_unstable();
         keys.dedup();
         for key in keys {
-            let check = registry.check(&key).expect("nobody leaves");
-            let facts = check.slot.read_numbers();
-            if facts.verdict == Verdict::Unknown {
+            let check = check_table.check(&key).expect("nobody leaves");
+            let stats = check.slot.read_numbers();
+            if stats.verdict == Verdict::Unknown {
                 continue;
             }
             let world = Arc::clone(&self.world);
             let subject = &world.subjects[usize::from(check.target.endpoint().port) - 1];
             let before = self.published[&subject.port];
-            let sight = Sight {
+            let input = Input {
                 key: &key,
-                place: &Place {
+                place: &Groups {
                     service: Some(check.service.clone()),
                     zone: Some(format!("z{}", subject.zone).into()),
                 },
-                observed: facts.verdict,
+                observed: stats.verdict,
                 published: before,
                 flips: check.slot.take_flips(),
-                evidence: Evidence::of_last(facts.last_outcome.and_then(Outcome::reason)),
+                evidence: Evidence::of_last(stats.last_outcome.and_then(Outcome::reason)),
                 is_out: self.is_out(subject),
             };
             let crowd = self.crowd(subject);
             let context = Context {
                 path: survey::path(&check),
-                failed_at: survey::failed_at(time, &check, &facts),
-                survey: &|| surveyor.borrow_mut().survey(time, registry),
+                failed_at: survey::failed_at(time, &check, &stats),
+                survey: &|| surveyor.borrow_mut().survey(time, check_table),
             };
-            let decision = self.board.decide_in(time, (&sight, context), || crowd);
+            let decision = self.policy.decide_in(time, (&input, context), || crowd);
             self.published.insert(subject.port, decision.status);
-            let (observed, published, held) = (facts.verdict, decision.status, decision.held);
+            let (observed, published, held) = (stats.verdict, decision.status, decision.held);
             self.told.push(Told { at: now, port: subject.port, observed, published, held });
         }
     }

@@ -3,10 +3,7 @@
 use std::hash::{Hash as _, Hasher};
 
 use super::plan::Ms;
-use crate::{
-    judge::{Verdict, policy::Brake},
-    model::{Outcome, Status},
-};
+use crate::{judge::{Verdict, policy::HeldBy}, model::{Outcome, Status}};
 
 /// A probe was started.
 #[derive(Debug, Clone, Copy, Hash)]
@@ -50,7 +47,7 @@ pub(super) struct Told {
     pub(super) port: u16,
     pub(super) observed: Verdict,
     pub(super) published: Verdict,
-    pub(super) held: Option<Brake>,
+    pub(super) held: Option<HeldBy>,
 }
 
 /// All of it, each in its order.

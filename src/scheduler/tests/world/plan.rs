@@ -156,7 +156,7 @@ pub(super) struct Blindness {
     pub(super) loss: Loss,
 }
 
-/// The figures by which the board decides.
+/// The figures by which the policy decides.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Figures {
     pub(super) share: u8,

@@ -1,4 +1,4 @@
-//! Plays a world: the prober thread, the monitor, the registry, self-doubt and the board as they are,
+//! Plays a world: the prober thread, the monitor, the check table, self-doubt and the policy as they are,
 //! on paused time, with targets that play and a driver in place of what befalls a daemon.
 
 use std::{num::NonZeroU32, sync::Arc, time::Duration};
@@ -15,30 +15,7 @@ use super::{
     plan::{Loss, Ms, Subject, World},
     targets::{self, Stage},
 };
-use crate::{
-    judge::{
-        Thresholds, Verdict,
-        self_health::{Doubt, Seen, Sight},
-    },
-    model::{
-        Cause, CheckKey, Pace, Schedule,
-        clock::{self, Anchor, Timestamp, played},
-    },
-    monitor::{
-        Monitor,
-        checks::{
-            Assigned, Definition, Instance, Orders, Registration, Registry, checkpoint::Snapshot,
-        },
-        events::Log,
-        state::Kept,
-    },
-    probe::{Endpoint, Probe, Spec, http},
-    runtime::{metrics::Daemon, tasks::Tasks},
-    scheduler::{
-        deal, pulse,
-        shard::{Partners, Settings, Shard},
-    },
-};
+use crate::{judge::{Thresholds, Verdict, self_health::{SelfHealth, Seen, Sight}}, model::{Cause, CheckKey, Pace, Schedule, clock::{self, Anchor, Timestamp, played}}, monitor::{Monitor, checks::{CheckSpec, Definition, Instance, CommandSenders, Registration, CheckTable, checkpoint::Checkpoint}, events::Log, state::Kept}, probe::{Endpoint, Probe, Spec, http}, runtime::{metrics::Daemon, tasks::Tasks}, scheduler::{deal, pulse, shard::{Partners, Settings, Shard}}};
 
 /// From one look at ourselves to the next.
 const REVIEW: Ms = 1000;
@@ -68,9 +45,9 @@ struct Daemonette {
     world: Arc<World>,
     began: Instant,
     stage: Stage,
-    registry: Arc<Registry>,
+    check_table: Arc<CheckTable>,
     events: Log,
-    doubt: Doubt,
+    doubt: SelfHealth,
     publisher: Publisher,
     history: History,
     /// The last result of each check that is written down here.
@@ -83,11 +60,11 @@ impl Daemonette {
     async fn start(world: Arc<World>) -> Self {
         let began = Instant::now();
         let stage = Stage::new(Arc::clone(&world), began);
-        let (sender, orders) = mpsc::channel(16);
-        let registry = Arc::new(Registry::new(Snapshot::default(), Orders::probed(sender)));
-        let (events, metrics, doubt) = (Log::new(100_000), Daemon::new(), Doubt::default());
+        let (sender, commands) = mpsc::channel(16);
+        let check_table = Arc::new(CheckTable::new(Checkpoint::default(), CommandSenders::probed(sender)));
+        let (events, metrics, doubt) = (Log::new(100_000), Daemon::new(), SelfHealth::default());
         let kept: Kept = serde_json::from_str("32").unwrap();
-        let monitor = Monitor::new(Arc::clone(&registry), events.clone(), metrics.clone());
+        let monitor = Monitor::new(Arc::clone(&check_table), events.clone(), metrics.clone());
         let partners = Partners {
             prober: stage.clone(),
             monitor: monitor.keeping(kept),
@@ -101,8 +78,8 @@ impl Daemonette {
         let never = CancellationToken::new();
         let shard_runs = Shard::new(SETTINGS, partners, anchor).run(receiver, never.clone());
         tasks.spawn("prober", shard_runs);
-        tasks.spawn("dealer", deal(orders, vec![shard], never));
-        registry.replace(registrations(&world.subjects, 0)).await;
+        tasks.spawn("dealer", deal(commands, vec![shard], never));
+        check_table.replace(registrations(&world.subjects, 0)).await;
         Self {
             publisher: Publisher::new(Arc::clone(&world)),
             history: History::default(),
@@ -110,7 +87,7 @@ impl Daemonette {
             world,
             began,
             stage,
-            registry,
+            check_table,
             events,
             doubt,
             _tasks: tasks,
@@ -126,7 +103,7 @@ impl Daemonette {
             tokio::select! {
                 biased;
                 () = sleep_until(next) => {}
-                () = self.registry.news().wait() => {
+                () = self.check_table.dirty().wait() => {
                     self.publish(Vec::new());
                     continue;
                 }
@@ -151,7 +128,7 @@ impl Daemonette {
             Act::Stop(long) => advance(Duration::from_millis(long)).await,
             Act::Jump(by) => played::jump(by),
             Act::Reload(number) => {
-                self.registry.replace(registrations(&self.world.subjects, number)).await;
+                self.check_table.replace(registrations(&self.world.subjects, number)).await;
             }
         }
     }
@@ -182,15 +159,15 @@ impl Daemonette {
     }
 
     fn publish(&mut self, mut keys: Vec<CheckKey>) {
-        keys.extend(self.registry.news().take_changed());
+        keys.extend(self.check_table.dirty().take_changed());
         let when = (self.stage.now(), self.doubt.confidence());
-        self.publisher.decide(when, &self.registry, keys);
+        self.publisher.decide(when, &self.check_table, keys);
     }
 
     /// Writes down the results that were written down since the last time.
     fn note(&mut self) {
         for subject in &self.world.subjects {
-            let check = self.registry.check(&key(subject)).expect("nobody leaves");
+            let check = self.check_table.check(&key(subject)).expect("nobody leaves");
             let last = &mut self.noted[usize::from(subject.port) - 1];
             for attempt in check.slot.attempts() {
                 let began = targets::began(&attempt);
@@ -250,14 +227,14 @@ fn registrations(subjects: &[Subject], number: usize) -> Vec<Registration> {
     for subject in subjects {
         let host = format!("10.0.0.{}", subject.port).parse().unwrap();
         let endpoint = Endpoint { host, port: subject.port };
-        let assigned = Assigned {
+        let check_spec = CheckSpec {
             definition: Arc::new(definition(subject)),
             endpoint: Some(endpoint.clone()),
             consul_id: None,
         };
         let id = key(subject).instance;
         match registrations.last_mut().filter(|last| last.instance.id == id) {
-            Some(last) => last.checks.push(assigned),
+            Some(last) => last.checks.push(check_spec),
             None => registrations.push(Registration {
                 instance: Instance {
                     id,
@@ -267,7 +244,7 @@ fn registrations(subjects: &[Subject], number: usize) -> Vec<Registration> {
                     tags: Arc::new([usize::midpoint(number, subject.instance).to_string().into()]),
                     meta: Arc::default(),
                 },
-                checks: vec![assigned],
+                checks: vec![check_spec],
             }),
         }
     }

@@ -1,13 +1,13 @@
 //! What checks ask, and where.
 
 use super::*;
-use crate::probe::{Form, Spec, http};
+use crate::probe::{Dialect, Spec, http};
 
 /// What a check asks by HTTP, and where.
 fn http(json: &str) -> (http::Spec, String) {
-    let assigned = check(json).assigned(&naming(), Programs::Refused).unwrap();
-    let Spec::Http(spec) = assigned.definition.probe.spec() else { panic!("not by HTTP") };
-    (spec, assigned.endpoint.unwrap().to_string())
+    let check_spec = check(json).assigned(&naming(), Programs::Refused).unwrap();
+    let Spec::Http(spec) = check_spec.definition.probe.spec() else { panic!("not by HTTP") };
+    (spec, check_spec.endpoint.unwrap().to_string())
 }
 
 #[test]
@@ -16,9 +16,9 @@ fn an_http_check_speaks_as_consul_does() {
         let json = format!("{{\"http\":\"http://a/\",\"interval\":\"1s\"{size}}}");
         http(&json).0.form
     };
-    assert_eq!(form(""), Form::Consul { shown: 4096 });
-    assert_eq!(form(r#","OutputMaxSize":100"#), Form::Consul { shown: 100 });
-    assert_eq!(form(r#","OutputMaxSize":100000"#), Form::Consul { shown: 4096 });
+    assert_eq!(form(""), Dialect::Consul { shown: 4096 });
+    assert_eq!(form(r#","OutputMaxSize":100"#), Dialect::Consul { shown: 100 });
+    assert_eq!(form(r#","OutputMaxSize":100000"#), Dialect::Consul { shown: 4096 });
 }
 
 #[test]
@@ -43,8 +43,8 @@ fn a_user_in_a_url_is_sent_in_a_header_and_shown_nowhere() {
 fn an_address_without_a_host_is_at_this_one() {
     for kind in ["tcp", "udp", "grpc", "h2ping"] {
         let json = format!("{{\"{kind}\":\":8080\",\"interval\":\"1s\"}}");
-        let assigned = check(&json).assigned(&naming(), Programs::Refused).unwrap();
-        assert_eq!(assigned.endpoint.unwrap().to_string(), "localhost:8080", "{kind}");
+        let check_spec = check(&json).assigned(&naming(), Programs::Refused).unwrap();
+        assert_eq!(check_spec.endpoint.unwrap().to_string(), "localhost:8080", "{kind}");
     }
     assert_eq!(http(r#"{"http":"http://:80/","interval":"1s"}"#).1, "localhost:80");
     let (spec, endpoint) = http(r#"{"http":"http://a/?b=tcp://:1","interval":"1s"}"#);

@@ -3,14 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Finding, History, Kind, Ms, World, broken};
-use crate::{
-    judge::{Verdict, policy::Brake},
-    model::{Outcome, Reason},
-    scheduler::tests::world::{
-        history::Told,
-        plan::{Loss, Subject},
-    },
-};
+use crate::{judge::{Verdict, policy::HeldBy}, model::{Outcome, Reason}, scheduler::tests::world::{history::Told, plan::{Loss, Subject}}};
 
 const fn is_critical(verdict: Verdict) -> bool {
     matches!(verdict, Verdict::Critical)
@@ -31,10 +24,10 @@ pub(super) fn held_as_it_was(world: &World, history: &History) -> Finding {
         *flips.entry(told.port).or_default() += u32::from(turned);
         let is_right = match told.held {
             None => told.published == told.observed,
-            Some(Brake::Guard) => {
+            Some(HeldBy::Guard) => {
                 now_critical && told.published == was && !is_critical(told.published)
             }
-            Some(Brake::Damping) => {
+            Some(HeldBy::Damping) => {
                 !now_critical && is_critical(told.published) && is_critical(was)
             }
         };
@@ -44,7 +37,7 @@ pub(super) fn held_as_it_was(world: &World, history: &History) -> Finding {
         // Changes between two looks are counted by the changes themselves.
         let changes = history.changes.iter().filter(|one| one.port == told.port);
         let changes = changes.filter(|one| one.began <= told.at).count();
-        if told.held == Some(Brake::Damping)
+        if told.held == Some(HeldBy::Damping)
             && changes * 1000 < usize::try_from(world.figures.suppress).unwrap()
         {
             return broken(subject_of(world, told), told.at, format!("{told:?}, not flapping"));
@@ -125,16 +118,16 @@ impl Outs {
                 self.went.insert(instance, told.at);
             }
         }
-        if checks.is_empty() || told.held == Some(Brake::Damping) {
+        if checks.is_empty() || told.held == Some(HeldBy::Damping) {
             self.went.remove(&instance);
         }
-        self.was_damped |= told.held == Some(Brake::Damping);
+        self.was_damped |= told.held == Some(HeldBy::Damping);
         if is_critical(told.observed) {
             self.failing.insert(told.port);
         } else {
             self.failing.remove(&told.port);
         }
-        if told.held == Some(Brake::Guard) {
+        if told.held == Some(HeldBy::Guard) {
             self.held.insert(told.port);
         } else {
             self.held.remove(&told.port);
@@ -236,7 +229,7 @@ pub(super) fn nothing_is_held_for_nothing(world: &World, history: &History) -> F
     let (mut outs, crowds) = (Outs::default(), crowds(world));
     let mut last_held: Option<Ms> = None;
     for told in &history.told {
-        let is_new = told.held == Some(Brake::Guard) && !outs.held.contains(&told.port);
+        let is_new = told.held == Some(HeldBy::Guard) && !outs.held.contains(&told.port);
         let instance = subject_of(world, told).instance;
         let is_quiet = last_held.is_none_or(|at| at + 2000 < told.at);
         if is_new && is_quiet && super::is_untroubled(world, told.at, told.at) {
@@ -259,7 +252,7 @@ pub(super) fn nothing_is_held_for_nothing(world: &World, history: &History) -> F
                 return broken(subject_of(world, told), told.at, format!("{told:?}"));
             }
         }
-        if told.held == Some(Brake::Guard) {
+        if told.held == Some(HeldBy::Guard) {
             last_held = Some(told.at);
         }
         outs.take(world, told);
@@ -283,7 +276,7 @@ fn answers(history: &History, port: u16, at: Ms) -> bool {
 pub(super) fn few_are_not_held(world: &World, history: &History) -> Finding {
     let mut outs = Outs::default();
     for told in &history.told {
-        let is_new = told.held == Some(Brake::Guard) && !outs.held.contains(&told.port);
+        let is_new = told.held == Some(HeldBy::Guard) && !outs.held.contains(&told.port);
         outs.take(world, told);
         if !is_new {
             continue;
@@ -311,7 +304,7 @@ pub(super) fn answers_end_holds(world: &World, history: &History) -> Finding {
     let Some(answer) = well.map(|one| gap(one, 1)).min() else { return Ok(()) };
     let mut held = BTreeMap::new();
     for told in &history.told {
-        if told.held != Some(Brake::Guard) {
+        if told.held != Some(HeldBy::Guard) {
             held.remove(&told.port);
             continue;
         }
