@@ -33,6 +33,10 @@ const PAUSE: Duration = Duration::from_millis(20);
 const LONG_PAUSE: Duration = Duration::from_millis(200);
 const CLOSE: Duration = Duration::from_millis(2);
 
+/// How long successes that say nothing new may gather at lower rates. A write wakes three threads,
+/// which takes more CPU time than a probe.
+const GATHER: Duration = Duration::from_secs(1);
+
 /// The pause after writing so many results, which have come in since a pause of the given length began.
 fn pause_after(results: usize, last: Duration) -> Duration {
     if results as u128 * CLOSE.as_millis() > last.as_millis() { LONG_PAUSE } else { PAUSE }
@@ -159,14 +163,19 @@ impl Saver {
         let recent = self.check_table.recent();
         recent.done();
         let (mut is_working, mut pause) = (true, PAUSE);
+        let mut is_hurried = false;
         loop {
             let is_last = tokio::select! {
                 biased;
                 () = self.last.cancelled() => true,
                 () = recent.wait() => false,
             };
+            let began = Instant::now();
+            if pause == PAUSE && !is_hurried {
+                drop(timeout(GATHER, self.last.run_until_cancelled(recent.urgent())).await);
+            }
             let batch = recent.take();
-            pause = pause_after(batch.results(), pause);
+            pause = pause_after(batch.results(), pause + began.elapsed());
             let (log, check_table) = (Arc::clone(&self.log), Arc::clone(&self.check_table));
             let writing = tokio::task::spawn_blocking(move || lock(&log).append(&batch, &check_table));
             let written =
@@ -182,7 +191,7 @@ impl Saver {
                 break;
             }
             // Waiting until the end of the pause would keep back an answer of the API.
-            drop(timeout(pause, recent.hurried()).await);
+            is_hurried = timeout(pause, recent.hurried()).await.is_ok();
         }
         recent.end();
     }
@@ -194,10 +203,17 @@ fn lock(log: &std::sync::Mutex<Log>) -> std::sync::MutexGuard<'_, Log> {
 
 #[cfg(test)]
 mod tests {
-    use tokio::sync::mpsc;
+    use tokio::{sync::mpsc, time::sleep};
 
     use super::*;
-    use crate::{monitor::checks::CommandSenders, runtime::tasks::Tasks, store::{WriteError, row::Node}};
+    use crate::{
+        judge::Streak,
+        model::{Observation, Outcome, Reason, clock},
+        monitor::checks::{CommandSenders, Source},
+        runtime::tasks::Tasks,
+        source::{SourceId, testing::discovered},
+        store::{WriteError, row::Node},
+    };
 
     #[test]
     fn the_pause_depends_on_the_rate_of_results_whatever_it_was_before() {
@@ -224,6 +240,38 @@ mod tests {
         });
         written.await.unwrap();
         assert_eq!(known().await, None, "the registry knows better");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_routine_successes_that_nobody_waits_for_are_written_late() {
+        let folder = tempfile::tempdir().unwrap();
+        let check_table =
+            Arc::new(CheckTable::new(Checkpoint::default(), CommandSenders::probed(mpsc::channel(1).0)));
+        check_table.put(discovered(SourceId(""), "a", "").registration, Source::Config);
+        let saver = Saver::new(folder.path(), &check_table, &metrics::Daemon::new()).unwrap();
+        let mut tasks = Tasks::default();
+        tasks.spawn("results", saver.log_results());
+        let (recent, check) = (check_table.recent(), &check_table.checks()[0]);
+        let record = |outcome| {
+            let observation = Observation::new(clock::now(), Duration::ZERO, outcome);
+            recent.begin().add(check, &observation, Streak::NONE);
+        };
+        let written_after = async |time| {
+            sleep(time).await;
+            std::fs::metadata(folder.path().join("streaks")).map_or(0, |file| file.len() / 32)
+        };
+        record(Outcome::Success);
+        assert_eq!(written_after(GATHER / 2).await, 0);
+        assert_eq!(written_after(GATHER).await, 1);
+        record(Outcome::Failure(Reason::Status));
+        assert_eq!(written_after(PAUSE / 2).await, 2);
+        // During the pause, and after it.
+        for count in [3, 4] {
+            record(Outcome::Success);
+            let asked = Instant::now();
+            recent.flushed(recent.recorded()).await;
+            assert_eq!((asked.elapsed(), written_after(PAUSE * 2).await), (Duration::ZERO, count));
+        }
     }
 
     #[tokio::test]
