@@ -17,18 +17,16 @@ use std::{
 
 use arcstr::ArcStr;
 use tokio::sync::{RwLock, mpsc, watch};
+use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use crate::{judge::{Verdict, self_health::SelfHealth}, model::{Cause, CheckKey, Registered, Schedule, Status, Transition, clock}, monitor::{checks::{Registration, CheckTable, checkpoint::Known}, events}, probe::egress, runtime::{metrics, tasks::Progress}, source::{SourceId, consul::Programs}, store::{CheckRef, Key, Store, Tables, Tx, WriteError, folded, row::{Check, Coordinate, Health, Index, Note, Service, Session, Tombstone}}};
-
 mod alias;
-mod census;
 mod configured;
 mod history;
-mod holds;
 pub mod maintain;
+mod notes;
+mod output;
 pub mod passive;
-mod pending_output;
 pub mod publish;
 mod reap;
 mod reconcile;
@@ -46,14 +44,34 @@ mod tests;
 mod ttl_clock;
 mod validate;
 
-use holds::Holds;
-pub use holds::{Standing, Hold};
 #[doc(hidden)]
 pub use passive as pushed;
+pub use publish::holds::{Hold, Standing};
 use ttl_clock::TtlClock;
 
 #[doc(hidden)]
-pub use self::{Hold as Standstill};
+pub use self::Hold as Standstill;
+use crate::{
+    judge::{
+        Verdict,
+        policy::{damping, guard},
+        self_health::SelfHealth,
+    },
+    model::{Cause, CheckKey, Registered, Schedule, Status, Transition, clock},
+    monitor::{
+        checks::{CheckTable, InstanceView, Registration, checkpoint::Known},
+        events,
+    },
+    probe::egress,
+    runtime::metrics,
+    source::{SourceId, consul::Programs},
+    store::{
+        CheckRef, Key, Store, Tables, Tx, WriteError, folded,
+        row::{Check, Coordinate, Health, Index, Note, Service, Session, Tombstone},
+    },
+};
+use history::History;
+use publish::{Publisher, holds::Holds};
 
 /// The only data centre.
 pub const DATACENTER: &str = "dc1";
@@ -89,8 +107,8 @@ pub struct Agent {
     programs: AtomicBool,
     /// After how many intervals without a result a check is stale.
     stale_after: AtomicU32,
-    /// Decides how much of the observed state is published.
-    holds: Holds,
+    /// Writes results into the rows.
+    publisher: Publisher,
     ttl_clock: TtlClock,
     /// Where checks registered through the API may connect to. Until it is set, anywhere.
     egress: OnceLock<egress::Policy>,
@@ -109,8 +127,7 @@ pub struct Agent {
     sources: OnceLock<Vec<SourceId>>,
     /// Whether the configured instances have been scheduled since the start.
     configured: watch::Sender<bool>,
-    /// The sequence number up to which transitions are stored.
-    history: Progress,
+    history: History,
 }
 
 impl Agent {
@@ -123,6 +140,17 @@ impl Agent {
         (metrics, events): (metrics::Daemon, events::Log),
     ) -> (Self, mpsc::Receiver<passive::Heartbeat>) {
         let (pushed, heard) = mpsc::channel(passive::DEPTH);
+        let configured = watch::Sender::default();
+        let history = History::new(Arc::clone(&store), events.clone());
+        let publisher = Publisher {
+            node: node.clone(),
+            store: Arc::clone(&store),
+            check_table: Arc::clone(&check_table),
+            metrics: metrics.clone(),
+            events: events.clone(),
+            holds: Holds::default(),
+            configured: configured.subscribe(),
+        };
         (
             Self {
                 node,
@@ -133,7 +161,7 @@ impl Agent {
                 pushed,
                 programs: AtomicBool::new(false),
                 stale_after: AtomicU32::new(Schedule::STALE_AFTER.get()),
-                holds: Holds::default(),
+                publisher,
                 ttl_clock: TtlClock::default(),
                 egress: OnceLock::new(),
                 turn: RwLock::default(),
@@ -141,8 +169,8 @@ impl Agent {
                 dropped: std::sync::Mutex::default(),
                 owed: std::sync::Mutex::default(),
                 sources: OnceLock::new(),
-                configured: watch::Sender::default(),
-                history: Progress::idle(),
+                configured,
+                history,
             },
             heard,
         )
@@ -151,7 +179,8 @@ impl Agent {
     /// Returns the agent with a source of self-doubt, which limits what it publishes.
     #[must_use]
     pub fn trusting(self, self_health: SelfHealth) -> Self {
-        Self { holds: holds::trusting(self_health), ..self }
+        let holds = publish::holds::trusting(self_health);
+        Self { publisher: Publisher { holds, ..self.publisher }, ..self }
     }
 
     /// Allows or forbids checks registered through the API to run programs. For existing checks
@@ -185,6 +214,62 @@ impl Agent {
         );
     }
 
+    /// Publishes observed changes until `stop`, and then those that remain.
+    pub async fn publish(self: Arc<Self>, stop: CancellationToken) {
+        self.publisher.run(stop).await;
+    }
+
+    /// Publishes the current state of these checks, output included. On failure, returns those that
+    /// are left.
+    pub async fn publish_now(
+        &self,
+        keys: Vec<CheckKey>,
+    ) -> Result<(), (WriteError, Vec<CheckKey>)> {
+        self.publisher.publish_now(keys).await
+    }
+
+    /// Sets the limits of the guard and the damping.
+    pub fn configure_holds(&self, guard: guard::Config, damping: damping::Config) {
+        self.publisher.configure_holds(guard, damping);
+    }
+
+    /// Whether all clients are on this host. Then a missed heartbeat is published at once, however
+    /// many there are: it was not lost on the way.
+    pub fn set_local_clients(&self, is_so: bool) {
+        self.publisher.set_local_clients(is_so);
+    }
+
+    /// How consumers see all checks that are held back or flapping.
+    pub fn standings(&self) -> HashMap<CheckKey, Standing> {
+        self.publisher.standings()
+    }
+
+    /// How consumers see a check; `None` if there is no such check.
+    pub fn standing(&self, of: &CheckKey) -> Option<Standing> {
+        self.publisher.standing(of)
+    }
+
+    /// The published status of an instance.
+    pub fn published(&self, instance: &InstanceView) -> Status {
+        self.publisher.published(instance)
+    }
+
+    /// Restores the event log from the stored transitions, and with it which checks are flapping.
+    pub fn recall(&self, events: &events::Log) {
+        events.resume(self.history.load());
+        self.publisher.holds.relive(&events.after(0));
+    }
+
+    /// Stores all transitions after this sequence number until `stop`, and then those that remain.
+    pub async fn keep_history(
+        self: Arc<Self>,
+        written: u64,
+        capacity: usize,
+        stop: CancellationToken,
+    ) {
+        self.history.run(written, capacity, stop).await;
+    }
+
     fn programs(&self) -> Programs {
         if self.programs.load(Relaxed) { Programs::Allowed } else { Programs::Refused }
     }
@@ -211,7 +296,8 @@ impl Agent {
                 }
                 tx.put(rows::own_service(&self.node));
                 let alive = rows::alive(&self.node, tx.now());
-                let since = tx.check(&self.node, ALIVE).map_or(alive.since, |existing| existing.since);
+                let since =
+                    tx.check(&self.node, ALIVE).map_or(alive.since, |existing| existing.since);
                 tx.put(Check { since, ..alive });
                 self.put_maintenance(tx, "", maintenance.as_ref());
                 self.drop_stray_marks(tx);
@@ -220,7 +306,7 @@ impl Agent {
                 Ok::<_, WriteError>(())
             })
             .await?;
-        self.holds.recall(&self.store.read(), &self.node);
+        self.publisher.holds.recall(&self.store.read(), &self.node);
         Ok(())
     }
 
@@ -229,7 +315,8 @@ impl Agent {
     pub fn freshest(&self, row: CheckRef<'_>) -> Option<(Health, ArcStr)> {
         let check = self.check_table.check(&key(row)?)?;
         let stats = check.slot.read();
-        let output = publish::worded(self.output(&check, &stats), &stats, &row.output(), None);
+        let output =
+            output::worded(self.publisher.output(&check, &stats), &stats, &row.output(), None);
         Some((rows::health(stats.verdict)?, output))
     }
 
@@ -268,7 +355,7 @@ impl Agent {
 
     /// Deletes notes about checks that no longer exist.
     fn drop_stray_marks(&self, tx: &mut Tx<'_>) {
-        for kind in [rows::MARK, ttl_clock::HEARD, pending_output::PENDING_OUTPUT] {
+        for kind in [notes::MARK, ttl_clock::HEARD, notes::PENDING_OUTPUT] {
             let marks = tx.notes(kind).map(|mark| mark.name.clone());
             let stray = marks.filter(|name| {
                 let id = name.strip_prefix(kind).unwrap_or_default();
@@ -330,8 +417,8 @@ fn key(check: CheckRef<'_>) -> Option<CheckKey> {
 /// The state of a check according to the store, if it has any.
 fn known(tables: &Tables, check: CheckRef<'_>) -> Option<Known> {
     let verdict = rows::verdict(check);
-    let mark = tables.note(&rows::mark_name(&check.id()));
-    let streak = mark.and_then(|mark| rows::streak(&mark.text, verdict.unwrap_or_default()));
+    let mark = tables.note(&notes::mark_name(&check.id()));
+    let streak = mark.and_then(|mark| notes::streak(&mark.text, verdict.unwrap_or_default()));
     if verdict.is_none() && streak.is_none() {
         return None;
     }
@@ -339,7 +426,7 @@ fn known(tables: &Tables, check: CheckRef<'_>) -> Option<Known> {
     // the row.
     let is_shown = verdict != Some(Verdict::Passing) || rows::is_told(check);
     let output = check.output();
-    let output = Some(rows::without_note(&output)).filter(|text| is_shown && !text.is_empty());
+    let output = Some(output::without_note(&output)).filter(|text| is_shown && !text.is_empty());
     let output = output.map(Box::from);
     let since = verdict.is_some().then(|| check.since());
     Some(Known {
@@ -348,6 +435,6 @@ fn known(tables: &Tables, check: CheckRef<'_>) -> Option<Known> {
         streak,
         output,
         is_reported: rows::is_told(check),
-        is_held: rows::is_held(check),
+        is_held: output::is_held(check),
     })
 }

@@ -15,12 +15,20 @@ use serde::Deserialize;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
-use crate::{agent::Agent, judge::self_health::SelfHealth, model::clock::Timestamp, monitor::{checks::CheckTable, events}, runtime::{log::Streams, metrics}, store::{Store, expiry::Renewer}};
+use crate::{
+    agent::Agent,
+    judge::self_health::SelfHealth,
+    model::clock::Timestamp,
+    monitor::{checks::CheckTable, events},
+    runtime::{log::Streams, metrics},
+    store::{Store, expiry::Renewer},
+};
 
 mod clients;
 mod consul;
 pub mod dns;
 mod drain;
+mod error;
 pub mod exposition;
 mod grpc;
 mod gzip;
@@ -31,14 +39,16 @@ pub mod native;
 mod offload;
 mod on_demand;
 mod params;
+mod route;
 mod router;
 pub mod serve;
 mod socket;
+mod state;
 #[cfg(test)]
 mod tests;
 
 pub use listen::{Binding, Listen};
-pub use on_demand::{PendingProbe, OnDemand};
+pub use on_demand::{OnDemand, PendingProbe};
 
 #[doc(hidden)]
 pub use self::{OnDemand as Asking, PendingProbe as Asked};

@@ -30,13 +30,17 @@ pub mod leases {
 
 pub mod metrics {
     pub use crate::{
-        monitor::state::{CheckState as Slot, ClassState as ClassSlot, Sample as Glance, Stats as Facts, *},
+        monitor::state::{
+            CheckState as Slot, ClassState as ClassSlot, Sample as Glance, Stats as Facts, *,
+        },
         runtime::metrics::{SelfHealthMetrics as Doubts, *},
     };
 }
 
 pub mod publish {
-    pub use crate::judge::policy::{Groups as Place, HeldBy as Brake, Input as Sight, Policy as Board, *};
+    pub use crate::judge::policy::{
+        Groups as Place, HeldBy as Brake, Input as Sight, Policy as Board, *,
+    };
 }
 
 pub mod registry {

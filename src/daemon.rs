@@ -19,8 +19,6 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 
-use crate::{api::{self, Binding, Readiness}, daemon::config::Config, monitor::checks::checkpoint::{self, Checkpoint}, runtime::tasks::{Ended, How, Tasks}, store::{self, Writer, Store, WriteError}};
-
 pub mod config;
 mod core;
 mod dns;
@@ -34,11 +32,17 @@ mod stops;
 mod systemd;
 
 use self::core::{Core, Receivers};
+use crate::{
+    api::{self, Binding, Readiness},
+    daemon::config::Config,
+    monitor::checks::checkpoint::{self, Checkpoint, Saver},
+    runtime::tasks::{Ended, How, Tasks},
+    store::{self, Store, WriteError, Writer},
+};
 pub use reload::Reloader;
 use signal::Stop;
 pub(crate) use signal::hang_up;
 use sources::Sources;
-use state::Saver;
 use stops::Stops;
 
 /// The store's folder within the data directory.

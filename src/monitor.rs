@@ -10,7 +10,19 @@ use std::sync::Arc;
 use arcstr::ArcStr;
 use tracing::{debug, info};
 
-use crate::{judge::{Change, Machine, Maintenance}, model::{Cause, Observation, Outcome, Status, Transition, clock::{self, Timestamp}}, monitor::{checks::{Check, CheckTable, checkpoint::log::Recording}, events::Log, state::Kept}, runtime::metrics::Daemon};
+use crate::{
+    judge::{Change, Machine, Maintenance},
+    model::{
+        Cause, Observation, Outcome, Status, Transition,
+        clock::{self, Timestamp},
+    },
+    monitor::{
+        checks::{Check, CheckTable, checkpoint::log::Recording},
+        events::Log,
+        state::Kept,
+    },
+    runtime::metrics::Daemon,
+};
 
 pub mod checks;
 pub mod events;

@@ -50,7 +50,21 @@ mod tests;
 
 use std::{future::Future, io, sync::Arc, time::Duration};
 
-pub use self::{dialect::Dialect, endpoint::{Endpoint, Host, HostError}, hold::Held, malformed::Malformed, network::Network, passive::{Alias, Passive}, pattern::{Pattern, PatternError}, poller::{Detour, Poller, ReuseSockets, Ticket}, prepare::PrepareError, protocol::Protocol, resolve::Close, short::parse_url, url::{HttpUrl, UrlError}};
+pub use self::{
+    dialect::Dialect,
+    endpoint::{Endpoint, Host, HostError},
+    hold::Held,
+    malformed::Malformed,
+    network::Network,
+    passive::{Alias, Passive},
+    pattern::{Pattern, PatternError},
+    poller::{Detour, Poller, ReuseSockets, Ticket},
+    prepare::PrepareError,
+    protocol::Protocol,
+    resolve::Close,
+    short::parse_url,
+    url::{HttpUrl, UrlError},
+};
 use self::{egress::Origin, fault::Fault, target_cache::TargetCache, trace::Trace};
 pub(crate) use self::{hold::Holding, resolve::ephemeral_ports};
 use crate::model::Observation;

@@ -13,7 +13,19 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
-use crate::{judge::self_health::SelfHealth, model::{CheckKey, Schedule, clock::Anchor, duration::Period}, monitor::{Monitor, checks::{Intake, Command}}, probe::{Prober, ReuseSockets}, runtime::{metrics::Daemon, tasks::{self, Tasks}}};
+use crate::{
+    judge::self_health::SelfHealth,
+    model::{CheckKey, Schedule, clock::Anchor, duration::Period},
+    monitor::{
+        Monitor,
+        checks::{Command, Intake},
+    },
+    probe::{Prober, ReuseSockets},
+    runtime::{
+        metrics::Daemon,
+        tasks::{self, Tasks},
+    },
+};
 
 pub mod canary;
 mod pacing;

@@ -402,7 +402,8 @@ impl Store {
     pub fn subscribe(&self, after: Index) -> Result<Subscription, Compacted> {
         let history = self.history();
         let last = self.settled.borrow().index;
-        let past = Some(history.after(after, last).ok_or(Compacted)?).filter(|past| !past.is_empty());
+        let past =
+            Some(history.after(after, last).ok_or(Compacted)?).filter(|past| !past.is_empty());
         Ok(Subscription { past, future: self.deltas.subscribe() })
     }
 

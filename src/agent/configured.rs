@@ -13,8 +13,16 @@ use arcstr::ArcStr;
 use futures_util::{StreamExt as _, stream::FuturesOrdered};
 use tracing::error;
 
-use super::{Agent, reconcile::again, register::free, rows, sources::Scope};
-use crate::{model::compact::Pairs, monitor::checks::{self, Difference, Registration}, probe::Passive, store::{CheckRef, Key, Tables, Tx, WriteError, row::{CheckShape, Origin, Service}}};
+use super::{Agent, notes, reconcile::again, register::free, rows, sources::Scope};
+use crate::{
+    model::compact::Pairs,
+    monitor::checks::{self, Difference, Registration},
+    probe::Passive,
+    store::{
+        CheckRef, Key, Tables, Tx, WriteError,
+        row::{CheckShape, Origin, Service},
+    },
+};
 
 /// Instances whose rows are written in one transaction.
 const CHUNK: usize = 500;
@@ -289,9 +297,9 @@ impl Agent {
         });
         let is_published = |row: CheckRef<'_>| {
             let status = rows::health(stats.verdict);
-            let is_marked = tables.note(&rows::mark_name(&id)).is_some();
+            let is_marked = tables.note(&notes::mark_name(&id)).is_some();
             status.is_none_or(|status| row.judged && status == row.status)
-                && is_marked == rows::mark(&stats).is_some()
+                && is_marked == notes::mark(&stats).is_some()
         };
         if row.is_some_and(|row| !is_published(row)) {
             self.check_table.dirty().changed(&check.key());

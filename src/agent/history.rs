@@ -9,8 +9,15 @@ use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use super::Agent;
-use crate::{model::{Answer, Cause, CheckKey, Observation, Outcome, Phase, Phases, Publication, Reason, Registered, Serving, Status, Transition, clock::Timestamp}, monitor::events::{self, Event}, store::{Key, WriteError, row::Note}};
+use crate::{
+    model::{
+        Answer, Cause, CheckKey, Observation, Outcome, Phase, Phases, Publication, Reason,
+        Registered, Serving, Status, Transition, clock::Timestamp,
+    },
+    monitor::events::{self, Event},
+    runtime::tasks::Progress,
+    store::{Key, Store, WriteError, row::Note},
+};
 
 /// The prefix of the notes' names.
 const NAME: &str = "event/";
@@ -21,27 +28,36 @@ const CHUNK: usize = 512;
 /// The wait before retrying a failed write.
 const PAUSE: Duration = Duration::from_secs(1);
 
-impl Agent {
-    /// Restores the event log from the stored transitions, and with it which checks are flapping.
-    pub fn recall(&self, events: &events::Log) {
-        let kept: Vec<Event> = {
-            let tables = self.store.read();
-            let kept = tables.notes(NAME).map(|note| serde_json::from_str::<Stored>(&note.text));
-            kept.filter_map(|kept| kept.ok()?.read()).collect()
-        };
-        events.resume(kept);
-        self.holds.relive(&events.after(0));
+/// Copies transitions from the event log to the store.
+#[derive(Debug)]
+pub(super) struct History {
+    store: Arc<Store>,
+    events: events::Log,
+    /// The sequence number up to which transitions are stored.
+    stored: Progress,
+}
+
+impl History {
+    pub(super) fn new(store: Arc<Store>, events: events::Log) -> Self {
+        Self { store, events, stored: Progress::idle() }
+    }
+
+    /// Waits until all transitions up to this sequence number are stored.
+    pub(super) async fn wait_for(&self, sequence: u64) {
+        self.stored.wait_for(sequence).await;
+    }
+
+    /// The stored transitions.
+    pub(super) fn load(&self) -> Vec<Event> {
+        let tables = self.store.read();
+        let stored = tables.notes(NAME).map(|note| serde_json::from_str::<Stored>(&note.text));
+        stored.filter_map(|stored| stored.ok()?.read()).collect()
     }
 
     /// Stores all transitions after this sequence number until `stop`, and then those that remain.
     /// After a failed write they are read from the event log again, which keeps as many as are
     /// stored.
-    pub async fn keep_history(
-        self: Arc<Self>,
-        mut written: u64,
-        capacity: usize,
-        stop: CancellationToken,
-    ) {
+    pub(super) async fn run(&self, mut written: u64, capacity: usize, stop: CancellationToken) {
         if capacity == 0 {
             return stop.cancelled().await;
         }
@@ -49,7 +65,7 @@ impl Agent {
             warn!(error = &error as &dyn std::error::Error, "Cannot trim event history");
         }
         let (_, mut coming) = self.events.follow(written);
-        self.history.reach(written);
+        self.stored.reach(written);
         loop {
             written = self.catch_up(written, capacity, &stop).await;
             tokio::select! {
@@ -61,7 +77,7 @@ impl Agent {
             }
         }
         self.catch_up(written, capacity, &stop).await;
-        self.history.end();
+        self.stored.end();
     }
 
     /// Stores all events after a sequence number, retrying as often as necessary, but only once
@@ -79,7 +95,7 @@ impl Agent {
                         "Cannot save event history; will retry"
                     );
                     // Nobody has to wait for it.
-                    self.history.end();
+                    self.stored.end();
                     if stop.is_cancelled() {
                         return written;
                     }
@@ -90,7 +106,7 @@ impl Agent {
                     break;
                 }
                 written = some.last().map_or(written, |event| event.sequence);
-                self.history.reach(written);
+                self.stored.reach(written);
             }
         }
     }

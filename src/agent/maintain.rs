@@ -6,7 +6,14 @@
 use arcstr::ArcStr;
 
 use super::{Agent, NODE_MAINTENANCE, SERVICE_MAINTENANCE, refused::Refused, rows};
-use crate::{model::{InstanceId, clock::Timestamp}, monitor::checks::UnknownInstance, store::{CheckRef, Key, Tables, Tx, WriteError, row::{Check, CheckShape, Health, Origin}}};
+use crate::{
+    model::{InstanceId, clock::Timestamp},
+    monitor::checks::UnknownInstance,
+    store::{
+        CheckRef, Key, Tables, Tx, WriteError,
+        row::{Check, CheckShape, Health, Origin},
+    },
+};
 
 /// The default reason for maintenance of an instance.
 pub const NO_SERVICE_REASON: &str = "Maintenance mode is enabled for this service, but no reason \

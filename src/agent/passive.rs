@@ -19,11 +19,27 @@ use tokio_util::{
 };
 use tracing::warn;
 
-use super::{Agent, alias::{Aliases, AliasResolver}};
-use crate::{judge::{Machine, Verdict}, model::{CheckKey, Observation, Outcome, Reason, clock}, monitor::{Monitor, checks::{Check, Intake, Command, Start}}, probe::Passive, store::{Key, Subscription, row::Health}};
+use crate::{
+    judge::{Machine, Verdict},
+    model::{CheckKey, Observation, Outcome, Reason, clock},
+    monitor::{
+        Monitor,
+        checks::{Check, Command, Intake, Start},
+    },
+    probe::Passive,
+    store::{Key, Subscription, row::Health},
+};
 
 #[doc(hidden)]
-pub use self::{Heartbeat as Heard};
+pub use self::Heartbeat as Heard;
+
+pub use super::output::MAX_OUTPUT;
+use super::{
+    Agent,
+    alias::{AliasResolver, Aliases},
+    key, output,
+    refused::Refused,
+};
 
 /// Most heartbeats that may be queued. Further senders wait until there is room.
 pub(super) const DEPTH: usize = 1024;
@@ -34,9 +50,6 @@ const LONGEST_ALARM: Duration = Duration::from_secs(365 * 86_400);
 
 /// An alarm that is this late means that the process was suspended, and may have missed heartbeats.
 const HELD_UP: Duration = Duration::from_secs(1);
-
-/// Most bytes of output that are kept, as in Consul.
-pub const MAX_OUTPUT: usize = 4096;
 
 /// A heartbeat, or the renewal of a check's time to live.
 #[derive(Debug)]
@@ -65,16 +78,69 @@ impl Heartbeat {
     }
 }
 
-/// Truncates output in the same way as Consul.
-pub(super) fn bounded(output: &str, max: usize) -> Box<str> {
-    if output.len() <= max {
-        return output.into();
+impl Agent {
+    /// Records a pushed result. Returns once it is on disk.
+    pub async fn heartbeat(&self, id: &str, status: Health, output: &str) -> Result<(), Refused> {
+        let untimed = || Refused::NoTtl(id.to_owned());
+        let (key, service, origin, output) = {
+            let tables = self.store.read();
+            let existing =
+                tables.check_ref(&self.node, id).filter(|existing| existing.origin.is_local());
+            let existing = existing.ok_or_else(|| Refused::UnknownCheck(id.to_owned()))?;
+            let output = output::bounded(output, output::max_output(existing));
+            (
+                key(existing).ok_or_else(untimed)?,
+                existing.service().clone(),
+                existing.origin,
+                output,
+            )
+        };
+        if self.check_table.check(&key).is_none() {
+            self.awake(&service, origin).await;
+        }
+        let ttl = self.ttl(&key).ok_or_else(untimed)?;
+        // The command to run the check must arrive before its heartbeat.
+        self.check_table.sent().await;
+        let (heard, taken) = Heartbeat::new(key.clone(), status, output);
+        let gone = || Refused::UnknownCheck(id.to_owned());
+        self.pushed.send(heard).await.map_err(|_| gone())?;
+        taken.await.map_err(|_| gone())?;
+        let is_told = {
+            let tables = self.store.read();
+            tables
+                .check_ref(&self.node, id)
+                .is_none_or(|existing| existing.judged && existing.status == status)
+        };
+        if !is_told {
+            let told = self.publish_now(vec![key.clone()]).await;
+            told.map_err(|(write_error, _)| Refused::Forgettable(write_error))?;
+        }
+        self.keep_heartbeat(id, &key, ttl).await.map_err(Refused::Forgettable)
     }
-    let mut end = max;
-    while !output.is_char_boundary(end) {
-        end -= 1;
+
+    /// The time to live of a check; `None` if it has none.
+    fn ttl(&self, key: &CheckKey) -> Option<Duration> {
+        match self.check_table.check(key)?.definition.probe.pushed()? {
+            Passive::Ttl(ttl) => Some(ttl),
+            Passive::Alias(_) => None,
+        }
     }
-    format!("{} ... (captured {end} of {} bytes)", &output[..end], output.len()).into()
+
+    /// Restarts the time to live of checks that have been registered again.
+    pub(super) async fn renew(&self, ids: &[String]) {
+        let keys: Vec<_> = {
+            let tables = self.store.read();
+            ids.iter().filter_map(|id| key(tables.check_ref(&self.node, id)?)).collect()
+        };
+        for key in keys {
+            if self.ttl(&key).is_some() {
+                // The command to run the check must arrive before its renewal.
+                self.check_table.sent().await;
+                // The channel closes only when the daemon stops.
+                drop(self.pushed.send(Heartbeat::renewal(key)).await);
+            }
+        }
+    }
 }
 
 /// A check whose results are pushed.
@@ -218,7 +284,8 @@ impl Engine {
     fn admit(&mut self, check: &Arc<Check>, start: Start) {
         let existing = self.dismiss(&check.key());
         let pushed = check.definition.probe.pushed();
-        let same = existing.as_ref().filter(|existing| existing.check.definition.probe.pushed() == pushed);
+        let same =
+            existing.as_ref().filter(|existing| existing.check.definition.probe.pushed() == pushed);
         let silence = same.map(Entry::silence);
         let machine = match (start, existing) {
             (Start::Afresh(machine), _) => machine,
@@ -355,11 +422,12 @@ impl Engine {
         };
         let (status, output) = {
             let tables = self.agent.store.read();
-            AliasResolver { tables: &tables, own: self.agent.node(), aliases: &self.aliases }.look(alias)
+            AliasResolver { tables: &tables, own: self.agent.node(), aliases: &self.aliases }
+                .look(alias)
         };
         let stats = entry.check.slot.read();
         let is_same = super::rows::health(stats.verdict).as_ref() == Some(&status);
-        let output = bounded(&output, MAX_OUTPUT);
+        let output = output::bounded(&output, MAX_OUTPUT);
         if !is_same || stats.detail.as_deref() != Some(&*output) {
             observe(&self.monitor, entry, status, output);
         }

@@ -15,8 +15,27 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use super::{Agent, holds::Report, key, pending_output, rows};
-use crate::{judge::{Verdict, policy::HeldBy}, model::{CheckKey, Status, clock}, monitor::{checks, state::Stats}, store::{Key, Tx, WriteError, row::{Check, Health, Note}}};
+use super::{key, notes, output, rows};
+
+mod census;
+pub(super) mod holds;
+
+use crate::{
+    judge::Verdict,
+    model::{CheckKey, Status, clock},
+    monitor::{
+        checks::{self, CheckTable},
+        events,
+        state::Stats,
+    },
+    runtime::metrics,
+    store::{
+        Key, Store, Tx, WriteError,
+        row::{Check, Health, Note},
+    },
+};
+use holds::{Candidate, Holds, Report};
+use tokio::sync::watch;
 
 /// How often output is published for checks whose status has not changed.
 pub const SAY_EVERY: Duration = Duration::from_secs(5);
@@ -38,9 +57,22 @@ enum Output {
     Later,
 }
 
-impl Agent {
+/// Writes observed statuses into the rows, as far as the policy permits.
+#[derive(Debug)]
+pub(super) struct Publisher {
+    pub(super) node: ArcStr,
+    pub(super) store: Arc<Store>,
+    pub(super) check_table: Arc<CheckTable>,
+    pub(super) metrics: metrics::Daemon,
+    pub(super) events: events::Log,
+    pub(super) holds: Holds,
+    /// Whether the configured instances have been scheduled since the start.
+    pub(super) configured: watch::Receiver<bool>,
+}
+
+impl Publisher {
     /// Publishes observed changes until `stop`, and then those that remain.
-    pub async fn publish(self: Arc<Self>, stop: CancellationToken) {
+    pub(super) async fn run(&self, stop: CancellationToken) {
         let (mut say, mut reconsider) = (interval(SAY_EVERY), interval(RECONSIDER));
         reconsider.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let dirty = self.check_table.dirty();
@@ -97,7 +129,10 @@ impl Agent {
 
     /// Publishes the current state of these checks, output included. On failure, returns those that
     /// are left.
-    pub async fn publish_now(&self, keys: Vec<CheckKey>) -> Result<(), (WriteError, Vec<CheckKey>)> {
+    pub(super) async fn publish_now(
+        &self,
+        keys: Vec<CheckKey>,
+    ) -> Result<(), (WriteError, Vec<CheckKey>)> {
         self.publish_with(keys, Output::Now).await
     }
 
@@ -108,14 +143,14 @@ impl Agent {
     ) -> Result<(), (WriteError, Vec<CheckKey>)> {
         self.holds.begin();
         for (done, some) in keys.chunks(CHUNK).enumerate() {
-            let (mut told, mut dead) = (Vec::new(), Vec::new());
+            let (mut reports, mut dead) = (Vec::new(), Vec::new());
             let written = self.store.write(|tx| {
                 // Looked up inside the transaction, so that nobody can register another check under
                 // the same key in the meantime.
                 let checks = some.iter().filter_map(|key| self.check_table.check(key));
                 let mut changed = 0;
                 for check in checks {
-                    let Some(status) = self.update(tx, &check, &mut told, output) else {
+                    let Some(status) = self.update(tx, &check, &mut reports, output) else {
                         continue;
                     };
                     changed += 1;
@@ -126,7 +161,7 @@ impl Agent {
                 Ok::<_, WriteError>(changed)
             });
             let written = written.await;
-            self.report_holds(told);
+            self.report_holds(reports);
             if written.as_ref().is_ok_and(|changed| *changed > 0) {
                 self.check_table.touch();
                 let now = clock::now();
@@ -145,8 +180,8 @@ impl Agent {
     /// once everything from before a restart is scheduled again.
     fn pending(&self) -> Vec<CheckKey> {
         self.holds.begin();
-        let (there, missing): (Vec<_>, Vec<_>) =
-            (self.holds.pending().into_iter()).partition(|key| self.check_table.check(key).is_some());
+        let (there, missing): (Vec<_>, Vec<_>) = (self.holds.pending().into_iter())
+            .partition(|key| self.check_table.check(key).is_some());
         if *self.configured.borrow() {
             for key in &missing {
                 self.holds.forget(key);
@@ -170,16 +205,17 @@ impl Agent {
         &self,
         tx: &mut Tx<'_>,
         check: &checks::Check,
-        told: &mut Vec<Report>,
+        reports: &mut Vec<Report>,
         when: Output,
     ) -> Option<Health> {
         let (dirty, stats) = (self.check_table.dirty(), check.slot.read());
         let existing = tx.check_ref(&self.node, &check.public_id());
         // If the id now belongs to a check of another instance, that check updates the row.
-        let existing = existing.filter(|existing| key(*existing).as_ref() == Some(&check.key()))?.unpack();
-        let name: ArcStr = rows::mark_name(&existing.id).into();
+        let existing =
+            existing.filter(|existing| key(*existing).as_ref() == Some(&check.key()))?.unpack();
+        let name: ArcStr = notes::mark_name(&existing.id).into();
         let reported = self.output(check, &stats);
-        match rows::mark(&stats) {
+        match notes::mark(&stats) {
             Some(mark) => drop(tx.put(Note { name, text: mark.into(), ..Note::default() })),
             None => drop(tx.delete(Key::Note(name))),
         }
@@ -188,22 +224,27 @@ impl Agent {
             self.holds.forget(&check.key());
             return None;
         }
-        let decision = self.holds.decide((tx, &self.check_table), (check, &stats), &existing, told);
+        let decision = self.holds.decide(
+            tx,
+            &self.check_table,
+            Candidate { check, stats: &stats, row: &existing },
+            reports,
+        );
         let status = rows::health(decision.status)?;
         let has_output = reported.is_some();
-        let mut output = worded(reported, &stats, &existing.output, decision.held);
+        let mut output = output::worded(reported, &stats, &existing.output, decision.held);
         // A check that has never been judged remains so while its status is held back.
         let judged = existing.judged || decision.held.is_none();
         let is_alone = (status, judged) == (existing.status, existing.judged);
         let may_wait = when == Output::Later && is_alone;
-        if may_wait && rows::differ_in_text(&existing.output, &output) {
+        if may_wait && output::differ_in_text(&existing.output, &output) {
             dirty.output_changed(&check.key());
             if check.current_output(&stats).is_none() {
-                pending_output::keep(tx, &existing.id, rows::without_note(&output));
+                notes::keep_output(tx, &existing.id, output::without_note(&output));
             }
             output = existing.output.clone();
         } else if has_output {
-            pending_output::forget(tx, &existing.id);
+            notes::forget_output(tx, &existing.id);
         }
         let since = match status == existing.status {
             true => existing.since,
@@ -215,16 +256,4 @@ impl Agent {
         tx.put(Check { status, judged, since, output, ..existing });
         changed
     }
-}
-
-/// The output to publish: what was said last, with notes if it is stale or its status is held back.
-pub(super) fn worded(
-    output: Option<String>,
-    stats: &Stats,
-    published: &str,
-    held_by: Option<HeldBy>,
-) -> ArcStr {
-    let output = output.unwrap_or_else(|| rows::without_note(published).to_owned());
-    let output = if stats.stale { rows::with_note(&output, stats.last_conclusive) } else { output };
-    held_by.map_or_else(|| output.as_str().into(), |held_by| rows::with_hold(&output, held_by).into())
 }

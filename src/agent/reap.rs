@@ -27,7 +27,17 @@ use super::{
     refused::Refused,
     sidecar,
 };
-use crate::{judge::Verdict, model::{Registered, Status, clock::{self, Ages, Timestamp}}, store::{CheckRef, Checked, Key, Tables, Tx, WriteError, folded, row::{Check, Health, Tombstone}}};
+use crate::{
+    judge::Verdict,
+    model::{
+        Registered, Status,
+        clock::{self, Ages, Timestamp},
+    },
+    store::{
+        CheckRef, Checked, Key, Tables, Tx, WriteError, folded,
+        row::{Check, Health, Tombstone},
+    },
+};
 
 /// How often instances are examined, as in Consul.
 const EVERY: Duration = Duration::from_secs(30);
@@ -78,13 +88,17 @@ impl Agent {
 
     /// Runs one round. Time before `started` does not count, since a recovery would have gone
     /// unnoticed while the daemon was not running.
-    pub(super) async fn reap_once(&self, started: Timestamp, ages: &Ages) -> Result<(), WriteError> {
+    pub(super) async fn reap_once(
+        &self,
+        started: Timestamp,
+        ages: &Ages,
+    ) -> Result<(), WriteError> {
         let round = {
             let tables = self.store.read();
             let observed = |check: CheckRef<'_>| self.critical_since(check, ages);
             plan((&tables, &self.node), started, ages, observed)
         };
-        let round = if self.holds.is_in_doubt() { round.paused() } else { round };
+        let round = if self.publisher.holds.is_in_doubt() { round.paused() } else { round };
         let held = i64::try_from(round.held).unwrap_or(i64::MAX);
         if held > self.metrics.deregistrations_held.get() {
             warn!(
@@ -106,7 +120,7 @@ impl Agent {
             .await?;
         for id in round.due {
             // Each of them waits for the disk, and everything may change in the meantime.
-            if self.holds.is_in_doubt() {
+            if self.publisher.holds.is_in_doubt() {
                 break;
             }
             self.expire(&id, started, ages).await?;

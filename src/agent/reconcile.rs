@@ -8,7 +8,16 @@ use std::{
 use arcstr::ArcStr;
 
 use super::{Agent, key, known, maintain::taken_out, refused::Refused, rows};
-use crate::{model::InstanceId, monitor::checks::{self, CheckSpec, Registration, Source}, probe::egress::Origin as Wanted, source::consul::{CheckDefinition, Kind, Naming, Programs}, store::{CheckRef, Tables, Tx, row::{Origin, Stamp}}};
+use crate::{
+    model::InstanceId,
+    monitor::checks::{self, CheckSpec, Registration, Source},
+    probe::egress::Origin as Wanted,
+    source::consul::{CheckDefinition, Kind, Naming, Programs},
+    store::{
+        CheckRef, Tables, Tx,
+        row::{Origin, Stamp},
+    },
+};
 
 impl Agent {
     /// Records that a transaction deregisters something of an instance. Call it when nothing can refuse
@@ -40,7 +49,8 @@ impl Agent {
         let checks: Vec<_> =
             existing.checks.iter().filter(goes_on).map(|check| as_assigned(check)).collect();
         if checks.len() < existing.checks.len() {
-            self.check_table.put(Registration { instance: existing.instance, checks }, existing.source);
+            self.check_table
+                .put(Registration { instance: existing.instance, checks }, existing.source);
         }
     }
 

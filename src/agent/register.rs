@@ -8,14 +8,23 @@ use std::{
     collections::{BTreeSet, HashSet},
     mem,
     sync::Arc,
-    time::Duration,
 };
 
 use arcstr::ArcStr;
 
 pub use super::refused::Refused;
-use super::{Agent, key, passive::{Heartbeat, bounded}, pending_output, reconcile::{assigned, run_for}, rows::{self, Given}, sidecar, validate};
-use crate::{model::{CheckId, CheckKey, InstanceId}, probe::Passive, source::consul::{self, CheckDefinition, Naming, ServiceDefinition}, store::{Key, Tables, Tx, row::{Health, Service}}};
+use super::{
+    Agent, notes,
+    reconcile::{assigned, run_for},
+    rows::{self, Given},
+    sidecar, validate,
+};
+use crate::{
+    model::{CheckId, InstanceId},
+    probe::Passive,
+    source::consul::{self, CheckDefinition, Naming, ServiceDefinition},
+    store::{Key, Tables, Tx, row::Service},
+};
 
 /// How to handle a registration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -200,13 +209,16 @@ impl Agent {
     /// Deregisters a check. If it stands for maintenance, that ends.
     pub async fn deregister_check(&self, id: &str) -> Result<(), Refused> {
         let existing = self.store.read().check(&self.node, id);
-        if existing.is_some_and(|existing| existing.origin.is_local() && &*existing.kind == rows::MAINTENANCE) {
+        if existing.is_some_and(|existing| {
+            existing.origin.is_local() && &*existing.kind == rows::MAINTENANCE
+        }) {
             return self.end_maintenance(id).await;
         }
         let service = self
             .store
             .write(|tx| {
-                let existing = tx.check(&self.node, id).filter(|existing| existing.origin.is_local());
+                let existing =
+                    tx.check(&self.node, id).filter(|existing| existing.origin.is_local());
                 let existing = existing.ok_or_else(|| Refused::UnknownCheck(id.to_owned()))?;
                 let service = existing.service.clone();
                 self.drops(tx, &service);
@@ -216,37 +228,6 @@ impl Agent {
             .await?;
         self.schedule(&service).await;
         Ok(())
-    }
-
-    /// Records a pushed result. Returns once it is on disk.
-    pub async fn heartbeat(&self, id: &str, status: Health, output: &str) -> Result<(), Refused> {
-        let untimed = || Refused::NoTtl(id.to_owned());
-        let (key, service, origin, output) = {
-            let tables = self.store.read();
-            let existing = tables.check_ref(&self.node, id).filter(|existing| existing.origin.is_local());
-            let existing = existing.ok_or_else(|| Refused::UnknownCheck(id.to_owned()))?;
-            let output = bounded(output, rows::max_output(existing));
-            (key(existing).ok_or_else(untimed)?, existing.service().clone(), existing.origin, output)
-        };
-        if self.check_table.check(&key).is_none() {
-            self.awake(&service, origin).await;
-        }
-        let ttl = self.ttl(&key).ok_or_else(untimed)?;
-        // The command to run the check must arrive before its heartbeat.
-        self.check_table.sent().await;
-        let (heard, taken) = Heartbeat::new(key.clone(), status, output);
-        let gone = || Refused::UnknownCheck(id.to_owned());
-        self.pushed.send(heard).await.map_err(|_| gone())?;
-        taken.await.map_err(|_| gone())?;
-        let is_told = {
-            let tables = self.store.read();
-            tables.check_ref(&self.node, id).is_none_or(|existing| existing.judged && existing.status == status)
-        };
-        if !is_told {
-            let told = self.publish_now(vec![key.clone()]).await;
-            told.map_err(|(write_error, _)| Refused::Forgettable(write_error))?;
-        }
-        self.keep_heartbeat(id, &key, ttl).await.map_err(Refused::Forgettable)
     }
 
     /// Writes a check's row, keeping the status of an existing one with the same id. If that one
@@ -274,30 +255,6 @@ impl Agent {
         Ok(existing.map(|existing| existing.service.clone()).filter(|before| **before != *service))
     }
 
-    /// The time to live of a check; `None` if it has none.
-    fn ttl(&self, key: &CheckKey) -> Option<Duration> {
-        match self.check_table.check(key)?.definition.probe.pushed()? {
-            Passive::Ttl(ttl) => Some(ttl),
-            Passive::Alias(_) => None,
-        }
-    }
-
-    /// Restarts the time to live of checks that have been registered again.
-    async fn renew(&self, ids: &[String]) {
-        let keys: Vec<_> = {
-            let tables = self.store.read();
-            ids.iter().filter_map(|id| key(tables.check_ref(&self.node, id)?)).collect()
-        };
-        for key in keys {
-            if self.ttl(&key).is_some() {
-                // The command to run the check must arrive before its renewal.
-                self.check_table.sent().await;
-                // The channel closes only when the daemon stops.
-                drop(self.pushed.send(Heartbeat::renewal(key)).await);
-            }
-        }
-    }
-
     /// Deletes the checks of an instance, except for its maintenance and those in `kept`.
     pub(super) fn drop_checks(&self, tx: &mut Tx<'_>, service: &str, kept: &HashSet<&str>) {
         let ids: Vec<_> = tx
@@ -319,8 +276,8 @@ impl Agent {
 
     pub(super) fn drop_check(&self, tx: &mut Tx<'_>, id: &str) {
         self.forget_heard(tx, id);
-        pending_output::forget(tx, id);
-        tx.delete(Key::Note(rows::mark_name(id).into()));
+        notes::forget_output(tx, id);
+        tx.delete(Key::Note(notes::mark_name(id).into()));
         tx.delete(Key::Check(self.node.clone(), id.into()));
     }
 }

@@ -96,7 +96,8 @@ impl Agent {
         let _latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
         let (still, changed) = {
             let tables = self.store.read();
-            let yet = some.into_iter().filter(|(row, _)| self.check_table.instance(&row.id).is_none());
+            let yet =
+                some.into_iter().filter(|(row, _)| self.check_table.instance(&row.id).is_none());
             let (still, changed): (Vec<Described>, Vec<Described>) = yet.partition(|(row, _)| {
                 let existing = tables.instance(&self.node, &row.id);
                 existing.is_some_and(|existing| existing.stamp == row.stamp)

@@ -5,8 +5,21 @@ use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 use arcstr::ArcStr;
 use ecow::{EcoString, eco_format};
 
-use super::{ALIVE, CONSUL, CONSUL_VERSION, SERVER_PORT, passive::MAX_OUTPUT};
-use crate::{judge::{Machine, Maintenance, Streak, Verdict, policy::HeldBy}, model::clock::Timestamp, monitor::{checks::{self, CheckSpec}, state::Stats}, probe::{Endpoint, Host, Protocol}, source::consul::{CheckDefinition, Naming, ServiceDefinition, Status, Time, mesh, type_word}, store::{CheckRef, row::{Check, CheckShape, Extras, Health, Map, Node, Origin, TaggedAddress, Service, ServiceShape, Weights}}};
+use super::{ALIVE, CONSUL, CONSUL_VERSION, SERVER_PORT, output};
+use crate::{
+    judge::Verdict,
+    model::clock::Timestamp,
+    monitor::checks::{self, CheckSpec},
+    probe::{Endpoint, Host, Protocol},
+    source::consul::{CheckDefinition, Naming, ServiceDefinition, Status, Time, mesh, type_word},
+    store::{
+        CheckRef,
+        row::{
+            Check, CheckShape, Extras, Health, Map, Node, Origin, Service, ServiceShape,
+            TaggedAddress, Weights,
+        },
+    },
+};
 
 /// The note that contains the id of the daemon's own node.
 pub(super) const NODE_ID: &str = "node-id";
@@ -132,7 +145,10 @@ pub(super) fn registered(
             .tagged_addresses
             .iter()
             .map(|(kind, at)| {
-                (kind.as_str().into(), TaggedAddress { address: at.address.as_str().into(), port: at.port })
+                (
+                    kind.as_str().into(),
+                    TaggedAddress { address: at.address.as_str().into(), port: at.port },
+                )
             })
             .collect(),
         kind: text(&definition.kind),
@@ -215,17 +231,6 @@ pub(super) fn registered_check(
     }
 }
 
-/// Most bytes of pushed output that are kept for a check.
-pub(super) fn max_output(check: CheckRef<'_>) -> usize {
-    // Few checks set it, and heartbeats are frequent, so avoid parsing the definition.
-    let definition = check.definition();
-    if !definition.contains("output_max_size") {
-        return MAX_OUTPUT;
-    }
-    let definition: CheckDefinition = serde_json::from_str(&definition).unwrap_or_default();
-    definition.max_output().into()
-}
-
 /// Whether two registrations of the same id on a node have the same owner: they share a token or the
 /// meta key `owner`, or address and port. Any number of instances can be without a port, so there it
 /// only counts if they do not name two owners.
@@ -293,7 +298,11 @@ const NOTHING_YET: &str = "No probe has finished yet.";
 pub(super) fn going_on(row: Check, existing: Option<&Check>) -> Check {
     match existing {
         Some(existing) => Check {
-            status: if existing.status == Health::Other { Health::Critical } else { existing.status },
+            status: if existing.status == Health::Other {
+                Health::Critical
+            } else {
+                existing.status
+            },
             judged: existing.judged,
             since: existing.since,
             output: existing.output.clone(),
@@ -332,84 +341,9 @@ pub(super) fn health(verdict: Verdict) -> Option<Health> {
     }
 }
 
-/// The prefix of the names of marks.
-pub(super) const MARK: &str = "mark/";
-
-/// The name of a check's mark: the note that says how many results point to another status.
-pub(super) fn mark_name(check: &str) -> String {
-    format!("{MARK}{check}")
-}
-
-/// Encodes the results that point to another verdict: how many there are in a row, when the last of
-/// them started, and where there is a gap. `None` if there are none.
-pub(super) fn mark(stats: &Stats) -> Option<String> {
-    let Stats { verdict, streak, .. } = *stats;
-    let is_wavering = Machine::restore(verdict, streak, Maintenance::Off).is_wavering();
-    let last = stats.last_conclusive.filter(|_| is_wavering)?;
-    Some(format!("{verdict} {:+} {} {}", streak.signed(), last.millis(), streak.gap()))
-}
-
-/// Decodes a mark. `None` if it was made for another verdict than this one.
-pub(super) fn streak(mark: &str, verdict: Verdict) -> Option<(Streak, Timestamp)> {
-    let mut words = mark.split(' ');
-    if words.next()? != verdict.as_str() {
-        return None;
-    }
-    let streak = Streak::new(words.next()?.parse().ok()?);
-    let last = Timestamp::from_millis(words.next()?.parse().ok()?);
-    // Earlier versions did not write the last word.
-    let gap = words.next().map_or(Some(0), |n| n.parse().ok())?;
-    Some((streak.with_gap(gap), last))
-}
-
-/// The beginning of the note that a result is stale.
-const STALE: &str = "\n(stale: ";
-
-/// Appends the note that the result is stale.
-pub(super) fn with_note(output: &str, last: Option<Timestamp>) -> String {
-    match last {
-        Some(last) => format!("{output}{STALE}the last result is from {last})"),
-        None => format!("{output}{STALE}no result since the daemon started)"),
-    }
-}
-
-/// The beginning of the note that a status is held back.
-const HELD: &str = "\n(held: ";
-
-/// Appends the note that the published status differs from the observed one.
-pub(super) fn with_hold(output: &str, held_by: HeldBy) -> String {
-    let why = match held_by {
-        HeldBy::Guard => "it is critical, but too many checks turned critical at once",
-        HeldBy::Damping => "it has recovered, but it is flapping",
-    };
-    format!("{output}{HELD}{why})")
-}
-
-/// Whether the published status differs from the observed one.
-pub(super) fn is_held(check: CheckRef<'_>) -> bool {
-    check.output().contains(HELD)
-}
-
 /// Whether the guard holds back a failure of this check.
 pub(super) fn is_guarded(check: CheckRef<'_>) -> bool {
-    told(check.status) != Verdict::Critical && is_held(check)
-}
-
-/// Whether two outputs have the same notes but differ otherwise.
-pub(super) fn differ_in_text(one: &str, other: &str) -> bool {
-    let (text, other_text) = (without_note(one), without_note(other));
-    text != other_text && one[text.len()..] == other[other_text.len()..]
-}
-
-/// Removes both notes from an output.
-pub(super) fn without_note(output: &str) -> &str {
-    let output = output.split_once(HELD).map_or(output, |(text, _)| text);
-    output.split_once(STALE).map_or(output, |(text, _)| text)
-}
-
-/// Replaces an output, but leaves its notes.
-pub(super) fn with_text(output: &str, text: &str) -> String {
-    format!("{text}{}", &output[without_note(output).len()..])
+    told(check.status) != Verdict::Critical && output::is_held(check)
 }
 
 #[cfg(test)]

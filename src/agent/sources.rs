@@ -7,7 +7,16 @@
 use tracing::error;
 
 use super::Agent;
-use crate::{judge::Verdict, model::{CheckKey, InstanceId, Outcome, compact::Pairs}, monitor::checks::{Registration, discovered::{self, UID}}, source::{Change, Discovered, SourceId}, store::WriteError};
+use crate::{
+    judge::Verdict,
+    model::{CheckKey, InstanceId, Outcome, compact::Pairs},
+    monitor::checks::{
+        Registration,
+        discovered::{self, UID},
+    },
+    source::{Change, Discovered, SourceId},
+    store::WriteError,
+};
 
 /// The instances that a list replaces.
 #[derive(Debug, Clone, Copy)]

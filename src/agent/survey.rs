@@ -5,7 +5,21 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::{judge::policy::{Evidence, survey::{MIN_ADDRESSES, Path, Survey}}, model::{Outcome, Reason, clock::{self, Timestamp}}, monitor::{checks::{Check, CheckTable}, state::Stats}, probe::{Host, Passive}};
+use crate::{
+    judge::policy::{
+        Evidence,
+        survey::{MIN_ADDRESSES, Path, Survey},
+    },
+    model::{
+        Outcome, Reason,
+        clock::{self, Timestamp},
+    },
+    monitor::{
+        checks::{Check, CheckTable},
+        state::Stats,
+    },
+    probe::{Host, Passive},
+};
 
 /// A response over the network that is at most this old ends a survey: it would learn nothing more.
 const FRESH: Duration = Duration::from_secs(1);

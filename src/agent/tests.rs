@@ -10,7 +10,21 @@ use super::{
     register::{Refused, Terms},
     *,
 };
-use crate::{judge::{Machine, Maintenance}, model::{Observation, Outcome, Reason, Transition, clock::{self, Ages, Timestamp}}, monitor::{Monitor, checks::{CheckSpec, Command, CommandSenders, Registration, checkpoint::Checkpoint}, events::Log}, runtime::{metrics::Daemon, tasks::Tasks}, source::consul, store::{Writer, Store, row::Health}};
+use crate::{
+    judge::{Machine, Maintenance},
+    model::{
+        Observation, Outcome, Reason, Transition,
+        clock::{self, Ages, Timestamp},
+    },
+    monitor::{
+        Monitor,
+        checks::{CheckSpec, Command, CommandSenders, Registration, checkpoint::Checkpoint},
+        events::Log,
+    },
+    runtime::{metrics::Daemon, tasks::Tasks},
+    source::consul,
+    store::{Store, Writer, row::Health},
+};
 
 mod aging;
 mod agree;
@@ -83,8 +97,8 @@ impl Rig {
 
     /// Has whatever is critical published at once.
     fn without_guard(self) -> Self {
-        let off = crate::judge::policy::guard::Config { enabled: false, ..Default::default() };
-        self.agent.configure_holds(off, crate::judge::policy::damping::Config::default());
+        let off = guard::Config { enabled: false, ..Default::default() };
+        self.agent.configure_holds(off, damping::Config::default());
         self
     }
 

@@ -1,9 +1,14 @@
 //! Rejects the same definitions as Consul, with the same messages.
 
 use super::{
-    ALIVE, CONSUL, NODE_MAINTENANCE, SERVICE_MAINTENANCE, register::Refused, rows::NODE_INSTANCE,
+    ALIVE, CONSUL, NODE_MAINTENANCE, SERVICE_MAINTENANCE, refused::Refused, rows::NODE_INSTANCE,
 };
-use crate::{monitor::checks::CheckSpec, probe::{Host, egress::Policy}, source::consul::{self, CheckDefinition, Kind, Naming, Programs, ServiceDefinition, Weights}, store::row::Service};
+use crate::{
+    monitor::checks::CheckSpec,
+    probe::{Host, egress::Policy},
+    source::consul::{self, CheckDefinition, Kind, Naming, Programs, ServiceDefinition, Weights},
+    store::row::Service,
+};
 
 pub(super) fn service(definition: &ServiceDefinition) -> Result<(), Refused> {
     let refuse = |text: String| Err(Refused::Invalid(text));

@@ -15,7 +15,12 @@ use axum::{
 use http::{HeaderName, HeaderValue, header};
 use serde::{Serialize, de::DeserializeOwned};
 
-use super::{params::Params, router::{App, ApiError, get, only, put}};
+use super::{
+    error::ApiError,
+    params::Params,
+    route::{get, only, put},
+    state::App,
+};
 
 mod agent;
 mod catalog;

@@ -18,7 +18,19 @@ mod registry;
 mod target;
 
 use self::{class::Row, target::Targets};
-use crate::{model::Status, monitor::{checks::{Check, Class, CheckTable, discovered}, state::Sample}, runtime::metrics::{Config, Daemon, PerTarget, catalogue::{self, Family}, text::{Value, Writer, push_label, push_label_of}}, store::Store};
+use crate::{
+    model::Status,
+    monitor::{
+        checks::{Check, CheckTable, Class, discovered},
+        state::Sample,
+    },
+    runtime::metrics::{
+        Config, Daemon, PerTarget,
+        catalogue::{self, Family},
+        text::{Value, Writer, push_label, push_label_of},
+    },
+    store::Store,
+};
 pub(super) use answer::answer;
 
 /// Size in bytes from which a chunk is sent. The last target or class in it may exceed this.

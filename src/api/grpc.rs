@@ -20,7 +20,10 @@ use tonic_health::pb::{
 };
 
 use super::{Limits, Readiness, View, middleware::Rate, serve::Peer};
-use crate::{model::Status, monitor::checks::{Changes, InstanceView}};
+use crate::{
+    model::Status,
+    monitor::checks::{Changes, InstanceView},
+};
 
 /// Maximum number of concurrent watches. Each costs a lookup on every change to the check table.
 const MAX_WATCHES: usize = 10_000;

@@ -30,7 +30,7 @@ use http_body::Body as _;
 use tokio::{sync::watch, time::Instant};
 use tower::Service as _;
 
-use super::{consul::register::token, native, params::Params, router::ApiError};
+use super::{consul::register::token, error::ApiError, native, params::Params};
 use crate::runtime::tasks;
 
 /// How long a response is remembered.

@@ -31,7 +31,14 @@ use tokio::time::Instant;
 use tower::{layer::layer_fn, service_fn};
 use tracing::error;
 
-use super::{Limits, Readiness, drain::{self, Rest}, idempotency, native, router::{App, ApiError}, serve::Peer};
+use super::{
+    Limits, Readiness,
+    drain::{self, Rest},
+    error::ApiError,
+    idempotency, native,
+    serve::Peer,
+    state::App,
+};
 
 /// Maximum size in bytes of a request body on routes without a [limit](max_body) of their own.
 const MAX_BODY: usize = 64 * 1024;

@@ -17,8 +17,19 @@ use axum::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{consul, params::Params, router::{App, ApiError, get, only, put}};
-use crate::{agent::Standing, judge, model::{CheckKey, Outcome, Status}, monitor::checks::{self, InstanceView}};
+use super::{
+    consul,
+    error::ApiError,
+    params::Params,
+    route::{get, only, put},
+    state::App,
+};
+use crate::{
+    agent::Standing,
+    judge,
+    model::{CheckKey, Outcome, Status},
+    monitor::checks::{self, InstanceView},
+};
 
 mod events;
 mod explain;

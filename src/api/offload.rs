@@ -21,7 +21,7 @@ use tokio::{
     time::timeout,
 };
 
-use super::router::ApiError;
+use super::error::ApiError;
 use crate::store::{
     PackedCheck,
     row::{Coordinate, Node, Pair, Service, Session},
@@ -97,7 +97,11 @@ impl Offload {
     }
 
     /// Memory for a response of about this size to a client; `None` if it is small.
-    pub(super) async fn room(&self, client: IpAddr, size: usize) -> Result<Option<Reservation>, ApiError> {
+    pub(super) async fn room(
+        &self,
+        client: IpAddr,
+        size: usize,
+    ) -> Result<Option<Reservation>, ApiError> {
         if size < LARGE {
             return Ok(None);
         }

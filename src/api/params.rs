@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use http::StatusCode;
 
-use super::router::ApiError;
+use super::error::ApiError;
 use crate::model::duration::Period;
 
 /// The decoded query parameters of a request, in order.

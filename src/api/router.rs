@@ -1,106 +1,24 @@
 //! The router of the HTTP API, and the daemon's own routes: health, readiness, reload and metrics.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use axum::{
     Router,
     extract::State,
-    handler::Handler,
-    response::{IntoResponse, Redirect, Response},
-    routing::{self, MethodRouter},
+    response::{IntoResponse as _, Redirect, Response},
+    routing,
 };
-use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header};
+use http::{HeaderMap, StatusCode, Uri};
 use tokio_util::sync::CancellationToken;
-use tracing::error;
 
-use super::{Limits, Readiness, View, consul, exposition, idempotency, middleware, native, offload::Offload};
-use crate::{runtime::build, store::WriteError};
-
-const TEXT: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
-
-/// The state shared by all handlers.
-#[derive(Debug)]
-pub(super) struct App {
-    pub(super) view: View,
-    pub(super) rate: middleware::Rate,
-    pub(super) waiters: consul::read::Waiters,
-    pub(super) kept: consul::read::ResponseCache,
-    pub(super) offload: Offload,
-    pub(super) fired: consul::event::Fired,
-    pub(super) answers: Arc<idempotency::Answers>,
-    pub(super) stop: CancellationToken,
-}
-
-impl App {
-    pub(super) fn new(view: View, limits: &Limits, stop: CancellationToken) -> Self {
-        Self {
-            waiters: consul::read::Waiters::new(limits, &view.metrics),
-            view,
-            rate: middleware::Rate::new(limits),
-            kept: consul::read::ResponseCache::default(),
-            offload: Offload::default(),
-            fired: consul::event::Fired::default(),
-            answers: Arc::default(),
-            stop,
-        }
-    }
-}
-
-/// An error response: a status and a human-readable message.
-#[derive(Debug)]
-pub(super) struct ApiError {
-    status: StatusCode,
-    text: String,
-    header: Option<(HeaderName, HeaderValue)>,
-}
-
-impl ApiError {
-    pub(super) fn new(status: StatusCode, text: impl Into<String>) -> Self {
-        Self { status, text: text.into(), header: None }
-    }
-
-    pub(super) fn bad(text: impl Into<String>) -> Self {
-        Self::new(StatusCode::BAD_REQUEST, text)
-    }
-
-    /// An error that Consul answers with 500, though nothing is wrong with the daemon.
-    pub(super) fn failed(error: &impl std::error::Error) -> Self {
-        Self::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string())
-    }
-
-    /// The human-readable message.
-    pub(super) fn text(&self) -> &str {
-        &self.text
-    }
-
-    pub(super) fn too_many(wait: Duration) -> Self {
-        let seconds = wait.as_secs() + u64::from(wait.subsec_nanos() > 0);
-        let header = Some((header::RETRY_AFTER, HeaderValue::from(seconds.max(1))));
-        let text = "too many requests; retry later".to_owned();
-        Self { status: StatusCode::TOO_MANY_REQUESTS, text, header }
-    }
-
-    /// Ends the connection with the response, so that it does not stay open for nothing.
-    pub(super) fn closing(self) -> Self {
-        Self { header: Some((header::CONNECTION, HeaderValue::from_static("close"))), ..self }
-    }
-}
-
-impl From<WriteError> for ApiError {
-    fn from(write_error: WriteError) -> Self {
-        let text = format!("{write_error}: {}", write_error.cause());
-        error!(error = text, "Cannot write change to disk");
-        Self::new(StatusCode::INTERNAL_SERVER_ERROR, text)
-    }
-}
-
-impl IntoResponse for ApiError {
-    fn into_response(self) -> Response {
-        let mut response = (self.status, [(header::CONTENT_TYPE, TEXT)], self.text).into_response();
-        response.headers_mut().extend(self.header);
-        response
-    }
-}
+use super::{
+    Limits, Readiness, View, consul,
+    error::ApiError,
+    exposition, middleware, native,
+    route::{get, only},
+    state::App,
+};
+use crate::runtime::build;
 
 /// The whole HTTP API.
 pub(super) fn router(view: View, limits: &Limits, stop: CancellationToken) -> Router {
@@ -129,36 +47,6 @@ fn monitoring_routes() -> Router<Arc<App>> {
         .route("/metrics", get(metrics))
         .route("/-/healthy", get(async || "rollcall is alive\n"))
         .route("/-/ready", get(ready))
-}
-
-/// A route that only accepts GET.
-pub(super) fn get<H, T>(handler: H) -> MethodRouter<Arc<App>>
-where
-    H: Handler<T, Arc<App>>,
-    T: 'static,
-{
-    only("OPTIONS,GET", routing::get(handler))
-}
-
-/// A route that only accepts PUT.
-pub(super) fn put<H, T>(handler: H) -> MethodRouter<Arc<App>>
-where
-    H: Handler<T, Arc<App>>,
-    T: 'static,
-{
-    only("OPTIONS,PUT", routing::put(handler))
-}
-
-/// Handles other methods as Consul does: `OPTIONS` returns the allowed ones, the rest get 405.
-pub(super) fn only(allow: &'static str, route: MethodRouter<Arc<App>>) -> MethodRouter<Arc<App>> {
-    route.fallback(async move |method: Method| {
-        let allow = [(header::ALLOW, HeaderValue::from_static(allow))];
-        if method == Method::OPTIONS {
-            return (allow, ()).into_response();
-        }
-        let text = format!("method {method} not allowed");
-        (allow, ApiError::new(StatusCode::METHOD_NOT_ALLOWED, text)).into_response()
-    })
 }
 
 /// Redirects to the path without repeated slashes and dot segments, as Consul does: some clients add

@@ -93,7 +93,12 @@ pub(crate) async fn metrics(
     http1(listener, room, router::monitoring_router(view, &limits, stop.clone()), stop).await;
 }
 
-async fn http1(listener: TcpListener, room: ConnectionLimit, router: axum::Router, stop: CancellationToken) {
+async fn http1(
+    listener: TcpListener,
+    room: ConnectionLimit,
+    router: axum::Router,
+    stop: CancellationToken,
+) {
     let mut builder = auto::Builder::new(TokioExecutor::new()).http1_only();
     builder
         .http1()
@@ -192,7 +197,10 @@ impl ConnectionLimit {
 }
 
 /// Waits for a free place, then for a connection; `None` if there is none to serve.
-async fn accept(listener: &TcpListener, room: &ConnectionLimit) -> Option<(TcpStream, Peer, ConnectionPermit)> {
+async fn accept(
+    listener: &TcpListener,
+    room: &ConnectionLimit,
+) -> Option<(TcpStream, Peer, ConnectionPermit)> {
     let free = Arc::clone(&room.free).acquire_owned().await.expect("the semaphore is never closed");
     match listener.accept().await {
         Ok((stream, address)) => {

@@ -18,7 +18,21 @@ use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 
 use super::*;
-use crate::{agent::passive::Engine, judge::{Machine, Maintenance, Streak, Thresholds, Verdict, policy}, model::{Answer, Observation, Outcome, Pace, Phase, Phases, Reason, Schedule, Serving}, monitor::{Monitor, checks::{CheckSpec, Check, Definition, Instance, Command, CommandSenders, Registration, checkpoint::Checkpoint}}, probe::{self, Probe}, runtime::{log::Streams, tasks::Tasks}, store::{WriteError, row::Note}};
+use crate::{
+    agent::passive::Engine,
+    judge::{Machine, Maintenance, Streak, Thresholds, Verdict, policy},
+    model::{Answer, Observation, Outcome, Pace, Phase, Phases, Reason, Schedule, Serving},
+    monitor::{
+        Monitor,
+        checks::{
+            Check, CheckSpec, Command, CommandSenders, Definition, Instance, Registration,
+            checkpoint::Checkpoint,
+        },
+    },
+    probe::{self, Probe},
+    runtime::{log::Streams, tasks::Tasks},
+    store::{WriteError, row::Note},
+};
 
 mod accepted;
 mod agent;
@@ -77,8 +91,10 @@ impl Rig {
         let (sender, orders) = mpsc::channel(1000);
         let (pushed, told) = mpsc::channel(1000);
         let (reload, reloads) = reload_channel();
-        let registry =
-            Arc::new(CheckTable::new(Checkpoint::default(), CommandSenders { probed: sender, pushed }));
+        let registry = Arc::new(CheckTable::new(
+            Checkpoint::default(),
+            CommandSenders { probed: sender, pushed },
+        ));
         let (readiness, ready) = watch::channel(Readiness::Ready);
         let store = Arc::new(Store::in_memory());
         let put = store.write(|tx| Ok::<_, WriteError>(tx.put(node_id())));

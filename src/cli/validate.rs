@@ -7,7 +7,16 @@ use comfy_table::{CellAlignment, Table, presets};
 use serde::Serialize;
 
 use super::{Exit, many, show};
-use crate::{daemon::config::{self, Config, Loaded, Overrides, budget::{Budget, Busiest, Means}, detection_time::{self, Manner}, diagnostic::{Location, Problem, Report, Severity}}, model::duration::Period, monitor::checks::Definition};
+use crate::{
+    daemon::config::{
+        self, Config, Loaded, Overrides,
+        budget::{Budget, Busiest, Means},
+        detection_time::{self, Manner},
+        diagnostic::{Location, Problem, Report, Severity},
+    },
+    model::duration::Period,
+    monitor::checks::Definition,
+};
 
 /// Maximum number of rows in the table; the totals below it count all checks.
 const MAX_ROWS: usize = 50;

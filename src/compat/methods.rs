@@ -10,7 +10,10 @@ use crate::{
         checks::{Check, CheckTable, DirtySet, checkpoint::log::Recent},
         state::{CheckState, Sample, Stats},
     },
-    probe::{Probe, egress::{self, Denied, Improper, RequestParts}},
+    probe::{
+        Probe,
+        egress::{self, Denied, Improper, RequestParts},
+    },
     store::{WriteError, row::Health},
 };
 

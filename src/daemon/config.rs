@@ -24,6 +24,7 @@ mod read;
 mod self_health;
 mod series;
 pub mod service;
+mod setting;
 mod validate;
 
 use std::{
@@ -41,7 +42,13 @@ use serde::Deserialize;
 
 #[doc(hidden)]
 pub use self::detection_time as noticed;
-use self::{check::{Check, CheckDefaults, Common}, diagnostic::{Location, Problem, Report, Severity, Source}, read::{Dialect, May, Reader}, service::{Roll, Service}, tree::{Node, Value}};
+use self::{
+    check::{Check, CheckDefaults, Common},
+    diagnostic::{Location, Problem, Report, Severity, Source},
+    read::{Dialect, May, Reader},
+    service::{Roll, Service},
+    tree::{Node, Value},
+};
 use crate::{
     api::{self, dns},
     judge::policy,

@@ -5,8 +5,33 @@ use std::{path::Path, sync::Arc};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
-use super::{Fault, COMMAND_DEPTH, state, stops::Stops};
-use crate::{agent::{Agent, passive::{Engine, Heartbeat}}, api::{OnDemand, Readiness, ReloadHandle, View}, daemon::config::Config, judge::self_health::SelfHealth, model::clock, monitor::{Monitor, checks::{Command, CommandSenders, CheckTable}, events}, probe::{Network, Prober as _, egress::Policy}, runtime::{log::Streams, metrics, tasks::{Tasks, step_ahead}}, scheduler::{Pulse, Scheduler, canary::Canary}, store::{Writer, Store, expiry::{self, Renewer}}};
+use super::{COMMAND_DEPTH, Fault, state, stops::Stops};
+use crate::{
+    agent::{
+        Agent,
+        passive::{Engine, Heartbeat},
+    },
+    api::{OnDemand, Readiness, ReloadHandle, View},
+    daemon::config::Config,
+    judge::self_health::SelfHealth,
+    model::clock,
+    monitor::{
+        Monitor,
+        checks::{CheckTable, Command, CommandSenders},
+        events,
+    },
+    probe::{Network, Prober as _, egress::Policy},
+    runtime::{
+        log::Streams,
+        metrics,
+        tasks::{Tasks, step_ahead},
+    },
+    scheduler::{Pulse, Scheduler, canary::Canary},
+    store::{
+        Store, Writer,
+        expiry::{self, Renewer},
+    },
+};
 
 /// The receiving ends of the check table's channels.
 #[derive(Debug)]
@@ -35,7 +60,10 @@ pub(super) struct Core {
 }
 
 impl Core {
-    pub(super) async fn new(config: &Config, store: Arc<Store>) -> Result<(Self, Receivers), Fault> {
+    pub(super) async fn new(
+        config: &Config,
+        store: Arc<Store>,
+    ) -> Result<(Self, Receivers), Fault> {
         let remembered = state::needed_at_once(&store, &config.data_dir).await?;
         let (probed, commands) = mpsc::channel(COMMAND_DEPTH);
         let (pushed, told) = mpsc::channel(COMMAND_DEPTH);

@@ -18,7 +18,15 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 
-use crate::{agent::Agent, api::ReloadRequests, daemon::config::{self, Config, Loaded, Overrides, Rejected, files::Files}, model::clock, monitor::checks::{Difference, Registration, CheckTable}, runtime::{log, metrics}, source::sharding::{self, Sharding}};
+use crate::{
+    agent::Agent,
+    api::ReloadRequests,
+    daemon::config::{self, Config, Loaded, Overrides, Rejected, files::Files},
+    model::clock,
+    monitor::checks::{CheckTable, Difference, Registration},
+    runtime::{log, metrics},
+    source::sharding::{self, Sharding},
+};
 
 /// Identifies the configuration as a source of instances.
 const SOURCE: &str = "config";

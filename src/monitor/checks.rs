@@ -24,14 +24,19 @@ mod output;
 mod tests;
 mod walk;
 
-use crate::{judge::{self, Thresholds, Verdict}, model::{CheckId, CheckKey, InstanceId, Schedule, ServiceName, Status, compact::Pairs}, monitor::{checks::checkpoint::log::Recent, state::ClassState}, probe::{Endpoint, Probe}};
+use crate::{
+    judge::{self, Thresholds, Verdict},
+    model::{CheckId, CheckKey, InstanceId, Schedule, ServiceName, Status, compact::Pairs},
+    monitor::{checks::checkpoint::log::Recent, state::ClassState},
+    probe::{Endpoint, Probe},
+};
 use arcstr::ArcStr;
 use changes::Bell;
 pub use changes::Changes;
 pub use check::{Check, Shape};
-use checkpoint::{Known, Maintained, Checkpoint};
+use checkpoint::{Checkpoint, Known, Maintained};
 use command::Outbox;
-pub use command::{Intake, Command, CommandSenders, Start};
+pub use command::{Command, CommandSenders, Intake, Start};
 pub use dirty::DirtySet;
 use grace::Graces;
 use instances::Held;

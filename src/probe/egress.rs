@@ -15,10 +15,10 @@ use std::{
 };
 
 use super::http::Method;
-pub use request::{RequestParts, Improper};
+pub use request::{Improper, RequestParts};
 
 #[doc(hidden)]
-pub use self::{RequestParts as Asked};
+pub use self::RequestParts as Asked;
 
 /// Where probes may connect to. Addresses that nobody probes on purpose are denied by default:
 /// link-local addresses, the metadata services of clouds, `0.0.0.0/8` and `::`, multicast,

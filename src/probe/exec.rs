@@ -31,7 +31,11 @@ use tokio::{
     task::spawn_blocking,
 };
 
-use super::{Dialect, PrepareError, fault::{self, Fault, printable}, trace::Trace};
+use super::{
+    Dialect, PrepareError,
+    fault::{self, Fault, printable},
+    trace::Trace,
+};
 use crate::model::{Phase, Reason, duration::Period};
 
 /// Maximum number of programs running at once. Each costs a process, and a host that is short of

@@ -35,9 +35,27 @@ use ::url::Url;
 use tonic::{Code, metadata};
 use tonic_health::pb::{HealthCheckRequest, health_check_response::ServingStatus};
 
-use self::{answer::{Reply, Contents}, channel::Channel, kept::Held, request::Request};
-pub(super) use self::{call::{Connection, OneShot}, kept::{Kept, Permit, Permits}};
-use super::{PrepareError, dialect::Dialect, endpoint::Endpoint, fault::Fault, http::{Authority, HeaderValue}, resolve::Close, tls, trace::Trace, url::{self, UrlError}};
+use self::{
+    answer::{Contents, Reply},
+    channel::Channel,
+    kept::Held,
+    request::Request,
+};
+pub(super) use self::{
+    call::{Connection, OneShot},
+    kept::{Kept, Permit, Permits},
+};
+use super::{
+    PrepareError,
+    dialect::Dialect,
+    endpoint::Endpoint,
+    fault::Fault,
+    http::{Authority, HeaderValue},
+    resolve::Close,
+    tls,
+    trace::Trace,
+    url::{self, UrlError},
+};
 use crate::model::{Answer, Outcome, Phase, Reason, Serving};
 
 /// A gRPC check: calls the health service of the target (`grpc.health.v1`).

@@ -39,7 +39,14 @@ use std::{fmt, net::Ipv4Addr};
 use ::url::Url;
 use tracing::debug;
 
-use self::{auth::Credentials, body::After, expected::ExpectedHeaders, head::{Body, Terms}, request::{Headers, Destination, Request}, session::{Outgoing, Rendering}};
+use self::{
+    auth::Credentials,
+    body::After,
+    expected::ExpectedHeaders,
+    head::{Body, Terms},
+    request::{Destination, Headers, Request},
+    session::{Outgoing, Rendering},
+};
 pub use self::{
     auth::{Auth, AuthError, Basic, User},
     expected::{AnswerHeader, HeaderExpectation},
@@ -56,7 +63,19 @@ pub(super) use self::{
     session::{Connection, open_idle},
     traceparent::Ids,
 };
-use super::{PrepareError, dialect::Dialect, egress::{self, RequestParts, Improper}, endpoint::{Endpoint, Host}, fault::Fault, grpc::Permits, pattern::Pattern, resolve::Close, tls, trace::Trace, url::{HttpUrl, Scheme, UrlError}};
+use super::{
+    PrepareError,
+    dialect::Dialect,
+    egress::{self, Improper, RequestParts},
+    endpoint::{Endpoint, Host},
+    fault::Fault,
+    grpc::Permits,
+    pattern::Pattern,
+    resolve::Close,
+    tls,
+    trace::Trace,
+    url::{HttpUrl, Scheme, UrlError},
+};
 use crate::model::{Answer, Reason};
 
 /// Maximum number of expectations for a JSON body: evaluating them holds up other probes.

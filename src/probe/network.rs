@@ -4,7 +4,17 @@ use std::{io, sync::Arc, time::Duration};
 
 use tokio::time::timeout_at;
 
-use super::{Held, Manner, Poller, Probe, Prober, Target, Ticket, egress::{self, Origin}, exec, fault::Fault, grpc, hold::Trial, poller::{Heir, MOST_SPARES, ReuseSockets}, resolve::Gate, trace::Trace};
+use super::{
+    Held, Manner, Poller, Probe, Prober, Target, Ticket,
+    egress::{self, Origin},
+    exec,
+    fault::Fault,
+    grpc,
+    hold::Trial,
+    poller::{Heir, MOST_SPARES, ReuseSockets},
+    resolve::Gate,
+    trace::Trace,
+};
 use crate::model::{
     Observation, Outcome,
     clock::{self, Timestamp},

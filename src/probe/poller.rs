@@ -33,8 +33,19 @@ use tokio::{io::unix::AsyncFd, time::Instant};
 
 pub(super) use self::spare::{Heir, MOST_SPARES};
 pub use self::{detour::Detour, spare::ReuseSockets};
-use self::{flight::{Flight, Readiness, Progress, Stage, Wire}, spare::{Own, Spares}, way::Way};
-use super::{Kind, Network, Target, fault::Fault, grpc, http, network, poller::pool::{Pooled, Pool}, resolve::{self, Acknowledge, Options}, trace::Trace};
+use self::{
+    flight::{Flight, Progress, Readiness, Stage, Wire},
+    spare::{Own, Spares},
+    way::Way,
+};
+use super::{
+    Kind, Network, Target,
+    fault::Fault,
+    grpc, http, network,
+    poller::pool::{Pool, Pooled},
+    resolve::{self, Acknowledge, Options},
+    trace::Trace,
+};
 use crate::model::{
     Observation, Phase,
     clock::{self, Timestamp},

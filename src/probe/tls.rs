@@ -46,7 +46,10 @@ use self::{
     identity::Identity,
     verify::{Presented, Verifier, is_ca_as_leaf},
 };
-pub(super) use self::{one_shot::OneShot, session::{FULL_EVERY, Session}};
+pub(super) use self::{
+    one_shot::OneShot,
+    session::{FULL_EVERY, Session},
+};
 use super::{endpoint::Host, fault::Fault, trace::Trace};
 use crate::model::{Phase, Reason};
 

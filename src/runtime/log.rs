@@ -218,7 +218,7 @@ mod tests {
             ("rollcall::vantage=warning", "rollcall::scheduler::canary=warn"),
             ("info,rollcall::dns::serve=debug", "rollcall::api::dns::serve=debug"),
             ("rollcall::config", "rollcall::daemon::config=trace"),
-            ("rollcall::agent::brakes=off", "rollcall::agent::holds=off"),
+            ("rollcall::agent::brakes=off", "rollcall::agent::publish::holds=off"),
             ("rollcall::registry=info", "rollcall::monitor::checks=info"),
             ("rollcall::leases[{id}]=info", "rollcall::store::expiry[{id}]=info"),
         ] {

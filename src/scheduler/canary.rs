@@ -34,7 +34,12 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 pub use self::anchor::{Anchor, AnchorError};
-use crate::{judge::self_health::{Change, DEFAULT_ABSTAIN_AT, SelfHealth, Report, Seen, Sight, Symptom}, model::{Outcome, duration::Period}, probe::{Prober, Target}, runtime::metrics};
+use crate::{
+    judge::self_health::{Change, DEFAULT_ABSTAIN_AT, Report, Seen, SelfHealth, Sight, Symptom},
+    model::{Outcome, duration::Period},
+    probe::{Prober, Target},
+    runtime::metrics,
+};
 
 /// The interval between reviews, and between probes of the canary.
 const REVIEW: Duration = Duration::from_secs(1);

@@ -2,7 +2,10 @@
 
 use std::{num::NonZeroU64, sync::Arc};
 
-use super::{pacing::Pacing, plan::{Grid, Micros, Phase, interval}};
+use super::{
+    pacing::Pacing,
+    plan::{Grid, Micros, Phase, interval},
+};
 use crate::{
     judge::Machine,
     model::{Extra, Schedule, Turn},

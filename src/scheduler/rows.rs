@@ -5,7 +5,11 @@
 
 use std::{borrow::Cow, hint::black_box, mem, ops::Range, sync::Arc};
 
-use super::{pacing::Pacing, plan::{Micros, Phase}, row::Row};
+use super::{
+    pacing::Pacing,
+    plan::{Micros, Phase},
+    row::Row,
+};
 use crate::{
     judge::Machine,
     model::{

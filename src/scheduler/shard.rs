@@ -21,7 +21,19 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, error};
 
-use crate::{judge::{Machine, self_health::SelfHealth}, model::{Extra, Schedule, clock::{Anchor, Timestamp}}, monitor::{Monitor, checks::{Check, Command, Start}}, probe::{Endpoint, Host, Prober}, runtime::metrics::{Daemon, Skip}};
+use crate::{
+    judge::{Machine, self_health::SelfHealth},
+    model::{
+        Extra, Schedule,
+        clock::{Anchor, Timestamp},
+    },
+    monitor::{
+        Monitor,
+        checks::{Check, Command, Start},
+    },
+    probe::{Endpoint, Host, Prober},
+    runtime::metrics::{Daemon, Skip},
+};
 
 use super::{
     pacing::due_after,

@@ -10,7 +10,11 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::{judge::self_health::SelfHealth, model::{Observation, Outcome}, runtime::metrics::{Daemon, Void}};
+use crate::{
+    judge::self_health::SelfHealth,
+    model::{Observation, Outcome},
+    runtime::metrics::{Daemon, Void},
+};
 
 /// The longest sleep of the loop while probes are in flight, which limits the time that can be lost
 /// unnoticed.

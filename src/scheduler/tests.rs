@@ -20,7 +20,22 @@ use std::{
 use tokio::time::{Instant, advance, sleep};
 
 use super::*;
-use crate::{judge::{Thresholds, self_health::SelfHealth}, model::{Observation, Outcome, Pace, Reason, Schedule, clock::{Timestamp, played}}, monitor::{checks::{CheckSpec, Definition, Instance, CommandSenders, Registration, CheckTable, checkpoint::Checkpoint}, events::{Event, Log}}, probe::{Endpoint, Held, Probe, Spec, Target}, runtime::metrics::Skip};
+use crate::{
+    judge::{Thresholds, self_health::SelfHealth},
+    model::{
+        Observation, Outcome, Pace, Reason, Schedule,
+        clock::{Timestamp, played},
+    },
+    monitor::{
+        checks::{
+            CheckSpec, CheckTable, CommandSenders, Definition, Instance, Registration,
+            checkpoint::Checkpoint,
+        },
+        events::{Event, Log},
+    },
+    probe::{Endpoint, Held, Probe, Spec, Target},
+    runtime::metrics::Skip,
+};
 
 mod rows;
 mod stall;
@@ -140,7 +155,8 @@ impl Rig {
         lives: impl Fn(u16, usize) -> Duration + Send + Sync + 'static,
     ) -> Self {
         let (sender, commands) = mpsc::channel(16);
-        let check_table = Arc::new(CheckTable::new(Checkpoint::default(), CommandSenders::probed(sender)));
+        let check_table =
+            Arc::new(CheckTable::new(Checkpoint::default(), CommandSenders::probed(sender)));
         let (events, metrics, doubt) = (Log::new(100), Daemon::new(), SelfHealth::default());
         let prober = Scripted {
             script: Arc::new(script),

@@ -22,7 +22,13 @@ use tokio::{
 use tracing::{info, warn};
 
 use self::api::{Error, Pods};
-use crate::{model::InstanceId, monitor::checks::{CheckTable, discovered::UID}, runtime::metrics::kubernetes::{Kubernetes as Metrics, set_count}, source::kubernetes::gate::{Checks, Condition, Gated}, store::{Store, Topic, folded, row::Health}};
+use crate::{
+    model::InstanceId,
+    monitor::checks::{CheckTable, discovered::UID},
+    runtime::metrics::kubernetes::{Kubernetes as Metrics, set_count},
+    source::kubernetes::gate::{Checks, Condition, Gated},
+    store::{Store, Topic, folded, row::Health},
+};
 
 /// How often pods are looked at whose gate is not settled. No request is made for that.
 const POLL: Duration = Duration::from_secs(1);

@@ -3,7 +3,15 @@
 use std::{num::NonZeroU32, sync::Arc, time::Duration};
 
 use super::{Discovered, SourceId};
-use crate::{judge::{Thresholds, Verdict}, model::{Pace, Schedule}, monitor::checks::{CheckSpec, Definition, Instance, Registration, discovered::{NAMESPACE, POD, SOURCE, UID}}, probe::{Probe, parse_url}};
+use crate::{
+    judge::{Thresholds, Verdict},
+    model::{Pace, Schedule},
+    monitor::checks::{
+        CheckSpec, Definition, Instance, Registration,
+        discovered::{NAMESPACE, POD, SOURCE, UID},
+    },
+    probe::{Probe, parse_url},
+};
 
 /// An instance of `web.shop` with the check `tcp`, for which a single result decides.
 pub(crate) fn discovered(source: SourceId, id: &str, uid: &str) -> Discovered {

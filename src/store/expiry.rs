@@ -18,7 +18,10 @@ use tokio_util::{
 };
 use tracing::{error, info};
 
-use crate::{runtime::metrics, store::{Change, Delta, Key, Row, Store, Subscription, WriteError, row::Session}};
+use crate::{
+    runtime::metrics,
+    store::{Change, Delta, Key, Row, Store, Subscription, WriteError, row::Session},
+};
 
 /// Number of renewals in flight; further ones wait.
 const RENEWAL_DEPTH: usize = 256;

@@ -15,7 +15,14 @@ use std::{
 use tokio::{sync::oneshot, time::Instant};
 use tracing::{debug, error, info, warn};
 
-use super::{Delta, Store, WriteError, log::{self, Log, SnapshotWriter}, row::{Index, Row}, tables::{Mark, Trace}, tx::Done, wire, with_causes};
+use super::{
+    Delta, Store, WriteError,
+    log::{self, Log, SnapshotWriter},
+    row::{Index, Row},
+    tables::{Mark, Trace},
+    tx::Done,
+    wire, with_causes,
+};
 
 /// Minimum size of the log, in bytes, that justifies a new snapshot.
 pub(super) const SNAPSHOT_AFTER: u64 = 64 << 20;

@@ -18,7 +18,7 @@ mod kind;
 pub use kind::{Key, Row};
 
 #[doc(hidden)]
-pub use self::{TaggedAddress as Place};
+pub use self::TaggedAddress as Place;
 
 /// The sequence number of a committed change. It starts at 1 and only grows, even across restarts.
 pub type Index = u64;

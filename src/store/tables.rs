@@ -321,7 +321,10 @@ impl Tables {
     pub fn coordinates_of(&self, node: &str) -> impl Iterator<Item = &Arc<Coordinate>> {
         let node: ArcStr = folded(node).into();
         let from = (node.clone(), ArcStr::new());
-        self.coordinates.range(from..).take_while(move |(key, _)| key.0 == node).map(|existing| existing.1)
+        self.coordinates
+            .range(from..)
+            .take_while(move |(key, _)| key.0 == node)
+            .map(|existing| existing.1)
     }
 
     /// A row of any kind by its key.

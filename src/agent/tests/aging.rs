@@ -316,7 +316,10 @@ async fn a_result_that_is_too_old_is_marked_until_there_is_a_new_one() {
     let marked = rig.said("service:web-1");
     assert_eq!(rig.freshest("service:web-1").output, rig.row("service:web-1").output);
     // With the blank after `Output:`, where the body would be.
-    assert!(marked.starts_with(&format!("{output} \n(stale: the last result is from ")), "{marked}");
+    assert!(
+        marked.starts_with(&format!("{output} \n(stale: the last result is from ")),
+        "{marked}"
+    );
     rig.observe("web-1", "page", &[Outcome::Success]).await;
     assert_eq!(rig.said("service:web-1"), output);
 }

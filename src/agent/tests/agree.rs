@@ -143,7 +143,7 @@ async fn an_output_is_published_also_if_the_next_result_points_elsewhere() {
         assert_eq!(latest().as_deref(), Some(expected), "after {text}");
     }
     assert!(rig.said(WEB).ends_with("one"), "{}", rig.said(WEB));
-    let note = rig.store.read().notes(pending_output::PENDING_OUTPUT).next().map(|note| note.text.clone());
+    let note = rig.store.read().notes(notes::PENDING_OUTPUT).next().map(|note| note.text.clone());
     assert!(note.unwrap().ends_with("two"), "a kill does not undo it");
     wait(5.0).await;
     assert!(rig.said(WEB).ends_with("two"), "{}", rig.said(WEB));

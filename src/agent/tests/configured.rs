@@ -53,7 +53,7 @@ pub(super) fn assigned(id: &str, spec: &Spec) -> CheckSpec {
 /// `instance: its checks` in the check table.
 fn listed(rig: &Rig) -> Vec<String> {
     let listed = rig.check_table.list();
-    let line = |listed: &crate::monitor::checks::InstanceView| {
+    let line = |listed: &InstanceView| {
         let checks: Vec<_> =
             listed.checks.iter().map(|check| check.definition.id.as_str()).collect();
         format!("{}: {}", listed.instance.id, checks.join(" "))

@@ -382,10 +382,13 @@ async fn a_check_can_be_heard_of_as_soon_as_its_registration_is_there() {
     rig.put(web()).await.unwrap();
     let busy = rig.agent.turn.write().await;
     let check = json!({"ID": "late", "Name": "late", "ServiceID": "web-1", "TTL": "10s"});
-    let (registered, heard, ()) =
-        tokio::join!(rig.put_check(check), rig.agent.heartbeat("late", Health::Passing, ""), async {
+    let (registered, heard, ()) = tokio::join!(
+        rig.put_check(check),
+        rig.agent.heartbeat("late", Health::Passing, ""),
+        async {
             drop(busy);
-        });
+        }
+    );
     registered.and(heard).unwrap();
     rig.publish().await;
     assert_eq!(rig.said("late"), "passing");

@@ -1,7 +1,18 @@
 //! What consumers are told when much fails at once, or comes and goes.
 
 use super::*;
-use crate::{agent::holds::Holds, judge::{policy::{HeldBy, damping, guard::{self, Limit}}, self_health::{Confidence, SelfHealth}}, model::Publication, monitor::events::Event};
+use crate::{
+    agent::publish::holds::Holds,
+    judge::{
+        policy::{
+            HeldBy, damping,
+            guard::{self, Limit},
+        },
+        self_health::{Confidence, SelfHealth},
+    },
+    model::Publication,
+    monitor::events::Event,
+};
 
 const SILENT: Outcome = Outcome::Failure(Reason::TimeoutConnect);
 

@@ -204,7 +204,7 @@ async fn failures_of_the_target_before_do_not_count_after_a_restart() {
 async fn marks_go_with_their_checks() {
     let rig = Rig::new().await;
     filled(&rig).await;
-    let marks = |rig: &Rig| rig.store.read().notes(rows::MARK).count();
+    let marks = |rig: &Rig| rig.store.read().notes(notes::MARK).count();
     assert_eq!(marks(&rig), 1);
     // Not by the agent, but as the catalog does it.
     let key = Key::Service("node-1".into(), "web-1".into());
@@ -297,7 +297,8 @@ async fn the_end_of_maintenance_is_the_beginning_of_a_status_after_a_restart_too
     rig.heartbeat(WEB, "passing", "").await;
     rig.agent.maintain("web-1", Some("disk".into())).await.unwrap();
     rig.settle().await;
-    let since = |rig: &Rig| rig.check_table.instance("web-1").unwrap().checks[0].slot.read().changed;
+    let since =
+        |rig: &Rig| rig.check_table.instance("web-1").unwrap().checks[0].slot.read().changed;
     let begun = since(&rig);
     // The heartbeat was some seconds before.
     let row = rig.row(WEB);
@@ -323,7 +324,7 @@ async fn what_a_heartbeat_says_outlives_a_kill_and_wakes_nobody() {
     rig.heartbeat(WEB, "passing", "4 of 9").await;
     rig.publish().await;
     assert_eq!(rig.said(WEB), "passing 4 of 9");
-    assert_eq!(rig.store.read().notes(pending_output::PENDING_OUTPUT).count(), 0, "consumers see it");
+    assert_eq!(rig.store.read().notes(notes::PENDING_OUTPUT).count(), 0, "consumers see it");
     rig.heartbeat(WEB, "passing", "5 of 9").await;
     rig.heartbeat(WEB, "passing", "4 of 9").await;
     assert_eq!(rig.killed().await.said(WEB), "passing 4 of 9", "the latest counts");

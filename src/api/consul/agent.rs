@@ -10,8 +10,22 @@ use axum::{
 };
 use http::StatusCode;
 
-use super::{Params, filter::field, read::ReadRequest, shape::{self, Told}};
-use crate::{agent::maintain::{NO_NODE_REASON, NO_SERVICE_REASON, Unmaintained}, api::{offload::Shown as _, router::{App, ApiError, get, put}}, store::{Tables, row::Service}};
+use super::{
+    Params,
+    filter::field,
+    read::ReadRequest,
+    shape::{self, Told},
+};
+use crate::{
+    agent::maintain::{NO_NODE_REASON, NO_SERVICE_REASON, Unmaintained},
+    api::{
+        error::ApiError,
+        offload::Shown as _,
+        route::{get, put},
+        state::App,
+    },
+    store::{Tables, row::Service},
+};
 
 mod control;
 mod health;

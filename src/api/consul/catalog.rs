@@ -11,8 +11,21 @@ use axum::{
 };
 use serde_json::json;
 
-use super::{DATACENTER, choice::{Choice, in_mesh}, filter::field, read::{Answer, ReadRequest, mark_as_fresh, read}, shape::{self, Placed}, wire::OnNode};
-use crate::{api::router::{App, ApiError}, store::{Tables, Topic, folded, row::{Node, Service}}};
+use super::{
+    DATACENTER,
+    choice::{Choice, in_mesh},
+    filter::field,
+    read::{Answer, ReadRequest, mark_as_fresh, read},
+    shape::{self, Placed},
+    wire::OnNode,
+};
+use crate::{
+    api::{error::ApiError, state::App},
+    store::{
+        Tables, Topic, folded,
+        row::{Node, Service},
+    },
+};
 
 pub(super) mod body;
 pub(super) mod kept;
@@ -88,7 +101,10 @@ fn instances(asked: &ReadRequest, choice: &Choice, mut rows: Vec<Placed>) -> Ans
     if is_absent { answer.absent() } else { answer }
 }
 
-pub(super) async fn nodes(State(app): State<Arc<App>>, asked: ReadRequest) -> Result<Response, ApiError> {
+pub(super) async fn nodes(
+    State(app): State<Arc<App>>,
+    asked: ReadRequest,
+) -> Result<Response, ApiError> {
     let choice = Choice::of(&app, &asked, field::NODE)?;
     let gather = |tables: &Tables| {
         let nodes = tables.nodes().filter(|node| choice.has_node(node));

@@ -2,8 +2,18 @@
 
 use std::sync::Arc;
 
-use super::{filter::{Filter, field::Fields}, read::ReadRequest, shape::{Entry, Placed, Told}};
-use crate::{api::router::{App, ApiError}, store::{CheckRef, Tables, Topic, folded, row::{Node, Service}}};
+use super::{
+    filter::{Filter, field::Fields},
+    read::ReadRequest,
+    shape::{Entry, Placed, Told},
+};
+use crate::{
+    api::{error::ApiError, state::App},
+    store::{
+        CheckRef, Tables, Topic, folded,
+        row::{Node, Service},
+    },
+};
 
 /// What a read asks for in its query, in addition to its path.
 #[derive(Debug)]

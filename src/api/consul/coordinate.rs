@@ -17,8 +17,21 @@ use http::StatusCode;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{DATACENTER, decode, json as respond, missing_node, read::{Answer, ReadRequest, read}};
-use crate::{api::router::{App, ApiError, get, put}, store::{Tables, Topic, folded, row::{Coordinate, Stamp}}};
+use super::{
+    DATACENTER, decode, json as respond, missing_node,
+    read::{Answer, ReadRequest, read},
+};
+use crate::{
+    api::{
+        error::ApiError,
+        route::{get, put},
+        state::App,
+    },
+    store::{
+        Tables, Topic, folded,
+        row::{Coordinate, Stamp},
+    },
+};
 
 /// Dimensions of the Euclidean part, as in Serf.
 const DIMENSIONS: usize = 8;
@@ -186,7 +199,8 @@ async fn update(State(app): State<Arc<App>>, body: Bytes) -> Result<(), ApiError
             let text = format!("unknown node {node:?}");
             return Err(ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, text));
         };
-        let others = tx.coordinates_of(&node).filter(|existing| *existing.segment != *segment).count();
+        let others =
+            tx.coordinates_of(&node).filter(|existing| *existing.segment != *segment).count();
         if others >= SEGMENTS && !segment.is_empty() {
             let text = format!("node {node:?} is already in {SEGMENTS} segments, the maximum");
             return Err(ApiError::bad(text));

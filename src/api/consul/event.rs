@@ -25,8 +25,14 @@ use tokio::{
 };
 use uuid::Uuid;
 
-use super::{DATACENTER, read::{Answer, ReadRequest, respond}};
-use crate::{api::{View, params::Params, router::{App, ApiError}}, model::clock};
+use super::{
+    DATACENTER,
+    read::{Answer, ReadRequest, respond},
+};
+use crate::{
+    api::{View, error::ApiError, params::Params, state::App},
+    model::clock,
+};
 
 /// Number of events kept, as in Consul.
 const KEPT: usize = 256;
@@ -179,7 +185,10 @@ pub(super) async fn fire(
     Ok(response)
 }
 
-pub(super) async fn list(State(app): State<Arc<App>>, asked: ReadRequest) -> Result<Response, ApiError> {
+pub(super) async fn list(
+    State(app): State<Arc<App>>,
+    asked: ReadRequest,
+) -> Result<Response, ApiError> {
     let params = &asked.params;
     params.validate_read(DATACENTER)?;
     let known = params.number("index")?;

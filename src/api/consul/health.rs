@@ -9,8 +9,16 @@ use axum::{
 
 use serde_json::json;
 
-use super::{choice::{Choice, in_mesh}, filter::field, read::{Answer, ReadRequest, read}, shape::{self, Entry, Told}};
-use crate::{api::router::{App, ApiError}, store::{Checked, Tables, Topic, folded, row::Health}};
+use super::{
+    choice::{Choice, in_mesh},
+    filter::field,
+    read::{Answer, ReadRequest, read},
+    shape::{self, Entry, Told},
+};
+use crate::{
+    api::{error::ApiError, state::App},
+    store::{Checked, Tables, Topic, folded, row::Health},
+};
 
 pub(super) async fn service(
     State(app): State<Arc<App>>,
@@ -47,7 +55,12 @@ pub(super) async fn ingress(
     read(&app, &asked, &[Topic::Catalog], |_| Ok(()), shape).await
 }
 
-fn entries(asked: &ReadRequest, choice: &Choice, only_passing: bool, mut rows: Vec<Entry>) -> Answer {
+fn entries(
+    asked: &ReadRequest,
+    choice: &Choice,
+    only_passing: bool,
+    mut rows: Vec<Entry>,
+) -> Answer {
     let is_absent = rows.is_empty();
     rows.retain(|row| choice.has_tags(&row.placed.service));
     if only_passing {

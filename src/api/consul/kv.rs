@@ -12,8 +12,14 @@ use bytes::Bytes;
 use http::{HeaderValue, StatusCode, header};
 use serde::Serialize;
 
-use super::{DATACENTER, read::{Answer, ReadRequest, read}};
-use crate::{api::{params::Params, router::{App, ApiError}}, store::{Topic, Tx, kv::Entry, row}};
+use super::{
+    DATACENTER,
+    read::{Answer, ReadRequest, read},
+};
+use crate::{
+    api::{error::ApiError, params::Params, state::App},
+    store::{Topic, Tx, kv::Entry, row},
+};
 
 /// A key as Consul shows it.
 #[derive(Debug, Serialize)]

@@ -22,7 +22,21 @@ use serde::Serialize;
 use tokio::time::{Instant, sleep_until};
 
 use super::{DATACENTER, DEFAULT_POLICY};
-use crate::{api::{Limits, clients::{Clients, Held}, gzip::{Packed, is_worth_it, takes_gzip}, offload::Shown, params::Params, router::{App, ApiError}, serve::Peer}, model::clock, runtime::metrics, store::{Index, Seen, Tables, Topic}};
+use crate::{
+    api::{
+        Limits,
+        clients::{Clients, Held},
+        error::ApiError,
+        gzip::{Packed, is_worth_it, takes_gzip},
+        offload::Shown,
+        params::Params,
+        serve::Peer,
+        state::App,
+    },
+    model::clock,
+    runtime::metrics,
+    store::{Index, Seen, Tables, Topic},
+};
 
 /// Maximum size of all cached responses, in bytes. When it is exceeded, all are dropped. A single one
 /// that is larger is not cached: it would keep its memory from others for as long as nobody asks.

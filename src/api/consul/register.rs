@@ -9,7 +9,12 @@ use serde::Deserialize;
 use siphasher::sip::SipHasher13;
 
 use super::read::ReadRequest;
-use crate::{agent::register::{Refused, Terms}, api::{params::Params, router::{App, ApiError}}, source::consul::{self, CheckDefinition, DecodeError, ServiceDefinition}, store::row::Health};
+use crate::{
+    agent::register::{Refused, Terms},
+    api::{error::ApiError, params::Params, state::App},
+    source::consul::{self, CheckDefinition, DecodeError, ServiceDefinition},
+    store::row::Health,
+};
 
 /// The header that carries a client's token.
 static TOKEN: HeaderName = HeaderName::from_static("x-consul-token");
@@ -120,7 +125,11 @@ pub(in crate::api) async fn undo(
     Ok(app.view.agent.undo(&id).await?)
 }
 
-async fn register(app: &App, body: Bytes, terms: Terms) -> Result<Box<ServiceDefinition>, ApiError> {
+async fn register(
+    app: &App,
+    body: Bytes,
+    terms: Terms,
+) -> Result<Box<ServiceDefinition>, ApiError> {
     const STATUS: &str = "Status for checks must 'passing', 'warning', 'critical'";
     let definition: Box<ServiceDefinition> =
         consul::decode_json(&body).map_err(|error| undecodable(&error, STATUS))?;
@@ -200,7 +209,8 @@ pub(super) async fn update(
     Path(id): Path<String>,
     body: Bytes,
 ) -> Result<(), ApiError> {
-    let output: CheckUpdate = consul::decode_json(&body).map_err(|error| ApiError::bad(error.to_string()))?;
+    let output: CheckUpdate =
+        consul::decode_json(&body).map_err(|error| ApiError::bad(error.to_string()))?;
     let status = match Health::from(&*output.status) {
         Health::Other => return Err(strange(&output.status)),
         Health::Critical if output.status.is_empty() => return Err(strange("")),

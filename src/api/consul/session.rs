@@ -16,8 +16,21 @@ use serde::{
 use serde_json::json;
 use uuid::Uuid;
 
-use super::{DATACENTER, decode, read::{Answer, ReadRequest, read}};
-use crate::{api::router::{App, ApiError}, model::duration::Period, store::{Topic, expiry::Stopping, folded, row::{self, Behavior}, session::Untenable}};
+use super::{
+    DATACENTER, decode,
+    read::{Answer, ReadRequest, read},
+};
+use crate::{
+    api::{error::ApiError, state::App},
+    model::duration::Period,
+    store::{
+        Topic,
+        expiry::Stopping,
+        folded,
+        row::{self, Behavior},
+        session::Untenable,
+    },
+};
 
 /// The session a client asks for. Omitted fields have Consul's defaults.
 #[derive(Debug, Default, Deserialize)]
@@ -249,7 +262,10 @@ pub(super) async fn of_node(
     shown(&app, &asked, |session| folded(&session.node) == folded(&node)).await
 }
 
-pub(super) async fn list(State(app): State<Arc<App>>, asked: ReadRequest) -> Result<Response, ApiError> {
+pub(super) async fn list(
+    State(app): State<Arc<App>>,
+    asked: ReadRequest,
+) -> Result<Response, ApiError> {
     shown(&app, &asked, |_| true).await
 }
 

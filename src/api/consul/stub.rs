@@ -15,8 +15,21 @@ use http::StatusCode;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::{DATACENTER, agent::own::{leader_address, own_node}, decode, json as respond, read::ReadRequest};
-use crate::{agent::{CONSUL, CONSUL_VERSION}, api::router::{App, ApiError, get, only, put}, store::{Tables, Tx, row::Note}};
+use super::{
+    DATACENTER,
+    agent::own::{leader_address, own_node},
+    decode, json as respond,
+    read::ReadRequest,
+};
+use crate::{
+    agent::{CONSUL, CONSUL_VERSION},
+    api::{
+        error::ApiError,
+        route::{get, only, put},
+        state::App,
+    },
+    store::{Tables, Tx, row::Note},
+};
 
 /// The name of the note that stores autopilot's configuration.
 const AUTOPILOT: &str = "autopilot";

@@ -12,7 +12,10 @@ use serde::{Deserialize, Serialize, Serializer};
 use serde_json::Value;
 
 use super::{DATACENTER, decode, kv::KvPair, read::ReadRequest};
-use crate::{api::router::{App, ApiError}, store::{Index, Tx, WriteError}};
+use crate::{
+    api::{error::ApiError, state::App},
+    store::{Index, Tx, WriteError},
+};
 
 mod catalog;
 mod kv;
@@ -143,8 +146,9 @@ pub(super) async fn commit(
 ) -> Result<Response, ApiError> {
     let params = &asked.params;
     params.validate_read(DATACENTER)?;
-    let ops: Option<Vec<Op>> = decode(&body)
-        .map_err(|api_error| ApiError::bad(format!("Failed to parse body: {}", api_error.text())))?;
+    let ops: Option<Vec<Op>> = decode(&body).map_err(|api_error| {
+        ApiError::bad(format!("Failed to parse body: {}", api_error.text()))
+    })?;
     let ops = ops.unwrap_or_default();
     if ops.len() > MAX_OPS {
         let text = format!("Transaction contains too many operations ({} > {MAX_OPS})", ops.len());

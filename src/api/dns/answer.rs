@@ -5,7 +5,12 @@ use hickory_proto::{
     rr::{DNSClass, RecordType},
 };
 
-use super::{Directory, Zone, name::{self, Scope}, records::Question, reply::{Addressee, Reply, SizeLimit}};
+use super::{
+    Directory, Zone,
+    name::{self, Scope},
+    records::Question,
+    reply::{Addressee, Reply, SizeLimit},
+};
 
 /// Size of a message's header, in bytes.
 const HEADER: usize = 12;

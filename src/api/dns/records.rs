@@ -13,7 +13,11 @@ use hickory_proto::{
     },
 };
 
-use super::{Directory, Domain, Health, Instance, Node, Zone, name::{Subject, hex}, reply::{Found, Reply}};
+use super::{
+    Directory, Domain, Health, Instance, Node, Zone,
+    name::{Subject, hex},
+    reply::{Found, Reply},
+};
 use crate::{model::compact::Pairs, probe::Host};
 
 /// Maximum length of a string within a TXT record, in bytes (RFC 1035).

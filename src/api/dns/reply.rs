@@ -135,8 +135,10 @@ impl Reply {
         let extras = found.iter().flat_map(|found| &found.extras).filter(|_| cut.extras);
         let additionals = self.additionals.iter().filter(|_| cut.additionals);
         let mut seen = HashSet::new();
-        let extras: Vec<&Record> =
-            extras.chain(additionals).filter(|extra| seen.insert((&extra.name, &extra.data))).collect();
+        let extras: Vec<&Record> = extras
+            .chain(additionals)
+            .filter(|extra| seen.insert((&extra.name, &extra.data)))
+            .collect();
         let mut metadata = to.metadata;
         metadata.authoritative = self.authoritative;
         metadata.response_code = self.code;

@@ -22,7 +22,10 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, error, warn};
 
-use super::{Directory, Zone, answer::{self, Answered, Incoming, MAX_UDP, Transport}};
+use super::{
+    Directory, Zone,
+    answer::{self, Answered, Incoming, MAX_UDP, Transport},
+};
 use crate::{model::clock, runtime::metrics};
 
 /// How long a connection may be idle; RFC 7766 recommends a few seconds.

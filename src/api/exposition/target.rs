@@ -2,7 +2,13 @@
 
 use std::sync::Arc;
 
-use crate::{monitor::{checks::{Check, Class}, state::Sample}, runtime::metrics::text::push_escaped};
+use crate::{
+    monitor::{
+        checks::{Check, Class},
+        state::Sample,
+    },
+    runtime::metrics::text::push_escaped,
+};
 
 /// All targets, in output order.
 #[derive(Debug)]

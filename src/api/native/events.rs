@@ -27,7 +27,11 @@ use http::{HeaderMap, HeaderValue, header};
 use serde::{Deserialize, Serialize};
 
 use super::{Params, Probe};
-use crate::{api::router::{App, ApiError}, model::{Cause, clock::Timestamp}, monitor::events::{self, Subscription}};
+use crate::{
+    api::{error::ApiError, state::App},
+    model::{Cause, clock::Timestamp},
+    monitor::events::{self, Subscription},
+};
 
 /// Interval of keep-alive messages on an idle stream.
 const HEARTBEAT: Duration = Duration::from_secs(15);

@@ -16,7 +16,16 @@ use super::{
     Event,
     probe::{Attempt, code},
 };
-use crate::{api::{View, router::{App, ApiError}}, judge::{Machine, Maintenance, Step}, model::{Reason, clock::{self, Timestamp}}, monitor::{checks, state::Stats}, store::row};
+use crate::{
+    api::{View, error::ApiError, state::App},
+    judge::{Machine, Maintenance, Step},
+    model::{
+        Reason,
+        clock::{self, Timestamp},
+    },
+    monitor::{checks, state::Stats},
+    store::row,
+};
 
 pub(super) mod find;
 mod holding;

@@ -9,7 +9,11 @@ use axum::{
 use serde::{Deserialize, Serialize};
 
 use super::explain::find;
-use crate::{api::{on_demand::Busy, router::{App, ApiError}}, model::{self, Answer, Observation, Outcome, Phase, Reason}, probe::Target};
+use crate::{
+    api::{error::ApiError, on_demand::Busy, state::App},
+    model::{self, Answer, Observation, Outcome, Phase, Reason},
+    probe::Target,
+};
 
 /// One probe.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

@@ -8,7 +8,14 @@ use std::{fs, ops::AddAssign};
 
 use serde::Serialize;
 
-use super::{HashMap, diagnostic::{Location, Problem}, read::Reader, service::Roll, tree::Node, validate::Setting};
+use super::{
+    HashMap,
+    diagnostic::{Location, Problem},
+    read::Reader,
+    service::Roll,
+    setting::Setting,
+    tree::Node,
+};
 use crate::{
     monitor::checks::Registration,
     probe::{Endpoint, Host, Protocol, ephemeral_ports},
@@ -300,7 +307,9 @@ impl Budget {
         };
         let location = self.first.and_then(|first| places.get(first)).cloned();
         let problem = match location {
-            Some(location) => problem.at(location, "the first of these checks belongs to this instance"),
+            Some(location) => {
+                problem.at(location, "the first of these checks belongs to this instance")
+            }
             None => problem,
         };
         findings.push(

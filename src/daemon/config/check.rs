@@ -9,7 +9,14 @@ use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::Deserialize;
 use serde_json::json;
 
-use super::{destination, diagnostic::{Location, Problem}, program, read::{Fidelity, Reader, Reading}, scalar::{Id, Jitter, Objective}, tree::Node};
+use super::{
+    destination,
+    diagnostic::{Location, Problem},
+    program,
+    read::{Fidelity, Reader, Reading},
+    scalar::{Id, Jitter, Objective},
+    tree::Node,
+};
 use crate::{
     judge::{Thresholds, Verdict},
     model::{CheckId, Pace, Schedule, Tripwire, duration::Period},

@@ -10,8 +10,21 @@ mod check;
 use std::path::Path;
 
 use self::check::check;
-use super::{Globs, check::head, diagnostic::{Location, Problem}, open, read::{Dialect, Reader, Reading}, service::Roll, tree::{self, Entry, Node, Value}};
-use crate::{model::{InstanceId, compact::Pairs}, monitor::checks::{CheckSpec, Instance, Registration}, probe::Host, source::consul::{Naming, ServiceDefinition, add}};
+use super::{
+    Globs,
+    check::head,
+    diagnostic::{Location, Problem},
+    open,
+    read::{Dialect, Reader, Reading},
+    service::Roll,
+    tree::{self, Entry, Node, Value},
+};
+use crate::{
+    model::{InstanceId, compact::Pairs},
+    monitor::checks::{CheckSpec, Instance, Registration},
+    probe::Host,
+    source::consul::{Naming, ServiceDefinition, add},
+};
 
 /// A check outside the services, whose service may come from a file that is read later.
 struct Loose {

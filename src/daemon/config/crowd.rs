@@ -1,7 +1,12 @@
 //! Warns about the distribution of checks: hosts with so many checks that a hang would cause
 //! skipped probes, and instances without any check.
 
-use super::{HashMap, diagnostic::{Location, Problem}, read::Reader, service::Roll};
+use super::{
+    HashMap,
+    diagnostic::{Location, Problem},
+    read::Reader,
+    service::Roll,
+};
 use crate::{
     model::{Schedule, ServiceName},
     probe::Host,

@@ -3,7 +3,11 @@
 //! Only literal addresses can be validated here. The results of name resolution and the targets of
 //! redirects are validated when the connection is made.
 
-use super::{diagnostic::{Location, Problem}, read::Reader, tree::Node};
+use super::{
+    diagnostic::{Location, Problem},
+    read::Reader,
+    tree::Node,
+};
 use crate::probe::{Host, egress::Cidr};
 
 /// Reports a host with a denied address.

@@ -12,7 +12,7 @@ use tracing::{error, warn};
 use crate::model::spelling;
 
 #[doc(hidden)]
-pub use self::{Location as Place};
+pub use self::Location as Place;
 
 /// Maximum number of problems that are shown in full; the rest are only counted.
 const MAX_SHOWN: usize = 100;

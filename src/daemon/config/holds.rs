@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{File, Node, Problem, Reader, validate::Setting};
+use super::{File, Node, Problem, Reader, setting::Setting};
 
 /// The maximum value of `hold_at_most`. Holding statuses for longer than a day needs an operator's
 /// daily attention.

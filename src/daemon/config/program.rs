@@ -1,6 +1,9 @@
 //! Rejects checks that run a program unless `checks.exec` allows them.
 
-use super::{diagnostic::{Location, Problem}, read::Reader};
+use super::{
+    diagnostic::{Location, Problem},
+    read::Reader,
+};
 
 /// Reports a check that runs a program, unless files may define such checks.
 pub(super) fn validate(reader: &mut Reader<'_>, location: Location) -> Option<()> {

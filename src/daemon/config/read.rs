@@ -22,7 +22,10 @@ use std::sync::Arc;
 use serde::Deserialize;
 
 use self::{de::De, fault::Kind};
-use super::{diagnostic::{Location, Problem, Source}, tree::{Entry, Node, Span, Value}};
+use super::{
+    diagnostic::{Location, Problem, Source},
+    tree::{Entry, Node, Span, Value},
+};
 use crate::{
     probe::{egress::Policy, exec},
     source::consul::same_key,

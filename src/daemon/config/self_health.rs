@@ -2,7 +2,7 @@
 
 use std::{ops::RangeInclusive, time::Duration};
 
-use super::{destination, diagnostic::Problem, read::Reader, tree::Node, validate::Setting};
+use super::{destination, diagnostic::Problem, read::Reader, setting::Setting, tree::Node};
 use crate::{judge::self_health::MAX_SCORE, model::duration::Period, scheduler::canary::Config};
 
 /// The allowed range of `interval`.

@@ -1,6 +1,6 @@
 //! Warns if settings remove time series that alerts need.
 
-use super::{Node, Problem, Reader, validate::Setting};
+use super::{Node, Problem, Reader, setting::Setting};
 use crate::runtime::metrics::{self, PerTarget};
 
 /// Warns if `metrics.per_target` leaves out series that the rules in `alerts/` need.

@@ -6,8 +6,20 @@ use arcstr::ArcStr;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::{HashMap, HashSet, check::{self, Check, CheckDefaults, Common, Defined, head}, destination, diagnostic::{Location, Problem}, read::{Reader, Reading}, scalar::{Address, InstanceIdText, ServiceNameText}, tree::Node};
-use crate::{model::{CheckId, InstanceId, ServiceName, compact::Pairs}, monitor::checks::{CheckSpec, Instance, Registration}, probe::Endpoint};
+use super::{
+    HashMap, HashSet,
+    check::{self, Check, CheckDefaults, Common, Defined, head},
+    destination,
+    diagnostic::{Location, Problem},
+    read::{Reader, Reading},
+    scalar::{Address, InstanceIdText, ServiceNameText},
+    tree::Node,
+};
+use crate::{
+    model::{CheckId, InstanceId, ServiceName, compact::Pairs},
+    monitor::checks::{CheckSpec, Instance, Registration},
+    probe::Endpoint,
+};
 
 /// A service with its instances and checks.
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
@@ -284,8 +296,9 @@ fn id_of(
         Ok(id) => Some(id),
         Err(error) => {
             let problem = Problem::error(format!("invalid id `{text}`: {error}"));
-            reader
-                .report(problem.at(location.clone(), "has no `id`").help("give the instance an `id`"));
+            reader.report(
+                problem.at(location.clone(), "has no `id`").help("give the instance an `id`"),
+            );
             None
         }
     }

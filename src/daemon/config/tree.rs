@@ -9,7 +9,10 @@ use std::{ops::Range, sync::Arc};
 use ecow::EcoString;
 use granit_parser::{Event, Parser, ScalarStyle, Tag};
 
-use super::{HashMap, diagnostic::{Location, Problem, Source}};
+use super::{
+    HashMap,
+    diagnostic::{Location, Problem, Source},
+};
 
 /// Maximum nesting depth, enforced by the parser and again when aliases are expanded.
 const MAX_DEPTH: usize = 64;

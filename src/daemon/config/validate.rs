@@ -3,37 +3,14 @@
 use std::{ops::RangeInclusive, time::Duration};
 
 use super::{
-    File, Overrides, diagnostic::Problem, holds, read::Reader, self_health, series, tree::Node,
+    File, Overrides, diagnostic::Problem, holds, read::Reader, self_health, series,
+    setting::Setting, tree::Node,
 };
 use crate::model;
 
 /// The allowed range of the scheduler's tick.
 pub(super) const TICKS: RangeInclusive<Duration> =
     Duration::from_millis(1)..=Duration::from_millis(100);
-
-/// A setting that may come from a command line flag, with its position if it is in the file.
-pub(super) struct Setting<'a> {
-    pub(super) root: &'a Node,
-    pub(super) path: [&'a str; 2],
-    pub(super) flag: bool,
-}
-
-impl Setting<'_> {
-    /// Reports a problem at the setting's position, or says that it comes from a flag.
-    pub(super) fn blame(&self, reader: &mut Reader<'_>, problem: Problem, label: &str) {
-        let [section, key] = self.path;
-        let node = match key {
-            "" => self.root.get(section),
-            key => self.root.get(section).and_then(|node| node.get(key)),
-        };
-        let problem = match node {
-            _ if self.flag => problem.help(format!("it is {label} on the command line")),
-            Some(node) => problem.at(reader.place(&node.span), label),
-            None => problem.help(format!("it is {label} by default")),
-        };
-        reader.report(problem);
-    }
-}
 
 /// Checks constraints that involve several keys.
 pub(super) fn file(reader: &mut Reader<'_>, root: &Node, file: &File, overrides: &Overrides) {

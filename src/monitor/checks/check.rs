@@ -10,7 +10,15 @@ use std::{
 use arcstr::ArcStr;
 
 use super::{CheckSpec, Class, Definition, Instance};
-use crate::{model::{CheckKey, InstanceId, ServiceName, compact::{Blanks, Interner, Pairs, Template}, hash}, monitor::state::CheckState, probe::{Endpoint, Host, Target}};
+use crate::{
+    model::{
+        CheckKey, InstanceId, ServiceName,
+        compact::{Blanks, Interner, Pairs, Template},
+        hash,
+    },
+    monitor::state::CheckState,
+    probe::{Endpoint, Host, Target},
+};
 
 /// One check of one instance: its definition, its target and its current state.
 #[derive(Debug)]

@@ -18,13 +18,23 @@ use std::{
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
-use crate::{judge::{Machine, Maintenance, Streak, Verdict}, model::{Answer, CheckKey, InstanceId, Outcome, clock::{self, Timestamp}}, monitor::state::Stats};
+use crate::{
+    judge::{Machine, Maintenance, Streak, Verdict},
+    model::{
+        Answer, CheckKey, InstanceId, Outcome,
+        clock::{self, Timestamp},
+    },
+    monitor::state::Stats,
+};
 
 use super::{Check, checkpoint::log::Record};
 
 pub mod log;
 mod saved;
+mod saver;
 mod wire;
+
+pub(crate) use saver::Saver;
 
 use saved::Saved;
 

@@ -80,7 +80,9 @@ impl Instances {
     /// Adds an instance, in place of any with its id.
     pub(super) fn put(&mut self, existing: Held) {
         match self.position(existing.id().as_str()) {
-            Some(at) if self.all[at].service() == existing.service() => return self.all[at] = existing,
+            Some(at) if self.all[at].service() == existing.service() => {
+                return self.all[at] = existing;
+            }
             Some(_) => drop(self.remove(existing.id())),
             None => {}
         }

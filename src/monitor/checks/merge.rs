@@ -8,8 +8,23 @@ use std::{
 use arcstr::ArcStr;
 use foldhash::fast::RandomState;
 
-use super::{CheckSpec, Check, Class, Definition, Difference, Instance, InstanceView, Command, Registration, Shape, Source, Start, checkpoint::{Maintained, Checkpoint}, discovered, instances::{Held, Instances}};
-use crate::{judge::{Machine, Streak}, model::{CheckId, InstanceId, ServiceName, clock, compact::{Interner, Pairs}}, monitor::state::ClassState, probe::Protocol, runtime::metrics::text};
+use super::{
+    Check, CheckSpec, Class, Command, Definition, Difference, Instance, InstanceView, Registration,
+    Shape, Source, Start,
+    checkpoint::{Checkpoint, Maintained},
+    discovered,
+    instances::{Held, Instances},
+};
+use crate::{
+    judge::{Machine, Streak},
+    model::{
+        CheckId, InstanceId, ServiceName, clock,
+        compact::{Interner, Pairs},
+    },
+    monitor::state::ClassState,
+    probe::Protocol,
+    runtime::metrics::text,
+};
 
 /// Everything that is registered.
 #[derive(Debug, Default)]
@@ -51,7 +66,10 @@ impl State {
             source: existing.source(),
             instance: existing.to_instance(),
             checks: existing.checks().to_vec(),
-            maintenance: self.maintenance.get(existing.id()).or_else(|| self.maintenance.node.clone()),
+            maintenance: self
+                .maintenance
+                .get(existing.id())
+                .or_else(|| self.maintenance.node.clone()),
         }
     }
 
@@ -63,8 +81,10 @@ impl State {
         registrations: impl IntoIterator<Item = Registration>,
         remembered: &mut Checkpoint,
     ) -> (Difference, Vec<Command>) {
-        let configured = self.instances.values().filter(|existing| existing.source() == Source::Config);
-        let configured = configured.filter(|existing| contains(existing.id().as_str(), existing.meta()));
+        let configured =
+            self.instances.values().filter(|existing| existing.source() == Source::Config);
+        let configured =
+            configured.filter(|existing| contains(existing.id().as_str(), existing.meta()));
         let mut missing: HashSet<_, RandomState> =
             configured.map(|existing| existing.id().clone()).collect();
         let mut merge = Merge { remembered, commands: Vec::new(), gone: Vec::new() };
@@ -141,7 +161,9 @@ impl State {
                     // A different Consul id makes it a different check, of which nothing is known.
                     let id = check_spec.consul_id.as_deref();
                     let (same, other) = match existing.as_deref() {
-                        Some(existing) if existing.consul_id().as_deref() == id => (Some(existing), None),
+                        Some(existing) if existing.consul_id().as_deref() == id => {
+                            (Some(existing), None)
+                        }
                         other => (None, other),
                     };
                     merge.commands.extend(other.map(|other| Command::Stop(other.key())));

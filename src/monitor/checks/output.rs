@@ -1,7 +1,11 @@
 //! What a check says, in the words that consumers read.
 
 use super::Check;
-use crate::{judge::{Machine, Maintenance}, model::Outcome, monitor::state::Stats};
+use crate::{
+    judge::{Machine, Maintenance},
+    model::Outcome,
+    monitor::state::Stats,
+};
 
 impl Check {
     /// The output of the last result, if that is in favour of the verdict.

@@ -5,7 +5,15 @@ use std::{num::NonZeroU32, time::Duration};
 use super::*;
 use tokio::sync::mpsc;
 
-use crate::{judge::Streak, model::{Observation, Outcome, Reason, clock::{self, Timestamp}}, monitor::state::Stats, probe::Spec};
+use crate::{
+    judge::Streak,
+    model::{
+        Observation, Outcome, Reason,
+        clock::{self, Timestamp},
+    },
+    monitor::state::Stats,
+    probe::Spec,
+};
 
 fn definition(id: &str, seconds: u64) -> Arc<Definition> {
     let one = NonZeroU32::MIN;
@@ -346,7 +354,11 @@ async fn what_was_recorded_is_known_after_a_kill_whatever_the_store_says() {
     assert_eq!((told.detail.as_deref(), told.changed), (Some("refused"), Some(at(1))));
     assert_eq!(told.last_duration, Duration::from_millis(4));
     let existing = stats(&rig, "held");
-    assert_eq!((existing.verdict, existing.changed), (Verdict::Passing, Some(at(0))), "as published");
+    assert_eq!(
+        (existing.verdict, existing.changed),
+        (Verdict::Passing, Some(at(0))),
+        "as published"
+    );
     assert_eq!((existing.detail.as_deref(), existing.streak.failures()), (Some("refused"), 3));
     assert!(existing.streak.since_gap().is_empty(), "it takes new results");
     let moved = stats(&rig, "moved");

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use super::{Check, Held, CheckTable};
+use super::{Check, CheckTable, Held};
 
 /// Instances per slice; looking them up takes a few tenths of a millisecond.
 const PART: usize = 512;

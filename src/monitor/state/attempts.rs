@@ -131,7 +131,8 @@ impl Attempts {
 
     /// The rare parts of the attempts, newest first.
     fn additionals(&self) -> impl Iterator<Item = Option<&Arc<Rare>>> {
-        let additionals = if let Self::Spilled(_, additionals) = self { Some(additionals) } else { None };
+        let additionals =
+            if let Self::Spilled(_, additionals) = self { Some(additionals) } else { None };
         additionals.into_iter().flatten().rev().map(Option::as_ref)
     }
 

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use super::{Rare, CheckState, State, moment};
+use super::{CheckState, Rare, State, moment};
 use crate::model::{Status, clock::Timestamp};
 
 /// The exported values of a target at one moment.

@@ -140,7 +140,9 @@ mod tests {
 
     fn validate(policy: &Policy, method: &str, host: Option<&str>, headers: &[&str]) -> String {
         let method = method.parse().unwrap();
-        match policy.validate_request(RequestParts { method: &method, host }, headers.iter().copied()) {
+        match policy
+            .validate_request(RequestParts { method: &method, host }, headers.iter().copied())
+        {
             Ok(()) => "may".to_owned(),
             Err(Improper::Method(method)) => format!("method {method}"),
             Err(Improper::Header(name)) => format!("header {name}"),

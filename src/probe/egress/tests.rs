@@ -70,7 +70,9 @@ fn a_list_of_all_that_is_allowed_leaves_nothing_else() {
         assert!(denied(ip), "{ip}");
     }
     check(&spec(json!({ "only": ["10.0.0.0/8", "64:ff9b::/96"] })), "64:ff9b::a01:203", "allowed");
-    assert!(Policy::new(&spec(json!({ "only": [] }))).validate("10.0.0.1".parse().unwrap()).is_err());
+    assert!(
+        Policy::new(&spec(json!({ "only": [] }))).validate("10.0.0.1".parse().unwrap()).is_err()
+    );
 }
 
 #[test]

@@ -197,7 +197,9 @@ impl Answer {
                 None => self.status(),
             },
             (Some(code), _) => Contents::Refused(code, head.message.clone()),
-            (None, Some(200) | None) => Contents::Broken("a response without grpc-status".to_owned()),
+            (None, Some(200) | None) => {
+                Contents::Broken("a response without grpc-status".to_owned())
+            }
             (None, Some(status)) => {
                 Contents::Refused(code_of(status), format!("no grpc-status; HTTP status {status}"))
             }

@@ -29,7 +29,11 @@ use tonic::{
 };
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse, health_client::HealthClient};
 
-use super::{Probe, answer::{MAX_HEADERS, MAX_MESSAGE, Reply, Contents}, watch::{Stream, Watch}};
+use super::{
+    Probe,
+    answer::{Contents, MAX_HEADERS, MAX_MESSAGE, Reply},
+    watch::{Stream, Watch},
+};
 use crate::{
     model::{Certificate, Outcome, Phase, Reason},
     probe::{
@@ -275,7 +279,8 @@ fn refused(status: &tonic::Status) -> Reply {
         | Code::DataLoss
         | Code::Unauthenticated => false,
     };
-    let said = if is_its_own { Contents::Broken(message) } else { Contents::Refused(code, message) };
+    let said =
+        if is_its_own { Contents::Broken(message) } else { Contents::Refused(code, message) };
     Reply { said, ttl: ttl(status.metadata()) }
 }
 

@@ -32,7 +32,10 @@ use tonic_health::pb::{
     HealthCheckRequest, HealthCheckResponse, health_check_response::ServingStatus,
 };
 
-use super::{answer::{Reply, Contents}, channel::Client};
+use super::{
+    answer::{Contents, Reply},
+    channel::Client,
+};
 use crate::probe::http::Allowance;
 
 /// Minimum time between opening two streams. Servers end streams gracefully after minutes, to

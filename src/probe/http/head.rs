@@ -12,7 +12,13 @@ use super::{
     body::After,
     expected::{self, ExpectedHeaders},
 };
-use crate::{model::Reason, probe::{dialect::Dialect, fault::{Fault, printable}}};
+use crate::{
+    model::Reason,
+    probe::{
+        dialect::Dialect,
+        fault::{Fault, printable},
+    },
+};
 
 /// Maximum size of a head, in bytes.
 pub(super) const MAX_HEAD: usize = 32 * 1024;
@@ -74,7 +80,11 @@ pub(super) struct Scan {
 impl Scan {
     /// The length of the head at the start of `buffer`, if it is complete. Takes linear time,
     /// however slowly the bytes arrive.
-    pub(super) fn find_end(&mut self, buffer: &[u8], form: Dialect) -> Result<Option<usize>, Fault> {
+    pub(super) fn find_end(
+        &mut self,
+        buffer: &[u8],
+        form: Dialect,
+    ) -> Result<Option<usize>, Fault> {
         const START: &[u8; 7] = b"HTTP/1.";
         if buffer.first_chunk().map_or_else(|| !START.starts_with(buffer), |start| start != START) {
             return Err(not_http(buffer));

@@ -5,7 +5,11 @@ use std::{collections::BTreeMap, io::Write, net::IpAddr};
 use super::{
     Authority, HeaderName, HeaderValues, auth::Credentials, body::After, traceparent::Ids,
 };
-use crate::probe::{dialect::Dialect, endpoint::{Endpoint, Host}, url::Scheme};
+use crate::probe::{
+    dialect::Dialect,
+    endpoint::{Endpoint, Host},
+    url::Scheme,
+};
 
 /// The configured headers.
 pub(super) type Headers = BTreeMap<HeaderName, HeaderValues>;

@@ -27,8 +27,27 @@ use tokio::{
 use tokio_rustls::client::TlsStream;
 use tokio_util::either::Either;
 
-use super::{Probe, Spec, Version, body::After, exchange::{self, Origin, Received, Route}, h2, head::Terms, kept::{Idle, Kept}, request::{Destination, Request}, verdict};
-use crate::{model::{Certificate, Phase, Reason}, probe::{endpoint::Endpoint, fault::Fault, grpc::Permits, resolve::{self, Acknowledge, Close}, trace::Trace, url::Scheme}};
+use super::{
+    Probe, Spec, Version,
+    body::After,
+    exchange::{self, Origin, Received, Route},
+    h2,
+    head::Terms,
+    kept::{Idle, Kept},
+    request::{Destination, Request},
+    verdict,
+};
+use crate::{
+    model::{Certificate, Phase, Reason},
+    probe::{
+        endpoint::Endpoint,
+        fault::Fault,
+        grpc::Permits,
+        resolve::{self, Acknowledge, Close},
+        trace::Trace,
+        url::Scheme,
+    },
+};
 
 /// A TCP connection, with or without TLS.
 pub(super) type Stream = Either<TcpStream, Box<TlsStream<TcpStream>>>;
@@ -189,7 +208,8 @@ impl Connection {
         let Spec { expected_headers: expected, form, .. } = &*probe.spec;
         let terms = Terms { body: route.body, after: request.after, expected, form: *form };
         let ids = trace.ids.as_deref().copied().filter(|_| route.origin == Origin::Own);
-        let place = Destination { scheme: route.scheme, endpoint: route.endpoint, ids: ids.as_ref() };
+        let place =
+            Destination { scheme: route.scheme, endpoint: route.endpoint, ids: ids.as_ref() };
         match &mut self.speech {
             Speech::Http1(stream) => {
                 trace.buffer.clear();

@@ -11,7 +11,13 @@ use rustix::{
 use socket2::SockRef;
 
 use super::{Ticket, spare::Own};
-use crate::{model::{Phase, clock::Timestamp}, probe::{Host, Kind, Target, fault::Fault, grpc, http, poller::pool::Pooled, resolve, tls, trace::Trace}};
+use crate::{
+    model::{Phase, clock::Timestamp},
+    probe::{
+        Host, Kind, Target, fault::Fault, grpc, http, poller::pool::Pooled, resolve, tls,
+        trace::Trace,
+    },
+};
 
 /// One probe in flight.
 pub(super) struct Flight<T> {
@@ -163,7 +169,8 @@ impl<T: Ticket> Flight<T> {
             if let Wire::Kept(line, _) = &self.wire {
                 resolve::give_up_after(self.trace.timeout() / 2, &line.socket);
             }
-            if matches!(self.stage, Stage::Listening(_)) && !readiness.is_some_and(|readiness| readiness.has_input)
+            if matches!(self.stage, Stage::Listening(_))
+                && !readiness.is_some_and(|readiness| readiness.has_input)
             {
                 return Ok(Progress::Waits);
             }
@@ -208,7 +215,8 @@ impl<T: Ticket> Flight<T> {
             if place.is_some() && answer.is_farewell() {
                 return Ok(Progress::Dismissed);
             }
-            let has_failed = readiness.is_some_and(|readiness| readiness.has_ended || readiness.may_have_failed);
+            let has_failed =
+                readiness.is_some_and(|readiness| readiness.has_ended || readiness.may_have_failed);
             *is_reusable = answer.is_reusable() && !has_failed;
         }
         http::conclude(probe, received, trace).map(|()| Progress::Done)

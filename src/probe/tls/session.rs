@@ -29,7 +29,10 @@ use rustls::{
 use tokio::time::Instant;
 
 use super::verify::{Presented, Verifier};
-use crate::{model::{Certificate, clock}, probe::grpc::{Permit, Permits}};
+use crate::{
+    model::{Certificate, clock},
+    probe::grpc::{Permit, Permits},
+};
 
 /// Maximum time between two full handshakes. A certificate that has expired, been revoked or been
 /// replaced in the meantime is noticed only by the next one. An hour is short compared with the

@@ -2,7 +2,7 @@
 
 /// The path of a module in version 0.1.0, and its path today. A parent comes before its children.
 const ALIASES: &[(&str, &str)] = &[
-    ("agent::brakes", "agent::holds"),
+    ("agent::brakes", "agent::publish::holds"),
     ("agent::pushed", "agent::passive"),
     ("agent::silence", "agent::ttl_clock"),
     ("api::guard", "api::middleware"),

@@ -19,7 +19,12 @@ use crate::{
     probe::Protocol,
 };
 
-use super::{catalogue::{self, Family}, process, self_health::SelfHealthMetrics, text::Writer};
+use super::{
+    catalogue::{self, Family},
+    process,
+    self_health::SelfHealthMetrics,
+    text::Writer,
+};
 
 /// Fine-grained around the usual ticks, to show delays beyond those that the tick itself causes.
 const LAG_BUCKETS: [f64; 18] = [

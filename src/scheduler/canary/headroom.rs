@@ -11,7 +11,10 @@ use rustix::{
     process::{Resource, getrlimit},
 };
 
-use crate::{judge::self_health::{Headroom, Taken}, probe::ephemeral_ports};
+use crate::{
+    judge::self_health::{Headroom, Taken},
+    probe::ephemeral_ports,
+};
 
 /// The kernel's socket statistics, for IPv4 and IPv6.
 const SOCKETS: [&str; 2] = ["/proc/self/net/sockstat", "/proc/self/net/sockstat6"];

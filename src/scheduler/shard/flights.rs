@@ -6,7 +6,11 @@ use futures_util::FutureExt as _;
 use tokio::{task::JoinSet, time::Instant};
 use tracing::error;
 
-use crate::{model::Observation, monitor::checks::Check, probe::{Poller, Prober, Target, Ticket}};
+use crate::{
+    model::Observation,
+    monitor::checks::Check,
+    probe::{Poller, Prober, Target, Ticket},
+};
 
 use super::{
     super::{plan::Micros, row::FlightId},

@@ -234,7 +234,8 @@ async fn a_target_is_asked_again_when_it_wants_within_bounds() {
 async fn the_next_run_is_told() {
     let rig = Rig::new(SETTINGS, dies_at(4));
     rig.check_table.replace(vec![registration(1, lively(TEN))]).await;
-    let next = || rig.check_table.instance("web-1").unwrap().checks[0].slot.read().next_run.unwrap();
+    let next =
+        || rig.check_table.instance("web-1").unwrap().checks[0].slot.read().next_run.unwrap();
     for round in 1..40 {
         while rig.starts(1).len() < round {
             sleep(SETTINGS.tick).await;

@@ -3,7 +3,15 @@
 use std::borrow::Cow;
 
 use super::*;
-use crate::{model::{Extra, Outcome}, scheduler::{pacing::Pacing, plan::Grid, row::{FlightId, Row}, rows::Rows}};
+use crate::{
+    model::{Extra, Outcome},
+    scheduler::{
+        pacing::Pacing,
+        plan::Grid,
+        row::{FlightId, Row},
+        rows::Rows,
+    },
+};
 
 #[tokio::test(start_paused = true)]
 async fn a_row_rests_unless_something_would_be_lost() {

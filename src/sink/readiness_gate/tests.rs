@@ -8,7 +8,15 @@ use serde_json::json;
 use tokio::sync::mpsc;
 
 use super::*;
-use crate::{monitor::checks::{CommandSenders, checkpoint::Checkpoint}, runtime::metrics::Daemon, source::{SourceId, testing::discovered}, store::{WriteError, row::{Check, CheckShape, Node, Service, ServiceShape}}};
+use crate::{
+    monitor::checks::{CommandSenders, checkpoint::Checkpoint},
+    runtime::metrics::Daemon,
+    source::{SourceId, testing::discovered},
+    store::{
+        WriteError,
+        row::{Check, CheckShape, Node, Service, ServiceShape},
+    },
+};
 
 /// The conditions of a workload's pods, behind requests that take their time.
 #[derive(Default)]
@@ -91,7 +99,8 @@ impl Pods for &Cluster {
 
 /// The gate of a node that has the instance `pod`.
 fn gate(cluster: &Cluster) -> ReadinessGate<&Cluster> {
-    let check_table = CheckTable::new(Checkpoint::default(), CommandSenders::probed(mpsc::channel(1).0));
+    let check_table =
+        CheckTable::new(Checkpoint::default(), CommandSenders::probed(mpsc::channel(1).0));
     check_table.put(
         discovered(SourceId("test"), "pod", "").registration,
         crate::monitor::checks::Source::Config,

@@ -3,7 +3,14 @@
 use std::{collections::HashSet, num::NonZeroU32, sync::Arc, time::Duration};
 
 use super::{CheckDefinition, Invalid, Kind, ask, check::set, prepared};
-use crate::{judge::{Thresholds, Verdict}, model::{CheckId, InstanceId, MAX_ID_LEN, Pace, Schedule, ServiceName, Tripwire, duration::Period}, monitor::checks::{CheckSpec, Definition}, probe::{Alias, Spec, egress::Origin}};
+use crate::{
+    judge::{Thresholds, Verdict},
+    model::{
+        CheckId, InstanceId, MAX_ID_LEN, Pace, Schedule, ServiceName, Tripwire, duration::Period,
+    },
+    monitor::checks::{CheckSpec, Definition},
+    probe::{Alias, Spec, egress::Origin},
+};
 
 /// Consul's default timeout; ours is shorter.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);

@@ -5,7 +5,11 @@ use std::{collections::BTreeMap, time::Duration};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::scalar::{Time, parsed, text};
-use crate::{judge::Verdict, model::{CheckId, InstanceId}, probe::{Dialect, Protocol}};
+use crate::{
+    judge::Verdict,
+    model::{CheckId, InstanceId},
+    probe::{Dialect, Protocol},
+};
 
 /// Maximum size of the output that Consul keeps, in bytes.
 const MAX_OUTPUT: u16 = 4096;

@@ -11,7 +11,11 @@ use super::{
     mesh,
     scalar::{parsed, text},
 };
-use crate::{model::{InstanceId, ServiceName}, monitor::checks::CheckSpec, probe::{Endpoint, Host}};
+use crate::{
+    model::{InstanceId, ServiceName},
+    monitor::checks::CheckSpec,
+    probe::{Endpoint, Host},
+};
 
 /// A service as Consul defines it, with only the fields that are set. Strings are never empty. Mesh
 /// settings are only kept to be shown.

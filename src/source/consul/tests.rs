@@ -5,7 +5,11 @@ use std::{collections::BTreeMap, time::Duration};
 use proptest::prelude::*;
 
 use super::*;
-use crate::{judge::Machine, model::{InstanceId, Outcome, Pace, Reason, Status as Shown, Tripwire}, probe::{Alias, Passive, exec}};
+use crate::{
+    judge::Machine,
+    model::{InstanceId, Outcome, Pace, Reason, Status as Shown, Tripwire},
+    probe::{Alias, Passive, exec},
+};
 
 mod ask;
 

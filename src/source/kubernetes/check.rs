@@ -3,7 +3,16 @@
 use std::{net::IpAddr, num::NonZeroU32, sync::Arc, time::Duration};
 
 use super::annotations::{Annotations, Family, Tuning};
-use crate::{judge::{Thresholds, Verdict}, model::{Pace, Schedule}, monitor::checks::{CheckSpec, Definition, Instance, Registration, discovered::SOURCE}, probe::{Endpoint, Host, kubernetes::{Action, Destination}}, source::SourceId};
+use crate::{
+    judge::{Thresholds, Verdict},
+    model::{Pace, Schedule},
+    monitor::checks::{CheckSpec, Definition, Instance, Registration, discovered::SOURCE},
+    probe::{
+        Endpoint, Host,
+        kubernetes::{Action, Destination},
+    },
+    source::SourceId,
+};
 
 /// A check before the annotations have tuned it.
 #[derive(Debug, Clone)]

@@ -25,7 +25,16 @@ use super::{
     gate::{self, Checks, Gated},
     workload::Workload,
 };
-use crate::{model::clock::Timestamp, monitor::checks::{CheckSpec, discovered::{KIND, NAMESPACE, NODE, POD, UID, WORKLOAD, WORKLOAD_KIND}, grace::Grace}, probe::{Host, kubernetes::Destination}, source::Discovered};
+use crate::{
+    model::clock::Timestamp,
+    monitor::checks::{
+        CheckSpec,
+        discovered::{KIND, NAMESPACE, NODE, POD, UID, WORKLOAD, WORKLOAD_KIND},
+        grace::Grace,
+    },
+    probe::{Host, kubernetes::Destination},
+    source::Discovered,
+};
 
 /// What is kept of a pod that has not ended.
 #[derive(Debug, PartialEq)]

@@ -15,7 +15,18 @@ use super::{
     config::{INGRESSES, SERVICES},
     events::Problems,
 };
-use crate::{model::InstanceId, monitor::checks::{CheckSpec, discovered::{KIND, NAMESPACE, UID, WORKLOAD, WORKLOAD_KIND}}, probe::{Host, kubernetes::{Action, Destination, HttpGet, Transport}}, source::{Discovered, SourceId}};
+use crate::{
+    model::InstanceId,
+    monitor::checks::{
+        CheckSpec,
+        discovered::{KIND, NAMESPACE, UID, WORKLOAD, WORKLOAD_KIND},
+    },
+    probe::{
+        Host,
+        kubernetes::{Action, Destination, HttpGet, Transport},
+    },
+    source::{Discovered, SourceId},
+};
 
 const PROBE: &str = "rollcall.dev/probe";
 

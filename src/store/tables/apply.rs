@@ -210,7 +210,8 @@ impl Tables {
         trace: &mut Trace,
     ) {
         let folded = self.node_name(node);
-        let existing = self.nodes.get(&folded).and_then(|entry| entry.position(&self.instances, id));
+        let existing =
+            self.nodes.get(&folded).and_then(|entry| entry.position(&self.instances, id));
         let before = existing.map(|at| self.instances[at].row.clone());
         let name = now.map(|now| shared(&now.name));
         if let Some(at) = existing {
@@ -325,7 +326,9 @@ impl Tables {
     /// The name of a node in lower case, without a copy if there is such a node.
     fn node_name(&self, node: &str) -> ArcStr {
         let name = folded(node);
-        self.nodes.get_key_value(&*name).map_or_else(|| (&*name).into(), |(existing, _)| existing.clone())
+        self.nodes
+            .get_key_value(&*name)
+            .map_or_else(|| (&*name).into(), |(existing, _)| existing.clone())
     }
 
     fn touch_checks(&mut self, index: Index, node: &ArcStr, trace: &mut Trace) {

@@ -160,7 +160,9 @@ impl NodeEntry {
                 self.owned += 1;
                 if named(&check.id) != Some(&check.service) {
                     let hash = self.hash(&check.id);
-                    self.owners.insert_unique(widened(hash), (hash, owner), |existing| widened(existing.0));
+                    self.owners.insert_unique(widened(hash), (hash, owner), |existing| {
+                        widened(existing.0)
+                    });
                 }
             }
         }
@@ -173,7 +175,8 @@ impl NodeEntry {
                 all[owner].checks.remove(at);
                 self.owned -= 1;
                 let hash = self.hash(id);
-                let entry = self.owners.find_entry(widened(hash), |existing| *existing == (hash, owner));
+                let entry =
+                    self.owners.find_entry(widened(hash), |existing| *existing == (hash, owner));
                 if let Ok(entry) = entry
                     && named(id) != Some(&all[owner].row.id)
                 {

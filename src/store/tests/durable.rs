@@ -17,7 +17,12 @@ use proptest::{collection::vec, prelude::*};
 use tempfile::TempDir;
 use tokio::{runtime::Runtime, task::JoinSet};
 
-use crate::store::{Compacted, Index, Writer, Key, Row, Seen, Store, TakenBack, Topic, Tx, WriteError, log::{self, Disk, Os}, replay, row::{Check, Coordinate, Health, Node, Pair, Service, ServiceShape, Stamp}};
+use crate::store::{
+    Compacted, Index, Key, Row, Seen, Store, TakenBack, Topic, Tx, WriteError, Writer,
+    log::{self, Disk, Os},
+    replay,
+    row::{Check, Coordinate, Health, Node, Pair, Service, ServiceShape, Stamp},
+};
 
 /// A disk that can be full, and does nothing while its second field is locked.
 #[derive(Debug, Default, Clone)]

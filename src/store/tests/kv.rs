@@ -11,7 +11,14 @@ use proptest::{collection::vec, option, prelude::*, sample::select};
 use tokio::runtime::Runtime;
 
 use super::durable::{Shaky, leave, open};
-use crate::{model::clock::Anchor, store::{Key, Tables, Topic, Tx, WriteError, kv::{Entry, InvalidSession}, row::{Behavior, Node, Session}}};
+use crate::{
+    model::clock::Anchor,
+    store::{
+        Key, Tables, Topic, Tx, WriteError,
+        kv::{Entry, InvalidSession},
+        row::{Behavior, Node, Session},
+    },
+};
 
 const KEYS: &[&str] = &["a", "a/1", "a/2", "b", ""];
 const SESSIONS: &[&str] = &["s1", "s2", "s3", ""];

@@ -10,7 +10,15 @@ use std::{
 use serde_json::{Value, json};
 
 use super::durable::{Shaky, leave, open, set, value};
-use crate::{model::clock::{Timestamp, played}, store::{Store, Tx, WriteError, kv::Entry, row::{Extras, Node, Service, ServiceShape, Session, Tombstone}, with_causes}};
+use crate::{
+    model::clock::{Timestamp, played},
+    store::{
+        Store, Tx, WriteError,
+        kv::Entry,
+        row::{Extras, Node, Service, ServiceShape, Session, Tombstone},
+        with_causes,
+    },
+};
 
 async fn write<T>(store: &Store, change: impl FnOnce(&mut Tx<'_>) -> T) -> T {
     store.write(|tx| Ok::<_, WriteError>(change(tx))).await.unwrap()
@@ -103,8 +111,14 @@ async fn a_missing_last_segment_is_named_and_the_advice_works() {
         let last = all.pop().unwrap();
         fs::remove_file(&last).unwrap();
         let output = refusal(folder.path());
-        assert!(output.contains(last.to_str().unwrap()) && output.contains("is missing"), "{output}");
-        assert!(output.contains("delete the file `closed`") && output.contains("backup"), "{output}");
+        assert!(
+            output.contains(last.to_str().unwrap()) && output.contains("is missing"),
+            "{output}"
+        );
+        assert!(
+            output.contains("delete the file `closed`") && output.contains("backup"),
+            "{output}"
+        );
         fs::remove_file(folder.path().join("closed")).unwrap();
         let (store, _store_writer) = Store::open(folder.path()).unwrap();
         assert_eq!(value(&store, "0").is_some(), !is_only);
@@ -163,7 +177,10 @@ async fn no_write_is_acknowledged_into_files_that_the_next_start_will_not_find()
         for _ in 0..2 {
             let output = set(&store, "a", "2").await.unwrap_err().cause();
             assert!(output.contains("while rollcall was running"), "{n}: {output}");
-            assert!(output.contains(path.to_str().unwrap()) && output.contains("backup"), "{output}");
+            assert!(
+                output.contains(path.to_str().unwrap()) && output.contains("backup"),
+                "{output}"
+            );
         }
         assert_eq!(value(&store, "a").as_deref(), Some("1"));
     }

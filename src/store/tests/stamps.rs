@@ -1,6 +1,9 @@
 //! When a row counts as modified.
 
-use crate::store::{Store, WriteError, row::{Check, Service, ServiceShape, Stamp}};
+use crate::store::{
+    Store, WriteError,
+    row::{Check, Service, ServiceShape, Stamp},
+};
 
 /// An instance, `1`, with this tag and port.
 fn service(tag: &str, port: u16) -> Service {

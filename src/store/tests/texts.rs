@@ -4,7 +4,10 @@ use std::sync::Arc;
 
 use arcstr::ArcStr;
 
-use crate::store::{Checked, Store, WriteError, row::{Service, ServiceShape}};
+use crate::store::{
+    Checked, Store, WriteError,
+    row::{Service, ServiceShape},
+};
 
 fn service(id: &str) -> Service {
     let text = |text: &str| ArcStr::from(text);

@@ -12,7 +12,16 @@ use futures_util::{StreamExt as _, stream};
 use http::{StatusCode, header};
 use tracing::Level;
 
-use crate::{api::{consul::{missing_node, read::ReadRequest}, router::{App, ApiError, get, put}}, runtime::log::Form, store::{Key, folded}};
+use crate::{
+    api::{
+        consul::{missing_node, read::ReadRequest},
+        error::ApiError,
+        route::{get, put},
+        state::App,
+    },
+    runtime::log::Form,
+    store::{Key, folded},
+};
 
 pub(super) fn routes() -> Router<Arc<App>> {
     Router::new()
@@ -47,7 +56,10 @@ async fn join(State(app): State<Arc<App>>, Path(address): Path<String>) -> Resul
 }
 
 /// Removes a node from the catalog, unless it is our own.
-async fn force_leave(State(app): State<Arc<App>>, Path(name): Path<String>) -> Result<(), ApiError> {
+async fn force_leave(
+    State(app): State<Arc<App>>,
+    Path(name): Path<String>,
+) -> Result<(), ApiError> {
     let own = &app.view.node_name;
     let written = app.view.store.write(|tx| {
         let Some(node) = tx.node(&name).map(|node| node.name.clone()) else {

@@ -12,7 +12,19 @@ use axum::{
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 
 use super::local_health;
-use crate::{agent::{NODE_MAINTENANCE, SERVICE_MAINTENANCE}, api::{consul::{encode, read::ReadRequest, shape::{self, Told}, wire::ServiceHealth}, router::App}, store::row::{Health, Service}};
+use crate::{
+    agent::{NODE_MAINTENANCE, SERVICE_MAINTENANCE},
+    api::{
+        consul::{
+            encode,
+            read::ReadRequest,
+            shape::{self, Told},
+            wire::ServiceHealth,
+        },
+        state::App,
+    },
+    store::row::{Health, Service},
+};
 
 const MAINTENANCE: &str = "maintenance";
 

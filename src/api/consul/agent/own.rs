@@ -6,7 +6,19 @@ use axum::{Router, extract::State, response::Response};
 use http::{HeaderMap, header};
 use serde_json::{Value, json};
 
-use crate::{agent::{CONSUL_VERSION, SERVER_PORT}, api::{consul::{DATACENTER, coordinate, filter::field, filter_of, json, read::ReadRequest}, exposition, router::{App, ApiError, get}}, model::clock, runtime::build, store::row::Node};
+use crate::{
+    agent::{CONSUL_VERSION, SERVER_PORT},
+    api::{
+        consul::{DATACENTER, coordinate, filter::field, filter_of, json, read::ReadRequest},
+        error::ApiError,
+        exposition,
+        route::get,
+        state::App,
+    },
+    model::clock,
+    runtime::build,
+    store::row::Node,
+};
 
 /// Consul's build date, which has no equivalent here. Clients only need it to be a valid time.
 const BUILD_DATE: &str = "1970-01-01T00:00:00Z";

@@ -10,7 +10,15 @@ use http::{HeaderName, HeaderValue, StatusCode};
 use tokio::time::{Instant, sleep_until};
 
 use super::settled;
-use crate::{api::{consul::{encode, json, read::ReadRequest, shape}, router::{App, ApiError}}, model::clock, store::{Topic, folded}};
+use crate::{
+    api::{
+        consul::{encode, json, read::ReadRequest, shape},
+        error::ApiError,
+        state::App,
+    },
+    model::clock,
+    store::{Topic, folded},
+};
 
 pub(super) async fn service(
     State(app): State<Arc<App>>,

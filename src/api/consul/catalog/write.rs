@@ -15,7 +15,21 @@ use super::{
     body::{self, Deregistration, Registration},
     kept,
 };
-use crate::{api::{consul::{DATACENTER, decode, json, read::ReadRequest}, router::{App, ApiError}}, source::consul::{self, mesh}, store::{Key, Tables, Tx, folded, row::{Check, CheckShape, Extras, Map, Node, Origin, TaggedAddress, Service, ServiceShape, Weights}}};
+use crate::{
+    api::{
+        consul::{DATACENTER, decode, json, read::ReadRequest},
+        error::ApiError,
+        state::App,
+    },
+    source::consul::{self, mesh},
+    store::{
+        Key, Tables, Tx, folded,
+        row::{
+            Check, CheckShape, Extras, Map, Node, Origin, Service, ServiceShape, TaggedAddress,
+            Weights,
+        },
+    },
+};
 
 pub(in crate::api::consul) async fn register(
     State(app): State<Arc<App>>,
@@ -250,7 +264,8 @@ fn put_check(
     };
     let (shape, status) = shape.with_status(&given.status);
     let existing = tx.check(node, &given.id);
-    let existing = existing.filter(|existing| (existing.status, &existing.word) == (status, &shape.word));
+    let existing =
+        existing.filter(|existing| (existing.status, &existing.word) == (status, &shape.word));
     let since = existing.map_or_else(|| tx.now().millis(), |existing| existing.since);
     tx.put(Check {
         id: given.id.as_str().into(),

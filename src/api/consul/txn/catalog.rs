@@ -6,7 +6,19 @@ use arcstr::ArcStr;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use crate::{api::consul::{DATACENTER, catalog::{body::Definition, kept}}, source::consul::{self, Time, mesh}, store::{Index, Key, Row, Tx, folded, row::{self, CheckShape, Extras, Node, Origin, TaggedAddress, Service, ServiceShape, Weights}}};
+use crate::{
+    api::consul::{
+        DATACENTER,
+        catalog::{body::Definition, kept},
+    },
+    source::consul::{self, Time, mesh},
+    store::{
+        Index, Key, Row, Tx, folded,
+        row::{
+            self, CheckShape, Extras, Node, Origin, Service, ServiceShape, TaggedAddress, Weights,
+        },
+    },
+};
 
 /// An operation on a node.
 #[derive(Debug, Default, Deserialize)]

@@ -4,7 +4,11 @@ use std::sync::Arc;
 
 use http::StatusCode;
 
-use crate::{api::router::ApiError, model::{CheckKey, ServiceName, spelling}, monitor::checks::{Check, CheckTable}};
+use crate::{
+    api::error::ApiError,
+    model::{CheckKey, ServiceName, spelling},
+    monitor::checks::{Check, CheckTable},
+};
 
 /// Maximum number of suggested ids.
 const MAX_SUGGESTED: usize = 5;

@@ -7,7 +7,15 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::Case;
-use crate::{judge::{Verdict, policy::{HeldBy, guard::Limit}, self_health::{Confidence, MAX_SCORE, Symptom}}, model::{Observation, Outcome, Turn, duration::Period}, store::row::{self, Health}};
+use crate::{
+    judge::{
+        Verdict,
+        policy::{HeldBy, guard::Limit},
+        self_health::{Confidence, MAX_SCORE, Symptom},
+    },
+    model::{Observation, Outcome, Turn, duration::Period},
+    store::row::{self, Health},
+};
 
 /// Something that holds a status.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,7 +6,16 @@
 use std::time::Duration;
 
 use super::{Written, head, runs_per_hang, shown};
-use crate::{daemon::config::{diagnostic::{Location, Problem}, read::{Dialect, Reader}, tree::Node}, judge::Thresholds, model::{Schedule, Tripwire}, probe::Spec};
+use crate::{
+    daemon::config::{
+        diagnostic::{Location, Problem},
+        read::{Dialect, Reader},
+        tree::Node,
+    },
+    judge::Thresholds,
+    model::{Schedule, Tripwire},
+    probe::Spec,
+};
 
 /// Below this interval, probes cause notable load; a check must confirm that it is intended.
 const FAST: Duration = Duration::from_secs(1);

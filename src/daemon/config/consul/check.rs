@@ -1,6 +1,18 @@
 //! Reads one check of a service file and reports problems with their positions.
 
-use crate::{daemon::config::{check::{head, warn}, destination, diagnostic::{Location, Problem}, program, read::{Fidelity, Reader, Reading}, tree::{Entry, Node}}, model::duration::Period, monitor::checks::CheckSpec, source::consul::{CheckDefinition, Kind, Naming, Programs}};
+use crate::{
+    daemon::config::{
+        check::{head, warn},
+        destination,
+        diagnostic::{Location, Problem},
+        program,
+        read::{Fidelity, Reader, Reading},
+        tree::{Entry, Node},
+    },
+    model::duration::Period,
+    monitor::checks::CheckSpec,
+    source::consul::{CheckDefinition, Kind, Naming, Programs},
+};
 
 /// The key and the kind of a check that is a shell script, which Consul supported before 1.1.
 const SHELL: &str = "script";

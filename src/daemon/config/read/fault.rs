@@ -4,7 +4,10 @@ use std::fmt;
 
 use serde::de::{self, Expected, Unexpected};
 
-use crate::daemon::config::{diagnostic::{Location, Problem, counted, nearest}, tree::{Node, Span, Value}};
+use crate::daemon::config::{
+    diagnostic::{Location, Problem, counted, nearest},
+    tree::{Node, Span, Value},
+};
 
 /// Describes a value for an error message.
 pub(super) fn describe(node: &Node) -> String {

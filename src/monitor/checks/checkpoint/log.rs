@@ -22,7 +22,15 @@ use std::{
 use tokio::sync::Notify;
 
 use super::Error;
-use crate::{judge::Streak, model::{CheckKey, Observation, Outcome, clock::Timestamp}, monitor::{checks::{Check, Command, CheckTable, Start}, state::Stats}, runtime::tasks::Progress};
+use crate::{
+    judge::Streak,
+    model::{CheckKey, Observation, Outcome, clock::Timestamp},
+    monitor::{
+        checks::{Check, CheckTable, Command, Start},
+        state::Stats,
+    },
+    runtime::tasks::Progress,
+};
 
 mod tail;
 

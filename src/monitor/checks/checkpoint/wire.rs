@@ -10,7 +10,10 @@ use std::{
     mem,
 };
 
-use super::{Arc, BTreeMap, Deserialize, Duration, Stats, Maintained, Saved, Serialize, Checkpoint, Streak, VERSION, Verdict, boot, clock};
+use super::{
+    Arc, BTreeMap, Checkpoint, Deserialize, Duration, Maintained, Saved, Serialize, Stats, Streak,
+    VERSION, Verdict, boot, clock,
+};
 use crate::{
     model::{self, Reason, Serving, clock::Timestamp, hash},
     monitor::checks,

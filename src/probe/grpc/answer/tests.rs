@@ -59,7 +59,9 @@ fn said(frames: &[Vec<u8>]) -> Contents {
 fn check_broken(frames: &[Vec<u8>], expected: &str) {
     match said(frames) {
         Contents::Broken(problem) => assert!(problem.contains(expected), "{problem}"),
-        other @ (Contents::Status(_) | Contents::Refused(..)) => panic!("{other:?}; expected {expected}"),
+        other @ (Contents::Status(_) | Contents::Refused(..)) => {
+            panic!("{other:?}; expected {expected}")
+        }
     }
 }
 

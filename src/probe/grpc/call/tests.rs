@@ -3,7 +3,11 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::probe::{grpc::answer::Contents, http2::{GOAWAY, HEADERS}, testing};
+use crate::probe::{
+    grpc::answer::Contents,
+    http2::{GOAWAY, HEADERS},
+    testing,
+};
 
 const SETTINGS_FRAME: &[u8] = b"\0\0\0\x04\0\0\0\0\0";
 /// `:status: 200`, a message that says `SERVING`, `grpc-status: 0`.

@@ -8,7 +8,10 @@ use std::{
 use tokio::net::TcpStream;
 
 use super::*;
-use crate::{model::Observation, probe::{Held, Network, Poller, Prober, Ticket, egress, resolve}};
+use crate::{
+    model::Observation,
+    probe::{Held, Network, Poller, Prober, Ticket, egress, resolve},
+};
 
 const OK: &str = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok";
 

@@ -6,7 +6,16 @@ use super::{
     history::Told,
     plan::{Figures, Ms, Subject, World},
 };
-use crate::{agent::survey::{self, Surveyor}, judge::{Verdict, policy::{Policy, Crowd, Evidence, Groups, Input, damping, guard, survey::Context}, self_health::Confidence}, model::{CheckKey, Outcome, duration::Period, share::Share}, monitor::checks::CheckTable};
+use crate::{
+    agent::survey::{self, Surveyor},
+    judge::{
+        Verdict,
+        policy::{Crowd, Evidence, Groups, Input, Policy, damping, guard, survey::Context},
+        self_health::Confidence,
+    },
+    model::{CheckKey, Outcome, duration::Period, share::Share},
+    monitor::checks::CheckTable,
+};
 
 /// Who tells consumers.
 #[derive(Debug)]

@@ -3,7 +3,10 @@
 use std::hash::{Hash as _, Hasher};
 
 use super::plan::Ms;
-use crate::{judge::{Verdict, policy::HeldBy}, model::{Outcome, Status}};
+use crate::{
+    judge::{Verdict, policy::HeldBy},
+    model::{Outcome, Status},
+};
 
 /// A probe was started.
 #[derive(Debug, Clone, Copy, Hash)]

@@ -15,7 +15,31 @@ use super::{
     plan::{Loss, Ms, Subject, World},
     targets::{self, Stage},
 };
-use crate::{judge::{Thresholds, Verdict, self_health::{SelfHealth, Seen, Sight}}, model::{Cause, CheckKey, Pace, Schedule, clock::{self, Anchor, Timestamp, played}}, monitor::{Monitor, checks::{CheckSpec, Definition, Instance, CommandSenders, Registration, CheckTable, checkpoint::Checkpoint}, events::Log, state::Kept}, probe::{Endpoint, Probe, Spec, http}, runtime::{metrics::Daemon, tasks::Tasks}, scheduler::{deal, pulse, shard::{Partners, Settings, Shard}}};
+use crate::{
+    judge::{
+        Thresholds, Verdict,
+        self_health::{Seen, SelfHealth, Sight},
+    },
+    model::{
+        Cause, CheckKey, Pace, Schedule,
+        clock::{self, Anchor, Timestamp, played},
+    },
+    monitor::{
+        Monitor,
+        checks::{
+            CheckSpec, CheckTable, CommandSenders, Definition, Instance, Registration,
+            checkpoint::Checkpoint,
+        },
+        events::Log,
+        state::Kept,
+    },
+    probe::{Endpoint, Probe, Spec, http},
+    runtime::{metrics::Daemon, tasks::Tasks},
+    scheduler::{
+        deal, pulse,
+        shard::{Partners, Settings, Shard},
+    },
+};
 
 /// From one look at ourselves to the next.
 const REVIEW: Ms = 1000;
@@ -61,7 +85,8 @@ impl Daemonette {
         let began = Instant::now();
         let stage = Stage::new(Arc::clone(&world), began);
         let (sender, commands) = mpsc::channel(16);
-        let check_table = Arc::new(CheckTable::new(Checkpoint::default(), CommandSenders::probed(sender)));
+        let check_table =
+            Arc::new(CheckTable::new(Checkpoint::default(), CommandSenders::probed(sender)));
         let (events, metrics, doubt) = (Log::new(100_000), Daemon::new(), SelfHealth::default());
         let kept: Kept = serde_json::from_str("32").unwrap();
         let monitor = Monitor::new(Arc::clone(&check_table), events.clone(), metrics.clone());

@@ -3,7 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Finding, History, Kind, Ms, World, broken};
-use crate::{judge::{Verdict, policy::HeldBy}, model::{Outcome, Reason}, scheduler::tests::world::{history::Told, plan::{Loss, Subject}}};
+use crate::{
+    judge::{Verdict, policy::HeldBy},
+    model::{Outcome, Reason},
+    scheduler::tests::world::{
+        history::Told,
+        plan::{Loss, Subject},
+    },
+};
 
 const fn is_critical(verdict: Verdict) -> bool {
     matches!(verdict, Verdict::Critical)

@@ -14,16 +14,39 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 
 use super::{
-    Agent,
+    Publisher,
     census::{Census, zone},
-    key, rows,
-    survey::{self, Surveyor},
 };
-use crate::{judge::{Verdict, policy::{Policy, HeldBy, Decision, Evidence, Held, Groups, Input, damping, guard, survey::Context}, self_health::{Confidence, SelfHealth}}, model::{Cause, CheckKey, InstanceId, Outcome, Publication, Reason, Status, Transition, clock::{self, Timestamp}}, monitor::{checks::{self, CheckTable}, events::Event, state::Stats}, probe::{Protocol, Passive}, source::consul::type_word, store::{CheckRef, Tables, row::Check}};
+use crate::{
+    agent::{
+        key, rows,
+        survey::{self, Surveyor},
+    },
+    judge::{
+        Verdict,
+        policy::{
+            Decision, Evidence, Groups, Held, HeldBy, Input, Policy, damping, guard,
+            survey::Context,
+        },
+        self_health::{Confidence, SelfHealth},
+    },
+    model::{
+        Cause, CheckKey, InstanceId, Outcome, Publication, Reason, Status, Transition,
+        clock::{self, Timestamp},
+    },
+    monitor::{
+        checks::{self, CheckTable},
+        events::Event,
+        state::Stats,
+    },
+    probe::{Passive, Protocol},
+    source::consul::type_word,
+    store::{CheckRef, Tables, row::Check},
+};
 
 /// The policy that decides what is held back from consumers, with the state it needs.
 #[derive(Debug)]
-pub(super) struct Holds {
+pub(in crate::agent) struct Holds {
     state: Mutex<State>,
     self_health: SelfHealth,
     /// Whether all clients are on this host, so that no network can keep back their heartbeats.
@@ -50,6 +73,14 @@ pub(super) struct State {
 pub(super) struct Report {
     transition: Transition,
     limit: Option<guard::Limit>,
+}
+
+/// A check whose status is to be published, with its current row.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Candidate<'a> {
+    pub(super) check: &'a checks::Check,
+    pub(super) stats: &'a Stats,
+    pub(super) row: &'a Check,
 }
 
 /// How consumers see a check of this daemon.
@@ -116,7 +147,7 @@ impl Holds {
     }
 
     /// The checks whose decisions have to be reviewed as time passes.
-    pub(super) fn pending(&self) -> Vec<CheckKey> {
+    pub(in crate::agent) fn pending(&self) -> Vec<CheckKey> {
         self.lock().policy.pending()
     }
 
@@ -127,13 +158,13 @@ impl Holds {
 
     /// Whether nothing should be deregistered for being critical, because observations are in
     /// doubt.
-    pub(super) fn is_in_doubt(&self) -> bool {
+    pub(in crate::agent) fn is_in_doubt(&self) -> bool {
         self.lock().policy.is_guarding() || self.self_health.confidence() == Confidence::Doubtful
     }
 
     /// Restores what was published and held back before a restart. Otherwise a restart would allow
     /// more instances to be taken out.
-    pub(super) fn recall(&self, tables: &Tables, node: &str) {
+    pub(in crate::agent) fn recall(&self, tables: &Tables, node: &str) {
         let mut state = self.lock();
         let window = state.policy.window();
         let now = clock::now();
@@ -154,7 +185,7 @@ impl Holds {
 
     /// Restores how often checks have changed lately, from the events before a restart. Otherwise a
     /// restart would end all damping.
-    pub(super) fn relive(&self, events: &[Arc<Event>]) {
+    pub(in crate::agent) fn relive(&self, events: &[Arc<Event>]) {
         let (now, wall) = (self.now(), clock::now());
         let mut state = self.lock();
         let mut latest = HashMap::new();
@@ -190,10 +221,10 @@ impl Holds {
     /// Decides what is published for a check, given its current row.
     pub(super) fn decide(
         &self,
-        (tables, check_table): (&Tables, &CheckTable),
-        (check, stats): (&checks::Check, &Stats),
-        row: &Check,
-        told: &mut Vec<Report>,
+        tables: &Tables,
+        check_table: &CheckTable,
+        Candidate { check, stats, row }: Candidate<'_>,
+        reports: &mut Vec<Report>,
     ) -> Decision {
         let place = place(check, row);
         let input = Input {
@@ -216,7 +247,7 @@ impl Holds {
         };
         let decision = policy.decide_in(now, (&input, context), crowd);
         let limit = policy.limit(&check.key());
-        told.extend(decision.told.iter().map(|(what, detail)| Report {
+        reports.extend(decision.told.iter().map(|(what, detail)| Report {
             transition: Transition {
                 service: check.service.clone(),
                 key: check.key(),
@@ -231,26 +262,26 @@ impl Holds {
     }
 }
 
-impl Agent {
+impl Publisher {
     /// Sets the limits of the guard and the damping.
-    pub fn configure_holds(&self, guard: guard::Config, damping: damping::Config) {
+    pub(in crate::agent) fn configure_holds(&self, guard: guard::Config, damping: damping::Config) {
         self.holds.lock().policy.configure(guard, damping);
     }
 
     /// Whether all clients are on this host. Then a missed heartbeat is published at once, however
     /// many there are: it was not lost on the way.
-    pub fn set_local_clients(&self, is_so: bool) {
+    pub(in crate::agent) fn set_local_clients(&self, is_so: bool) {
         self.holds.has_local_clients.store(is_so, Relaxed);
     }
 
     /// How consumers see all checks that are held back or flapping.
-    pub fn standings(&self) -> HashMap<CheckKey, Standing> {
+    pub(in crate::agent) fn standings(&self) -> HashMap<CheckKey, Standing> {
         let keys = self.holds.pending();
         keys.into_iter().filter_map(|key| Some((key.clone(), self.standing(&key)?))).collect()
     }
 
     /// How consumers see a check; `None` if there is no such check.
-    pub fn standing(&self, of: &CheckKey) -> Option<Standing> {
+    pub(in crate::agent) fn standing(&self, of: &CheckKey) -> Option<Standing> {
         let check = self.check_table.check(of)?;
         let published = {
             let tables = self.store.read();
@@ -281,7 +312,7 @@ impl Agent {
     }
 
     /// The published status of an instance.
-    pub fn published(&self, listed: &checks::InstanceView) -> Status {
+    pub(in crate::agent) fn published(&self, listed: &checks::InstanceView) -> Status {
         if listed.maintenance.is_some() {
             return Status::Maintenance;
         }
@@ -293,8 +324,8 @@ impl Agent {
     }
 
     /// Reports decisions of the policy as log messages, events and metrics.
-    pub(super) fn report_holds(&self, told: Vec<Report>) {
-        for Report { transition, limit } in told {
+    pub(super) fn report_holds(&self, reports: Vec<Report>) {
+        for Report { transition, limit } in reports {
             let Cause::Publication { what, detail } = &transition.cause else { continue };
             match what {
                 Publication::Held => {
@@ -370,6 +401,6 @@ const fn status(verdict: Verdict) -> Status {
 }
 
 /// Holds that take the daemon's self-doubt into account.
-pub(super) fn trusting(self_health: SelfHealth) -> Holds {
+pub(in crate::agent) fn trusting(self_health: SelfHealth) -> Holds {
     Holds { self_health, ..Holds::default() }
 }

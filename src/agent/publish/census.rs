@@ -7,8 +7,14 @@ use arcstr::ArcStr;
 use foldhash::fast::RandomState;
 use tokio::time::Instant;
 
-use super::rows;
-use crate::{judge::{Verdict, policy::{Crowd, Groups}}, store::{Checked, Tables}};
+use crate::{
+    agent::rows,
+    judge::{
+        Verdict,
+        policy::{Crowd, Groups},
+    },
+    store::{Checked, Tables},
+};
 
 /// The minimum age at which a count is repeated.
 const CENSUS: Duration = Duration::from_secs(1);

@@ -1,0 +1,116 @@
+//! Notes about checks: rows without an index, which outlive a kill and wake no reader.
+//!
+//! A *mark* holds the streak of results that point to another status than the published one.
+//!
+//! *Pending output* is what a heartbeat reported, until consumers see it. A client that got its
+//! answer relies on its output being kept, but while the status stays the same, output is published
+//! only every few seconds ([`super::publish`]). If the daemon is killed meanwhile, the next one
+//! publishes it.
+//! The same goes for the last output of a probe in favour of a status, if later ones are not.
+
+use std::time::Duration;
+
+use arcstr::ArcStr;
+
+use super::{Agent, output};
+use crate::{
+    judge::{Machine, Maintenance, Streak, Verdict},
+    model::{CheckKey, clock::Timestamp},
+    monitor::state::Stats,
+    store::{
+        Key, Tx, WriteError,
+        row::{Check, Note},
+    },
+};
+
+/// The prefix of notes with the output of a heartbeat.
+pub(super) const PENDING_OUTPUT: &str = "said/";
+
+fn name(check: &str) -> ArcStr {
+    format!("{PENDING_OUTPUT}{check}").into()
+}
+
+/// Forgets the output of a heartbeat, because consumers see it or because the check is gone.
+pub(super) fn forget_output(tx: &mut Tx<'_>, check: &str) {
+    tx.delete(Key::Note(name(check)));
+}
+
+/// Keeps what a check has said until consumers see it.
+pub(super) fn keep_output(tx: &mut Tx<'_>, check: &str, text: &str) {
+    tx.put(Note { name: name(check), text: text.into(), ..Note::default() });
+}
+
+/// The prefix of the names of marks.
+pub(super) const MARK: &str = "mark/";
+
+/// The name of a check's mark: the note that says how many results point to another status.
+pub(super) fn mark_name(check: &str) -> String {
+    format!("{MARK}{check}")
+}
+
+/// Encodes the results that point to another verdict: how many there are in a row, when the last of
+/// them started, and where there is a gap. `None` if there are none.
+pub(super) fn mark(stats: &Stats) -> Option<String> {
+    let Stats { verdict, streak, .. } = *stats;
+    let is_wavering = Machine::restore(verdict, streak, Maintenance::Off).is_wavering();
+    let last = stats.last_conclusive.filter(|_| is_wavering)?;
+    Some(format!("{verdict} {:+} {} {}", streak.signed(), last.millis(), streak.gap()))
+}
+
+/// Decodes a mark. `None` if it was made for another verdict than this one.
+pub(super) fn streak(mark: &str, verdict: Verdict) -> Option<(Streak, Timestamp)> {
+    let mut words = mark.split(' ');
+    if words.next()? != verdict.as_str() {
+        return None;
+    }
+    let streak = Streak::new(words.next()?.parse().ok()?);
+    let last = Timestamp::from_millis(words.next()?.parse().ok()?);
+    // The last word may be missing.
+    let gap = words.next().map_or(Some(0), |n| n.parse().ok())?;
+    Some((streak.with_gap(gap), last))
+}
+
+impl Agent {
+    /// Stores a heartbeat: what the check says now, unless its row shows that already, and when it was
+    /// heard of, if its time to live is long. Returns once everything this has changed or relied on
+    /// is on disk.
+    pub(super) async fn keep_heartbeat(
+        &self,
+        id: &str,
+        key: &CheckKey,
+        ttl: Duration,
+    ) -> Result<(), WriteError> {
+        let written = self.store.write(|tx| {
+            let row = tx.check(&self.node, id);
+            // Read here, since there may have been later heartbeats.
+            let output = self
+                .check_table
+                .check(key)
+                .and_then(|check| self.publisher.output(&check, &check.slot.read()));
+            if let (Some(row), Some(output)) = (row, output) {
+                // An equal note may still be on its way to the disk. Replacing it makes this a change
+                // of its own, which is waited for.
+                forget_output(tx, id);
+                if output::without_note(&row.output) != output {
+                    keep_output(tx, id, &output);
+                }
+            }
+            self.store_heard(tx, id, ttl);
+            Ok(())
+        });
+        written.await
+    }
+
+    /// Publishes what was reported before a restart and not published any more.
+    pub(super) fn publish_pending_output(&self, tx: &mut Tx<'_>) {
+        let text: Vec<_> = tx.notes(PENDING_OUTPUT).cloned().collect();
+        for note in text {
+            let id = note.name.strip_prefix(PENDING_OUTPUT).unwrap_or_default();
+            if let Some(row) = tx.check(&self.node, id) {
+                let output = output::with_text(&row.output, &note.text).into();
+                tx.put(Check { output, ..Check::clone(&row) });
+            }
+            tx.delete(Key::Note(note.name.clone()));
+        }
+    }
+}

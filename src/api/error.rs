@@ -1,0 +1,65 @@
+//! Error responses.
+
+use crate::store::WriteError;
+use axum::response::{IntoResponse, Response};
+use http::{HeaderName, HeaderValue, StatusCode, header};
+use std::time::Duration;
+use tracing::error;
+
+const TEXT: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
+
+/// An error response: a status and a human-readable message.
+#[derive(Debug)]
+pub(super) struct ApiError {
+    status: StatusCode,
+    text: String,
+    header: Option<(HeaderName, HeaderValue)>,
+}
+
+impl ApiError {
+    pub(super) fn new(status: StatusCode, text: impl Into<String>) -> Self {
+        Self { status, text: text.into(), header: None }
+    }
+
+    pub(super) fn bad(text: impl Into<String>) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, text)
+    }
+
+    /// An error that Consul answers with 500, though nothing is wrong with the daemon.
+    pub(super) fn failed(error: &impl std::error::Error) -> Self {
+        Self::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string())
+    }
+
+    /// The human-readable message.
+    pub(super) fn text(&self) -> &str {
+        &self.text
+    }
+
+    pub(super) fn too_many(wait: Duration) -> Self {
+        let seconds = wait.as_secs() + u64::from(wait.subsec_nanos() > 0);
+        let header = Some((header::RETRY_AFTER, HeaderValue::from(seconds.max(1))));
+        let text = "too many requests; retry later".to_owned();
+        Self { status: StatusCode::TOO_MANY_REQUESTS, text, header }
+    }
+
+    /// Ends the connection with the response, so that it does not stay open for nothing.
+    pub(super) fn closing(self) -> Self {
+        Self { header: Some((header::CONNECTION, HeaderValue::from_static("close"))), ..self }
+    }
+}
+
+impl From<WriteError> for ApiError {
+    fn from(write_error: WriteError) -> Self {
+        let text = format!("{write_error}: {}", write_error.cause());
+        error!(error = text, "Cannot write change to disk");
+        Self::new(StatusCode::INTERNAL_SERVER_ERROR, text)
+    }
+}
+
+impl IntoResponse for ApiError {
+    fn into_response(self) -> Response {
+        let mut response = (self.status, [(header::CONTENT_TYPE, TEXT)], self.text).into_response();
+        response.headers_mut().extend(self.header);
+        response
+    }
+}

@@ -1,0 +1,33 @@
+//! The state that all handlers share.
+
+use super::{Limits, View, consul, idempotency, middleware, offload::Offload};
+use std::sync::Arc;
+use tokio_util::sync::CancellationToken;
+
+/// The state shared by all handlers.
+#[derive(Debug)]
+pub(super) struct App {
+    pub(super) view: View,
+    pub(super) rate: middleware::Rate,
+    pub(super) waiters: consul::read::Waiters,
+    pub(super) kept: consul::read::ResponseCache,
+    pub(super) offload: Offload,
+    pub(super) fired: consul::event::Fired,
+    pub(super) answers: Arc<idempotency::Answers>,
+    pub(super) stop: CancellationToken,
+}
+
+impl App {
+    pub(super) fn new(view: View, limits: &Limits, stop: CancellationToken) -> Self {
+        Self {
+            waiters: consul::read::Waiters::new(limits, &view.metrics),
+            view,
+            rate: middleware::Rate::new(limits),
+            kept: consul::read::ResponseCache::default(),
+            offload: Offload::default(),
+            fired: consul::event::Fired::default(),
+            answers: Arc::default(),
+            stop,
+        }
+    }
+}
