@@ -15,6 +15,7 @@ use std::{
 };
 
 use super::http::Method;
+use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 pub use request::{Improper, RequestParts};
 
 #[doc(hidden)]
@@ -104,10 +105,7 @@ struct Layer {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Deserialize, schemars::JsonSchema)]
 #[serde(try_from = "String")]
 #[schemars(with = "String", inline)]
-pub struct Cidr {
-    network: IpAddr,
-    prefix: u8,
-}
+pub struct Cidr(IpNet);
 
 /// The text is not a [`Cidr`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -152,11 +150,11 @@ pub struct Denied {
 
 const fn v4(what: &'static str, octets: [u8; 4], prefix: u8) -> Range {
     let [a, b, c, d] = octets;
-    Range { what, cidr: Cidr { network: IpAddr::V4(Ipv4Addr::new(a, b, c, d)), prefix } }
+    Range { what, cidr: Cidr(IpNet::V4(Ipv4Net::new_assert(Ipv4Addr::new(a, b, c, d), prefix))) }
 }
 
 const fn v6(what: &'static str, bits: u128, prefix: u8) -> Range {
-    Range { what, cidr: Cidr { network: IpAddr::V6(Ipv6Addr::from_bits(bits)), prefix } }
+    Range { what, cidr: Cidr(IpNet::V6(Ipv6Net::new_assert(Ipv6Addr::from_bits(bits), prefix))) }
 }
 
 /// The ranges denied by default. Narrow ranges come first, so that errors name the closest match.
@@ -252,9 +250,9 @@ impl Layer {
             *suspects = [true; 256];
         }
         for cidr in self.deny.iter().chain(self.standing.iter().map(|range| &range.cidr)) {
-            let IpAddr::V4(network) = cidr.network else { continue };
-            let first = usize::from(network.octets()[0]);
-            let width = 1 << 8_u8.saturating_sub(cidr.prefix);
+            let IpNet::V4(network) = cidr.0 else { continue };
+            let first = usize::from(network.addr().octets()[0]);
+            let width = 1 << 8_u8.saturating_sub(network.prefix_len());
             suspects[first..first + width].fill(true);
         }
     }
@@ -283,20 +281,11 @@ impl Default for Policy {
 impl Cidr {
     /// Whether the network contains `ip`. IPv4 and IPv6 never match each other.
     fn contains(&self, ip: IpAddr) -> bool {
-        let beyond = || u32::from(width(ip) - self.prefix);
-        match (self.network, ip) {
-            (IpAddr::V4(a), IpAddr::V4(b)) => {
-                (a.to_bits() ^ b.to_bits()).checked_shr(beyond()).unwrap_or(0) == 0
-            }
-            (IpAddr::V6(a), IpAddr::V6(b)) => {
-                (a.to_bits() ^ b.to_bits()).checked_shr(beyond()).unwrap_or(0) == 0
-            }
-            (IpAddr::V4(_), IpAddr::V6(_)) | (IpAddr::V6(_), IpAddr::V4(_)) => false,
-        }
+        self.0.contains(&ip)
     }
 
     fn covers(&self, other: &Self) -> bool {
-        self.prefix <= other.prefix && self.contains(other.network)
+        self.0.contains(&other.0)
     }
 
     /// Whether an entry in `allow` has any effect: all of the network must be denied by default.
@@ -308,20 +297,12 @@ impl Cidr {
     fn of(ip: IpAddr, prefix: u8) -> Self {
         /// Number of bits before the IPv4 address in `::ffff:0:0/96`.
         const MAPPED: u8 = 96;
-        let network = match ip {
-            IpAddr::V4(ip) => {
-                let mask = u32::MAX.checked_shl(u32::from(32 - prefix)).unwrap_or(0);
-                Ipv4Addr::from_bits(ip.to_bits() & mask).into()
-            }
-            IpAddr::V6(ip) => {
-                if let (Some(mapped), MAPPED..) = (ip.to_ipv4_mapped(), prefix) {
-                    return Self::of(mapped.into(), prefix - MAPPED);
-                }
-                let mask = u128::MAX.checked_shl(u32::from(128 - prefix)).unwrap_or(0);
-                Ipv6Addr::from_bits(ip.to_bits() & mask).into()
-            }
-        };
-        Self { network, prefix }
+        if let (IpAddr::V6(ip), MAPPED..) = (ip, prefix)
+            && let Some(mapped) = ip.to_ipv4_mapped()
+        {
+            return Self::of(mapped.into(), prefix - MAPPED);
+        }
+        Self(IpNet::new_assert(ip, prefix).trunc())
     }
 }
 
@@ -397,7 +378,7 @@ impl FromStr for Cidr {
             Some(_) => return Err(CidrError::Prefix(width(ip))),
         };
         let (cidr, exact) = (Self::of(ip, prefix), Self::of(ip, width(ip)));
-        if cidr.network == exact.network { Ok(cidr) } else { Err(CidrError::HostBits(cidr)) }
+        if cidr.0.addr() == exact.0.addr() { Ok(cidr) } else { Err(CidrError::HostBits(cidr)) }
     }
 }
 
@@ -411,7 +392,7 @@ impl TryFrom<String> for Cidr {
 
 impl fmt::Display for Cidr {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.network, self.prefix)
+        write!(f, "{}", self.0)
     }
 }
 

@@ -11,6 +11,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use percent_encoding::percent_decode_str;
 use url::Url;
 
@@ -159,7 +160,7 @@ impl Credentials {
     }
 
     fn pair(name: &[u8], password: &[u8]) -> Self {
-        let encoded = base64(&[name, b":", password].concat());
+        let encoded = BASE64_STANDARD.encode([name, b":", password].concat());
         let header = format!("Basic {encoded}").into();
         let mut secrets: Vec<Box<str>> = vec![encoded.into()];
         let told = (password.len() >= SHORTEST_TOLD).then(|| String::from_utf8_lossy(password));
@@ -211,21 +212,6 @@ fn secret(path: &Path) -> Result<String, AuthError> {
         "" => Err(AuthError::Empty { path: path.to_owned() }),
         secret => Ok(secret.to_owned()),
     }
-}
-
-/// Base64 (RFC 4648, section 4).
-fn base64(bytes: &[u8]) -> String {
-    const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let mut text = String::with_capacity(bytes.len().div_ceil(3) * 4);
-    for chunk in bytes.chunks(3) {
-        let byte = |at: usize| u32::from(chunk.get(at).copied().unwrap_or_default());
-        let bits = byte(0) << 16 | byte(1) << 8 | byte(2);
-        for digit in 0..4 {
-            let value = (bits >> (18 - 6 * digit) & 63) as usize;
-            text.push(if digit > chunk.len() { '=' } else { char::from(DIGITS[value]) });
-        }
-    }
-    text
 }
 
 #[cfg(test)]
