@@ -23,7 +23,7 @@ RUN target="$(uname -m)-unknown-linux-musl" \
 # The dependencies first, below an empty crate: a layer that lasts until Cargo.lock changes. Tests
 # and benches stay outside, so the manifest must not name them.
 ARG PROFILE=release
-COPY Cargo.toml Cargo.lock ./
+COPY Cargo.toml Cargo.lock build.rs ./
 RUN awk 'BEGIN { keep = 1 } /^\[/ { keep = !/^\[\[(bench|example|test)]]/ } keep' Cargo.toml >slim.toml \
  && mv slim.toml Cargo.toml \
  && mkdir src \

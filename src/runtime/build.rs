@@ -12,5 +12,19 @@ pub const REVISION: &str = match option_env!("ROLLCALL_REVISION") {
 /// The minimum supported Rust version.
 pub const RUST_VERSION: &str = env!("CARGO_PKG_RUST_VERSION");
 
-/// Version, revision and Rust version, as `rollcall_build_info` shows them.
-pub const LABELS: [&str; 3] = [VERSION, REVISION, RUST_VERSION];
+/// The version of the compiler that built it.
+const COMPILER: &str = env!("ROLLCALL_RUSTC_VERSION");
+
+/// Version, revision and compiler version, as `rollcall_build_info` shows them.
+pub const LABELS: [&str; 3] = [VERSION, REVISION, COMPILER];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_rust_version_is_a_compilers_and_not_the_minimum() {
+        let compiler = regex::Regex::new(r"^1\.\d+\.\d+(-\S+)?$").unwrap();
+        assert!(compiler.is_match(LABELS[2]), "{LABELS:?}");
+    }
+}
