@@ -176,7 +176,7 @@ impl Agent {
         )
     }
 
-    /// Returns the agent with a source of self-doubt, which limits what it publishes.
+    /// Returns the agent with the daemon's self-health, which limits what it publishes.
     #[must_use]
     pub fn trusting(self, self_health: SelfHealth) -> Self {
         let holds = publish::holds::trusting(self_health);

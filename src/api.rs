@@ -1,4 +1,4 @@
-//! The HTTP and gRPC listeners and everything they serve.
+//! The HTTP, gRPC and DNS listeners and everything they serve.
 //!
 //! Handlers read from the [`View`] and never probe themselves; a probe requested by a client runs
 //! through [`OnDemand`], which the daemon provides. They change state only through the agent

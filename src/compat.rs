@@ -21,7 +21,9 @@ pub mod dns {
 }
 
 pub mod doubt {
-    pub use crate::judge::self_health::{Headroom as Room, SelfHealth as Doubt, *};
+    pub use crate::judge::self_health::{
+        Headroom as Room, Reachability as Sight, SelfHealth as Doubt, *,
+    };
 }
 
 pub mod leases {

@@ -20,6 +20,9 @@
 //!
 //! Maintenance overrides all this: while it lasts, the status is maintenance. Results are still
 //! counted, and their verdict becomes visible when maintenance ends.
+//!
+//! [`policy`] decides which statuses are published, and [`self_health`] how far the daemon trusts its
+//! own observations.
 
 use std::{fmt, num::NonZeroU32};
 

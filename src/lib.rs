@@ -5,16 +5,11 @@
 //! **List** who exists → **schedule** when to ask → **probe** → **judge** the answer → **tell**.
 //!
 //! ```text
-//!  files ──▶ config ─┐
-//!                    ├─Registration─▶ agent ──rows──▶ store ──deltas, topics──▶ api · dns
-//!  API ───▶ consul ──┘   (who is in)   │ ▲                (what consumers are told)
-//!                                      │ └──────────── news ◀──────────────────────┐
-//!                                      ▼                                           │
-//!                                   registry ──Order──▶ scheduler ──▶ probe ──▶ monitor ── judge
-//!                                     (whom)            (when)        (how)        │  (what it means)
-//!                                                                                  ▼
-//!                                                     api ◀── registry · metrics · event
-//!                                                     (what is observed)
+//!  LIST                              SCHEDULE      PROBE     JUDGE                  TELL
+//!
+//!  API, configuration ─┐                                     judge
+//!                      ├─▶ agent ──▶ scheduler ──▶ probe ──▶ monitor ──▶ agent ──▶ store ─┬─▶ api
+//!  source ─────────────┘                                    (observed)        (published) └─▶ sink
 //! ```
 //!
 //! Registrations are written to the store before they are probed. Consumers only see what is in the

@@ -1,6 +1,7 @@
-//! The domain types: ids, observations, statuses and transitions.
+//! The domain types (ids, observations, statuses and transitions), and the time, number and container
+//! types that all modules use.
 //!
-//! Nothing here is serialisable on purpose: every API, the store and the state file own their
+//! No domain type is serialisable, on purpose: every API, the store and the state file own their
 //! formats, so that none of them ties down the domain types. [`Reason`] and [`Status`] are closed
 //! sets whose names ([`Reason::as_str`], [`Status::as_str`]) are the same in metrics, events, the
 //! API and logs.

@@ -4,6 +4,9 @@
 //! counting takes a few stores into the check's state, and only a change of status, which is rare, is
 //! written to the event log and wakes subscribers. Meanwhile the result is being recorded, so that
 //! nobody sees a part of it and none of it is lost.
+//!
+//! What is observed is held in [`checks`] (which checks there are), [`state`] (their results) and
+//! [`events`] (their transitions).
 
 use std::sync::Arc;
 

@@ -4,7 +4,7 @@
 //! within the timeout and in bounded memory. Each probe type is one file below this one, with a
 //! `Spec` (what the configuration says), a `Probe` (the prepared form, shared by all instances) and
 //! a `probe` function. To add a type, write the file, then add its variants to [`Protocol`],
-//! [`Spec`] and `Kind`, and its key to the check in `config`; the compiler lists the rest.
+//! [`Spec`] and `Kind`, and its key to the check in `daemon::config`; the compiler lists the rest.
 //!
 //! One deadline covers a whole probe, including name resolution. What a probe has learned so far is
 //! recorded in a `trace::Trace`, which outlives the future that the deadline may cancel.
@@ -223,7 +223,7 @@ impl Target {
     ) -> Result<(), Fault> {
         match &self.probe.0 {
             Kind::Http(probe) => {
-                let kept = memory.and_then(TargetCache::http).map(|kept| (kept, &network.places));
+                let kept = memory.and_then(TargetCache::http).map(|kept| (kept, &network.permits));
                 http::probe(probe, &self.endpoint, kept, trace).await
             }
             Kind::Tcp(probe) => {
@@ -232,7 +232,7 @@ impl Target {
             }
             // Boxed: far larger than the others, which would all have its size.
             Kind::Grpc(probe) => {
-                let kept = memory.and_then(TargetCache::grpc).map(|kept| (kept, &network.places));
+                let kept = memory.and_then(TargetCache::grpc).map(|kept| (kept, &network.permits));
                 Box::pin(grpc::probe(probe, &self.endpoint, kept, trace)).await
             }
             Kind::Udp(probe) => udp::probe(probe, &self.endpoint, trace).await,

@@ -1,4 +1,4 @@
-//! Checks whose results are pushed: TTL checks, which need heartbeats, and aliases of other checks.
+//! Passive checks, whose results are pushed: TTL checks and aliases of other checks.
 //!
 //! One task handles all of them. A heartbeat sets a check's status and restarts its time to live;
 //! if that ends without another heartbeat, the check turns critical, once. An alias follows the
@@ -56,7 +56,7 @@ const HELD_UP: Duration = Duration::from_secs(1);
 pub struct Heartbeat {
     key: CheckKey,
     /// The status and the output; `None` for a renewal.
-    said: Option<(Health, Box<str>)>,
+    result: Option<(Health, Box<str>)>,
     /// Notified when it has been recorded; dropped if there is no such check.
     taken: oneshot::Sender<()>,
 }
@@ -69,12 +69,12 @@ impl Heartbeat {
         output: Box<str>,
     ) -> (Self, oneshot::Receiver<()>) {
         let (taken, done) = oneshot::channel();
-        (Self { key, said: Some((status, output)), taken }, done)
+        (Self { key, result: Some((status, output)), taken }, done)
     }
 
     /// Restarts a check's time to live without a result, unless it has expired.
     pub(super) fn renewal(key: CheckKey) -> Self {
-        Self { key, said: None, taken: oneshot::channel().0 }
+        Self { key, result: None, taken: oneshot::channel().0 }
     }
 }
 
@@ -319,10 +319,10 @@ impl Engine {
     }
 
     fn heartbeat(&mut self, heard: Heartbeat) {
-        let Heartbeat { key, said, taken } = heard;
+        let Heartbeat { key, result, taken } = heard;
         let Some(entry) = self.entries.get_mut(&key) else { return };
         let Some(Passive::Ttl(ttl)) = entry.check.definition.probe.pushed() else { return };
-        if let Some((status, output)) = said {
+        if let Some((status, output)) = result {
             observe(&self.monitor, entry, status, output);
             self.agent.metrics.heartbeats.inc();
         } else if entry.alarm.is_none() {

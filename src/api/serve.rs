@@ -148,11 +148,11 @@ async fn run<S, B>(
             }
             accepted = accept(&listener, &room) => accepted,
         };
-        let Some((stream, peer, place)) = accepted else { continue };
+        let Some((stream, peer, permit)) = accepted else { continue };
         let served = connection(stream, peer, Arc::clone(&builder), service.clone(), stop.clone());
         connections.spawn(async move {
             served.await;
-            drop(place);
+            drop(permit);
         });
     }
     drop(listener);

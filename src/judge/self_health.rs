@@ -35,7 +35,7 @@ use crate::model::{Outcome, closed_set};
 use evidence::Evidence;
 pub use headroom::{Headroom, Taken};
 pub use score::{DEFAULT_ABSTAIN_AT, MAX_SCORE, Symptoms};
-use score::{Score, Sights};
+use score::{Score, Surroundings};
 
 /// How long most anchors can fail while another answers, before they are considered dead themselves.
 /// Without this limit, anchors that were taken down for good would leave the daemon blind.
@@ -79,7 +79,7 @@ closed_set! {
 closed_set! {
     /// The result of probing the canary or an anchor.
     #[derive(Default)]
-    Sight {
+    Reachability {
         /// Not probed yet, or not possible because of a local fault.
         #[default]
         Unknown = "unknown",
@@ -96,7 +96,7 @@ pub struct Seen {
     /// A description of the target.
     pub what: ArcStr,
     /// The result.
-    pub sight: Sight,
+    pub sight: Reachability,
     /// The duration of the probe.
     pub took: Duration,
     /// A description of the error, if any.
@@ -240,13 +240,15 @@ impl SelfHealth {
         let evidence = self.shared.evidence.take();
         let mut state = self.state();
         let (anchors, asked) = anchors;
-        let mut sights = Sights::new(&canary, &anchors, asked, state.room);
-        let since = sights.most_fail().then(|| state.partly_cut_off.unwrap_or(now));
-        state.partly_cut_off = since.filter(|_| !sights.all_fail());
-        sights.outlasted = state.partly_cut_off.is_some_and(|since| now >= since + DEAD_AFTER);
-        state.score.step(evidence, &sights);
+        let mut surroundings = Surroundings::new(&canary, &anchors, asked, state.room);
+        let since = surroundings.most_fail().then(|| state.partly_cut_off.unwrap_or(now));
+        state.partly_cut_off = since.filter(|_| !surroundings.all_fail());
+        surroundings.outlasted =
+            state.partly_cut_off.is_some_and(|since| now >= since + DEAD_AFTER);
+        state.score.step(evidence, &surroundings);
         (state.canary, state.anchors) = (canary, anchors);
-        let (abstains, confidence) = (state.score.abstains(), state.score.confidence(&sights));
+        let (abstains, confidence) =
+            (state.score.abstains(), state.score.confidence(&surroundings));
         self.shared.factor.store(state.score.factor(), Relaxed);
         self.shared.abstains.store(abstains, Relaxed);
         self.set(confidence);

@@ -1,4 +1,4 @@
-//! The check table of what is probed: services, their instances, and their checks.
+//! The check table, which holds what is probed: services, their instances, and their checks.
 //!
 //! The set of checks changes only here. [`CheckTable::replace`] takes the complete list of configured
 //! instances; the differences go to the scheduler as [`Command`]s, and unchanged checks are left

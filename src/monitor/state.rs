@@ -1,4 +1,4 @@
-//! The states that probes write their results into.
+//! The state of each check, which probes write their results into.
 //!
 //! A state has one writer at a time, the prober thread responsible for its check, and any number of
 //! readers. Each has a lock of its own, which is only held to copy from or into it, and contended

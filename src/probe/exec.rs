@@ -199,14 +199,14 @@ impl Probe {
 /// Runs the program until it exits.
 pub(super) async fn probe(
     Probe { spec }: &Probe,
-    Permits(places): &Permits,
+    Permits(permits): &Permits,
     trace: &mut Trace,
 ) -> Result<(), Fault> {
     if spec.is_stopped {
         let detail = "checks registered through the API may not run programs any more";
         return Err(Fault::inconclusive(Reason::Denied, detail));
     }
-    let place = Arc::clone(places).acquire_owned().await;
+    let place = Arc::clone(permits).acquire_owned().await;
     let place = place.map_err(|error| Fault::ours(error.to_string()))?;
     let spec = Arc::clone(spec);
     let started = spawn_blocking(move || Running::start(&spec, place)).await;
@@ -272,7 +272,7 @@ struct Running {
 
 impl Running {
     /// Starts the program. May block.
-    fn start(spec: &Spec, place: OwnedSemaphorePermit) -> io::Result<Self> {
+    fn start(spec: &Spec, permit: OwnedSemaphorePermit) -> io::Result<Self> {
         let [program, args @ ..] = &spec.args[..] else {
             return Err(io::ErrorKind::InvalidInput.into());
         };
@@ -290,7 +290,7 @@ impl Running {
             .process_group(0)
             .kill_on_drop(true)
             .spawn()?;
-        Ok(Self { child, output, _place: place })
+        Ok(Self { child, output, _place: permit })
     }
 
     /// Reads the program's output until it exits, then kills what is left of its process group.

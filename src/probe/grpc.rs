@@ -271,7 +271,7 @@ pub(super) async fn open_idle(
 async fn probe_kept(
     probe: &Probe,
     endpoint: &Endpoint,
-    (kept, places): (&Kept, &Permits),
+    (kept, permits): (&Kept, &Permits),
     trace: &mut Trace,
 ) -> Result<(), Fault> {
     if let Some(Held::Connection(mut held)) = kept.take()
@@ -287,16 +287,16 @@ async fn probe_kept(
         }
         trace.distrust();
     }
-    let place = places.take();
+    let permit = permits.take();
     // A kept connection is closed with a FIN, so that the target does not log a reset.
-    let close = if place.is_some() { Close::Fin } else { Close::Reset };
+    let close = if permit.is_some() { Close::Fin } else { Close::Reset };
     let mut connection = Connection::open(probe, endpoint, close, trace).await?;
     let reply = connection.call(probe, endpoint, trace).await?;
-    if let Some(place) = place
+    if let Some(permit) = permit
         && is_whole(&reply)
         && connection.settle()
     {
-        kept.put(Held::Connection(Box::new((connection, place))));
+        kept.put(Held::Connection(Box::new((connection, permit))));
     }
     judge(reply, trace)
 }
@@ -305,7 +305,7 @@ async fn probe_kept(
 async fn probe_watched(
     probe: &Probe,
     endpoint: &Endpoint,
-    (kept, places): (&Kept, &Permits),
+    (kept, permits): (&Kept, &Permits),
     trace: &mut Trace,
 ) -> Result<(), Fault> {
     if let Some(Held::Channel(mut held)) = kept.take()
@@ -325,8 +325,8 @@ async fn probe_watched(
     let mut channel = Channel::open(probe, endpoint, trace).await?;
     trace.enter(Phase::Exchange);
     let reply = channel.check(probe.request()).await?;
-    if let Some(place) = places.take() {
-        keep(probe, kept, Box::new((channel, place)), &reply);
+    if let Some(permit) = permits.take() {
+        keep(probe, kept, Box::new((channel, permit)), &reply);
     }
     judge(reply, trace)
 }
@@ -341,7 +341,7 @@ fn keep(probe: &Probe, kept: &Kept, mut held: Box<(Channel, Permit)>, reply: &Re
 
 /// Whether the call is complete, so that nothing more will arrive for it.
 fn is_whole(reply: &Reply) -> bool {
-    match reply.said {
+    match reply.contents {
         Contents::Status(_) | Contents::Refused(..) => true,
         Contents::Broken(_) => false,
     }
@@ -350,7 +350,7 @@ fn is_whole(reply: &Reply) -> bool {
 /// Judges the server's response.
 fn judge(reply: Reply, trace: &mut Trace) -> Result<(), Fault> {
     trace.ask_again = reply.ttl;
-    let (serving, outcome, seen) = match reply.said {
+    let (serving, outcome, seen) = match reply.contents {
         Contents::Status(status) => serving(status),
         Contents::Refused(code, message) => {
             let (serving, reason) = refusal(code);

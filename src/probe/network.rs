@@ -28,7 +28,7 @@ const MAX_SESSIONS: usize = 20_000;
 /// limits on kept connections, TLS sessions and programs.
 #[derive(Debug, Clone)]
 pub struct Network {
-    pub(super) places: grpc::Permits,
+    pub(super) permits: grpc::Permits,
     /// Who gets the socket of a plain probe that has ended.
     pub(super) heir: Heir,
     /// Slots for such sockets to wait in.
@@ -55,7 +55,7 @@ impl Network {
         let gate = Gate { egress, ..Gate::default() };
         let api = Arc::new(gate.for_api(gate.egress.clone()));
         Self {
-            places: grpc::Permits::new(max_kept),
+            permits: grpc::Permits::new(max_kept),
             heir: Heir::Nobody,
             spares: grpc::Permits::new(0),
             sessions: grpc::Permits::new(MAX_SESSIONS),

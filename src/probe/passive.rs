@@ -1,4 +1,4 @@
-//! Checks that are not probed: whoever runs them pushes the results.
+//! Passive checks, which are not probed: whoever runs them pushes the results.
 
 use std::{fmt, time::Duration};
 

@@ -209,13 +209,13 @@ impl<T: Ticket> Poller<T> {
             return Ok((self.dial((index, own), way, trace)?, Some(Box::new(call))));
         }
         if let Some(kept) = target.kept()
-            && let Some((http::Idle::Plain(line), place)) = kept.take()
+            && let Some((http::Idle::Plain(line), permit)) = kept.take()
             && line.is_fit()
             && self.lines.lend(&line, index)
         {
             trace.peer = Some(line.peer);
             trace.enter_directly(Phase::Exchange);
-            return Ok((Wire::Kept(line, Some(place)), None));
+            return Ok((Wire::Kept(line, Some(permit)), None));
         }
         Ok((self.dial((index, own), way, trace)?, None))
     }
@@ -402,9 +402,9 @@ impl<T: Ticket> Poller<T> {
         let result = result.filter(|_| !matches!(flight.stage, Stage::Redirected(_)));
         let found = observed(&flight.ticket, &mut flight.trace, flight.started, result);
         let is_taken = match flight.wire {
-            Wire::Kept(line, place) => {
+            Wire::Kept(line, permit) => {
                 contained(|| {
-                    self.put_away(flight.ticket.target(), (line, place), flight.is_reusable);
+                    self.put_away(flight.ticket.target(), (line, permit), flight.is_reusable);
                 });
                 false
             }
@@ -432,15 +432,15 @@ impl<T: Ticket> Poller<T> {
     fn put_away(
         &mut self,
         target: &Target,
-        (line, place): (Box<Pooled>, Option<grpc::Permit>),
+        (line, permit): (Box<Pooled>, Option<grpc::Permit>),
         is_reusable: bool,
     ) {
         let Some(kept) = target.kept() else { return };
-        let place = place.or_else(|| self.network.places.take());
-        match place.filter(|_| is_reusable) {
-            Some(place) => {
+        let permit = permit.or_else(|| self.network.permits.take());
+        match permit.filter(|_| is_reusable) {
+            Some(permit) => {
                 self.lines.rest(&line);
-                kept.put(http::Idle::Plain(line), place);
+                kept.put(http::Idle::Plain(line), permit);
             }
             None => kept.let_go(),
         }

@@ -55,7 +55,9 @@ impl Target {
     pub(super) fn remark(&self, trace: &Trace) -> Option<Box<str>> {
         match &self.probe.0 {
             Kind::Exec(_) => exec::output(trace).map(Into::into),
-            Kind::Http(probe) => probe.said(trace).filter(|text| !text.is_empty()).map(Into::into),
+            Kind::Http(probe) => {
+                probe.excerpt(trace).filter(|text| !text.is_empty()).map(Into::into)
+            }
             Kind::Tcp(_)
             | Kind::Grpc(_)
             | Kind::Udp(_)

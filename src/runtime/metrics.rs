@@ -1,10 +1,10 @@
 //! Metrics: what is counted, and how it is exported.
 //!
-//! There are two kinds of series. Whatever happens at every probe is written to slots ([`Slot`] for
-//! a check, [`ClassSlot`] for its class) with plain atomic stores, without looking up labels, and
-//! rendered as text at scrape time. Metrics about the daemon itself ([`Daemon`]) use the
-//! `prometheus` crate; the store has its own counters, which are read at scrape time. The names,
-//! types, labels and help texts of all metrics are in one table, [`catalogue`].
+//! There are two kinds of series. Whatever happens at every probe is written to
+//! `monitor::state`, without looking up labels, and rendered as text at scrape time. Metrics about
+//! the daemon itself ([`Daemon`]) use the `prometheus` crate; the store has its own counters, which
+//! are read at scrape time. The names, types, labels and help texts of all metrics are in one
+//! table, [`catalogue`].
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -104,7 +104,7 @@ impl Tasks {
     pub async fn next_ended(&mut self) -> Option<Ended> {
         let (id, how) = match self.set.join_next_with_id().await? {
             Ok((id, Ok(()))) => (id, How::Returned),
-            Ok((id, Err(said))) => (id, How::Failed(said)),
+            Ok((id, Err(message))) => (id, How::Failed(message)),
             Err(error) => (error.id(), How::Failed(error.to_string())),
         };
         Some(Ended { name: self.names.remove(&id).unwrap_or("unnamed"), how })

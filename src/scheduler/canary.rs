@@ -35,7 +35,9 @@ use tracing::{info, warn};
 
 pub use self::anchor::{Anchor, AnchorError};
 use crate::{
-    judge::self_health::{Change, DEFAULT_ABSTAIN_AT, Report, Seen, SelfHealth, Sight, Symptom},
+    judge::self_health::{
+        Change, DEFAULT_ABSTAIN_AT, Reachability, Report, Seen, SelfHealth, Symptom,
+    },
     model::{Outcome, duration::Period},
     probe::{Prober, Target},
     runtime::metrics,
@@ -191,9 +193,9 @@ async fn see<P: Prober>(prober: &P, target: &Target, timeout: Duration) -> Seen 
     Seen {
         what: target.url().into(),
         sight: match found.outcome {
-            Outcome::Success | Outcome::Warning(_) => Sight::Answers,
-            Outcome::Failure(_) => Sight::Fails,
-            Outcome::Inconclusive(_) => Sight::Unknown,
+            Outcome::Success | Outcome::Warning(_) => Reachability::Answers,
+            Outcome::Failure(_) => Reachability::Fails,
+            Outcome::Inconclusive(_) => Reachability::Unknown,
         },
         took: found.duration,
         detail: found.detail.as_deref().map(Into::into),
@@ -251,13 +253,13 @@ impl OwnListener {
         match self {
             Self::Open { target, .. } => match see(prober, target, CANARY_TIMEOUT).await {
                 // A local fault is exactly what the canary should detect.
-                Seen { sight: Sight::Unknown, what, took, detail } => {
-                    Seen { sight: Sight::Fails, what, took, detail }
+                Seen { sight: Reachability::Unknown, what, took, detail } => {
+                    Seen { sight: Reachability::Fails, what, took, detail }
                 }
                 seen => seen,
             },
             Self::Shut(reason) => {
-                Seen { sight: Sight::Fails, detail: Some(reason.clone()), ..Seen::default() }
+                Seen { sight: Reachability::Fails, detail: Some(reason.clone()), ..Seen::default() }
             }
         }
     }

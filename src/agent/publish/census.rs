@@ -72,14 +72,14 @@ impl<T> Counted<T> {
 
 impl Census {
     /// The recent numbers of instances: in total, in the same service and in the same zone.
-    pub(super) fn crowd(&mut self, place: &Groups, tables: &Tables, node: &str) -> Crowd {
-        let OfService { all: service, critical: service_out } = place
+    pub(super) fn crowd(&mut self, groups: &Groups, tables: &Tables, node: &str) -> Crowd {
+        let OfService { all: service, critical: service_out } = groups
             .service
             .as_ref()
             .map(|name| self.of(name.as_str(), tables, node))
             .unwrap_or_default();
         let All { all, zones } = &self.all(tables, node).count;
-        let zone = place.zone.as_ref().and_then(|zone| zones.get(zone)).copied();
+        let zone = groups.zone.as_ref().and_then(|zone| zones.get(zone)).copied();
         Crowd { all: *all, service, service_out, zone: zone.unwrap_or_default() }
     }
 

@@ -400,7 +400,7 @@ const fn status(verdict: Verdict) -> Status {
     }
 }
 
-/// Holds that take the daemon's self-doubt into account.
+/// Holds that take the daemon's self-health into account.
 pub(in crate::agent) fn trusting(self_health: SelfHealth) -> Holds {
     Holds { self_health, ..Holds::default() }
 }

@@ -57,14 +57,14 @@ fn origin(node: &ArcStr) -> Arc<Coordinate> {
 }
 
 /// Our own node's reported coordinate outside all segments.
-fn said<'a>(tables: &'a Tables, own: &str) -> Option<&'a Arc<Coordinate>> {
+fn reported<'a>(tables: &'a Tables, own: &str) -> Option<&'a Arc<Coordinate>> {
     tables.coordinates_of(own).find(|existing| existing.segment.is_empty())
 }
 
 /// Our own node's default coordinate, unless one has been reported.
 fn unsaid(tables: &Tables, own: &ArcStr) -> Option<Arc<Coordinate>> {
-    let is_unsaid = tables.node(own).is_some() && said(tables, own).is_none();
-    is_unsaid.then(|| origin(own))
+    let is_unreported = tables.node(own).is_some() && reported(tables, own).is_none();
+    is_unreported.then(|| origin(own))
 }
 
 /// All coordinates in the order of nodes, including our own node's.
@@ -118,7 +118,7 @@ fn shown<'a>(all: impl IntoIterator<Item = &'a Arc<Coordinate>>) -> Vec<Value> {
 /// Our own node's coordinate.
 pub(super) fn own(app: &App) -> Value {
     let own = &app.view.node_name;
-    let existing = said(&app.view.store.read(), own).cloned();
+    let existing = reported(&app.view.store.read(), own).cloned();
     place(&existing.unwrap_or_else(|| origin(own)))
 }
 

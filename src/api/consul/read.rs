@@ -261,7 +261,7 @@ pub(super) async fn read<T: Shown>(
     let deadline = Instant::now() + wait;
     let (point, effort) = (asked.point(), asked.effort());
     let mut listener = app.view.store.listen(topics);
-    let mut place = None;
+    let mut permit = None;
     let mut was_absent = false;
     loop {
         let ((index, shown), seen, answer) =
@@ -283,8 +283,8 @@ pub(super) async fn read<T: Shown>(
         was_absent = answer.absent;
         // It may be large, and many may wait.
         drop(answer);
-        if place.is_none() {
-            place = Some(app.waiters.enter(asked.client())?);
+        if permit.is_none() {
+            permit = Some(app.waiters.enter(asked.client())?);
         }
         tokio::select! {
             () = listener.changed() => {}

@@ -154,8 +154,8 @@ impl Cursor {
     /// The sequence number to continue after for a client that has seen the event with this id.
     /// Zero if the id is invalid or from another process.
     fn seen(id: &HeaderValue, boot: Timestamp) -> u64 {
-        let place = id.to_str().ok().and_then(|id| id.parse::<Self>().ok());
-        place.filter(|place| place.boot == boot).map_or(0, |place| place.sequence)
+        let cursor = id.to_str().ok().and_then(|id| id.parse::<Self>().ok());
+        cursor.filter(|cursor| cursor.boot == boot).map_or(0, |cursor| cursor.sequence)
     }
 }
 
@@ -203,8 +203,8 @@ fn stream_from(app: Arc<App>, after: Option<u64>) -> Response {
     let reader = Reader { app, told: after, last, published: 0, past: past.into(), coming };
     // Clients do not treat an id alone as an event, but continue from it if the connection is lost
     // before the first event.
-    let place = stream::iter([Ok(sse::Event::default().id(reader.place().to_string()))]);
-    Sse::new(place.chain(told(reader)).take_until(stop))
+    let cursor = stream::iter([Ok(sse::Event::default().id(reader.place().to_string()))]);
+    Sse::new(cursor.chain(told(reader)).take_until(stop))
         .keep_alive(KeepAlive::new().interval(HEARTBEAT).text("alive"))
         .into_response()
 }

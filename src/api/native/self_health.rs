@@ -31,9 +31,9 @@ pub(super) struct Own {
     /// TCP sockets in the network namespace, and the ports available for outgoing connections.
     ports: Use,
     /// The daemon's probe of itself.
-    canary: Sighting,
+    canary: Reached,
     /// Probes of targets that are configured as always available.
-    anchors: Vec<Sighting>,
+    anchors: Vec<Reached>,
 }
 
 /// How much of a resource is in use.
@@ -47,7 +47,7 @@ struct Use {
 
 /// The latest result of probing the canary or an anchor.
 #[derive(Debug, Serialize)]
-struct Sighting {
+struct Reached {
     target: String,
     /// `unknown`, `answers` or `fails`.
     state: &'static str,
@@ -72,8 +72,8 @@ impl Own {
             symptoms: report.symptoms.iter().map(Symptom::as_str).collect(),
             descriptors: Use::of(report.room.descriptors),
             ports: Use::of(report.room.ports),
-            canary: Sighting::of(&report.canary),
-            anchors: report.anchors.iter().map(Sighting::of).collect(),
+            canary: Reached::of(&report.canary),
+            anchors: report.anchors.iter().map(Reached::of).collect(),
         }
     }
 }
@@ -84,7 +84,7 @@ impl Use {
     }
 }
 
-impl Sighting {
+impl Reached {
     fn of(seen: &Seen) -> Self {
         Self {
             target: seen.what.to_string(),

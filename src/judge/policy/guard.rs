@@ -293,11 +293,11 @@ impl Guard {
     }
 
     /// Whether failures there are never held and do not count.
-    fn is_exempt(&self, place: &Groups) -> bool {
+    fn is_exempt(&self, groups: &Groups) -> bool {
         let is_named = |service: &ServiceName| {
             self.config.exempt_services.iter().any(|name| name == service.as_str())
         };
-        place.service.as_ref().is_some_and(is_named)
+        groups.service.as_ref().is_some_and(is_named)
     }
 
     /// The reason to hold a failure, if there is one.
@@ -324,19 +324,19 @@ impl Guard {
 
     /// The limit that publishing this failure would exceed, if any.
     fn exceeded(&self, input: &Input<'_>, crowd: &Crowd) -> Option<Limit> {
-        let place = input.place;
+        let groups = input.place;
         let own = self.outs.get(&input.key.instance).map_or(0, |out| out.weight);
         let of = |crowd, count: Option<&usize>| {
             let others = count.map_or(0, |count| count.saturating_sub(own));
             crowd >= SMALLEST_CROWD && others + 1 > self.config.max_service_share.of(crowd)
         };
-        let service = place.service.as_ref().and_then(|name| self.tally.services.get(name));
-        let zone = place.zone.as_ref().and_then(|name| self.tally.zones.get(name));
-        if self.tally.all.saturating_sub(own) + weight(place, crowd) > self.most(crowd) {
+        let service = groups.service.as_ref().and_then(|name| self.tally.services.get(name));
+        let zone = groups.zone.as_ref().and_then(|name| self.tally.zones.get(name));
+        if self.tally.all.saturating_sub(own) + weight(groups, crowd) > self.most(crowd) {
             Some(Limit::All)
-        } else if place.service.is_some() && of(crowd.service, service) {
+        } else if groups.service.is_some() && of(crowd.service, service) {
             Some(Limit::Service)
-        } else if place.zone.is_some() && of(crowd.zone, zone) {
+        } else if groups.zone.is_some() && of(crowd.zone, zone) {
             Some(Limit::Zone)
         } else {
             None
@@ -445,8 +445,8 @@ impl Guard {
 }
 
 /// The number of instances that a failure affects: a check of the node itself affects all of them.
-fn weight(place: &Groups, crowd: &Crowd) -> usize {
-    if place.service.is_some() { 1 } else { crowd.all }
+fn weight(groups: &Groups, crowd: &Crowd) -> usize {
+    if groups.service.is_some() { 1 } else { crowd.all }
 }
 
 impl Tally {

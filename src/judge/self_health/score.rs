@@ -13,7 +13,7 @@
 //! they would hide all other failures forever. The same applies to scarce resources as long as some
 //! are left: a probe that gets none is inconclusive.
 
-use super::{Confidence, Headroom, Seen, Sight, Symptom, evidence::Counts};
+use super::{Confidence, Headroom, Reachability, Seen, Symptom, evidence::Counts};
 
 /// The worst score, the same as in memberlist, which multiplies its timeouts by up to eight.
 pub const MAX_SCORE: u8 = 8;
@@ -62,8 +62,8 @@ impl Symptoms {
 
 /// The state of the daemon's surroundings at one review.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Sights {
-    canary: Sight,
+pub(super) struct Surroundings {
+    canary: Reachability,
     anchors: usize,
     answering: usize,
     failing: usize,
@@ -74,14 +74,14 @@ pub(super) struct Sights {
     pub(super) outlasted: bool,
 }
 
-impl Sights {
+impl Surroundings {
     pub(super) fn new(canary: &Seen, anchors: &[Seen], asked: bool, room: Headroom) -> Self {
         let count = |sight| anchors.iter().filter(|seen| seen.sight == sight).count();
         Self {
             canary: canary.sight,
             anchors: anchors.len(),
-            answering: count(Sight::Answers),
-            failing: count(Sight::Fails),
+            answering: count(Reachability::Answers),
+            failing: count(Reachability::Fails),
             asked,
             room,
             outlasted: false,
@@ -126,22 +126,22 @@ impl Score {
     }
 
     /// Updates the score for one second.
-    pub(super) fn step(&mut self, counts: Counts, sights: &Sights) {
+    pub(super) fn step(&mut self, counts: Counts, surroundings: &Surroundings) {
         self.window[self.next] = (counts.results, counts.inconclusive);
         self.next = (self.next + 1) % WINDOW;
-        self.symptoms = self.diagnose(counts, sights);
+        self.symptoms = self.diagnose(counts, surroundings);
         let is_over = self.abstains && self.symptoms.are_of(LIGHT);
         if self.symptoms == Symptoms::default() || is_over {
             self.value = self.value.saturating_sub(1);
         } else {
-            self.value = self.worse(sights.asked);
+            self.value = self.worse(surroundings.asked);
         }
         // Abstention ends well below the threshold where it starts, to avoid flapping.
         let bound = if self.abstains { self.abstain_at / 2 + 1 } else { self.abstain_at };
-        self.abstains = sights.all_fail() || self.value >= bound;
+        self.abstains = surroundings.all_fail() || self.value >= bound;
     }
 
-    fn diagnose(&self, counts: Counts, sights: &Sights) -> Symptoms {
+    fn diagnose(&self, counts: Counts, surroundings: &Surroundings) -> Symptoms {
         let (results, inconclusive) = self
             .window
             .iter()
@@ -153,12 +153,12 @@ impl Score {
         symptoms.set(Symptom::LateStarts, late);
         let fresh = counts.inconclusive > 0;
         symptoms.set(Symptom::Inconclusive, fresh && inconclusive >= FEWEST && share);
-        symptoms.set(Symptom::Descriptors, sights.room.descriptors.is_scarce());
-        symptoms.set(Symptom::Ports, inconclusive > 0 && sights.room.ports.is_scarce());
-        symptoms.set(Symptom::Canary, sights.canary == Sight::Fails);
-        let is_cut_off = sights.most_fail() && !sights.outlasted;
+        symptoms.set(Symptom::Descriptors, surroundings.room.descriptors.is_scarce());
+        symptoms.set(Symptom::Ports, inconclusive > 0 && surroundings.room.ports.is_scarce());
+        symptoms.set(Symptom::Canary, surroundings.canary == Reachability::Fails);
+        let is_cut_off = surroundings.most_fail() && !surroundings.outlasted;
         symptoms.set(Symptom::MostAnchors, is_cut_off);
-        symptoms.set(Symptom::AllAnchors, sights.all_fail());
+        symptoms.set(Symptom::AllAnchors, surroundings.all_fail());
         symptoms
     }
 
@@ -204,10 +204,13 @@ impl Score {
         if self.symptoms.iter().all(slow) { self.value + 1 } else { 1 }
     }
 
-    pub(super) const fn confidence(&self, sights: &Sights) -> Confidence {
-        if self.abstains || matches!(sights.canary, Sight::Fails) || sights.all_fail() {
+    pub(super) const fn confidence(&self, surroundings: &Surroundings) -> Confidence {
+        if self.abstains
+            || matches!(surroundings.canary, Reachability::Fails)
+            || surroundings.all_fail()
+        {
             Confidence::Doubtful
-        } else if sights.anchors > 0 && sights.most_answer() {
+        } else if surroundings.anchors > 0 && surroundings.most_answer() {
             Confidence::Confirmed
         } else {
             Confidence::Clear

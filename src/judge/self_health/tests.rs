@@ -17,8 +17,8 @@ impl Bench {
     }
 
     /// One second, with the canary and the anchors like this.
-    fn second(&mut self, canary: Sight, anchors: &[Sight]) -> Option<Change> {
-        let seen = |sight: &Sight| Seen { sight: *sight, ..Seen::default() };
+    fn second(&mut self, canary: Reachability, anchors: &[Reachability]) -> Option<Change> {
+        let seen = |sight: &Reachability| Seen { sight: *sight, ..Seen::default() };
         self.now += SECOND;
         let anchors = anchors.iter().map(seen).collect();
         self.doubt.review(self.now, seen(&canary), (anchors, true))
@@ -27,7 +27,7 @@ impl Bench {
     /// So many seconds in which nothing is wrong.
     fn quiet(&mut self, seconds: usize) {
         for _ in 0..seconds {
-            self.second(Sight::Answers, &[]);
+            self.second(Reachability::Answers, &[]);
         }
     }
 
@@ -90,7 +90,7 @@ fn no_second_adds_more_than_two_and_the_score_ends_at_eight() {
         bench.doubt.woke(SECOND);
         bench.doubt.started(SECOND);
         bench.probes(10, 10);
-        bench.second(Sight::Fails, &[]);
+        bench.second(Reachability::Fails, &[]);
         assert_eq!(bench.score(), expected);
     }
 }
@@ -100,7 +100,7 @@ fn one_hiccup_is_no_reason_to_abstain() {
     let mut bench = Bench::new();
     bench.doubt.woke(SECOND * 8);
     bench.doubt.started(SECOND * 8);
-    assert_eq!(bench.second(Sight::Fails, &[]), None);
+    assert_eq!(bench.second(Reachability::Fails, &[]), None);
     assert_eq!(bench.doubt.confidence(), Confidence::Doubtful, "the canary failed");
     bench.quiet(1);
     assert_eq!(bench.doubt.confidence(), Confidence::Clear);
@@ -109,7 +109,7 @@ fn one_hiccup_is_no_reason_to_abstain() {
 #[test]
 fn lasting_trouble_leads_to_abstention_and_seconds_of_quiet_out_of_it() {
     let mut bench = Bench::new();
-    let changes: Vec<_> = (0..4).filter_map(|_| bench.second(Sight::Fails, &[])).collect();
+    let changes: Vec<_> = (0..4).filter_map(|_| bench.second(Reachability::Fails, &[])).collect();
     assert_eq!(changes, [Change::Abstains]);
     assert_eq!(bench.score(), 8);
     assert_eq!(bench.doubt.confidence(), Confidence::Doubtful);
@@ -117,7 +117,7 @@ fn lasting_trouble_leads_to_abstention_and_seconds_of_quiet_out_of_it() {
     let mut seconds = 0;
     let change = loop {
         seconds += 1;
-        if let Some(change) = bench.second(Sight::Answers, &[]) {
+        if let Some(change) = bench.second(Reachability::Answers, &[]) {
             break change;
         }
     };
@@ -156,7 +156,7 @@ fn little_room_is_a_strain_and_never_leads_to_abstention_alone() {
     bench.probes(100, 1);
     bench.quiet(1);
     assert!(bench.report().symptoms.has(Symptom::Ports));
-    bench.second(Sight::Fails, &[]);
+    bench.second(Reachability::Fails, &[]);
     assert!(bench.doubt.abstains(), "with the canary it does");
     bench.quiet(4);
     assert!(!bench.doubt.abstains(), "without it no longer");
@@ -197,7 +197,7 @@ fn one_late_start_in_a_hundred_is_no_symptom() {
 
 #[test]
 fn anchors_that_all_fail_mean_that_the_network_is_gone() {
-    use crate::judge::self_health::Sight::{Answers, Fails, Unknown};
+    use crate::judge::self_health::Reachability::{Answers, Fails, Unknown};
     let mut bench = Bench::new();
     assert_eq!(bench.second(Answers, &[Answers, Answers]), None);
     assert_eq!(bench.doubt.confidence(), Confidence::Confirmed);
@@ -213,7 +213,7 @@ fn anchors_that_all_fail_mean_that_the_network_is_gone() {
 
 #[test]
 fn most_anchors_failing_for_some_rounds_lead_to_abstention() {
-    use crate::judge::self_health::Sight::{Answers, Fails};
+    use crate::judge::self_health::Reachability::{Answers, Fails};
     let mut bench = Bench::new();
     let changes = [(); 3].map(|()| bench.second(Answers, &[Answers, Fails, Fails]));
     assert_eq!(changes, [None, None, Some(Change::Abstains)]);
@@ -225,7 +225,7 @@ fn most_anchors_failing_for_some_rounds_lead_to_abstention() {
 
 #[test]
 fn anchors_that_are_dead_for_good_do_not_blind_the_daemon() {
-    use crate::judge::self_health::Sight::{Answers, Fails};
+    use crate::judge::self_health::Reachability::{Answers, Fails};
     let mut bench = Bench::new();
     let mut abstained = 0;
     for _ in 0..600 {
@@ -245,17 +245,17 @@ fn what_is_inconclusive_for_good_does_not_make_abstention_last() {
     for _ in 0..8 {
         bench.doubt.woke(SECOND);
         bench.probes(10, 5);
-        bench.second(Sight::Answers, &[]);
+        bench.second(Reachability::Answers, &[]);
     }
     assert!(bench.doubt.abstains());
     for _ in 0..8 {
         bench.probes(10, 5);
-        bench.second(Sight::Answers, &[]);
+        bench.second(Reachability::Answers, &[]);
     }
     assert!(!bench.doubt.abstains(), "the daemon is on time again");
     for _ in 0..60 {
         bench.probes(10, 5);
-        bench.second(Sight::Answers, &[]);
+        bench.second(Reachability::Answers, &[]);
         assert!(!bench.doubt.abstains(), "and stays so");
     }
 }
@@ -272,6 +272,6 @@ fn a_slow_daemon_gives_more_time_within_the_interval() {
     }
     assert_eq!(bench.doubt.stretch(SECOND, SECOND * 2), SECOND * 3 / 2, "three quarters");
     assert_eq!(bench.doubt.stretch(SECOND * 2, SECOND), SECOND * 2, "never less than configured");
-    bench.second(Sight::Fails, &[]);
+    bench.second(Reachability::Fails, &[]);
     assert_eq!(stretch(&bench), SECOND, "who is short of something must not hold more of it");
 }

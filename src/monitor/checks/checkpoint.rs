@@ -1,4 +1,4 @@
-//! What survives a restart: the state of every check, and what is in maintenance.
+//! The checkpoint, which survives a restart: the state of every check, and what is in maintenance.
 //!
 //! It is a file of JSON lines in the data directory with its own wire types, replaced atomically
 //! (written to a temporary file, synced, renamed). Results since then are in logs

@@ -1,4 +1,4 @@
-//! What a check says, in the words that consumers read.
+//! The output of a check, as consumers read it.
 
 use super::Check;
 use crate::{

@@ -96,7 +96,7 @@ impl Attempts {
         if most == 0 {
             return;
         }
-        let aside = self.aside(observation);
+        let rare = self.rare(observation);
         let mut additionals = match self {
             Self::Inline(..) => VecDeque::new(),
             Self::Spilled(_, additionals) => mem::take(additionals),
@@ -104,8 +104,8 @@ impl Attempts {
         while additionals.len() >= most || additionals.front().is_some_and(Option::is_none) {
             additionals.pop_front();
         }
-        if aside.is_some() || !additionals.is_empty() {
-            additionals.push_back(aside);
+        if rare.is_some() || !additionals.is_empty() {
+            additionals.push_back(rare);
         }
         let splice = Splice::new(self.bytes(), observation, most);
         let parts = splice.parts();
@@ -140,18 +140,18 @@ impl Attempts {
     /// those of successes are not kept.
     pub(super) fn read(&self) -> Vec<Observation> {
         let mut all = bytes::read(self.bytes()).unwrap_or_default();
-        for (attempt, aside) in all.iter_mut().rev().zip(self.additionals()) {
-            if let Some(aside) = aside {
-                attempt.certificate.clone_from(&aside.certificate);
-                attempt.ask_again = aside.ask_again;
-                attempt.detail.clone_from(&aside.text);
+        for (attempt, rare) in all.iter_mut().rev().zip(self.additionals()) {
+            if let Some(rare) = rare {
+                attempt.certificate.clone_from(&rare.certificate);
+                attempt.ask_again = rare.ask_again;
+                attempt.detail.clone_from(&rare.text);
             }
         }
         all
     }
 
     /// The rare parts of an attempt, if any; shared with the previous attempt if they are equal.
-    fn aside(&self, observation: &Observation) -> Option<Arc<Rare>> {
+    fn rare(&self, observation: &Observation) -> Option<Arc<Rare>> {
         let text = text_of(observation);
         let Observation { certificate, ask_again, .. } = observation;
         if text.is_none() && certificate.is_none() && ask_again.is_none() {
@@ -272,9 +272,9 @@ mod tests {
             attempts.push(&attempt(second, Outcome::Failure(Reason::Status)), 3);
         }
         attempts.push(&attempt(5, Outcome::Success), 3);
-        let aside = |index: usize| attempts.additionals().nth(2 - index).unwrap().unwrap();
-        assert!(Arc::ptr_eq(aside(0), aside(1)));
-        assert!(!Arc::ptr_eq(aside(1), aside(2)), "a success has no text");
+        let rare = |index: usize| attempts.additionals().nth(2 - index).unwrap().unwrap();
+        assert!(Arc::ptr_eq(rare(0), rare(1)));
+        assert!(!Arc::ptr_eq(rare(1), rare(2)), "a success has no text");
     }
 
     #[test]

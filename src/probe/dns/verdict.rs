@@ -93,19 +93,19 @@ struct Data {
     /// As in a zone file.
     text: String,
     /// The strings of a TXT record, unquoted and joined.
-    said: Option<String>,
+    joined: Option<String>,
 }
 
 impl Data {
     fn of(data: &RData) -> Self {
-        let RData::TXT(txt) = data else { return Self { text: data.to_string(), said: None } };
+        let RData::TXT(txt) = data else { return Self { text: data.to_string(), joined: None } };
         let quoted: Vec<_> = txt.txt_data.iter().map(|string| quoted(string)).collect();
-        let said = String::from_utf8_lossy(&txt.txt_data.concat()).into_owned();
-        Self { text: quoted.join(" "), said: Some(said) }
+        let joined = String::from_utf8_lossy(&txt.txt_data.concat()).into_owned();
+        Self { text: quoted.join(" "), joined: Some(joined) }
     }
 
     fn has(&self, pattern: &Pattern) -> bool {
-        let text = self.said.as_deref().unwrap_or_default();
+        let text = self.joined.as_deref().unwrap_or_default();
         pattern.is_match(self.text.as_bytes()) || pattern.is_match(text.as_bytes())
     }
 }
@@ -133,7 +133,7 @@ fn quoted(string: &[u8]) -> String {
 /// may be unquoted.
 fn are_same(expected: &[String], found: &[Data]) -> bool {
     let mut left: Vec<_> =
-        found.iter().map(|data| (normal(&data.text), data.said.as_deref().map(normal))).collect();
+        found.iter().map(|data| (normal(&data.text), data.joined.as_deref().map(normal))).collect();
     let mut expected: Vec<_> = expected.iter().map(|text| normal(text)).collect();
     // Quoted texts are matched first, because they cannot stand for anything else.
     expected.retain(|text| !take(&mut left, |(whole, _)| whole == text));

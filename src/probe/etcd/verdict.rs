@@ -50,7 +50,7 @@ struct Complaint {
     weight: Weight,
     reason: Reason,
     members: String,
-    said: String,
+    message: String,
 }
 
 impl Judged {
@@ -107,12 +107,12 @@ impl Complaint {
 fn told(complaints: &[Complaint]) -> String {
     let mut groups: Vec<(String, &str)> = Vec::new();
     for complaint in complaints {
-        match groups.iter_mut().find(|(_, text)| *text == complaint.said) {
+        match groups.iter_mut().find(|(_, text)| *text == complaint.message) {
             Some((members, _)) => {
                 members.push_str(", ");
                 members.push_str(&complaint.members);
             }
-            None => groups.push((complaint.members.clone(), &complaint.said)),
+            None => groups.push((complaint.members.clone(), &complaint.message)),
         }
     }
     let texts: Vec<_> = groups.iter().map(|(members, text)| format!("{members}: {text}")).collect();
@@ -199,12 +199,12 @@ impl Judge<'_> {
             Outcome::Warning(reason) | Outcome::Failure(reason) => (self.weight(), reason),
             Outcome::Success => (self.weight(), Reason::Protocol),
         };
-        Complaint { weight, reason, members: report.place.clone(), said: fault.detail.clone() }
+        Complaint { weight, reason, members: report.place.clone(), message: fault.detail.clone() }
     }
 
     /// A member that disagrees with most others.
     fn dissent(&self, report: &Report, status: &Status) -> Complaint {
-        let said = match self.view {
+        let message = match self.view {
             _ if status.leader == 0 => format!("has no leader (term {})", status.term),
             Some((cluster, ..)) if cluster != status.cluster => "is in another cluster".to_owned(),
             Some((_, leader, term)) => format!(
@@ -216,14 +216,14 @@ impl Judge<'_> {
             None => "is the only one with a leader".to_owned(),
         };
         let (members, reason) = (report.name.clone(), Reason::Status);
-        Complaint { weight: self.weight(), reason, members, said }
+        Complaint { weight: self.weight(), reason, members, message }
     }
 
     /// Problems of a member that answers.
     fn look_at(&self, report: &Report, status: &Status, complaints: &mut Vec<Complaint>) {
-        let mut add = |weight, said: String| {
+        let mut add = |weight, message: String| {
             let (members, reason) = (report.name.clone(), Reason::Status);
-            complaints.push(Complaint { weight, reason, members, said });
+            complaints.push(Complaint { weight, reason, members, message });
         };
         for error in &status.errors {
             match alarm(error) {

@@ -146,8 +146,8 @@ async fn what_is_in_the_pipe_at_the_exit_is_not_lost() {
 async fn endless_output_takes_no_more_memory() {
     let probe = Probe::prepare(&testing::spec(json!({ "args": ["yes"] }))).unwrap();
     let mut trace = Trace::new(SHORT, Arc::default());
-    let places = Permits::default();
-    let asked = super::probe(&probe, &places, &mut trace);
+    let permits = Permits::default();
+    let asked = super::probe(&probe, &permits, &mut trace);
     assert!(timeout(SHORT, asked).await.is_err());
     assert!(trace.dropped > 1 << 20, "{} bytes", trace.dropped);
     assert!(trace.buffer.capacity() <= 4 * KEPT, "{} bytes", trace.buffer.capacity());
@@ -247,8 +247,8 @@ async fn arguments_are_taken_as_they_are() {
 #[tokio::test]
 async fn a_program_that_gets_no_turn_is_our_fault() {
     let network = Network::default();
-    let Permits(places) = &network.programs;
-    let held = Arc::clone(places).acquire_many_owned(u32::try_from(MOST).unwrap()).await.unwrap();
+    let Permits(permits) = &network.programs;
+    let held = Arc::clone(permits).acquire_many_owned(u32::try_from(MOST).unwrap()).await.unwrap();
     let target = shell("exit 0");
     let observation = network.probe(&target, Duration::from_millis(20)).await;
     let detail = "/bin/sh: not started within 20ms; at most 32 programs run at once";
@@ -256,7 +256,7 @@ async fn a_program_that_gets_no_turn_is_our_fault() {
     // Whoever waits gets the turn of one that ends, and the turns come back.
     let (observation, ()) = tokio::join!(network.probe(&target, PATIENCE), async { drop(held) });
     assert_found(&observation, "success", "nothing");
-    assert_eq!(places.available_permits(), MOST);
+    assert_eq!(permits.available_permits(), MOST);
 }
 
 #[test]

@@ -33,7 +33,7 @@ const PREFIX: usize = 5;
 /// The response to a call.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Reply {
-    pub(super) said: Contents,
+    pub(super) contents: Contents,
     /// How long the response is valid, according to the server.
     pub(super) ttl: Option<Duration>,
 }
@@ -183,17 +183,17 @@ impl Answer {
             },
             Some(_) => Some("a compressed or invalid message".to_owned()),
         });
-        problem.map(|problem| Reply { said: Contents::Broken(problem), ttl: head.ttl() })
+        problem.map(|problem| Reply { contents: Contents::Broken(problem), ttl: head.ttl() })
     }
 
     /// The response, once its stream has ended.
     fn end(&self) -> Reply {
         let Some(head) = &self.head else {
-            return Reply { said: Contents::Broken("no headers".to_owned()), ttl: None };
+            return Reply { contents: Contents::Broken("no headers".to_owned()), ttl: None };
         };
-        let said = match (head.code, head.status) {
+        let contents = match (head.code, head.status) {
             (Some(Code::Ok), _) => match self.early() {
-                Some(reply) => reply.said,
+                Some(reply) => reply.contents,
                 None => self.status(),
             },
             (Some(code), _) => Contents::Refused(code, head.message.clone()),
@@ -204,7 +204,7 @@ impl Answer {
                 Contents::Refused(code_of(status), format!("no grpc-status; HTTP status {status}"))
             }
         };
-        Reply { said, ttl: head.ttl() }
+        Reply { contents, ttl: head.ttl() }
     }
 
     /// Decodes the message.

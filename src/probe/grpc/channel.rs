@@ -246,12 +246,12 @@ fn ttl(metadata: &MetadataMap) -> Option<Duration> {
 fn answered(response: &tonic::Response<HealthCheckResponse>) -> Reply {
     let content_type = response.metadata().get("content-type").map(MetadataValue::as_bytes);
     let is_grpc = content_type.is_none_or(|kind| kind.starts_with(b"application/grpc"));
-    let said = if is_grpc {
+    let contents = if is_grpc {
         Contents::Status(response.get_ref().status)
     } else {
         Contents::Broken("the response's content type is not application/grpc".to_owned())
     };
-    Reply { said, ttl: ttl(response.metadata()) }
+    Reply { contents, ttl: ttl(response.metadata()) }
 }
 
 fn refused(status: &tonic::Status) -> Reply {
@@ -279,9 +279,9 @@ fn refused(status: &tonic::Status) -> Reply {
         | Code::DataLoss
         | Code::Unauthenticated => false,
     };
-    let said =
+    let contents =
         if is_its_own { Contents::Broken(message) } else { Contents::Refused(code, message) };
-    Reply { said, ttl: ttl(status.metadata()) }
+    Reply { contents, ttl: ttl(status.metadata()) }
 }
 
 fn connection_fault(error: &(dyn std::error::Error + 'static)) -> Fault {

@@ -178,15 +178,15 @@ async fn a_detail_says_what_the_server_answered() {
 async fn in_consuls_form_a_detail_is_consuls() {
     let running = start().await;
     let at = running.server.address;
-    let said = async |service: &str| {
+    let contents = async |service: &str| {
         let form = Dialect::Consul { shown: 4096 };
         let asked = Spec { service: service.to_owned(), form, ..Spec::default() };
         let target = target(&crate::probe::Spec::Grpc(asked), running.server.endpoint());
         ask(&target).await.detail.unwrap()
     };
     let expected = format!("gRPC {at}/down serving status: NOT_SERVING");
-    assert_eq!(*said("down").await, expected);
-    let refused = said("missing").await;
+    assert_eq!(*contents("down").await, expected);
+    let refused = contents("missing").await;
     assert!(refused.starts_with(&format!("gRPC {at}/missing: gRPC status NotFound")), "{refused}");
 }
 

@@ -156,7 +156,7 @@ impl Watch {
 
 /// The status that a stream would report, given the response to a call.
 pub(super) fn seen(reply: &Reply) -> Option<i32> {
-    match reply.said {
+    match reply.contents {
         Contents::Status(status) => Some(status),
         // For an unknown service, a call is refused, but a stream reports a status.
         Contents::Refused(Code::NotFound, _) => Some(ServingStatus::ServiceUnknown.into()),

@@ -51,9 +51,9 @@ impl Kept {
     pub(in crate::probe) fn take(&self) -> Option<(Idle, Permit)> {
         let mut slot = self.lock();
         match std::mem::take(&mut slot.state) {
-            State::Idle(idle, place, _) => {
+            State::Idle(idle, permit, _) => {
                 slot.state = State::Taken;
-                Some((idle, place))
+                Some((idle, permit))
             }
             state @ (State::None | State::Taken) => {
                 slot.state = state;
@@ -62,8 +62,8 @@ impl Kept {
         }
     }
 
-    pub(in crate::probe) fn put(&self, idle: Idle, place: Permit) {
-        self.lock().turn(State::Idle(idle, place, Instant::now()));
+    pub(in crate::probe) fn put(&self, idle: Idle, permit: Permit) {
+        self.lock().turn(State::Idle(idle, permit, Instant::now()));
     }
 
     /// Records that no connection is kept until the next one is put here.

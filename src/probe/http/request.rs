@@ -48,20 +48,23 @@ impl Request<'_> {
     }
 
     /// Writes the whole request for HTTP/1.1.
-    pub(super) fn write(&self, place: Destination<'_>, out: &mut Vec<u8>) {
+    pub(super) fn write(&self, destination: Destination<'_>, out: &mut Vec<u8>) {
         out.extend_from_slice(&self.before_host());
-        write_host(self.host, place, out);
+        write_host(self.host, destination, out);
         out.extend_from_slice(&self.after_host());
     }
 
     /// The head of the request for HTTP/2. Fails if the path cannot be sent that way.
-    pub(super) fn fields(&self, place: Destination<'_>) -> Result<http::Request<()>, http::Error> {
+    pub(super) fn fields(
+        &self,
+        destination: Destination<'_>,
+    ) -> Result<http::Request<()>, http::Error> {
         let authority = match self.host {
             Some(host) => host.as_str().to_owned(),
-            None => place.scheme.authority(place.endpoint).to_string(),
+            None => destination.scheme.authority(destination.endpoint).to_string(),
         };
         let uri = http::Uri::builder()
-            .scheme(place.scheme.as_str())
+            .scheme(destination.scheme.as_str())
             .authority(authority)
             .path_and_query(self.path)
             .build()?;
@@ -76,7 +79,7 @@ impl Request<'_> {
                 add(name, value);
             }
         });
-        if let Some(ids) = place.ids {
+        if let Some(ids) = destination.ids {
             add("traceparent", &ids.header());
         }
         let mut request = request.body(())?;
@@ -127,9 +130,9 @@ pub(super) fn is_given(headers: &Headers, name: &str) -> bool {
 
 /// Writes the endpoint that is probed. Most are IPv4 addresses, and formatting one costs as much as
 /// the rest of a request, so these are written digit by digit.
-fn write_authority(place: Destination<'_>, out: &mut Vec<u8>) {
-    let Endpoint { host: Host::Ip(IpAddr::V4(ip)), port } = place.endpoint else {
-        return write!(out, "{}", place.scheme.authority(place.endpoint))
+fn write_authority(destination: Destination<'_>, out: &mut Vec<u8>) {
+    let Endpoint { host: Host::Ip(IpAddr::V4(ip)), port } = destination.endpoint else {
+        return write!(out, "{}", destination.scheme.authority(destination.endpoint))
             .expect("a Vec takes every write");
     };
     for (index, octet) in ip.octets().into_iter().enumerate() {
@@ -138,7 +141,7 @@ fn write_authority(place: Destination<'_>, out: &mut Vec<u8>) {
         }
         write_number(octet.into(), out);
     }
-    if *port != place.scheme.default_port() {
+    if *port != destination.scheme.default_port() {
         out.push(b':');
         write_number(*port, out);
     }
@@ -158,12 +161,16 @@ fn write_number(number: u16, out: &mut Vec<u8>) {
 }
 
 /// Writes the value of the `Host` header, and the trace IDs in the next line.
-pub(super) fn write_host(host: Option<&Authority>, place: Destination<'_>, out: &mut Vec<u8>) {
+pub(super) fn write_host(
+    host: Option<&Authority>,
+    destination: Destination<'_>,
+    out: &mut Vec<u8>,
+) {
     match host {
         Some(host) => out.extend_from_slice(host.as_str().as_bytes()),
-        None => write_authority(place, out),
+        None => write_authority(destination, out),
     }
-    if let Some(ids) = place.ids {
+    if let Some(ids) = destination.ids {
         out.extend_from_slice(b"\r\ntraceparent: ");
         out.extend_from_slice(ids.header().as_bytes());
     }

@@ -108,10 +108,10 @@ pub(super) async fn ask(
 pub(super) async fn ask_kept(
     probe: &Probe,
     outgoing: Outgoing<'_>,
-    (kept, places): (&Kept, &Permits),
+    (kept, permits): (&Kept, &Permits),
     trace: &mut Trace,
 ) -> Result<Received, Fault> {
-    if let Some((Idle::Session(mut connection), place)) = kept.take()
+    if let Some((Idle::Session(mut connection), destination)) = kept.take()
         && connection.is_fit()
     {
         trace.peer = connection.peer;
@@ -120,7 +120,7 @@ pub(super) async fn ask_kept(
             Ok(received) if received.is_farewell() => trace.begin_again(),
             Ok(received) => {
                 if received.is_reusable {
-                    kept.put(Idle::Session(connection), place);
+                    kept.put(Idle::Session(connection), destination);
                 } else {
                     kept.let_go();
                 }
@@ -133,8 +133,10 @@ pub(super) async fn ask_kept(
     }
     let mut connection = Box::new(Connection::open(probe, outgoing, trace).await?);
     let received = connection.exchange(probe, outgoing, trace).await?;
-    match places.take() {
-        Some(place) if received.is_reusable => kept.put(Idle::Session(connection), place),
+    match permits.take() {
+        Some(destination) if received.is_reusable => {
+            kept.put(Idle::Session(connection), destination)
+        }
         Some(_) | None => {
             kept.let_go();
             connection.close();

@@ -21,11 +21,11 @@ const SHOWN_EXPECTATION: usize = 60;
 impl Probe {
     /// The body of a complete response as it is shown, without credentials; `None` in rollcall's
     /// own form.
-    pub(in crate::probe) fn said(&self, trace: &Trace) -> Option<String> {
-        let said = self.spec.form.shown_of(&trace.buffer)?;
+    pub(in crate::probe) fn excerpt(&self, trace: &Trace) -> Option<String> {
+        let excerpt = self.spec.form.shown_of(&trace.buffer)?;
         Some(match &self.credentials {
-            Some(credentials) => credentials.hide(said),
-            None => said,
+            Some(credentials) => credentials.hide(excerpt),
+            None => excerpt,
         })
     }
 
@@ -37,7 +37,7 @@ impl Probe {
         trace: &Trace,
     ) -> Option<String> {
         let is_answer = fault.outcome.reason() == Some(Reason::Status);
-        let text = self.said(trace).filter(|_| is_answer)?;
+        let text = self.excerpt(trace).filter(|_| is_answer)?;
         let detail = printable(fault.detail.as_bytes(), DETAIL_LEN);
         Some(format!("HTTP {} {url}: {detail} Output: {text}", self.spec.method.as_str()))
     }

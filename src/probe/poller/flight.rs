@@ -211,8 +211,8 @@ impl<T: Ticket> Flight<T> {
             Ok(Some(received)) => Ok(received),
             Err(fault) => Err(fault),
         };
-        if let (Ok(answer), Wire::Kept(_, place)) = (&received, &*wire) {
-            if place.is_some() && answer.is_farewell() {
+        if let (Ok(answer), Wire::Kept(_, permit)) = (&received, &*wire) {
+            if permit.is_some() && answer.is_farewell() {
                 return Ok(Progress::Dismissed);
             }
             let has_failed =

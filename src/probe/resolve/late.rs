@@ -48,10 +48,10 @@ impl<K: Hash + Eq + Clone + Send + 'static> Late<K> {
             running.len() < MAX_LATE && running.insert(key.clone())
         };
         if has_place {
-            let place = Permit(Self(Arc::clone(&self.0)), key.clone());
+            let permit = Permit(Self(Arc::clone(&self.0)), key.clone());
             drop(runtime.spawn(async move {
                 rest.await;
-                drop(place);
+                drop(permit);
             }));
         }
     }

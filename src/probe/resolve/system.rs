@@ -41,7 +41,7 @@ type UnderWay = Mutex<HashMap<ArcStr, watch::Receiver<Option<Found>>>>;
 #[derive(Debug, Clone)]
 pub(super) struct System {
     under_way: Arc<UnderWay>,
-    places: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     /// Further slots to acquire, for callers that may not take all.
     share: Option<Arc<Semaphore>>,
     /// The function that looks up a name. Blocks.
@@ -65,7 +65,7 @@ impl Default for System {
     fn default() -> Self {
         Self {
             under_way: Arc::default(),
-            places: Arc::new(Semaphore::new(MAX_RUNNING)),
+            permits: Arc::new(Semaphore::new(MAX_RUNNING)),
             share: None,
             asking: getaddrinfo,
         }
@@ -77,7 +77,7 @@ impl System {
     pub(super) fn for_api(&self) -> Self {
         Self {
             under_way: Arc::default(),
-            places: Arc::clone(&self.places),
+            permits: Arc::clone(&self.permits),
             share: Some(Arc::new(Semaphore::new(MAX_RUNNING / 2))),
             asking: self.asking,
         }
@@ -131,7 +131,7 @@ impl System {
             Some(share) => Some(place(share).await.map_err(closed)?),
             None => None,
         };
-        let place = place(&self.places).await.map_err(closed)?;
+        let place = place(&self.permits).await.map_err(closed)?;
         let asking = self.asking;
         drop(task::spawn_blocking(move || {
             let found = judge(&leader.name, asking(&leader.name));

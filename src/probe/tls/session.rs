@@ -84,10 +84,10 @@ impl Full {
 
 impl Session {
     /// Whether there is a slot for it; takes one if necessary.
-    pub(in crate::probe) fn has_place(&self, places: &Permits) -> bool {
+    pub(in crate::probe) fn has_place(&self, permits: &Permits) -> bool {
         let state = &mut *self.state();
         if state.place.is_none() {
-            state.place = places.take();
+            state.place = permits.take();
         }
         state.place.is_some()
     }

@@ -138,7 +138,7 @@ pub struct Daemon {
     pub http_duration: HistogramVec,
     dns_requests: IntCounterVec,
     dns_duration: HistogramVec,
-    /// Metrics about the daemon's self-doubt.
+    /// Metrics about the daemon's self-health.
     pub doubt: SelfHealthMetrics,
     /// Series that were dropped, by family.
     pub series_dropped: IntCounterVec,

@@ -1,10 +1,10 @@
-//! Metrics about the daemon's self-doubt.
+//! Metrics about the daemon's self-health.
 
 use std::time::Duration;
 
 use prometheus::{Histogram, IntCounter, IntGauge, IntGaugeVec, Registry};
 
-use crate::judge::self_health::{Report, Sight, Symptom};
+use crate::judge::self_health::{Reachability, Report, Symptom};
 
 use super::{
     catalogue,
@@ -42,13 +42,13 @@ impl Void {
     }
 }
 
-/// The metrics about the daemon's self-doubt.
+/// The metrics about the daemon's self-health.
 #[derive(Debug, Clone)]
 pub struct SelfHealthMetrics {
     score: IntGauge,
     abstaining: IntGauge,
     symptoms: [IntGauge; Symptom::COUNT],
-    anchors: [IntGauge; Sight::COUNT],
+    anchors: [IntGauge; Reachability::COUNT],
     canary: Histogram,
     canary_failures: IntCounter,
     voids: [IntCounter; Void::ALL.len()],
@@ -71,7 +71,7 @@ impl SelfHealthMetrics {
                 symptoms.with_label_values(&[Symptom::ALL[index].as_str()])
             }),
             anchors: std::array::from_fn(|index| {
-                anchors.with_label_values(&[Sight::ALL[index].as_str()])
+                anchors.with_label_values(&[Reachability::ALL[index].as_str()])
             }),
             canary: add(r, Histogram::with_opts(canary))?,
             canary_failures: add(r, IntCounter::with_opts(failures))?,
@@ -90,11 +90,11 @@ impl SelfHealthMetrics {
     }
 
     /// Records a probe of the canary.
-    pub fn canary(&self, sight: Sight, took: Duration) {
+    pub fn canary(&self, sight: Reachability, took: Duration) {
         match sight {
-            Sight::Answers => self.canary.observe(took.as_secs_f64()),
-            Sight::Fails => self.canary_failures.inc(),
-            Sight::Unknown => {}
+            Reachability::Answers => self.canary.observe(took.as_secs_f64()),
+            Reachability::Fails => self.canary_failures.inc(),
+            Reachability::Unknown => {}
         }
     }
 
@@ -105,7 +105,7 @@ impl SelfHealthMetrics {
         for symptom in Symptom::ALL {
             self.symptoms[symptom.index()].set(i64::from(report.symptoms.has(*symptom)));
         }
-        for sight in Sight::ALL {
+        for sight in Reachability::ALL {
             let count = report.anchors.iter().filter(|seen| seen.sight == *sight).count();
             self.anchors[sight.index()].set(i64::try_from(count).unwrap_or(i64::MAX));
         }

@@ -67,7 +67,7 @@ async fn the_canary_is_reached_as_a_target_is() {
     tokio::select! {
         never = canary.answer() => match never {},
         seen = canary.see(&network) => {
-            assert_eq!(seen.sight, Sight::Answers, "{seen:?}");
+            assert_eq!(seen.sight, Reachability::Answers, "{seen:?}");
             assert!(seen.what.starts_with("127.0.0.1:"), "{seen:?}");
         }
     }
@@ -77,7 +77,7 @@ async fn the_canary_is_reached_as_a_target_is() {
 async fn a_canary_that_cannot_be_opened_fails() {
     let canary = OwnListener::shut(&io::Error::from_raw_os_error(24));
     let seen = canary.see(&Network::new(Policy::unrestricted())).await;
-    assert_eq!(seen.sight, Sight::Fails);
+    assert_eq!(seen.sight, Reachability::Fails);
     assert!(seen.detail.unwrap().contains("Too many open files"));
 }
 
@@ -93,7 +93,7 @@ async fn a_canary_that_could_not_be_opened_is_opened_when_it_can_be() {
         () = sleep(REVIEW * 10) => {}
     }
     let report = doubt.report(Instant::now());
-    assert_eq!((report.canary.sight, report.score), (Sight::Answers, 0), "{report:?}");
+    assert_eq!((report.canary.sight, report.score), (Reachability::Answers, 0), "{report:?}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -4,7 +4,7 @@ use tokio::time::Instant;
 
 use super::*;
 use crate::{
-    judge::self_health::{Change, Seen, Sight},
+    judge::self_health::{Change, Reachability, Seen},
     model::Extra,
     runtime::metrics::Void,
 };
@@ -40,7 +40,7 @@ fn stats(rig: &Rig) -> crate::monitor::state::Stats {
 }
 
 /// Lets the daemon think again, with an anchor like this.
-fn review(rig: &Rig, anchor: Sight) -> Option<Change> {
+fn review(rig: &Rig, anchor: Reachability) -> Option<Change> {
     let anchors = vec![Seen { sight: anchor, ..Seen::default() }];
     rig.doubt.review(Instant::now(), Seen::default(), (anchors, true))
 }
@@ -131,11 +131,11 @@ async fn while_the_anchors_are_gone_no_target_is_lost_and_afterwards_as_ever() {
     rig.check_table.replace(vec![registration(1, roomy())]).await;
     started(&rig, 1).await;
     sleep(SECOND).await;
-    assert_eq!(review(&rig, Sight::Fails), Some(Change::Abstains));
+    assert_eq!(review(&rig, Reachability::Fails), Some(Change::Abstains));
     sleep(TEN * 10).await;
     assert_eq!(rig.told(), ["web-1:up unknown to passing (ok)"]);
     assert!(rig.metrics.doubt.voided(Void::Abstaining) >= 9);
-    assert_eq!(review(&rig, Sight::Answers), Some(Change::Resumes(TEN * 10)));
+    assert_eq!(review(&rig, Reachability::Answers), Some(Change::Resumes(TEN * 10)));
     sleep(TEN * 4).await;
     assert_eq!(
         rig.told(),
@@ -150,7 +150,7 @@ async fn with_the_anchors_well_a_dead_target_is_critical_as_ever() {
     rig.check_table.replace(vec![registration(1, roomy())]).await;
     for _ in 0..50 {
         sleep(SECOND).await;
-        review(&rig, Sight::Answers);
+        review(&rig, Reachability::Answers);
     }
     assert_eq!(rig.told().len(), 2, "{:?}", rig.told());
     assert_eq!(stats(&rig).inconclusive, 0);
@@ -162,7 +162,7 @@ async fn a_daemon_that_abstains_believes_what_answers() {
     rig.check_table.replace(vec![registration(1, roomy())]).await;
     started(&rig, 3).await;
     sleep(SECOND).await;
-    review(&rig, Sight::Fails);
+    review(&rig, Reachability::Fails);
     sleep(TEN * 2).await;
     assert_eq!(
         rig.told(),
@@ -184,14 +184,14 @@ async fn a_daemon_out_of_descriptors_loses_no_target() {
     let mut worst = 0;
     for _ in 0..220 {
         sleep(SECOND).await;
-        review(&rig, Sight::Unknown);
+        review(&rig, Reachability::Unknown);
         worst = worst.max(rig.doubt.report(Instant::now()).score);
     }
     assert!((1..crate::judge::self_health::DEFAULT_ABSTAIN_AT).contains(&worst), "{worst}");
     assert_eq!(rig.told().len(), 20, "all passing: {:?}", rig.told());
     for _ in 0..30 {
         sleep(SECOND).await;
-        review(&rig, Sight::Unknown);
+        review(&rig, Reachability::Unknown);
     }
     let critical = rig.told().iter().filter(|line| line.contains("to critical")).count();
     assert_eq!(critical, 20);
@@ -204,7 +204,7 @@ async fn a_daemon_that_is_slow_gives_probes_more_time() {
     rig.check_table.replace(vec![registration(1, roomy())]).await;
     sleep(TEN).await;
     rig.doubt.woke(SECOND);
-    review(&rig, Sight::Answers);
+    review(&rig, Reachability::Answers);
     sleep(TEN).await;
     let timeouts = rig.prober.timeouts.lock().unwrap().clone();
     assert_eq!(timeouts, [SECOND * 2, SECOND * 4]);
@@ -220,7 +220,7 @@ async fn time_that_a_slow_daemon_gives_costs_no_run() {
     rig.check_table.replace(vec![registration(1, schedule)]).await;
     for _ in 0..4 {
         rig.doubt.woke(SECOND);
-        review(&rig, Sight::Answers);
+        review(&rig, Reachability::Answers);
     }
     sleep(TEN * 6).await;
     let longest = rig.prober.timeouts.lock().unwrap().iter().max().copied();

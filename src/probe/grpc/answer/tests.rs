@@ -51,13 +51,13 @@ fn come_of(frames: &[Vec<u8>]) -> Result<Option<Reply>, String> {
 }
 
 #[track_caller]
-fn said(frames: &[Vec<u8>]) -> Contents {
-    come_of(frames).unwrap().expect("an answer").said
+fn contents(frames: &[Vec<u8>]) -> Contents {
+    come_of(frames).unwrap().expect("an answer").contents
 }
 
 #[track_caller]
 fn check_broken(frames: &[Vec<u8>], expected: &str) {
-    match said(frames) {
+    match contents(frames) {
         Contents::Broken(problem) => assert!(problem.contains(expected), "{problem}"),
         other @ (Contents::Status(_) | Contents::Refused(..)) => {
             panic!("{other:?}; expected {expected}")
@@ -74,12 +74,12 @@ fn check_fault(frames: &[Vec<u8>], expected: &str) {
 #[test]
 fn an_answer_may_come_in_many_pieces() {
     let serving = Contents::Status(1);
-    assert_eq!(said(&[head(OPEN), data(&OK), last(DONE)]), serving);
+    assert_eq!(contents(&[head(OPEN), data(&OK), last(DONE)]), serving);
     // A byte at a time, with padding, with nothing, and with credit for what was sent.
     let mut pieces = vec![head(OPEN), data(&[]), frame(WINDOW_UPDATE, 0, 1, &[0, 0, 0, 9])];
     pieces.extend(OK.iter().map(|byte| frame(DATA, PADDED, 1, &[2, *byte, 0, 0])));
     pieces.push(last(DONE));
-    assert_eq!(said(&pieces), serving);
+    assert_eq!(contents(&pieces), serving);
     // Headers in three frames, the first with a priority.
     let open = block(OPEN);
     let (first, rest) = open.split_at(3);
@@ -92,25 +92,28 @@ fn an_answer_may_come_in_many_pieces() {
         frame(HEADERS, END_STREAM, 1, &block(DONE)),
         frame(CONTINUATION, END_HEADERS, 1, &[]),
     ];
-    assert_eq!(said(&pieces), serving);
+    assert_eq!(contents(&pieces), serving);
     // Interim answers, and what is left of calls before.
     let pieces = [head(&[(":status", "103"), ("link", "x")]), head(OPEN), data(&OK), last(DONE)];
-    assert_eq!(said(&pieces), serving);
+    assert_eq!(contents(&pieces), serving);
 }
 
 #[test]
 fn a_refusal_needs_no_more_than_headers() {
     let alone = [(":status", "200"), ("grpc-status", "14"), ("grpc-message", "a%20b%%3")];
     let refused = |code, text: &str| Contents::Refused(code, text.to_owned());
-    assert_eq!(said(&[last(&alone)]), refused(Code::Unavailable, "a b%%3"));
+    assert_eq!(contents(&[last(&alone)]), refused(Code::Unavailable, "a b%%3"));
     let trailers = [("grpc-status", "5"), ("grpc-message", "no%0asuch")];
-    assert_eq!(said(&[head(OPEN), last(&trailers)]), refused(Code::NotFound, "no\nsuch"));
+    assert_eq!(contents(&[head(OPEN), last(&trailers)]), refused(Code::NotFound, "no\nsuch"));
     // A message before a refusal does not count, nor does the status's details.
     let details = [("grpc-status", "7"), ("grpc-status-details-bin", "!")];
-    assert_eq!(said(&[head(OPEN), data(&OK), last(&details)]), refused(Code::PermissionDenied, ""));
+    assert_eq!(
+        contents(&[head(OPEN), data(&OK), last(&details)]),
+        refused(Code::PermissionDenied, "")
+    );
     for odd in ["99", "x", "", "-1"] {
         assert_eq!(
-            said(&[last(&[(":status", "200"), ("grpc-status", odd)])]),
+            contents(&[last(&[(":status", "200"), ("grpc-status", odd)])]),
             refused(Code::Unknown, "")
         );
     }
@@ -130,7 +133,7 @@ fn what_no_grpc_server_said_is_known_by_its_http_status() {
     ] {
         let page = [(":status", status), ("content-type", "text/html")];
         let end = frame(DATA, END_STREAM, 1, b"</html>");
-        let Contents::Refused(seen, text) = said(&[head(&page), data(b"<html>"), end]) else {
+        let Contents::Refused(seen, text) = contents(&[head(&page), data(b"<html>"), end]) else {
             panic!("{status}")
         };
         assert_eq!((seen, text), (code, format!("no grpc-status; HTTP status {status}")));
@@ -154,7 +157,7 @@ fn what_is_http2_but_not_grpc_is_broken() {
     let html = [(":status", "200"), ("content-type", "text/html")];
     check_broken(&[head(&html)], "not application/grpc");
     // An empty message is one all the same: a status of 0.
-    assert_eq!(said(&[head(OPEN), data(&[0; 5]), last(DONE)]), Contents::Status(0));
+    assert_eq!(contents(&[head(OPEN), data(&[0; 5]), last(DONE)]), Contents::Status(0));
 }
 
 #[test]

@@ -89,7 +89,7 @@ fn a_call_is_written_in_one_piece() {
 fn what_is_owed_goes_out_with_the_next_call() {
     let ping = frame(PING, b"opaque!!");
     let (mut state, reply) = come_of(&[SETTINGS_FRAME, &ping, SERVING]);
-    assert_eq!(reply.unwrap().unwrap().said, Contents::Status(1));
+    assert_eq!(reply.unwrap().unwrap().contents, Contents::Status(1));
     state.taken = GIVE_BACK;
     let (_, out) = begun(&mut state, &probe(""));
     let mut expected = Vec::new();
@@ -128,7 +128,7 @@ fn windows_are_kept() {
 fn a_target_that_ends_may_still_answer() {
     let ending = frame(GOAWAY, &[0x7f, 0xff, 0xff, 0xff, 0, 0, 0, 0]);
     let (state, reply) = come_of(&[SETTINGS_FRAME, &ending, SERVING]);
-    assert_eq!(reply.unwrap().unwrap().said, Contents::Status(1));
+    assert_eq!(reply.unwrap().unwrap().contents, Contents::Status(1));
     assert!(!state.has_room(0));
     check_fault(&[SETTINGS_FRAME, &frame(GOAWAY, &[0; 8])], "GOAWAY with error code 0");
     let calm = [&[0, 0, 0, 1, 0, 0, 0, 11], &b"calm"[..]].concat();

@@ -81,7 +81,7 @@ fn anywhere(text: ValueType, expression: ValueType) -> LogicalType {
     finds(&text, &expression, Anchoring::Anywhere).into()
 }
 
-fn finds(text: &ValueType<'_>, expression: &ValueType<'_>, place: Anchoring) -> bool {
+fn finds(text: &ValueType<'_>, expression: &ValueType<'_>, anchoring: Anchoring) -> bool {
     let (Some(Value::String(text)), Some(Value::String(written))) =
         (text.as_value(), expression.as_value())
     else {
@@ -93,9 +93,9 @@ fn finds(text: &ValueType<'_>, expression: &ValueType<'_>, place: Anchoring) -> 
             return false;
         }
         let found = if is_foreign {
-            compiled.foreign(written, place)
+            compiled.foreign(written, anchoring)
         } else {
-            compiled.literal(written, place)
+            compiled.literal(written, anchoring)
         };
         found.is_some_and(|found| {
             compiled.work = compiled.work.saturating_add(found.size * (LOOK + text.len()));
@@ -105,7 +105,7 @@ fn finds(text: &ValueType<'_>, expression: &ValueType<'_>, place: Anchoring) -> 
 }
 
 impl Compiled {
-    fn foreign(&mut self, written: &str, place: Anchoring) -> Option<Rc<Sized>> {
+    fn foreign(&mut self, written: &str, anchoring: Anchoring) -> Option<Rc<Sized>> {
         self.foreign += 1;
         if written.len() > MAX_FOREIGN_LEN {
             self.foreign = MAX_FOREIGN + 1;
@@ -113,28 +113,29 @@ impl Compiled {
         if self.foreign > MAX_FOREIGN {
             return None;
         }
-        compile(written, place, MAX_FOREIGN_SIZE).map(Rc::new)
+        compile(written, anchoring, MAX_FOREIGN_SIZE).map(Rc::new)
     }
 
-    fn literal(&mut self, written: &str, place: Anchoring) -> Option<Rc<Sized>> {
+    fn literal(&mut self, written: &str, anchoring: Anchoring) -> Option<Rc<Sized>> {
         if self.kept.len() >= MAX_KEPT {
             self.kept.clear();
         }
-        let key = (place, written.to_owned());
+        let key = (anchoring, written.to_owned());
         let kept = self.kept.entry(key);
-        kept.or_insert_with(|| compile(written, place, SIZES[SIZES.len() - 1]).map(Rc::new)).clone()
+        kept.or_insert_with(|| compile(written, anchoring, SIZES[SIZES.len() - 1]).map(Rc::new))
+            .clone()
     }
 }
 
 /// Compiles an expression. What is not a regular expression matches nothing (RFC 9535, 2.4.6).
-fn compile(written: &str, place: Anchoring, most: usize) -> Option<Sized> {
+fn compile(written: &str, anchoring: Anchoring, most: usize) -> Option<Sized> {
     let within = |expression: &str, size: usize| {
         // A dot matches any character except the two that end a line (RFC 9485, 5.3).
         let mut builder = RegexBuilder::new(expression);
         builder.crlf(true).size_limit(size << 10).dfa_size_limit(1 << 20).build()
     };
     for size in SIZES.into_iter().filter(|size| *size <= most) {
-        match (within(written, size), place) {
+        match (within(written, size), anchoring) {
             (Ok(regex), Anchoring::Anywhere) => return Some(Sized { regex, size }),
             // It is valid by itself, so what is put around it cannot be taken for a part of it.
             (Ok(_), Anchoring::Whole) => {

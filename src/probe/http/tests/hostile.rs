@@ -22,8 +22,8 @@ pub(super) struct Suffered {
 pub(super) async fn suffer(spec: Value, server: &Server, timeout: Duration) -> Suffered {
     let probe = Probe::prepare(&testing::spec(spec)).unwrap();
     let kept = Kept::default();
-    let places = Permits::new(1);
-    let kept = probe.spec.keep_alive.then_some((&kept, &places));
+    let permits = Permits::new(1);
+    let kept = probe.spec.keep_alive.then_some((&kept, &permits));
     let mut trace = Trace::new(timeout, Arc::default());
     let endpoint = server.endpoint();
     let asked =

@@ -45,7 +45,7 @@ fn only_a_name_that_is_not_there_counts_against_the_target() {
 #[tokio::test]
 async fn look_ups_wait_for_one_another_when_too_many_are_under_way() {
     let system = System::default();
-    let held = Arc::clone(&system.places).acquire_many_owned(64).await.unwrap();
+    let held = Arc::clone(&system.permits).acquire_many_owned(64).await.unwrap();
     let name = "a".repeat(64).into();
     let mut found = Box::pin(system.find(&name));
     assert!((&mut found).now_or_never().is_none());
@@ -53,7 +53,7 @@ async fn look_ups_wait_for_one_another_when_too_many_are_under_way() {
     // No resolver need be asked: no label is this long.
     let missed = found.await;
     assert!(missed.is_err(), "{missed:?}");
-    while system.places.available_permits() < MAX_RUNNING {
+    while system.permits.available_permits() < MAX_RUNNING {
         task::yield_now().await;
     }
     assert!(lock(&system.under_way).is_empty());
@@ -66,7 +66,7 @@ async fn all_who_ask_for_a_name_wait_for_one_look_up() {
         ASKED.fetch_add(1, Relaxed);
         Ok(vec![HOME])
     });
-    let held = Arc::clone(&system.places).acquire_many_owned(64).await.unwrap();
+    let held = Arc::clone(&system.permits).acquire_many_owned(64).await.unwrap();
     let name = ArcStr::from("shop.example");
     let mut all = Box::pin(join_all([system.find(&name), system.find(&name), system.find(&name)]));
     assert!((&mut all).now_or_never().is_none());
@@ -78,7 +78,7 @@ async fn all_who_ask_for_a_name_wait_for_one_look_up() {
 #[tokio::test]
 async fn who_waits_for_a_look_up_that_nobody_begins_begins_it() {
     let system = system(|_| Ok(vec![HOME]));
-    let held = Arc::clone(&system.places).acquire_many_owned(64).await.unwrap();
+    let held = Arc::clone(&system.permits).acquire_many_owned(64).await.unwrap();
     let name = ArcStr::from("shop.example");
     let (mut first, mut second) = (Box::pin(system.find(&name)), Box::pin(system.find(&name)));
     assert!((&mut first).now_or_never().is_none() && (&mut second).now_or_never().is_none());
@@ -104,7 +104,7 @@ async fn a_slow_look_up_takes_one_place_however_often_its_name_is_asked_for() {
             assert!(system.find(&name).now_or_never().is_none());
         }
         assert!((&mut last).now_or_never().is_none());
-        assert_eq!(system.places.available_permits(), MAX_RUNNING - 1);
+        assert_eq!(system.permits.available_permits(), MAX_RUNNING - 1);
     }
     assert_eq!(last.await, Ok(vec![HOME]));
     assert_eq!(ASKED.load(Relaxed), 1);
@@ -126,10 +126,10 @@ async fn names_of_the_api_leave_half_the_places() {
             let name = ArcStr::from(format!("slow{n}.example"));
             assert!(api.find(&name).now_or_never().is_none());
         }
-        assert_eq!(system.places.available_permits(), MAX_RUNNING / 2);
+        assert_eq!(system.permits.available_permits(), MAX_RUNNING / 2);
         // Of the same name, too: it is not behind the API's.
         assert!(system.find(&ArcStr::from("slow63.example")).now_or_never().is_none());
-        assert_eq!(system.places.available_permits(), MAX_RUNNING / 2 - 1);
+        assert_eq!(system.permits.available_permits(), MAX_RUNNING / 2 - 1);
     }
     assert_eq!(system.find(&ArcStr::from("shop.example")).await, Ok(vec![HOME]));
 }

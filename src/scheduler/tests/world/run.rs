@@ -1,4 +1,4 @@
-//! Plays a world: the prober thread, the monitor, the check table, self-doubt and the policy as they are,
+//! Plays a world: the prober thread, the monitor, the check table, self-health and the policy as they are,
 //! on paused time, with targets that play and a driver in place of what befalls a daemon.
 
 use std::{num::NonZeroU32, sync::Arc, time::Duration};
@@ -18,7 +18,7 @@ use super::{
 use crate::{
     judge::{
         Thresholds, Verdict,
-        self_health::{Seen, SelfHealth, Sight},
+        self_health::{Reachability, Seen, SelfHealth},
     },
     model::{
         Cause, CheckKey, Pace, Schedule,
@@ -164,7 +164,7 @@ impl Daemonette {
         self.doubt.woke(Duration::from_millis(now - due));
         let loss = self.world.blindness(now);
         let seen = |fails| Seen {
-            sight: if fails { Sight::Fails } else { Sight::Answers },
+            sight: if fails { Reachability::Fails } else { Reachability::Answers },
             ..Seen::default()
         };
         let anchors = if self.world.has_anchors { 3 } else { 0 };
