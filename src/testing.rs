@@ -49,7 +49,7 @@ pub(crate) fn in_own_network() -> bool {
         command.arg("--nocapture").stdout(Stdio::inherit()).stderr(Stdio::inherit());
     }
     let output = command.output().expect(NETNS);
-    let text = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success() && (is_shown || text.contains(" 1 passed;")), "{text}");
+    let said = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success() && (is_shown || said.contains(" 1 passed;")), "{said}");
     false
 }

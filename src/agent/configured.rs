@@ -284,11 +284,11 @@ impl Agent {
     /// saved before the store existed.
     pub(super) fn say_what_is_known(&self) {
         let tables = self.store.read();
-        self.check_table.each_check(|check| self.say_if_unsaid(&tables, check));
+        self.check_table.each_check(|check| self.mark_if_unpublished(&tables, check));
     }
 
     /// Queues a check for publication if its row and its mark do not show its current state.
-    pub(super) fn say_if_unsaid(&self, tables: &Tables, check: &checks::Check) {
+    pub(super) fn mark_if_unpublished(&self, tables: &Tables, check: &checks::Check) {
         let (id, stats) = (check.public_id(), check.slot.read_numbers());
         let row = tables.check_ref(&self.node, &id);
         let row = row.filter(|row| {
@@ -296,9 +296,9 @@ impl Agent {
                 && rows::instance_id(row.service()) == check.instance.as_str()
         });
         let is_published = |row: CheckRef<'_>| {
-            let status = rows::health(stats.verdict);
+            let health = rows::health(stats.verdict);
             let is_marked = tables.note(&notes::mark_name(&id)).is_some();
-            status.is_none_or(|status| row.judged && status == row.status)
+            health.is_none_or(|health| row.judged && health == row.status)
                 && is_marked == notes::mark(&stats).is_some()
         };
         if row.is_some_and(|row| !is_published(row)) {

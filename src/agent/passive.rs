@@ -420,16 +420,16 @@ impl Engine {
         let (Some(alias), Some(entry)) = (self.aliases.get(key), self.entries.get_mut(key)) else {
             return;
         };
-        let (status, output) = {
+        let (health, output) = {
             let tables = self.agent.store.read();
             AliasResolver { tables: &tables, own: self.agent.node(), aliases: &self.aliases }
                 .look(alias)
         };
         let stats = entry.check.slot.read();
-        let is_same = super::rows::health(stats.verdict).as_ref() == Some(&status);
+        let is_same = super::rows::health(stats.verdict).as_ref() == Some(&health);
         let output = output::bounded(&output, MAX_OUTPUT);
         if !is_same || stats.detail.as_deref() != Some(&*output) {
-            observe(&self.monitor, entry, status, output);
+            observe(&self.monitor, entry, health, output);
         }
     }
 }

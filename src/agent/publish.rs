@@ -230,12 +230,12 @@ impl Publisher {
             Candidate { check, stats: &stats, row: &existing },
             reports,
         );
-        let status = rows::health(decision.status)?;
+        let health = rows::health(decision.status)?;
         let has_output = reported.is_some();
         let mut output = output::worded(reported, &stats, &existing.output, decision.held);
         // A check that has never been judged remains so while its status is held back.
         let judged = existing.judged || decision.held.is_none();
-        let is_alone = (status, judged) == (existing.status, existing.judged);
+        let is_alone = (health, judged) == (existing.status, existing.judged);
         let may_wait = when == Output::Later && is_alone;
         if may_wait && output::differ_in_text(&existing.output, &output) {
             dirty.output_changed(&check.key());
@@ -246,14 +246,14 @@ impl Publisher {
         } else if has_output {
             notes::forget_output(tx, &existing.id);
         }
-        let since = match status == existing.status {
+        let since = match health == existing.status {
             true => existing.since,
             // During maintenance the verdict can change without a change of status.
             false if stats.status == Status::Maintenance => tx.now().millis(),
             false => stats.changed.unwrap_or_else(|| tx.now()).millis(),
         };
-        let changed = (status != existing.status).then_some(status);
-        tx.put(Check { status, judged, since, output, ..existing });
+        let changed = (health != existing.status).then_some(health);
+        tx.put(Check { status: health, judged, since, output, ..existing });
         changed
     }
 }

@@ -93,7 +93,7 @@ impl Agent {
                 let has_checks = !registration.checks.is_empty();
                 self.check_table.put(registration, source);
                 if has_checks {
-                    self.say_what_rows_do_not(&id);
+                    self.mark_unpublished(&id);
                 }
             }
             None => self.check_table.remove(&id),
@@ -102,11 +102,11 @@ impl Agent {
 
     /// Queues an instance's checks for publication if their rows do not show their current state.
     /// This happens if a row is deleted and created again while its check continues.
-    fn say_what_rows_do_not(&self, id: &InstanceId) {
+    fn mark_unpublished(&self, id: &InstanceId) {
         let Some(listed) = self.check_table.instance(id.as_str()) else { return };
         let tables = self.store.read();
         for check in listed.checks {
-            self.say_if_unsaid(&tables, &check);
+            self.mark_if_unpublished(&tables, &check);
         }
     }
 

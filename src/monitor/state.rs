@@ -223,35 +223,35 @@ impl State {
 
 impl CheckState {
     /// Replaces the contents of the state, except for the recorded attempts.
-    pub fn overwrite(&self, stats: &Stats) {
+    pub fn overwrite(&self, from: &Stats) {
         let count = |value: u64| u32::try_from(value).unwrap_or(u32::MAX);
         let state = &mut *self.state();
         *state = State {
-            conclusive: count(stats.probes.saturating_sub(stats.inconclusive)),
-            failures: count(stats.failures),
-            changes: stats.changes,
-            streak: stats.streak.signed(),
-            gap: stats.streak.gap(),
-            status: stats.status,
-            verdict: stats.verdict,
-            changed: stats.changed.unwrap_or_default().into(),
-            stale: stats.stale,
-            last_started: stats.last_started.unwrap_or_default().into(),
-            last_nanos: nanos(stats.last_duration),
-            outcome: stats.last_outcome,
-            answer: stats.answer,
-            next_run: stats.next_run.unwrap_or_default().into(),
-            next_turn: stats.next_turn,
+            conclusive: count(from.probes.saturating_sub(from.inconclusive)),
+            failures: count(from.failures),
+            changes: from.changes,
+            streak: from.streak.signed(),
+            gap: from.streak.gap(),
+            status: from.status,
+            verdict: from.verdict,
+            changed: from.changed.unwrap_or_default().into(),
+            stale: from.stale,
+            last_started: from.last_started.unwrap_or_default().into(),
+            last_nanos: nanos(from.last_duration),
+            outcome: from.last_outcome,
+            answer: from.answer,
+            next_run: from.next_run.unwrap_or_default().into(),
+            next_turn: from.next_turn,
             ..mem::take(state)
         };
-        state.tell(stats.detail.as_deref());
+        state.tell(from.detail.as_deref());
         state.set_rare(Rare {
-            inconclusive: count(stats.inconclusive),
-            last_success: stats.last_success.unwrap_or_default(),
-            last_conclusive: stats.last_conclusive.unwrap_or_default(),
-            last_sign: stats.last_success.unwrap_or_default(),
-            certificate_expiry: stats.certificate_expiry.unwrap_or_default(),
-            chain_expiry: stats.chain_expiry.unwrap_or_default(),
+            inconclusive: count(from.inconclusive),
+            last_success: from.last_success.unwrap_or_default(),
+            last_conclusive: from.last_conclusive.unwrap_or_default(),
+            last_sign: from.last_success.unwrap_or_default(),
+            certificate_expiry: from.certificate_expiry.unwrap_or_default(),
+            chain_expiry: from.chain_expiry.unwrap_or_default(),
         });
     }
 

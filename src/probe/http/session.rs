@@ -111,7 +111,7 @@ pub(super) async fn ask_kept(
     (kept, permits): (&Kept, &Permits),
     trace: &mut Trace,
 ) -> Result<Received, Fault> {
-    if let Some((Idle::Session(mut connection), destination)) = kept.take()
+    if let Some((Idle::Session(mut connection), permit)) = kept.take()
         && connection.is_fit()
     {
         trace.peer = connection.peer;
@@ -120,7 +120,7 @@ pub(super) async fn ask_kept(
             Ok(received) if received.is_farewell() => trace.begin_again(),
             Ok(received) => {
                 if received.is_reusable {
-                    kept.put(Idle::Session(connection), destination);
+                    kept.put(Idle::Session(connection), permit);
                 } else {
                     kept.let_go();
                 }
@@ -134,9 +134,7 @@ pub(super) async fn ask_kept(
     let mut connection = Box::new(Connection::open(probe, outgoing, trace).await?);
     let received = connection.exchange(probe, outgoing, trace).await?;
     match permits.take() {
-        Some(destination) if received.is_reusable => {
-            kept.put(Idle::Session(connection), destination)
-        }
+        Some(permit) if received.is_reusable => kept.put(Idle::Session(connection), permit),
         Some(_) | None => {
             kept.let_go();
             connection.close();
