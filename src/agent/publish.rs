@@ -1,12 +1,12 @@
 //! Publishes the observed state, so that consumers see it.
 //!
-//! Prober threads record which checks have changed ([`crate::monitor::checks::DirtySet`]). Their rows are
-//! updated here, many in one transaction. A change of status is published immediately. Output alone
-//! is published every [`SAY_EVERY`], so that a check with different output each time does not wake
-//! all readers each time.
+//! Prober threads record which checks have changed ([`crate::monitor::checks::DirtySet`]). Their
+//! rows are updated here, many in one transaction. A change of status is published immediately.
+//! Output alone is published every [`SAY_EVERY`], so that a check with different output each time
+//! does not wake all readers each time.
 //!
-//! All changes pass the guard and the damping ([`crate::judge::policy`]), which may hold back a status.
-//! These decisions are reviewed every [`RECONSIDER`].
+//! All changes pass the guard and the damping ([`crate::judge::policy`]), which may hold back a
+//! status. These decisions are reviewed every [`RECONSIDER`].
 
 use std::{sync::Arc, time::Duration};
 

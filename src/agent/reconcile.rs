@@ -21,8 +21,8 @@ use crate::{
 
 impl Agent {
     /// Records that a transaction deregisters something of an instance. Call it when nothing can refuse
-    /// that any more. The check table follows only later, and may find that a client has registered the same
-    /// again meanwhile.
+    /// that any more. The check table follows only later, and may find that a client has registered
+    /// the same again meanwhile.
     pub(super) fn drops(&self, tx: &Tx<'_>, id: &str) {
         let mut dropped = self.dropped.lock().unwrap_or_else(PoisonError::into_inner);
         dropped.entry(id.into()).or_insert_with(|| tx.next_index());

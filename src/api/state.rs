@@ -1,6 +1,14 @@
 //! The state that all handlers share.
 
-use super::{Limits, View, consul, idempotency, middleware, offload::Offload};
+use super::{
+    Limits, View,
+    consul::{
+        event::Fired,
+        read::{ResponseCache, Waiters},
+    },
+    idempotency, middleware,
+    offload::Offload,
+};
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
@@ -9,10 +17,10 @@ use tokio_util::sync::CancellationToken;
 pub(super) struct App {
     pub(super) view: View,
     pub(super) rate: middleware::Rate,
-    pub(super) waiters: consul::read::Waiters,
-    pub(super) kept: consul::read::ResponseCache,
+    pub(super) waiters: Waiters,
+    pub(super) kept: ResponseCache,
     pub(super) offload: Offload,
-    pub(super) fired: consul::event::Fired,
+    pub(super) fired: Fired,
     pub(super) answers: Arc<idempotency::Answers>,
     pub(super) stop: CancellationToken,
 }
@@ -20,12 +28,12 @@ pub(super) struct App {
 impl App {
     pub(super) fn new(view: View, limits: &Limits, stop: CancellationToken) -> Self {
         Self {
-            waiters: consul::read::Waiters::new(limits, &view.metrics),
+            waiters: Waiters::new(limits, &view.metrics),
             view,
             rate: middleware::Rate::new(limits),
-            kept: consul::read::ResponseCache::default(),
+            kept: ResponseCache::default(),
             offload: Offload::default(),
-            fired: consul::event::Fired::default(),
+            fired: Fired::default(),
             answers: Arc::default(),
             stop,
         }

@@ -321,7 +321,8 @@ impl<T: Ticket> Poller<T> {
         ended.append(&mut self.landed);
     }
 
-    /// Takes the probes that [`Poller::turn`] has found to be redirected. The caller has to finish them.
+    /// Takes the probes that [`Poller::turn`] has found to be redirected. The caller has to finish
+    /// them.
     pub fn detours(&mut self) -> std::vec::Drain<'_, Detour<T>> {
         self.detours.drain(..)
     }

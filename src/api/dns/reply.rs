@@ -101,7 +101,8 @@ impl Reply {
             self.write(to, cut, room.bytes).ok().filter(|message| message.len() <= room.bytes)
         };
         let most = self.found.len().min(room.answers).min(room.bytes / SMALLEST_RECORD);
-        // Without some of the answers, it is unclear which of the additional records still belong to the others.
+        // Without some of the answers, it is unclear which of the additional records still belong
+        // to the others.
         let additionals = most == self.found.len();
         let all = Cut { answers: most, authority: true, extras: true, additionals };
         let lean = Cut { authority: false, additionals: false, ..all };

@@ -13,8 +13,8 @@ use crate::{
     runtime::metrics::text::{Value, push_label},
 };
 
-/// A state of [`crate::runtime::metrics::catalogue::TARGETS`], for passing and warning checks whose last
-/// result is too old.
+/// A state of [`crate::runtime::metrics::catalogue::TARGETS`], for passing and warning checks whose
+/// last result is too old.
 const STALE: &str = "stale";
 
 /// A class of checks with the settings of its definitions. These may differ within a class if

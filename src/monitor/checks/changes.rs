@@ -42,7 +42,8 @@ pub struct Changes {
 }
 
 impl Changes {
-    /// Starts a look at the check table: call it before reading. Changes made from now on count as new.
+    /// Starts a look at the check table: call it before reading. Changes made from now on count as
+    /// new.
     pub fn look(&mut self) {
         // In this order: a ring between the two steps would otherwise be taken as seen, but still
         // silence the next one.

@@ -2,8 +2,8 @@
 //!
 //! It is a file of JSON lines in the data directory with its own wire types, replaced atomically
 //! (written to a temporary file, synced, renamed). Results since then are in logs
-//! ([`super::checkpoint::log`]). It contains no metric counters: they start at zero in a new process, as
-//! Prometheus expects. A file that cannot be parsed is renamed, never overwritten.
+//! ([`super::checkpoint::log`]). It contains no metric counters: they start at zero in a new
+//! process, as Prometheus expects. A file that cannot be parsed is renamed, never overwritten.
 
 use std::{
     collections::{BTreeMap, HashSet},

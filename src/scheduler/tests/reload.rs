@@ -107,8 +107,9 @@ async fn a_check_aimed_elsewhere_goes_on_and_has_all_its_failures_left() {
     assert_eq!(rig.told()[1..], ["web-1:up passing to critical (status)"]);
 }
 
-/// The deciding probe may land after the check table has copied what was known of a check and before the
-/// scheduler goes on with the copy; what it says has been told of the old one by then, or of nobody.
+/// The deciding probe may land after the check table has copied what was known of a check and
+/// before the scheduler goes on with the copy; what it says has been told of the old one by then,
+/// or of nobody.
 #[tokio::test(start_paused = true)]
 async fn a_verdict_reached_while_a_check_changes_hands_is_told() {
     let rig = Rig::new(SETTINGS, |_, n| if n < 4 { OK } else { FAILS });

@@ -1,5 +1,5 @@
-//! Plays a world: the prober thread, the monitor, the check table, self-health and the policy as they are,
-//! on paused time, with targets that play and a driver in place of what befalls a daemon.
+//! Plays a world: the prober thread, the monitor, the check table, self-health and the policy as
+//! they are, on paused time, with targets that play and a driver in place of what befalls a daemon.
 
 use std::{num::NonZeroU32, sync::Arc, time::Duration};
 
