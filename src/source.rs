@@ -1,6 +1,6 @@
 //! Sources of instances other than the configuration and the API.
 //!
-//! A source lists what exists, follows it, and says so in [`Change`]s, which the agent applies.
+//! A source lists what exists, follows it, and says so in `Change`s, which the agent applies.
 //! It owns its instances: no other source, and no reload of the configuration, removes them.
 //!
 //! [`consul`] reads Consul's definitions, which arrive in files and through the API.
