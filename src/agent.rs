@@ -17,54 +17,61 @@ use std::{
 
 use arcstr::ArcStr;
 use tokio::sync::{RwLock, mpsc, watch};
+use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use crate::{
-    clock,
-    consul::Programs,
-    doubt::Doubt,
-    event,
-    judge::Verdict,
-    metrics,
-    model::{Cause, CheckKey, Registered, Schedule, Status, Transition},
-    probe::egress,
-    registry::{Registration, Registry, snapshot::Known},
-    source::SourceId,
-    store::{
-        CheckRef, Key, Store, Tables, Tx, Unwritten, folded,
-        row::{Check, Coordinate, Health, Index, Note, Service, Session, Tombstone},
-    },
-    tasks::Progress,
-};
-
-mod brakes;
-mod census;
+mod alias;
 mod configured;
-mod follow;
 mod history;
 pub mod maintain;
-mod mirror;
+mod notes;
+mod output;
+pub mod passive;
 pub mod publish;
-pub mod pushed;
 mod reap;
+mod reconcile;
 mod refused;
 pub mod register;
 mod resume;
 mod rows;
-mod said;
 mod sidecar;
-mod silence;
 mod sources;
 mod stale;
 pub(crate) mod survey;
 pub mod sweep;
 #[cfg(test)]
 mod tests;
-mod vet;
+mod ttl_clock;
+mod validate;
 
-use brakes::Brakes;
-pub use brakes::{Standing, Standstill};
-use silence::Silence;
+#[doc(hidden)]
+pub use passive as pushed;
+pub use publish::holds::{Hold, Standing};
+use ttl_clock::TtlClock;
+
+#[doc(hidden)]
+pub use self::Hold as Standstill;
+use crate::{
+    judge::{
+        Verdict,
+        policy::{damping, guard},
+        self_health::SelfHealth,
+    },
+    model::{Cause, CheckKey, Registered, Schedule, Status, Transition, clock},
+    monitor::{
+        checks::{CheckTable, InstanceView, Registration, checkpoint::Known},
+        events,
+    },
+    probe::egress,
+    runtime::metrics,
+    source::{SourceId, consul::Programs},
+    store::{
+        CheckRef, Key, Store, Tables, Tx, WriteError, folded,
+        row::{Check, Coordinate, Health, Index, Note, Service, Session, Tombstone},
+    },
+};
+use history::History;
+use publish::{Publisher, holds::Holds};
 
 /// The only data centre.
 pub const DATACENTER: &str = "dc1";
@@ -87,31 +94,31 @@ pub const NODE_MAINTENANCE: &str = "_node_maintenance";
 /// The prefix of the ids of checks that put an instance into maintenance.
 pub const SERVICE_MAINTENANCE: &str = "_service_maintenance:";
 
-/// Manages the daemon's own registrations, in the store and in the registry.
+/// Manages the daemon's own registrations, in the store and in the check table.
 #[derive(Debug)]
 pub struct Agent {
     node: ArcStr,
     store: Arc<Store>,
-    registry: Arc<Registry>,
+    check_table: Arc<CheckTable>,
     metrics: metrics::Daemon,
-    events: event::Log,
-    pushed: mpsc::Sender<pushed::Heard>,
+    events: events::Log,
+    pushed: mpsc::Sender<passive::Heartbeat>,
     /// Whether checks registered through the API may run programs.
     programs: AtomicBool,
     /// After how many intervals without a result a check is stale.
     stale_after: AtomicU32,
-    /// Decides how much of the observed state is published.
-    brakes: Brakes,
-    silence: Silence,
+    /// Writes results into the rows.
+    publisher: Publisher,
+    ttl_clock: TtlClock,
     /// Where checks registered through the API may connect to. Until it is set, anywhere.
     egress: OnceLock<egress::Policy>,
-    /// Shared by tasks that update the registry from an instance's rows. Exclusive for tasks that
+    /// Shared by tasks that update the check table from an instance's rows. Exclusive for tasks that
     /// update it with something not yet in the rows, or written to them in several steps.
     turn: RwLock<()>,
-    /// Held from reading an instance's rows until the registry has them, so that it ends up with
+    /// Held from reading an instance's rows until the check table has them, so that it ends up with
     /// the latest ones.
     latest: std::sync::Mutex<()>,
-    /// The instances of which something was deregistered, and the index of that, until the registry
+    /// The instances of which something was deregistered, and the index of that, until the check table
     /// has their rows again. What is registered later under the same ids is not the same.
     dropped: std::sync::Mutex<HashMap<ArcStr, Index>>,
     /// The configured instances whose rows could not be written.
@@ -120,49 +127,60 @@ pub struct Agent {
     sources: OnceLock<Vec<SourceId>>,
     /// Whether the configured instances have been scheduled since the start.
     configured: watch::Sender<bool>,
-    /// The sequence number up to which transitions are stored.
-    history: Progress,
+    history: History,
 }
 
 impl Agent {
     /// Creates an agent for the node with this name, and the receiver of pushed results for
-    /// [`pushed::Engine`].
+    /// [`passive::Engine`].
     pub fn new(
         node: ArcStr,
         store: Arc<Store>,
-        registry: Arc<Registry>,
-        (metrics, events): (metrics::Daemon, event::Log),
-    ) -> (Self, mpsc::Receiver<pushed::Heard>) {
-        let (pushed, heard) = mpsc::channel(pushed::DEPTH);
+        check_table: Arc<CheckTable>,
+        (metrics, events): (metrics::Daemon, events::Log),
+    ) -> (Self, mpsc::Receiver<passive::Heartbeat>) {
+        let (pushed, heard) = mpsc::channel(passive::DEPTH);
+        let configured = watch::Sender::default();
+        let history = History::new(Arc::clone(&store), events.clone());
+        let publisher = Publisher {
+            node: node.clone(),
+            store: Arc::clone(&store),
+            check_table: Arc::clone(&check_table),
+            metrics: metrics.clone(),
+            events: events.clone(),
+            holds: Holds::default(),
+            configured: configured.subscribe(),
+        };
         (
             Self {
                 node,
                 store,
-                registry,
+                check_table,
                 metrics,
                 events,
                 pushed,
                 programs: AtomicBool::new(false),
                 stale_after: AtomicU32::new(Schedule::STALE_AFTER.get()),
-                brakes: Brakes::default(),
-                silence: Silence::default(),
+                publisher,
+                ttl_clock: TtlClock::default(),
                 egress: OnceLock::new(),
                 turn: RwLock::default(),
                 latest: std::sync::Mutex::default(),
                 dropped: std::sync::Mutex::default(),
                 owed: std::sync::Mutex::default(),
                 sources: OnceLock::new(),
-                configured: watch::Sender::default(),
-                history: Progress::idle(),
+                configured,
+                history,
             },
             heard,
         )
     }
 
-    /// Returns the agent with a source of self-doubt, which limits what it publishes.
+    /// Returns the agent with the daemon's self-health, which limits what it publishes.
     #[must_use]
-    pub fn trusting(self, doubt: Doubt) -> Self {
-        Self { brakes: brakes::trusting(doubt), ..self }
+    pub fn trusting(self, self_health: SelfHealth) -> Self {
+        let holds = publish::holds::trusting(self_health);
+        Self { publisher: Publisher { holds, ..self.publisher }, ..self }
     }
 
     /// Allows or forbids checks registered through the API to run programs. For existing checks
@@ -185,15 +203,71 @@ impl Agent {
     /// Waits until everything that was observed so far outlives a kill of the daemon: statuses,
     /// outputs, consecutive results and transitions. Whoever shows them waits for this first, so
     /// that nothing that was seen is undone. After a second, it gives up.
-    pub async fn kept(&self) {
-        let recent = self.registry.recent();
+    pub async fn flushed(&self) {
+        let recent = self.check_table.recent();
         // A result that is just being recorded is in here, and so are the changes it leads to.
         let recorded = recent.recorded();
         tokio::join!(
-            recent.kept(recorded),
-            self.registry.news().told(),
+            recent.flushed(recorded),
+            self.check_table.dirty().published(),
             self.history.wait_for(self.events.last()),
         );
+    }
+
+    /// Publishes observed changes until `stop`, and then those that remain.
+    pub async fn publish(self: Arc<Self>, stop: CancellationToken) {
+        self.publisher.run(stop).await;
+    }
+
+    /// Publishes the current state of these checks, output included. On failure, returns those that
+    /// are left.
+    pub async fn publish_now(
+        &self,
+        keys: Vec<CheckKey>,
+    ) -> Result<(), (WriteError, Vec<CheckKey>)> {
+        self.publisher.publish_now(keys).await
+    }
+
+    /// Sets the limits of the guard and the damping.
+    pub fn configure_holds(&self, guard: guard::Config, damping: damping::Config) {
+        self.publisher.configure_holds(guard, damping);
+    }
+
+    /// Whether all clients are on this host. Then a missed heartbeat is published at once, however
+    /// many there are: it was not lost on the way.
+    pub fn set_local_clients(&self, is_so: bool) {
+        self.publisher.set_local_clients(is_so);
+    }
+
+    /// How consumers see all checks that are held back or flapping.
+    pub fn standings(&self) -> HashMap<CheckKey, Standing> {
+        self.publisher.standings()
+    }
+
+    /// How consumers see a check; `None` if there is no such check.
+    pub fn standing(&self, of: &CheckKey) -> Option<Standing> {
+        self.publisher.standing(of)
+    }
+
+    /// The published status of an instance.
+    pub fn published(&self, instance: &InstanceView) -> Status {
+        self.publisher.published(instance)
+    }
+
+    /// Restores the event log from the stored transitions, and with it which checks are flapping.
+    pub fn recall(&self, events: &events::Log) {
+        events.resume(self.history.load());
+        self.publisher.holds.relive(&events.after(0));
+    }
+
+    /// Stores all transitions after this sequence number until `stop`, and then those that remain.
+    pub async fn keep_history(
+        self: Arc<Self>,
+        written: u64,
+        capacity: usize,
+        stop: CancellationToken,
+    ) {
+        self.history.run(written, capacity, stop).await;
     }
 
     fn programs(&self) -> Programs {
@@ -206,9 +280,9 @@ impl Agent {
     }
 
     /// Writes the daemon's own node to the store. From then on the registry can be read.
-    pub async fn start(&self, address: IpAddr) -> Result<(), Unwritten> {
+    pub async fn start(&self, address: IpAddr) -> Result<(), WriteError> {
         self.restore_maintenance();
-        let maintenance = self.registry.node_maintenance();
+        let maintenance = self.check_table.node_maintenance();
         self.store
             .write(|tx| {
                 let id = tx.note(rows::NODE_ID).map(|note| note.text.clone());
@@ -222,26 +296,28 @@ impl Agent {
                 }
                 tx.put(rows::own_service(&self.node));
                 let alive = rows::alive(&self.node, tx.now());
-                let since = tx.check(&self.node, ALIVE).map_or(alive.since, |held| held.since);
+                let since =
+                    tx.check(&self.node, ALIVE).map_or(alive.since, |existing| existing.since);
                 tx.put(Check { since, ..alive });
                 self.put_maintenance(tx, "", maintenance.as_ref());
                 self.drop_stray_marks(tx);
-                self.publish_said(tx);
-                self.recall_silence(tx);
-                Ok::<_, Unwritten>(())
+                self.publish_pending_output(tx);
+                self.recall_ttl_clock(tx);
+                Ok::<_, WriteError>(())
             })
             .await?;
-        self.brakes.recall(&self.store.read(), &self.node);
+        self.publisher.holds.recall(&self.store.read(), &self.node);
         Ok(())
     }
 
     /// The observed status of a check and its latest output, which may not have been published yet;
     /// `None` if its row tells all there is.
     pub fn freshest(&self, row: CheckRef<'_>) -> Option<(Health, ArcStr)> {
-        let check = self.registry.check(&key(row)?)?;
-        let facts = check.slot.read();
-        let output = publish::worded(self.said(&check, &facts), &facts, &row.output(), None);
-        Some((rows::health(facts.verdict)?, output))
+        let check = self.check_table.check(&key(row)?)?;
+        let stats = check.slot.read();
+        let output =
+            output::worded(self.publisher.output(&check, &stats), &stats, &row.output(), None);
+        Some((rows::health(stats.verdict)?, output))
     }
 
     /// After the daemon has been renamed, moves everything registered under its former name.
@@ -279,7 +355,7 @@ impl Agent {
 
     /// Deletes notes about checks that no longer exist.
     fn drop_stray_marks(&self, tx: &mut Tx<'_>) {
-        for kind in [rows::MARK, silence::HEARD, said::SAID] {
+        for kind in [notes::MARK, ttl_clock::HEARD, notes::PENDING_OUTPUT] {
             let marks = tx.notes(kind).map(|mark| mark.name.clone());
             let stray = marks.filter(|name| {
                 let id = name.strip_prefix(kind).unwrap_or_default();
@@ -308,7 +384,7 @@ impl Agent {
 
     /// The status of an instance.
     fn status_of(&self, id: &str) -> Status {
-        self.registry.instance(id).map_or(Status::Unknown, |listed| listed.status())
+        self.check_table.instance(id).map_or(Status::Unknown, |listed| listed.status())
     }
 
     /// Records what happened to a registration as an event.
@@ -323,11 +399,11 @@ impl Agent {
             at: clock::now(),
             cause: Cause::Registration { what, detail: detail.into() },
         });
-        self.registry.touch();
+        self.check_table.touch();
     }
 }
 
-/// The key of a check in the registry; `None` if it does not run here.
+/// The key of a check in the check table; `None` if it does not run here.
 fn key(check: CheckRef<'_>) -> Option<CheckKey> {
     Some(CheckKey {
         instance: match &**check.service() {
@@ -341,8 +417,8 @@ fn key(check: CheckRef<'_>) -> Option<CheckKey> {
 /// The state of a check according to the store, if it has any.
 fn known(tables: &Tables, check: CheckRef<'_>) -> Option<Known> {
     let verdict = rows::verdict(check);
-    let mark = tables.note(&rows::mark_name(&check.id()));
-    let streak = mark.and_then(|mark| rows::streak(&mark.text, verdict.unwrap_or_default()));
+    let mark = tables.note(&notes::mark_name(&check.id()));
+    let streak = mark.and_then(|mark| notes::streak(&mark.text, verdict.unwrap_or_default()));
     if verdict.is_none() && streak.is_none() {
         return None;
     }
@@ -350,7 +426,7 @@ fn known(tables: &Tables, check: CheckRef<'_>) -> Option<Known> {
     // the row.
     let is_shown = verdict != Some(Verdict::Passing) || rows::is_told(check);
     let output = check.output();
-    let output = Some(rows::without_note(&output)).filter(|said| is_shown && !said.is_empty());
+    let output = Some(output::without_note(&output)).filter(|text| is_shown && !text.is_empty());
     let output = output.map(Box::from);
     let since = verdict.is_some().then(|| check.since());
     Some(Known {
@@ -359,6 +435,6 @@ fn known(tables: &Tables, check: CheckRef<'_>) -> Option<Known> {
         streak,
         output,
         is_reported: rows::is_told(check),
-        is_held: rows::is_held(check),
+        is_held: output::is_held(check),
     })
 }

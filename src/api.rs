@@ -1,7 +1,7 @@
-//! The HTTP and gRPC listeners and everything they serve.
+//! The HTTP, gRPC and DNS listeners and everything they serve.
 //!
 //! Handlers read from the [`View`] and never probe themselves; a probe requested by a client runs
-//! through [`Asking`], which the daemon provides. They change state only through the agent
+//! through [`OnDemand`], which the daemon provides. They change state only through the agent
 //! (registrations with this daemon), the store (entries that others are responsible for) and the
 //! daemon's own controls ([`ReloadHandle`], [`View::leave`]).
 //!
@@ -16,31 +16,42 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    agent::Agent, clock::Timestamp, doubt::Doubt, event, leases::Renewer, metrics,
-    registry::Registry, store::Store, telemetry::Streams,
+    agent::Agent,
+    judge::self_health::SelfHealth,
+    model::clock::Timestamp,
+    monitor::{checks::CheckTable, events},
+    runtime::{log::Streams, metrics},
+    store::{Store, expiry::Renewer},
 };
 
-mod aside;
-mod asking;
 mod clients;
 mod consul;
+pub mod dns;
+mod drain;
+mod error;
 pub mod exposition;
 mod grpc;
-mod guard;
 mod gzip;
 mod idempotency;
 mod listen;
+mod middleware;
 pub mod native;
+mod offload;
+mod on_demand;
 mod params;
-mod rest;
+mod route;
 mod router;
 pub mod serve;
 mod socket;
+mod state;
 #[cfg(test)]
 mod tests;
 
-pub use asking::{Asked, Asking};
 pub use listen::{Binding, Listen};
+pub use on_demand::{OnDemand, PendingProbe};
+
+#[doc(hidden)]
+pub use self::{OnDemand as Asking, PendingProbe as Asked};
 
 /// Limits on connections and requests.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
@@ -116,17 +127,17 @@ pub struct View {
     /// Renews sessions.
     pub leases: Renewer,
     /// The known instances and their observed statuses.
-    pub registry: Arc<Registry>,
+    pub registry: Arc<CheckTable>,
     /// Recent transitions.
-    pub events: event::Log,
+    pub events: events::Log,
     /// Live streams of the daemon's own log.
     pub log: Streams,
     /// Metrics about the daemon itself.
     pub metrics: metrics::Daemon,
     /// How far the daemon trusts itself.
-    pub doubt: Doubt,
+    pub doubt: SelfHealth,
     /// Runs single probes requested through the API.
-    pub asking: Asking,
+    pub asking: OnDemand,
     /// Settings of `/metrics`.
     pub metrics_config: metrics::Config,
     /// Whether the daemon is ready.

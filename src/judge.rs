@@ -20,12 +20,17 @@
 //!
 //! Maintenance overrides all this: while it lasts, the status is maintenance. Results are still
 //! counted, and their verdict becomes visible when maintenance ends.
+//!
+//! [`policy`] decides which statuses are published, and [`self_health`] how far the daemon trusts its
+//! own observations.
 
 use std::{fmt, num::NonZeroU32};
 
 use crate::model::{Outcome, Status, closed_set};
 
 mod ahead;
+pub mod policy;
+pub mod self_health;
 #[cfg(test)]
 mod tests;
 

@@ -5,16 +5,11 @@
 //! **List** who exists → **schedule** when to ask → **probe** → **judge** the answer → **tell**.
 //!
 //! ```text
-//!  files ──▶ config ─┐
-//!                    ├─Registration─▶ agent ──rows──▶ store ──deltas, topics──▶ api · dns
-//!  API ───▶ consul ──┘   (who is in)   │ ▲                (what consumers are told)
-//!                                      │ └──────────── news ◀──────────────────────┐
-//!                                      ▼                                           │
-//!                                   registry ──Order──▶ scheduler ──▶ probe ──▶ monitor ── judge
-//!                                     (whom)            (when)        (how)        │  (what it means)
-//!                                                                                  ▼
-//!                                                     api ◀── registry · metrics · event
-//!                                                     (what is observed)
+//!  LIST                              SCHEDULE      PROBE     JUDGE                  TELL
+//!
+//!  API, configuration ─┐                                     judge
+//!                      ├─▶ agent ──▶ scheduler ──▶ probe ──▶ monitor ──▶ agent ──▶ store ─┬─▶ api
+//!  source ─────────────┘                                    (observed)        (published) └─▶ sink
 //! ```
 //!
 //! Registrations are written to the store before they are probed. Consumers only see what is in the
@@ -38,45 +33,32 @@
     )
 )]
 
-pub mod build;
-pub mod clock;
-pub mod compact;
-pub mod duration;
 pub mod model;
-pub mod share;
-pub mod spelling;
-pub mod tasks;
 
-pub mod doubt;
-pub mod event;
 pub mod judge;
 pub mod probe;
-pub mod telemetry;
 
-pub mod metrics;
-pub mod publish;
+pub mod runtime;
+
+pub mod monitor;
 pub mod store;
 
-pub mod leases;
-pub mod registry;
-
-pub mod consul;
-pub mod monitor;
+pub mod scheduler;
 pub mod source;
 
 pub mod agent;
 #[cfg(feature = "kubernetes")]
 mod sink;
-pub mod vantage;
 
 pub mod api;
-pub mod dns;
-pub mod scheduler;
 
-pub mod config;
 pub mod daemon;
 
 pub mod cli;
+
+mod compat;
+#[doc(hidden)]
+pub use compat::*;
 
 #[cfg(test)]
 mod testing;

@@ -1,19 +1,25 @@
-//! The domain types: ids, observations, statuses and transitions.
+//! The domain types (ids, observations, statuses and transitions), and the time, number and container
+//! types that all modules use.
 //!
-//! Nothing here is serialisable on purpose: every API, the store and the state file own their
+//! No domain type is serialisable, on purpose: every API, the store and the state file own their
 //! formats, so that none of them ties down the domain types. [`Reason`] and [`Status`] are closed
 //! sets whose names ([`Reason::as_str`], [`Status::as_str`]) are the same in metrics, events, the
 //! API and logs.
 
 mod certificate;
+pub mod clock;
+pub mod compact;
+pub mod duration;
 pub mod hash;
+pub mod share;
+pub mod spelling;
 
 use std::{fmt, net::SocketAddr, str::FromStr, sync::Arc, time::Duration};
 
 use arcstr::ArcStr;
 
 pub use self::certificate::Certificate;
-use crate::clock::Timestamp;
+use crate::model::clock::Timestamp;
 
 /// Maximum length of an id or name in bytes. Consul has no limit, and programs such as Nomad that
 /// build ids from other names reach 200 bytes and more. But ids become metric labels, so there must
@@ -34,7 +40,7 @@ pub enum IdError {
     Control(char),
 }
 
-fn vet_id(text: &str) -> Result<(), IdError> {
+fn validate_id(text: &str) -> Result<(), IdError> {
     if text.is_empty() {
         return Err(IdError::Empty);
     }
@@ -68,7 +74,7 @@ macro_rules! id {
         impl TryFrom<ArcStr> for $name {
             type Error = IdError;
             fn try_from(text: ArcStr) -> Result<Self, IdError> {
-                vet_id(&text)?;
+                validate_id(&text)?;
                 Ok(Self(text))
             }
         }
@@ -76,7 +82,7 @@ macro_rules! id {
         impl FromStr for $name {
             type Err = IdError;
             fn from_str(text: &str) -> Result<Self, IdError> {
-                vet_id(text)?;
+                validate_id(text)?;
                 Ok(Self(text.into()))
             }
         }

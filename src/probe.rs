@@ -4,13 +4,14 @@
 //! within the timeout and in bounded memory. Each probe type is one file below this one, with a
 //! `Spec` (what the configuration says), a `Probe` (the prepared form, shared by all instances) and
 //! a `probe` function. To add a type, write the file, then add its variants to [`Protocol`],
-//! [`Spec`] and `Kind`, and its key to the check in `config`; the compiler lists the rest.
+//! [`Spec`] and `Kind`, and its key to the check in `daemon::config`; the compiler lists the rest.
 //!
 //! One deadline covers a whole probe, including name resolution. What a probe has learned so far is
 //! recorded in a `trace::Trace`, which outlives the future that the deadline may cancel.
 
 pub mod certificate;
 pub mod dial;
+mod dialect;
 pub mod dns;
 mod each;
 pub mod egress;
@@ -18,7 +19,6 @@ mod endpoint;
 pub mod etcd;
 pub mod exec;
 mod fault;
-mod form;
 pub mod grpc;
 pub mod h2ping;
 mod hold;
@@ -26,17 +26,16 @@ pub mod http;
 mod http2;
 pub mod icmp;
 pub(crate) mod kubernetes;
-mod line;
 mod malformed;
-mod memory;
 mod network;
+mod passive;
 mod pattern;
-mod plain;
+mod poller;
 mod prepare;
 mod protocol;
-mod pushed;
 mod resolve;
 mod short;
+mod target_cache;
 pub mod tcp;
 pub mod tls;
 mod trace;
@@ -51,24 +50,27 @@ mod tests;
 
 use std::{future::Future, io, sync::Arc, time::Duration};
 
-use self::{egress::Origin, fault::Fault, memory::Memory, trace::Trace};
 pub use self::{
+    dialect::Dialect,
     endpoint::{Endpoint, Host, HostError},
-    form::Form,
     hold::Held,
     malformed::Malformed,
     network::Network,
+    passive::{Alias, Passive},
     pattern::{Pattern, PatternError},
-    plain::{Detour, Plain, ReuseSockets, Ticket},
+    poller::{Detour, Poller, ReuseSockets, Ticket},
     prepare::PrepareError,
     protocol::Protocol,
-    pushed::{Alias, Pushed},
     resolve::Close,
     short::parse_url,
     url::{HttpUrl, UrlError},
 };
+use self::{egress::Origin, fault::Fault, target_cache::TargetCache, trace::Trace};
 pub(crate) use self::{hold::Holding, resolve::ephemeral_ports};
 use crate::model::Observation;
+
+#[doc(hidden)]
+pub use self::{Dialect as Form, Passive as Pushed, Poller as Plain};
 
 /// Runs probes. Tests substitute their own implementation.
 pub trait Prober: Clone + Send + Sync + 'static {
@@ -99,7 +101,7 @@ pub trait Prober: Clone + Send + Sync + 'static {
 
     /// Creates the runner of a thread's plain probes, which do not need a task each; `None` if all
     /// probes go through [`Prober::probe`]. Must be called on that thread, within its runtime.
-    fn plain<T: Ticket>(&self) -> Option<io::Result<Plain<T>>> {
+    fn plain<T: Ticket>(&self) -> Option<io::Result<Poller<T>>> {
         None
     }
 }
@@ -110,7 +112,7 @@ pub struct Target {
     probe: Arc<Probe>,
     endpoint: Endpoint,
     /// Boxed because most checks keep nothing.
-    memory: Option<Box<Memory>>,
+    memory: Option<Box<TargetCache>>,
 }
 
 /// What a check probes, as configured.
@@ -179,7 +181,7 @@ enum Kind {
 impl Target {
     /// Aims `probe` at `endpoint`.
     pub fn new(probe: Arc<Probe>, endpoint: Endpoint) -> Self {
-        let memory = Memory::of(&probe).map(Box::new);
+        let memory = TargetCache::of(&probe).map(Box::new);
         Self { probe, endpoint, memory }
     }
 
@@ -215,13 +217,13 @@ impl Target {
     /// Probes one address; for a name, the first address that accepts the connection.
     async fn ask_one(
         &self,
-        memory: Option<&Memory>,
+        memory: Option<&TargetCache>,
         network: &Network,
         trace: &mut Trace,
     ) -> Result<(), Fault> {
         match &self.probe.0 {
             Kind::Http(probe) => {
-                let kept = memory.and_then(Memory::http).map(|kept| (kept, &network.places));
+                let kept = memory.and_then(TargetCache::http).map(|kept| (kept, &network.permits));
                 http::probe(probe, &self.endpoint, kept, trace).await
             }
             Kind::Tcp(probe) => {
@@ -230,7 +232,7 @@ impl Target {
             }
             // Boxed: far larger than the others, which would all have its size.
             Kind::Grpc(probe) => {
-                let kept = memory.and_then(Memory::grpc).map(|kept| (kept, &network.places));
+                let kept = memory.and_then(TargetCache::grpc).map(|kept| (kept, &network.permits));
                 Box::pin(grpc::probe(probe, &self.endpoint, kept, trace)).await
             }
             Kind::Udp(probe) => udp::probe(probe, &self.endpoint, trace).await,
@@ -300,7 +302,7 @@ impl Spec {
     }
 
     /// Sets the form of requests and messages; no effect on types that have only one.
-    pub fn speak_as(&mut self, form: Form) {
+    pub fn speak_as(&mut self, form: Dialect) {
         match self {
             Self::Http(spec) => spec.form = form,
             Self::Grpc(spec) => spec.form = form,
@@ -410,7 +412,7 @@ impl Probe {
     }
 
     /// Where results come from, if the check is not probed.
-    pub fn pushed(&self) -> Option<Pushed<'_>> {
+    pub fn pushed(&self) -> Option<Passive<'_>> {
         match &self.0 {
             Kind::Http(_)
             | Kind::Tcp(_)
@@ -423,8 +425,8 @@ impl Probe {
             | Kind::Dns(_)
             | Kind::Exec(_)
             | Kind::Malformed(_) => None,
-            Kind::Ttl(ttl) => Some(Pushed::Ttl(*ttl)),
-            Kind::Alias(alias) => Some(Pushed::Alias(alias)),
+            Kind::Ttl(ttl) => Some(Passive::Ttl(*ttl)),
+            Kind::Alias(alias) => Some(Passive::Alias(alias)),
         }
     }
 

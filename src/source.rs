@@ -1,15 +1,18 @@
 //! Sources of instances other than the configuration and the API.
 //!
-//! A source lists what exists, follows it, and says so in [`Change`]s, which the agent applies.
+//! A source lists what exists, follows it, and says so in `Change`s, which the agent applies.
 //! It owns its instances: no other source, and no reload of the configuration, removes them.
+//!
+//! [`consul`] reads Consul's definitions, which arrive in files and through the API.
 
 use std::collections::BTreeMap;
 
 use crate::{
     model::{CheckId, InstanceId},
-    registry::{Registration, grace::Grace},
+    monitor::checks::{Registration, grace::Grace},
 };
 
+pub mod consul;
 pub mod kubernetes;
 pub(crate) mod sharding;
 
@@ -20,7 +23,7 @@ pub(crate) struct SourceId(pub(crate) &'static str);
 /// An instance that a source has found.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Discovered {
-    /// Its metadata must name the source ([`crate::registry::discovered::SOURCE`]).
+    /// Its metadata must name the source ([`crate::monitor::checks::discovered::SOURCE`]).
     pub(crate) registration: Registration,
     pub(crate) graces: Vec<(CheckId, Grace)>,
     /// Changes whenever the source learns something that a probe should confirm at once.

@@ -8,29 +8,22 @@ use std::{
     collections::{BTreeSet, HashSet},
     mem,
     sync::Arc,
-    time::Duration,
 };
 
 use arcstr::ArcStr;
 
 pub use super::refused::Refused;
 use super::{
-    Agent,
-    follow::{assigned, run_for},
-    key,
-    pushed::{Heard, bounded},
-    rows,
-    rows::Given,
-    said, sidecar, vet,
+    Agent, notes,
+    reconcile::{assigned, run_for},
+    rows::{self, Given},
+    sidecar, validate,
 };
 use crate::{
-    consul::{self, CheckDefinition, Naming, ServiceDefinition},
-    model::{CheckId, CheckKey, InstanceId},
-    probe::Pushed,
-    store::{
-        Key, Tables, Tx,
-        row::{Health, Service},
-    },
+    model::{CheckId, InstanceId},
+    probe::Passive,
+    source::consul::{self, CheckDefinition, Naming, ServiceDefinition},
+    store::{Key, Tables, Tx, row::Service},
 };
 
 /// How to handle a registration.
@@ -45,7 +38,7 @@ pub struct Terms {
 }
 
 /// A valid instance, and its checks with their ids and names.
-struct Vetted<'a> {
+struct Validated<'a> {
     row: Service,
     checks: Vec<(&'a CheckDefinition, Naming)>,
 }
@@ -71,21 +64,21 @@ impl Agent {
         definition: &ServiceDefinition,
         terms: Terms,
     ) -> Result<(), Refused> {
-        let vetted = self.vetted(definition, terms)?;
+        let validated = self.validated(definition, terms)?;
         let all = self
             .store
             .write(|tx| {
-                let mut all = vec![self.put_instance(tx, vetted, terms)?];
+                let mut all = vec![self.put_instance(tx, validated, terms)?];
                 let sidecar = definition
                     .sidecar(|id| sidecar::port(tx, &self.node, id))
                     .map_err(|error| Refused::Invalid(error.to_string()))?;
                 if let Some(sidecar) = &sidecar {
-                    let mut vetted = self.vetted(sidecar, terms)?;
-                    Arc::make_mut(&mut vetted.row.shape)
+                    let mut validated = self.validated(sidecar, terms)?;
+                    Arc::make_mut(&mut validated.row.shape)
                         .extras
                         .get_or_insert_default()
                         .is_sidecar = true;
-                    all.push(self.put_instance(tx, vetted, terms)?);
+                    all.push(self.put_instance(tx, validated, terms)?);
                 }
                 for put in all.iter().filter(|_| terms.replaces_checks) {
                     self.drops(tx, &put.row.id);
@@ -104,23 +97,23 @@ impl Agent {
         Ok(())
     }
 
-    fn vetted<'a>(
+    fn validated<'a>(
         &self,
         definition: &'a ServiceDefinition,
         terms: Terms,
-    ) -> Result<Vetted<'a>, Refused> {
-        vet::service(definition)?;
+    ) -> Result<Validated<'a>, Refused> {
+        validate::service(definition)?;
         let row = rows::registered(&self.node, definition, terms.token)
             .ok_or_else(|| Refused::Invalid("Missing service name".to_owned()))?;
-        let checks = vet::checks(definition, &row, self.programs())?;
-        Ok(Vetted { row, checks })
+        let checks = validate::checks(definition, &row, self.programs())?;
+        Ok(Validated { row, checks })
     }
 
     /// Writes the rows of an instance and its checks.
     fn put_instance(
         &self,
         tx: &mut Tx<'_>,
-        Vetted { row, checks }: Vetted<'_>,
+        Validated { row, checks }: Validated<'_>,
         terms: Terms,
     ) -> Result<Put, Refused> {
         let held = tx.instance(&self.node, &row.id).cloned();
@@ -166,7 +159,7 @@ impl Agent {
         let name = definition.name.clone();
         let name = name.ok_or_else(|| Refused::Invalid("Missing check name".to_owned()))?;
         let id = definition.id.as_ref().map_or(name.as_str(), CheckId::as_str).to_owned();
-        vet::check(definition, &id, self.programs())?;
+        validate::check(definition, &id, self.programs())?;
         let naming = Naming { id, name };
         let service = definition.service_id.as_ref().map_or("", InstanceId::as_str);
         let loser = self
@@ -194,7 +187,7 @@ impl Agent {
         let sidecar = self
             .store
             .write(|tx| {
-                if !tx.instance(&self.node, id).is_some_and(|held| held.origin.is_local()) {
+                if !tx.instance(&self.node, id).is_some_and(|existing| existing.origin.is_local()) {
                     return Err(Refused::UnknownService(id.to_owned()));
                 }
                 let sidecar = sidecar::of(tx, &self.node, id);
@@ -215,16 +208,19 @@ impl Agent {
 
     /// Deregisters a check. If it stands for maintenance, that ends.
     pub async fn deregister_check(&self, id: &str) -> Result<(), Refused> {
-        let held = self.store.read().check(&self.node, id);
-        if held.is_some_and(|held| held.origin.is_local() && &*held.kind == rows::MAINTENANCE) {
+        let existing = self.store.read().check(&self.node, id);
+        if existing.is_some_and(|existing| {
+            existing.origin.is_local() && &*existing.kind == rows::MAINTENANCE
+        }) {
             return self.end_maintenance(id).await;
         }
         let service = self
             .store
             .write(|tx| {
-                let held = tx.check(&self.node, id).filter(|held| held.origin.is_local());
-                let held = held.ok_or_else(|| Refused::UnknownCheck(id.to_owned()))?;
-                let service = held.service.clone();
+                let existing =
+                    tx.check(&self.node, id).filter(|existing| existing.origin.is_local());
+                let existing = existing.ok_or_else(|| Refused::UnknownCheck(id.to_owned()))?;
+                let service = existing.service.clone();
                 self.drops(tx, &service);
                 self.drop_check(tx, id);
                 Ok::<_, Refused>(service)
@@ -232,37 +228,6 @@ impl Agent {
             .await?;
         self.schedule(&service).await;
         Ok(())
-    }
-
-    /// Records a pushed result. Returns once it is on disk.
-    pub async fn hear(&self, id: &str, status: Health, output: &str) -> Result<(), Refused> {
-        let untimed = || Refused::NoTtl(id.to_owned());
-        let (key, service, origin, output) = {
-            let tables = self.store.read();
-            let held = tables.check_ref(&self.node, id).filter(|held| held.origin.is_local());
-            let held = held.ok_or_else(|| Refused::UnknownCheck(id.to_owned()))?;
-            let output = bounded(output, rows::max_output(held));
-            (key(held).ok_or_else(untimed)?, held.service().clone(), held.origin, output)
-        };
-        if self.registry.check(&key).is_none() {
-            self.awake(&service, origin).await;
-        }
-        let ttl = self.ttl(&key).ok_or_else(untimed)?;
-        // The order to run the check must arrive before its heartbeat.
-        self.registry.sent().await;
-        let (heard, taken) = Heard::new(key.clone(), status, output);
-        let gone = || Refused::UnknownCheck(id.to_owned());
-        self.pushed.send(heard).await.map_err(|_| gone())?;
-        taken.await.map_err(|_| gone())?;
-        let is_told = {
-            let tables = self.store.read();
-            tables.check_ref(&self.node, id).is_none_or(|held| held.judged && held.status == status)
-        };
-        if !is_told {
-            let told = self.tell(vec![key.clone()]).await;
-            told.map_err(|(unwritten, _)| Refused::Forgettable(unwritten))?;
-        }
-        self.keep_heartbeat(id, &key, ttl).await.map_err(Refused::Forgettable)
     }
 
     /// Writes a check's row, keeping the status of an existing one with the same id. If that one
@@ -274,44 +239,20 @@ impl Agent {
         service: &str,
         taken: &mut HashSet<ArcStr>,
     ) -> Result<Option<ArcStr>, Refused> {
-        let held = tx.check(&self.node, &given.naming.id);
+        let existing = tx.check(&self.node, &given.naming.id);
         let assigned = assigned(given.definition, given.naming, self.programs())?;
-        vet::destination(&assigned, self.egress.get())?;
-        let run = match held.as_ref().filter(|held| *held.service == *service) {
-            Some(held) if !held.run.is_empty() => held.run.clone(),
+        validate::destination(&assigned, self.egress.get())?;
+        let run = match existing.as_ref().filter(|existing| *existing.service == *service) {
+            Some(existing) if !existing.run.is_empty() => existing.run.clone(),
             _ => free(assigned.definition.id.as_str(), taken),
         };
         taken.insert(run.clone());
         let row = rows::registered_check(&self.node, (service, run), given, tx.now());
-        tx.put(rows::going_on(row, held.as_ref()));
-        if let Some(Pushed::Ttl(ttl)) = assigned.definition.probe.pushed() {
+        tx.put(rows::going_on(row, existing.as_ref()));
+        if let Some(Passive::Ttl(ttl)) = assigned.definition.probe.pushed() {
             self.store_heard(tx, &given.naming.id, ttl);
         }
-        Ok(held.map(|held| held.service.clone()).filter(|before| **before != *service))
-    }
-
-    /// The time to live of a check; `None` if it has none.
-    fn ttl(&self, key: &CheckKey) -> Option<Duration> {
-        match self.registry.check(key)?.definition.probe.pushed()? {
-            Pushed::Ttl(ttl) => Some(ttl),
-            Pushed::Alias(_) => None,
-        }
-    }
-
-    /// Restarts the time to live of checks that have been registered again.
-    async fn renew(&self, ids: &[String]) {
-        let keys: Vec<_> = {
-            let tables = self.store.read();
-            ids.iter().filter_map(|id| key(tables.check_ref(&self.node, id)?)).collect()
-        };
-        for key in keys {
-            if self.ttl(&key).is_some() {
-                // The order to run the check must arrive before its renewal.
-                self.registry.sent().await;
-                // The channel closes only when the daemon stops.
-                drop(self.pushed.send(Heard::renewal(key)).await);
-            }
-        }
+        Ok(existing.map(|existing| existing.service.clone()).filter(|before| **before != *service))
     }
 
     /// Deletes the checks of an instance, except for its maintenance and those in `kept`.
@@ -334,9 +275,9 @@ impl Agent {
     }
 
     pub(super) fn drop_check(&self, tx: &mut Tx<'_>, id: &str) {
-        self.forget_silence(tx, id);
-        said::forget(tx, id);
-        tx.delete(Key::Note(rows::mark_name(id).into()));
+        self.forget_heard(tx, id);
+        notes::forget_output(tx, id);
+        tx.delete(Key::Note(notes::mark_name(id).into()));
         tx.delete(Key::Check(self.node.clone(), id.into()));
     }
 }

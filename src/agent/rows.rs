@@ -1,24 +1,22 @@
-//! Conversions between rows of the store and the types of the registry and the configuration.
+//! Conversions between rows of the store and the types of the check table and the configuration.
 
 use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 
 use arcstr::ArcStr;
 use ecow::{EcoString, eco_format};
 
-use super::{ALIVE, CONSUL, CONSUL_VERSION, SERVER_PORT, pushed::MAX_OUTPUT};
+use super::{ALIVE, CONSUL, CONSUL_VERSION, SERVER_PORT, output};
 use crate::{
-    clock::Timestamp,
-    consul::{CheckDefinition, Naming, ServiceDefinition, Status, Time, mesh, type_word},
-    judge::{Machine, Maintenance, Streak, Verdict},
-    metrics::Facts,
+    judge::Verdict,
+    model::clock::Timestamp,
+    monitor::checks::{self, CheckSpec},
     probe::{Endpoint, Host, Protocol},
-    publish::Brake,
-    registry::{self, Assigned},
+    source::consul::{CheckDefinition, Naming, ServiceDefinition, Status, Time, mesh, type_word},
     store::{
         CheckRef,
         row::{
-            Check, CheckShape, Extras, Health, Map, Node, Origin, Place, Service, ServiceShape,
-            Weights,
+            Check, CheckShape, Extras, Health, Map, Node, Origin, Service, ServiceShape,
+            TaggedAddress, Weights,
         },
     },
 };
@@ -26,7 +24,7 @@ use crate::{
 /// The note that contains the id of the daemon's own node.
 pub(super) const NODE_ID: &str = "node-id";
 
-/// The id under which the registry keeps checks of the node itself.
+/// The id under which the check table keeps checks of the node itself.
 pub(super) const NODE_INSTANCE: &str = "_node";
 
 /// The kind of the checks that represent maintenance.
@@ -72,7 +70,7 @@ pub(super) fn alive(node: &ArcStr, now: Timestamp) -> Check {
 }
 
 /// An instance from the configuration.
-pub(super) fn service(node: &ArcStr, instance: &registry::Instance) -> Service {
+pub(super) fn service(node: &ArcStr, instance: &checks::Instance) -> Service {
     let shape = ServiceShape {
         node: node.clone(),
         name: instance.service.shared(),
@@ -91,21 +89,21 @@ pub(super) fn service(node: &ArcStr, instance: &registry::Instance) -> Service {
 }
 
 /// The id of a check from the configuration, as shown in the Consul API.
-pub(super) fn public_id(instance: &registry::Instance, assigned: &Assigned) -> ArcStr {
-    match &assigned.consul_id {
+pub(super) fn public_id(instance: &checks::Instance, check_spec: &CheckSpec) -> ArcStr {
+    match &check_spec.consul_id {
         Some(id) => id.clone(),
-        None => format!("{}:{}", instance.id, assigned.definition.id).into(),
+        None => format!("{}:{}", instance.id, check_spec.definition.id).into(),
     }
 }
 
 /// A check from the configuration, before its first result.
 pub(super) fn check(
     node: &ArcStr,
-    instance: &registry::Instance,
-    assigned: &Assigned,
+    instance: &checks::Instance,
+    check_spec: &CheckSpec,
     now: Timestamp,
 ) -> Check {
-    let (definition, service) = (&assigned.definition, instance.service.as_str());
+    let (definition, service) = (&check_spec.definition, instance.service.as_str());
     let is_asked = definition.probe.pushed().is_none();
     let shown = |time| if is_asked { Time(time).to_string().into() } else { ArcStr::new() };
     let shape = CheckShape {
@@ -123,9 +121,9 @@ pub(super) fn check(
         ..CheckShape::default()
     };
     Check {
-        id: public_id(instance, assigned),
+        id: public_id(instance, check_spec),
         service: instance.id.shared(),
-        status: health(assigned.definition.initial).unwrap_or_default(),
+        status: health(check_spec.definition.initial).unwrap_or_default(),
         since: now.millis(),
         output: if is_asked { NOTHING_YET.into() } else { ArcStr::new() },
         shape: shape.into(),
@@ -147,7 +145,10 @@ pub(super) fn registered(
             .tagged_addresses
             .iter()
             .map(|(kind, at)| {
-                (kind.as_str().into(), Place { address: at.address.as_str().into(), port: at.port })
+                (
+                    kind.as_str().into(),
+                    TaggedAddress { address: at.address.as_str().into(), port: at.port },
+                )
             })
             .collect(),
         kind: text(&definition.kind),
@@ -230,27 +231,16 @@ pub(super) fn registered_check(
     }
 }
 
-/// Most bytes of pushed output that are kept for a check.
-pub(super) fn max_output(check: CheckRef<'_>) -> usize {
-    // Few checks set it, and heartbeats are frequent, so avoid parsing the definition.
-    let definition = check.definition();
-    if !definition.contains("output_max_size") {
-        return MAX_OUTPUT;
-    }
-    let definition: CheckDefinition = serde_json::from_str(&definition).unwrap_or_default();
-    definition.max_output().into()
-}
-
 /// Whether two registrations of the same id on a node have the same owner: they share a token or the
 /// meta key `owner`, or address and port. Any number of instances can be without a port, so there it
 /// only counts if they do not name two owners.
-pub(super) fn same_owner(node: &Node, held: &Service, new: &Service) -> bool {
+pub(super) fn same_owner(node: &Node, existing: &Service, new: &Service) -> bool {
     let token = |row: &Service| row.extras.as_ref().map_or(0, |extras| extras.token);
-    let is_same_place = held.port == new.port && address(held, node) == address(new, node);
-    let owners = held.meta.get("owner").zip(new.meta.get("owner"));
-    let are_two = owners.is_some_and(|(held, new)| held != new);
+    let is_same_place = existing.port == new.port && address(existing, node) == address(new, node);
+    let owners = existing.meta.get("owner").zip(new.meta.get("owner"));
+    let are_two = owners.is_some_and(|(existing, new)| existing != new);
     (owners.is_some() && !are_two)
-        || (token(held) != 0 && token(held) == token(new))
+        || (token(existing) != 0 && token(existing) == token(new))
         || (is_same_place && (new.port > 0 || !are_two))
 }
 
@@ -267,14 +257,14 @@ fn address<'a>(row: &'a Service, node: &'a Node) -> &'a str {
     if row.address.is_empty() { &node.address } else { &row.address }
 }
 
-/// The registry's id for an instance, or for the node if the id is empty.
+/// The check table's id for an instance, or for the node if the id is empty.
 pub(super) fn instance_id(service: &str) -> &str {
     if service.is_empty() { NODE_INSTANCE } else { service }
 }
 
-/// Converts an instance for the registry; `None` if its id or names are not valid there.
-pub(super) fn instance(row: &Service, node: &Node) -> Option<registry::Instance> {
-    Some(registry::Instance {
+/// Converts an instance for the check table; `None` if its id or names are not valid there.
+pub(super) fn instance(row: &Service, node: &Node) -> Option<checks::Instance> {
+    Some(checks::Instance {
         id: row.id.clone().try_into().ok()?,
         service: row.name.clone().try_into().ok()?,
         endpoint: Endpoint { host: Host::as_written(address(row, node)), port: row.port },
@@ -283,9 +273,9 @@ pub(super) fn instance(row: &Service, node: &Node) -> Option<registry::Instance>
     })
 }
 
-/// The pseudo-instance that represents the node in the registry.
-pub(super) fn node_instance(node: &Node) -> Option<registry::Instance> {
-    Some(registry::Instance {
+/// The pseudo-instance that represents the node in the check table.
+pub(super) fn node_instance(node: &Node) -> Option<checks::Instance> {
+    Some(checks::Instance {
         id: NODE_INSTANCE.parse().ok()?,
         service: NODE_INSTANCE.parse().ok()?,
         endpoint: Endpoint { host: node.address.parse().ok()?, port: 0 },
@@ -305,13 +295,17 @@ fn host(host: &Host) -> EcoString {
 const NOTHING_YET: &str = "No probe has finished yet.";
 
 /// Keeps the status and output of a check that is registered again.
-pub(super) fn going_on(row: Check, held: Option<&Check>) -> Check {
-    match held {
-        Some(held) => Check {
-            status: if held.status == Health::Other { Health::Critical } else { held.status },
-            judged: held.judged,
-            since: held.since,
-            output: held.output.clone(),
+pub(super) fn going_on(row: Check, existing: Option<&Check>) -> Check {
+    match existing {
+        Some(existing) => Check {
+            status: if existing.status == Health::Other {
+                Health::Critical
+            } else {
+                existing.status
+            },
+            judged: existing.judged,
+            since: existing.since,
+            output: existing.output.clone(),
             ..row
         },
         None => row,
@@ -347,105 +341,30 @@ pub(super) fn health(verdict: Verdict) -> Option<Health> {
     }
 }
 
-/// The prefix of the names of marks.
-pub(super) const MARK: &str = "mark/";
-
-/// The name of a check's mark: the note that says how many results point to another status.
-pub(super) fn mark_name(check: &str) -> String {
-    format!("{MARK}{check}")
-}
-
-/// Encodes the results that point to another verdict: how many there are in a row, when the last of
-/// them started, and where there is a gap. `None` if there are none.
-pub(super) fn mark(facts: &Facts) -> Option<String> {
-    let Facts { verdict, streak, .. } = *facts;
-    let is_wavering = Machine::restore(verdict, streak, Maintenance::Off).is_wavering();
-    let last = facts.last_conclusive.filter(|_| is_wavering)?;
-    Some(format!("{verdict} {:+} {} {}", streak.signed(), last.millis(), streak.gap()))
-}
-
-/// Decodes a mark. `None` if it was made for another verdict than this one.
-pub(super) fn streak(mark: &str, verdict: Verdict) -> Option<(Streak, Timestamp)> {
-    let mut words = mark.split(' ');
-    if words.next()? != verdict.as_str() {
-        return None;
-    }
-    let streak = Streak::new(words.next()?.parse().ok()?);
-    let last = Timestamp::from_millis(words.next()?.parse().ok()?);
-    // Earlier versions did not write the last word.
-    let gap = words.next().map_or(Some(0), |n| n.parse().ok())?;
-    Some((streak.with_gap(gap), last))
-}
-
-/// The beginning of the note that a result is stale.
-const STALE: &str = "\n(stale: ";
-
-/// Appends the note that the result is stale.
-pub(super) fn with_note(output: &str, last: Option<Timestamp>) -> String {
-    match last {
-        Some(last) => format!("{output}{STALE}the last result is from {last})"),
-        None => format!("{output}{STALE}no result since the daemon started)"),
-    }
-}
-
-/// The beginning of the note that a status is held back.
-const HELD: &str = "\n(held: ";
-
-/// Appends the note that the published status differs from the observed one.
-pub(super) fn with_hold(output: &str, brake: Brake) -> String {
-    let why = match brake {
-        Brake::Guard => "it is critical, but too many checks turned critical at once",
-        Brake::Damping => "it has recovered, but it is flapping",
-    };
-    format!("{output}{HELD}{why})")
-}
-
-/// Whether the published status differs from the observed one.
-pub(super) fn is_held(check: CheckRef<'_>) -> bool {
-    check.output().contains(HELD)
-}
-
 /// Whether the guard holds back a failure of this check.
 pub(super) fn is_guarded(check: CheckRef<'_>) -> bool {
-    told(check.status) != Verdict::Critical && is_held(check)
-}
-
-/// Whether two outputs have the same notes but differ otherwise.
-pub(super) fn differ_in_text(one: &str, other: &str) -> bool {
-    let (text, other_text) = (without_note(one), without_note(other));
-    text != other_text && one[text.len()..] == other[other_text.len()..]
-}
-
-/// Removes both notes from an output.
-pub(super) fn without_note(output: &str) -> &str {
-    let output = output.split_once(HELD).map_or(output, |(said, _)| said);
-    output.split_once(STALE).map_or(output, |(said, _)| said)
-}
-
-/// Replaces an output, but leaves its notes.
-pub(super) fn with_said(output: &str, said: &str) -> String {
-    format!("{said}{}", &output[without_note(output).len()..])
+    told(check.status) != Verdict::Critical && output::is_held(check)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::consul::{Programs, decode_json};
+    use crate::source::consul::{Programs, decode_json};
 
     /// The row of a check with this definition.
     fn row(definition: &str) -> Check {
         let definition: CheckDefinition = decode_json(definition.as_bytes()).unwrap();
         let naming =
             Naming { id: "service:web".to_owned(), name: "Service 'web' check".to_owned() };
-        let instance = registry::Instance {
+        let instance = checks::Instance {
             id: "web".parse().unwrap(),
             service: "web".parse().unwrap(),
             endpoint: Endpoint { host: "10.0.0.1".parse().unwrap(), port: 80 },
             tags: Arc::default(),
             meta: Arc::default(),
         };
-        let assigned = definition.assigned(&naming, Programs::Allowed).unwrap();
-        check(&"here".into(), &instance, &assigned, Timestamp::from_seconds(7))
+        let check_spec = definition.assigned(&naming, Programs::Allowed).unwrap();
+        check(&"here".into(), &instance, &check_spec, Timestamp::from_seconds(7))
     }
 
     #[test]

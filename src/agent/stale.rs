@@ -13,10 +13,12 @@ use tokio_util::sync::CancellationToken;
 
 use super::Agent;
 use crate::{
-    clock::{self, Ages},
     judge::Verdict,
-    model::Schedule,
-    registry::{Check, snapshot},
+    model::{
+        Schedule,
+        clock::{self, Ages},
+    },
+    monitor::checks::{Check, checkpoint},
 };
 
 /// The pause between two passes over all checks.
@@ -61,7 +63,7 @@ impl Agent {
     /// known.
     fn is_shown_stale(&self, check: &Check, ages: &Ages) -> bool {
         let is_restored = check.slot.read_numbers().probes == 0;
-        self.is_older(check, ages, if is_restored { snapshot::MAX_AGE } else { Duration::ZERO })
+        self.is_older(check, ages, if is_restored { checkpoint::MAX_AGE } else { Duration::ZERO })
     }
 
     /// Whether a check's last result is too old by more than `by`.
@@ -69,23 +71,23 @@ impl Agent {
         if check.definition.probe.pushed().is_some() {
             return false;
         }
-        let facts = check.slot.read_numbers();
+        let stats = check.slot.read_numbers();
         let intervals = self.stale_after.load(Relaxed);
-        let bound = bound(&check.definition.schedule, facts.verdict, intervals);
+        let bound = bound(&check.definition.schedule, stats.verdict, intervals);
         let is_old =
-            facts.last_conclusive.is_none_or(|last| ages.of(last) > bound.saturating_add(by));
-        facts.verdict != Verdict::Unknown && is_old
+            stats.last_conclusive.is_none_or(|last| ages.of(last) > bound.saturating_add(by));
+        stats.verdict != Verdict::Unknown && is_old
     }
 
     pub(super) async fn mark_stale_once(&self, ages: &Ages) {
         let mut count = 0;
         let mut began = Instant::now();
-        for part in self.registry.walk() {
+        for part in self.check_table.walk() {
             for check in part {
                 if self.is_shown_stale(&check, ages) {
                     count += 1;
                     if check.slot.grow_stale() {
-                        self.registry.news().said(&check.key());
+                        self.check_table.dirty().output_changed(&check.key());
                     }
                 }
             }

@@ -18,19 +18,20 @@ use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 
 use super::*;
-use crate::tasks::Tasks;
 use crate::{
-    agent::pushed::Engine,
-    judge::{Machine, Maintenance, Streak, Thresholds, Verdict},
+    agent::passive::Engine,
+    judge::{Machine, Maintenance, Streak, Thresholds, Verdict, policy},
     model::{Answer, Observation, Outcome, Pace, Phase, Phases, Reason, Schedule, Serving},
-    monitor::Monitor,
-    probe::{self, Probe},
-    publish,
-    registry::{
-        Assigned, Check, Definition, Instance, Order, Orders, Registration, snapshot::Snapshot,
+    monitor::{
+        Monitor,
+        checks::{
+            Check, CheckSpec, Command, CommandSenders, Definition, Instance, Registration,
+            checkpoint::Checkpoint,
+        },
     },
-    store::{Unwritten, row::Note},
-    telemetry::Streams,
+    probe::{self, Probe},
+    runtime::{log::Streams, tasks::Tasks},
+    store::{WriteError, row::Note},
 };
 
 mod accepted;
@@ -59,10 +60,10 @@ mod txn;
 struct Rig {
     view: View,
     monitor: Monitor,
-    orders: mpsc::Receiver<Vec<Order>>,
+    orders: mpsc::Receiver<Vec<Command>>,
     readiness: watch::Sender<Readiness>,
     reloads: ReloadRequests,
-    keeper: Option<crate::leases::Keeper>,
+    keeper: Option<crate::store::expiry::Expirer>,
     limits: Limits,
     stop: CancellationToken,
     _tasks: Tasks,
@@ -90,14 +91,16 @@ impl Rig {
         let (sender, orders) = mpsc::channel(1000);
         let (pushed, told) = mpsc::channel(1000);
         let (reload, reloads) = reload_channel();
-        let registry =
-            Arc::new(Registry::new(Snapshot::default(), Orders { probed: sender, pushed }));
+        let registry = Arc::new(CheckTable::new(
+            Checkpoint::default(),
+            CommandSenders { probed: sender, pushed },
+        ));
         let (readiness, ready) = watch::channel(Readiness::Ready);
         let store = Arc::new(Store::in_memory());
-        let put = store.write(|tx| Ok::<_, Unwritten>(tx.put(node_id())));
+        let put = store.write(|tx| Ok::<_, WriteError>(tx.put(node_id())));
         put.now_or_never().unwrap().unwrap();
-        let metrics = crate::metrics::Daemon::new();
-        let events = event::Log::new(100);
+        let metrics = crate::runtime::metrics::Daemon::new();
+        let events = crate::monitor::events::Log::new(100);
         let (agent, heard) = Agent::new(
             "node-1".into(),
             Arc::clone(&store),
@@ -105,11 +108,11 @@ impl Rig {
             (metrics.clone(), events.clone()),
         );
         // What is published is what is observed, and nothing is told beside that.
-        let off = publish::guard::Config { enabled: false, ..Default::default() };
-        let never = publish::damping::Config { suppress: u32::MAX, ..Default::default() };
-        agent.brake_by(off, never);
+        let off = policy::guard::Config { enabled: false, ..Default::default() };
+        let never = policy::damping::Config { suppress: u32::MAX, ..Default::default() };
+        agent.configure_holds(off, never);
         let agent = Arc::new(agent);
-        let (leases, keeper) = crate::leases::leases(Arc::clone(&store), metrics.clone());
+        let (leases, keeper) = crate::store::expiry::leases(Arc::clone(&store), metrics.clone());
         let view = View {
             agent: Arc::clone(&agent),
             store,
@@ -120,9 +123,9 @@ impl Rig {
             events,
             log: Streams::default(),
             metrics,
-            doubt: Doubt::default(),
-            asking: Asking::new(|_, _| Box::pin(std::future::pending())),
-            metrics_config: crate::metrics::Config::default(),
+            doubt: SelfHealth::default(),
+            asking: OnDemand::new(|_, _| Box::pin(std::future::pending())),
+            metrics_config: crate::runtime::metrics::Config::default(),
             readiness: ready,
             leave: CancellationToken::new(),
             reload,
@@ -193,15 +196,15 @@ impl Rig {
     /// Lets a probe of the first check of an instance end like this.
     fn probed(&self, instance: &str, outcome: Outcome, answer: Answer) {
         let check = self.check(instance);
-        let facts = check.slot.read();
-        let mut machine = Machine::restore(facts.verdict, facts.streak, Maintenance::Off);
+        let stats = check.slot.read();
+        let mut machine = Machine::restore(stats.verdict, stats.streak, Maintenance::Off);
         self.monitor.observe(&check, &mut machine, observation(outcome, answer));
     }
 
     fn publish(&self) {
-        let news = self.view.registry.news();
-        self.view.agent.tell(news.take_changed()).now_or_never().unwrap().unwrap();
-        news.done();
+        let dirty = self.view.registry.dirty();
+        self.view.agent.publish_now(dirty.take_changed()).now_or_never().unwrap().unwrap();
+        dirty.done();
     }
 
     fn pass(&self, instance: &str) {
@@ -216,15 +219,15 @@ impl Rig {
     fn obey(&mut self) {
         while let Ok(orders) = self.orders.try_recv() {
             for order in orders {
-                if let Order::Maintain { key, maintenance, reason } = order {
+                if let Command::Maintain { key, maintenance, reason } = order {
                     let check = self.check(key.instance.as_str());
-                    let facts = check.slot.read();
-                    let before = if facts.status == crate::model::Status::Maintenance {
+                    let stats = check.slot.read();
+                    let before = if stats.status == crate::model::Status::Maintenance {
                         Maintenance::On
                     } else {
                         Maintenance::Off
                     };
-                    let mut machine = Machine::restore(facts.verdict, facts.streak, before);
+                    let mut machine = Machine::restore(stats.verdict, stats.streak, before);
                     self.monitor.maintain(&check, &mut machine, maintenance, reason);
                 }
             }
@@ -287,7 +290,7 @@ fn registration(text: &str) -> Registration {
             tags: ["Blue".into()].into(),
             meta: Arc::new([("team".into(), "shop".into())].into()),
         },
-        checks: vec![Assigned { definition: definition.into(), endpoint: None, consul_id: None }],
+        checks: vec![CheckSpec { definition: definition.into(), endpoint: None, consul_id: None }],
     }
 }
 

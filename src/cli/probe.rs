@@ -6,8 +6,7 @@ use anyhow::{Context as _, bail};
 
 use crate::{
     api::native::{self, Report},
-    clock,
-    duration::Period,
+    model::{clock, duration::Period},
     probe::{self, Network, Probe, Prober as _, Protocol, Spec, Target, egress::Policy, http},
 };
 
@@ -367,7 +366,7 @@ mod tests {
 
     #[test]
     fn an_option_that_does_not_fit_the_url_is_refused() {
-        for (words, said) in [
+        for (words, text) in [
             (&["tcp://h:1", "--expect", "200"][..], "--expect is for http:// and https:// only"),
             (
                 &["http://h/", "-k"],
@@ -376,7 +375,7 @@ mod tests {
             (&["http://h/", "-H", "x"], "--header \"x\" is not of the form 'Name: value'"),
         ] {
             let (spec, _) = probe::parse_url(words[0]).unwrap();
-            assert_eq!(args(words).refine(spec).unwrap_err().to_string(), said);
+            assert_eq!(args(words).refine(spec).unwrap_err().to_string(), text);
         }
     }
 

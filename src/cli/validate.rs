@@ -8,14 +8,14 @@ use serde::Serialize;
 
 use super::{Exit, many, show};
 use crate::{
-    config::{
+    daemon::config::{
         self, Config, Loaded, Overrides,
         budget::{Budget, Busiest, Means},
-        diagnostic::{Place, Problem, Report, Severity},
-        noticed::{self, Manner},
+        detection_time::{self, Manner},
+        diagnostic::{Location, Problem, Report, Severity},
     },
-    duration::Period,
-    registry::Definition,
+    model::duration::Period,
+    monitor::checks::Definition,
 };
 
 /// Maximum number of rows in the table; the totals below it count all checks.
@@ -217,13 +217,18 @@ impl Row<'_> {
     }
 
     fn noticed(&self, manner: Manner, percent: u8) -> Duration {
-        noticed::noticed(&self.definition.schedule, &self.definition.thresholds, manner, percent)
+        detection_time::noticed(
+            &self.definition.schedule,
+            &self.definition.thresholds,
+            manner,
+            percent,
+        )
     }
 
     /// The expected number for all instances together.
     fn false_alarms(&self) -> f64 {
         let Definition { schedule, thresholds, .. } = &**self.definition;
-        f64::from(self.instances) * noticed::false_alarms(schedule, thresholds, BY_CHANCE)
+        f64::from(self.instances) * detection_time::false_alarms(schedule, thresholds, BY_CHANCE)
     }
 }
 
@@ -295,7 +300,7 @@ impl<'a> Answer<'a> {
 
 impl<'a> Found<'a> {
     fn new(problem: &'a Problem) -> Self {
-        let position = problem.place.as_ref().map(Place::position);
+        let position = problem.place.as_ref().map(Location::position);
         Self {
             severity: match problem.severity {
                 Severity::Error => "error",

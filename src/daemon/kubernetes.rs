@@ -8,11 +8,10 @@ use tracing::warn;
 
 use super::{Fault, core::Core, sources::Sources};
 use crate::{
-    config::Config,
-    metrics::kubernetes::Kubernetes as Metrics,
+    daemon::config::Config,
+    runtime::{metrics::kubernetes::Kubernetes as Metrics, tasks::Tasks},
     sink::readiness_gate::ReadinessGate,
     source::kubernetes::discovery::{self, Discovery},
-    tasks::Tasks,
 };
 
 /// Starts discovery once the configuration has been applied, and the readiness gate if it is on.
@@ -37,7 +36,7 @@ pub(super) async fn start(
             pods: client.clone(),
             node: node.clone(),
             store: Arc::clone(&core.store),
-            registry: Arc::clone(&core.registry),
+            check_table: Arc::clone(&core.check_table),
             metrics: metrics.clone(),
         };
         let gate = stop.clone().run_until_cancelled_owned(gate.run(gated_pods));

@@ -21,12 +21,11 @@ use tracing::{error, info, warn};
 use crate::{
     agent::Agent,
     api::ReloadRequests,
-    clock,
-    config::{self, Config, Loaded, Overrides, Rejected, files::Files},
-    metrics,
-    registry::{Difference, Registration, Registry},
+    daemon::config::{self, Config, Loaded, Overrides, Rejected, files::Files},
+    model::clock,
+    monitor::checks::{CheckTable, Difference, Registration},
+    runtime::{log, metrics},
     source::sharding::{self, Sharding},
-    telemetry,
 };
 
 /// Identifies the configuration as a source of instances.
@@ -43,7 +42,7 @@ const WATCH_EVERY: Duration = Duration::from_secs(5);
 pub struct Reloader {
     path: Option<PathBuf>,
     overrides: Overrides,
-    log: Option<telemetry::Handle>,
+    log: Option<log::Handle>,
     /// The active configuration, without its registrations.
     current: Option<Config>,
     /// The files as they were when they were last read, if they are watched.
@@ -70,11 +69,7 @@ impl Shared {
 impl Reloader {
     /// Creates a reloader for a file with command line overrides, and the log to reconfigure with
     /// it.
-    pub fn new(
-        path: Option<PathBuf>,
-        overrides: Overrides,
-        log: Option<telemetry::Handle>,
-    ) -> Self {
+    pub fn new(path: Option<PathBuf>, overrides: Overrides, log: Option<log::Handle>) -> Self {
         Self { path, overrides, log, current: None, files: None, shared: None }
     }
 
@@ -121,14 +116,14 @@ impl Reloader {
     }
 
     /// Lets clients subscribe to the log.
-    pub(super) fn streams(&self) -> telemetry::Streams {
-        self.log.as_ref().map(telemetry::Handle::streams).unwrap_or_default()
+    pub(super) fn streams(&self) -> log::Streams {
+        self.log.as_ref().map(log::Handle::streams).unwrap_or_default()
     }
 
     /// Applies the configuration that the daemon was started with.
     pub(super) async fn begin(
         &mut self,
-        (agent, registry): (&Agent, &Registry),
+        (agent, check_table): (&Agent, &CheckTable),
         metrics: &metrics::Daemon,
         mut config: Config,
     ) {
@@ -138,15 +133,15 @@ impl Reloader {
         let registrations = self.own(&mut config);
         let configured = registrations.len();
         let difference = agent.configure(registrations).await;
-        if registry.services().is_empty() && !config.kubernetes.enabled {
+        if check_table.services().is_empty() && !config.kubernetes.enabled {
             info!(
                 "Started with an empty registry; to fill it, define services in a file, check it \
                  with `rollcall validate FILE` and start with `--config FILE`"
             );
         } else {
             let mut checks = 0;
-            registry.each_check(|_| checks += 1);
-            info!(services = registry.services().len(), configured, checks, "Started");
+            check_table.each_check(|_| checks += 1);
+            info!(services = check_table.services().len(), configured, checks, "Started");
         }
         self.current = Some(config);
         succeeded(metrics, difference);
@@ -218,7 +213,7 @@ impl Reloader {
         warnings.log();
         let registrations = self.own(&mut config);
         agent.allow_programs(config.checks.exec.allows_api());
-        agent.brake_by(config.guard.clone(), config.damping.clone());
+        agent.configure_holds(config.guard.clone(), config.damping.clone());
         let difference = agent.configure(registrations).await;
         if let Some(log) = &self.log
             && let Err(error) = log.set_filter(&config.log.filter)

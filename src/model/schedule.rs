@@ -2,7 +2,7 @@
 
 use std::{fmt, num::NonZeroU32, time::Duration};
 
-use crate::duration::Period;
+use crate::model::duration::Period;
 
 /// The schedule of a check.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -131,7 +131,7 @@ impl Schedule {
     }
 
     /// Rejects durations that are invalid for intervals and timeouts.
-    pub fn vet(time: Duration) -> Result<(), TimeError> {
+    pub fn validate(time: Duration) -> Result<(), TimeError> {
         if time < Self::SHORTEST {
             return Err(TimeError::Short);
         }

@@ -32,14 +32,11 @@ use tokio::{
 };
 
 use super::{
-    Form, PrepareError,
+    Dialect, PrepareError,
     fault::{self, Fault, printable},
     trace::Trace,
 };
-use crate::{
-    duration::Period,
-    model::{Phase, Reason},
-};
+use crate::model::{Phase, Reason, duration::Period};
 
 /// Maximum number of programs running at once. Each costs a process, and a host that is short of
 /// resources slows all of them down together.
@@ -74,7 +71,7 @@ pub struct Spec {
     pub args: Vec<String>,
     /// Whose wording messages use.
     #[serde(skip)]
-    pub form: Form,
+    pub form: Dialect,
     /// Whether such programs are no longer allowed to run. The check then gets no results.
     #[serde(skip)]
     pub is_stopped: bool,
@@ -136,9 +133,9 @@ pub(super) struct Probe {
 
 /// Slots for running programs, shared by all clones.
 #[derive(Debug, Clone)]
-pub(super) struct Places(Arc<Semaphore>);
+pub(super) struct Permits(Arc<Semaphore>);
 
-impl Default for Places {
+impl Default for Permits {
     fn default() -> Self {
         Self(Arc::new(Semaphore::new(MOST)))
     }
@@ -202,14 +199,14 @@ impl Probe {
 /// Runs the program until it exits.
 pub(super) async fn probe(
     Probe { spec }: &Probe,
-    Places(places): &Places,
+    Permits(permits): &Permits,
     trace: &mut Trace,
 ) -> Result<(), Fault> {
     if spec.is_stopped {
         let detail = "checks registered through the API may not run programs any more";
         return Err(Fault::inconclusive(Reason::Denied, detail));
     }
-    let place = Arc::clone(places).acquire_owned().await;
+    let place = Arc::clone(permits).acquire_owned().await;
     let place = place.map_err(|error| Fault::ours(error.to_string()))?;
     let spec = Arc::clone(spec);
     let started = spawn_blocking(move || Running::start(&spec, place)).await;
@@ -248,8 +245,8 @@ pub(super) fn output(trace: &Trace) -> Option<String> {
 }
 
 fn not_started(error: &io::Error) -> Fault {
-    let said = format!("cannot be started: {error}");
-    if fault::is_shortage(error) { Fault::ours(said) } else { Fault::new(Reason::Protocol, said) }
+    let text = format!("cannot be started: {error}");
+    if fault::is_shortage(error) { Fault::ours(text) } else { Fault::new(Reason::Protocol, text) }
 }
 
 fn judge(status: ExitStatus) -> Result<(), Fault> {
@@ -275,7 +272,7 @@ struct Running {
 
 impl Running {
     /// Starts the program. May block.
-    fn start(spec: &Spec, place: OwnedSemaphorePermit) -> io::Result<Self> {
+    fn start(spec: &Spec, permit: OwnedSemaphorePermit) -> io::Result<Self> {
         let [program, args @ ..] = &spec.args[..] else {
             return Err(io::ErrorKind::InvalidInput.into());
         };
@@ -293,7 +290,7 @@ impl Running {
             .process_group(0)
             .kill_on_drop(true)
             .spawn()?;
-        Ok(Self { child, output, _place: place })
+        Ok(Self { child, output, _place: permit })
     }
 
     /// Reads the program's output until it exits, then kills what is left of its process group.

@@ -9,7 +9,7 @@
 //! | any other status | `status` |
 //!
 //! The connection is kept between probes, unless `keep_alive` is false, as long as there is a free
-//! slot (`Places`). A kept connection that turns out to be broken says nothing about the target (it
+//! slot (`Permits`). A kept connection that turns out to be broken says nothing about the target (it
 //! may have restarted), so the call is repeated on a new one, within the same deadline. No
 //! connection is kept forever: the name is resolved, the egress policy consulted and the
 //! certificate checked only when a connection is opened.
@@ -36,20 +36,20 @@ use tonic::{Code, metadata};
 use tonic_health::pb::{HealthCheckRequest, health_check_response::ServingStatus};
 
 use self::{
-    answer::{Reply, Said},
+    answer::{Contents, Reply},
     channel::Channel,
     kept::Held,
     request::Request,
 };
 pub(super) use self::{
-    call::{Connection, Lone},
-    kept::{Kept, Place, Places},
+    call::{Connection, OneShot},
+    kept::{Kept, Permit, Permits},
 };
 use super::{
     PrepareError,
+    dialect::Dialect,
     endpoint::Endpoint,
     fault::Fault,
-    form::Form,
     http::{Authority, HeaderValue},
     resolve::Close,
     tls,
@@ -83,7 +83,7 @@ pub struct Spec {
     pub watch: bool,
     /// Whose wording messages use.
     #[serde(skip)]
-    pub form: Form,
+    pub form: Dialect,
 }
 
 impl Default for Spec {
@@ -95,7 +95,7 @@ impl Default for Spec {
             authority: None,
             keep_alive: true,
             watch: false,
-            form: Form::Own,
+            form: Dialect::Own,
         }
     }
 }
@@ -210,7 +210,7 @@ impl Probe {
     }
 
     /// Whether the probe is an unencrypted call on a fresh connection.
-    pub(super) fn is_lone(&self) -> bool {
+    pub(super) fn is_one_shot(&self) -> bool {
         !self.spec.keep_alive && self.tls.is_none()
     }
 
@@ -238,7 +238,7 @@ impl PartialEq for Probe {
 pub(super) async fn probe(
     probe: &Probe,
     endpoint: &Endpoint,
-    kept: Option<(&Kept, &Places)>,
+    kept: Option<(&Kept, &Permits)>,
     trace: &mut Trace,
 ) -> Result<(), Fault> {
     match kept {
@@ -271,7 +271,7 @@ pub(super) async fn open_idle(
 async fn probe_kept(
     probe: &Probe,
     endpoint: &Endpoint,
-    (kept, places): (&Kept, &Places),
+    (kept, permits): (&Kept, &Permits),
     trace: &mut Trace,
 ) -> Result<(), Fault> {
     if let Some(Held::Connection(mut held)) = kept.take()
@@ -287,16 +287,16 @@ async fn probe_kept(
         }
         trace.distrust();
     }
-    let place = places.take();
+    let permit = permits.take();
     // A kept connection is closed with a FIN, so that the target does not log a reset.
-    let close = if place.is_some() { Close::Fin } else { Close::Reset };
+    let close = if permit.is_some() { Close::Fin } else { Close::Reset };
     let mut connection = Connection::open(probe, endpoint, close, trace).await?;
     let reply = connection.call(probe, endpoint, trace).await?;
-    if let Some(place) = place
+    if let Some(permit) = permit
         && is_whole(&reply)
         && connection.settle()
     {
-        kept.put(Held::Connection(Box::new((connection, place))));
+        kept.put(Held::Connection(Box::new((connection, permit))));
     }
     judge(reply, trace)
 }
@@ -305,7 +305,7 @@ async fn probe_kept(
 async fn probe_watched(
     probe: &Probe,
     endpoint: &Endpoint,
-    (kept, places): (&Kept, &Places),
+    (kept, permits): (&Kept, &Permits),
     trace: &mut Trace,
 ) -> Result<(), Fault> {
     if let Some(Held::Channel(mut held)) = kept.take()
@@ -325,14 +325,14 @@ async fn probe_watched(
     let mut channel = Channel::open(probe, endpoint, trace).await?;
     trace.enter(Phase::Exchange);
     let reply = channel.check(probe.request()).await?;
-    if let Some(place) = places.take() {
-        keep(probe, kept, Box::new((channel, place)), &reply);
+    if let Some(permit) = permits.take() {
+        keep(probe, kept, Box::new((channel, permit)), &reply);
     }
     judge(reply, trace)
 }
 
 /// Keeps a connection, and watches the target on it.
-fn keep(probe: &Probe, kept: &Kept, mut held: Box<(Channel, Place)>, reply: &Reply) {
+fn keep(probe: &Probe, kept: &Kept, mut held: Box<(Channel, Permit)>, reply: &Reply) {
     if let Some(watch) = kept.watch() {
         held.0.watch(watch, probe.request(), watch::seen(reply));
     }
@@ -341,18 +341,18 @@ fn keep(probe: &Probe, kept: &Kept, mut held: Box<(Channel, Place)>, reply: &Rep
 
 /// Whether the call is complete, so that nothing more will arrive for it.
 fn is_whole(reply: &Reply) -> bool {
-    match reply.said {
-        Said::Status(_) | Said::Refused(..) => true,
-        Said::Broken(_) => false,
+    match reply.contents {
+        Contents::Status(_) | Contents::Refused(..) => true,
+        Contents::Broken(_) => false,
     }
 }
 
 /// Judges the server's response.
 fn judge(reply: Reply, trace: &mut Trace) -> Result<(), Fault> {
     trace.ask_again = reply.ttl;
-    let (serving, outcome, seen) = match reply.said {
-        Said::Status(status) => serving(status),
-        Said::Refused(code, message) => {
+    let (serving, outcome, seen) = match reply.contents {
+        Contents::Status(status) => serving(status),
+        Contents::Refused(code, message) => {
             let (serving, reason) = refusal(code);
             let text = if message.is_empty() {
                 format!("gRPC status {code:?}")
@@ -361,7 +361,7 @@ fn judge(reply: Reply, trace: &mut Trace) -> Result<(), Fault> {
             };
             (serving, Outcome::Failure(reason), text)
         }
-        Said::Broken(problem) => return Err(Fault::new(Reason::Protocol, problem)),
+        Contents::Broken(problem) => return Err(Fault::new(Reason::Protocol, problem)),
     };
     trace.answer = serving.map_or(Answer::None, Answer::Grpc);
     match outcome {

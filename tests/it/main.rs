@@ -15,6 +15,7 @@ mod exposed;
 mod fixture;
 mod hostile;
 mod lock;
+mod public_api;
 mod registry;
 #[cfg(target_os = "linux")]
 mod rejected;

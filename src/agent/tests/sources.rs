@@ -3,7 +3,7 @@
 use super::*;
 use crate::{
     model::Status,
-    registry::grace::Grace,
+    monitor::checks::grace::Grace,
     source::{Change, Discovered, SourceId, testing::discovered},
 };
 
@@ -30,13 +30,13 @@ impl Rig {
         let tables = self.store.read();
         let rows = tables.instances_on("node-1").filter(|row| row.origin.is_local());
         let stored: String = rows.map(|row| &*row.id).collect();
-        let probed = self.registry.list();
+        let probed = self.check_table.list();
         assert_eq!(probed.iter().map(|one| one.instance.id.as_str()).collect::<String>(), stored);
         stored
     }
 
-    fn only_check(&self) -> Arc<crate::registry::Check> {
-        self.registry.check(&self.key("a:tcp")).unwrap()
+    fn only_check(&self) -> Arc<crate::monitor::checks::Check> {
+        self.check_table.check(&self.key("a:tcp")).unwrap()
     }
 }
 
@@ -107,7 +107,7 @@ async fn a_grace_covers_its_failures_until_the_first_success() {
         rig.upsert("1", Some(grace)).await;
         rig.observe("a", "tcp", outcomes).await;
         let check = rig.only_check();
-        let found = (check.slot.status(), rig.registry.graces().is_unreachable(&check));
+        let found = (check.slot.status(), rig.check_table.graces().is_unreachable(&check));
         assert_eq!(found, (expected, is_unreachable), "{grace:?} {outcomes:?}");
         let counted = check.class.slot.read();
         let counted = counted.reasons.iter().chain(&counted.inconclusive).sum::<u64>();
@@ -131,5 +131,5 @@ async fn a_pod_that_was_never_reached_is_critical_only_while_kubelet_agrees() {
         rig.only_check().slot.read().detail.unwrap().starts_with("ready for kubelet, but never")
     );
     rig.agent.apply(PODS, Change::Reset(Vec::new())).await.unwrap();
-    assert_eq!(rig.registry.graces().keys(), []);
+    assert_eq!(rig.check_table.graces().keys(), []);
 }

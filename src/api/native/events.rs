@@ -2,9 +2,9 @@
 //!
 //! A client that acts on an event may look at the registry next. An event is therefore sent only
 //! once its status has been published, unless that fails or takes longer than a second
-//! ([`News::told`](crate::registry::News::told)).
+//! ([`News::told`](crate::monitor::checks::DirtySet::published)).
 //!
-//! The stream is `text/event-stream`. Every event carries its [`Place`] as its id, so a client that
+//! The stream is `text/event-stream`. Every event carries its [`Cursor`] as its id, so a client that
 //! reconnects with `Last-Event-ID` continues where it left off. Sequence numbers start again with
 //! every process, so a place also identifies its process; a client with a place from another
 //! process receives everything that this one remembers. A client that has fallen behind receives an
@@ -28,10 +28,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{Params, Probe};
 use crate::{
-    api::router::{App, Refusal},
-    clock::Timestamp,
-    event::{self, Subscription},
-    model::Cause,
+    api::{error::ApiError, state::App},
+    model::{Cause, clock::Timestamp},
+    monitor::events::{self, Subscription},
 };
 
 /// Interval of keep-alive messages on an idle stream.
@@ -82,13 +81,13 @@ pub(super) async fn list(
     State(app): State<Arc<App>>,
     RawQuery(query): RawQuery,
     headers: HeaderMap,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ApiError> {
     let params = Params::parse(query.as_deref());
     let after = params.has("after").then(|| params.number("after")).transpose()?;
     if wants_stream(&headers) {
         // The header takes precedence: it is updated with every reconnect, while the query stays
         // the same.
-        let seen = headers.get("last-event-id").map(|id| Place::seen(id, app.view.started));
+        let seen = headers.get("last-event-id").map(|id| Cursor::seen(id, app.view.started));
         return Ok(stream_from(app, seen.or(after)));
     }
     let limit = match params.number("limit")? {
@@ -102,7 +101,7 @@ pub(super) async fn list(
     } else {
         events.drain(..events.len().saturating_sub(limit));
     }
-    app.view.agent.kept().await;
+    app.view.agent.flushed().await;
     let events: Vec<_> = events.iter().map(|event| Event::of(event)).collect();
     Ok(Json(events).into_response())
 }
@@ -139,34 +138,34 @@ fn range(text: &str) -> (&str, f32) {
 
 /// Converts a sequence number to one of this process. If it lies beyond the last event, it is from
 /// an earlier process and the client has seen none of ours.
-fn since_restart(log: &event::Log, after: u64) -> u64 {
+fn since_restart(log: &events::Log, after: u64) -> u64 {
     if after > log.last() { 0 } else { after }
 }
 
 /// A position in the history of one process, such as `1795183200000-4`: the time that process
 /// started, in milliseconds, and the sequence number of an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Place {
+struct Cursor {
     boot: Timestamp,
     sequence: u64,
 }
 
-impl Place {
+impl Cursor {
     /// The sequence number to continue after for a client that has seen the event with this id.
     /// Zero if the id is invalid or from another process.
     fn seen(id: &HeaderValue, boot: Timestamp) -> u64 {
-        let place = id.to_str().ok().and_then(|id| id.parse::<Self>().ok());
-        place.filter(|place| place.boot == boot).map_or(0, |place| place.sequence)
+        let cursor = id.to_str().ok().and_then(|id| id.parse::<Self>().ok());
+        cursor.filter(|cursor| cursor.boot == boot).map_or(0, |cursor| cursor.sequence)
     }
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for Cursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}-{}", self.boot.millis(), self.sequence)
     }
 }
 
-impl FromStr for Place {
+impl FromStr for Cursor {
     type Err = ();
 
     fn from_str(text: &str) -> Result<Self, ()> {
@@ -185,13 +184,13 @@ struct Reader {
     last: u64,
     /// The last sequence number that has been waited for. All events up to it are in the registry.
     published: u64,
-    past: VecDeque<Arc<event::Event>>,
+    past: VecDeque<Arc<events::Event>>,
     coming: Subscription,
 }
 
 /// An item of a stream.
 enum Told {
-    Event(Arc<event::Event>),
+    Event(Arc<events::Event>),
     Missed(u64),
 }
 
@@ -204,8 +203,8 @@ fn stream_from(app: Arc<App>, after: Option<u64>) -> Response {
     let reader = Reader { app, told: after, last, published: 0, past: past.into(), coming };
     // Clients do not treat an id alone as an event, but continue from it if the connection is lost
     // before the first event.
-    let place = stream::iter([Ok(sse::Event::default().id(reader.place().to_string()))]);
-    Sse::new(place.chain(told(reader)).take_until(stop))
+    let cursor = stream::iter([Ok(sse::Event::default().id(reader.place().to_string()))]);
+    Sse::new(cursor.chain(told(reader)).take_until(stop))
         .keep_alive(KeepAlive::new().interval(HEARTBEAT).text("alive"))
         .into_response()
 }
@@ -230,8 +229,8 @@ fn json(value: &impl Serialize) -> String {
 }
 
 impl Reader {
-    fn place(&self) -> Place {
-        Place { boot: self.app.view.started, sequence: self.told }
+    fn place(&self) -> Cursor {
+        Cursor { boot: self.app.view.started, sequence: self.told }
     }
 
     /// The next event. If events were lost before it, their number comes first.
@@ -249,7 +248,7 @@ impl Reader {
         self.told = event.sequence;
         if event.sequence > self.published {
             let last = self.app.view.events.last();
-            self.app.view.agent.kept().await;
+            self.app.view.agent.flushed().await;
             self.published = last;
         }
         Some(Told::Event(event))
@@ -261,7 +260,7 @@ impl Reader {
         Told::Missed(missed)
     }
 
-    async fn coming(&mut self) -> Option<Arc<event::Event>> {
+    async fn coming(&mut self) -> Option<Arc<events::Event>> {
         loop {
             // Missed events show as a gap before the next sequence number.
             if let Ok(event) = self.coming.next().await? {
@@ -272,7 +271,7 @@ impl Reader {
 }
 
 impl Event {
-    pub(super) fn of(event: &event::Event) -> Self {
+    pub(super) fn of(event: &events::Event) -> Self {
         let transition = &event.transition;
         let (consecutive, probe) = match &transition.cause {
             Cause::Probe { observation, consecutive } => {

@@ -31,7 +31,7 @@ use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse, health_client::H
 
 use super::{
     Probe,
-    answer::{MAX_HEADERS, MAX_MESSAGE, Reply, Said},
+    answer::{Contents, MAX_HEADERS, MAX_MESSAGE, Reply},
     watch::{Stream, Watch},
 };
 use crate::{
@@ -246,12 +246,12 @@ fn ttl(metadata: &MetadataMap) -> Option<Duration> {
 fn answered(response: &tonic::Response<HealthCheckResponse>) -> Reply {
     let content_type = response.metadata().get("content-type").map(MetadataValue::as_bytes);
     let is_grpc = content_type.is_none_or(|kind| kind.starts_with(b"application/grpc"));
-    let said = if is_grpc {
-        Said::Status(response.get_ref().status)
+    let contents = if is_grpc {
+        Contents::Status(response.get_ref().status)
     } else {
-        Said::Broken("the response's content type is not application/grpc".to_owned())
+        Contents::Broken("the response's content type is not application/grpc".to_owned())
     };
-    Reply { said, ttl: ttl(response.metadata()) }
+    Reply { contents, ttl: ttl(response.metadata()) }
 }
 
 fn refused(status: &tonic::Status) -> Reply {
@@ -279,8 +279,9 @@ fn refused(status: &tonic::Status) -> Reply {
         | Code::DataLoss
         | Code::Unauthenticated => false,
     };
-    let said = if is_its_own { Said::Broken(message) } else { Said::Refused(code, message) };
-    Reply { said, ttl: ttl(status.metadata()) }
+    let contents =
+        if is_its_own { Contents::Broken(message) } else { Contents::Refused(code, message) };
+    Reply { contents, ttl: ttl(status.metadata()) }
 }
 
 fn connection_fault(error: &(dyn std::error::Error + 'static)) -> Fault {

@@ -33,7 +33,7 @@ use tonic_health::pb::{
 };
 
 use super::{
-    answer::{Reply, Said},
+    answer::{Contents, Reply},
     channel::Client,
 };
 use crate::probe::http::Allowance;
@@ -156,11 +156,11 @@ impl Watch {
 
 /// The status that a stream would report, given the response to a call.
 pub(super) fn seen(reply: &Reply) -> Option<i32> {
-    match reply.said {
-        Said::Status(status) => Some(status),
+    match reply.contents {
+        Contents::Status(status) => Some(status),
         // For an unknown service, a call is refused, but a stream reports a status.
-        Said::Refused(Code::NotFound, _) => Some(ServingStatus::ServiceUnknown.into()),
-        Said::Refused(..) | Said::Broken(_) => None,
+        Contents::Refused(Code::NotFound, _) => Some(ServingStatus::ServiceUnknown.into()),
+        Contents::Refused(..) | Contents::Broken(_) => None,
     }
 }
 

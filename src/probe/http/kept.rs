@@ -14,7 +14,7 @@ use std::{
 use tokio::time::Instant;
 
 use super::session::Connection;
-use crate::probe::{Held, grpc::Place, line::Line};
+use crate::probe::{Held, grpc::Permit, poller::pool::Pooled};
 
 /// The kept connection of one target. It has one of the slots that all targets share.
 #[derive(Debug, Default)]
@@ -33,7 +33,7 @@ pub(in crate::probe) enum Idle {
     /// Used by probes that are tasks.
     Session(Box<Connection>),
     /// Used by plain probes.
-    Plain(Box<Line>),
+    Plain(Box<Pooled>),
 }
 
 #[derive(Debug, Default)]
@@ -44,16 +44,16 @@ enum State {
     /// A probe is using it.
     Taken,
     /// It has been idle since then.
-    Idle(Idle, Place, Instant),
+    Idle(Idle, Permit, Instant),
 }
 
 impl Kept {
-    pub(in crate::probe) fn take(&self) -> Option<(Idle, Place)> {
+    pub(in crate::probe) fn take(&self) -> Option<(Idle, Permit)> {
         let mut slot = self.lock();
         match std::mem::take(&mut slot.state) {
-            State::Idle(idle, place, _) => {
+            State::Idle(idle, permit, _) => {
                 slot.state = State::Taken;
-                Some((idle, place))
+                Some((idle, permit))
             }
             state @ (State::None | State::Taken) => {
                 slot.state = state;
@@ -62,8 +62,8 @@ impl Kept {
         }
     }
 
-    pub(in crate::probe) fn put(&self, idle: Idle, place: Place) {
-        self.lock().turn(State::Idle(idle, place, Instant::now()));
+    pub(in crate::probe) fn put(&self, idle: Idle, permit: Permit) {
+        self.lock().turn(State::Idle(idle, permit, Instant::now()));
     }
 
     /// Records that no connection is kept until the next one is put here.

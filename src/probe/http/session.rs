@@ -34,7 +34,7 @@ use super::{
     h2,
     head::Terms,
     kept::{Idle, Kept},
-    request::{Place, Request},
+    request::{Destination, Request},
     verdict,
 };
 use crate::{
@@ -42,7 +42,7 @@ use crate::{
     probe::{
         endpoint::Endpoint,
         fault::Fault,
-        grpc::Places,
+        grpc::Permits,
         resolve::{self, Acknowledge, Close},
         trace::Trace,
         url::Scheme,
@@ -108,10 +108,10 @@ pub(super) async fn ask(
 pub(super) async fn ask_kept(
     probe: &Probe,
     outgoing: Outgoing<'_>,
-    (kept, places): (&Kept, &Places),
+    (kept, permits): (&Kept, &Permits),
     trace: &mut Trace,
 ) -> Result<Received, Fault> {
-    if let Some((Idle::Session(mut connection), place)) = kept.take()
+    if let Some((Idle::Session(mut connection), permit)) = kept.take()
         && connection.is_fit()
     {
         trace.peer = connection.peer;
@@ -120,7 +120,7 @@ pub(super) async fn ask_kept(
             Ok(received) if received.is_farewell() => trace.begin_again(),
             Ok(received) => {
                 if received.is_reusable {
-                    kept.put(Idle::Session(connection), place);
+                    kept.put(Idle::Session(connection), permit);
                 } else {
                     kept.let_go();
                 }
@@ -133,8 +133,8 @@ pub(super) async fn ask_kept(
     }
     let mut connection = Box::new(Connection::open(probe, outgoing, trace).await?);
     let received = connection.exchange(probe, outgoing, trace).await?;
-    match places.take() {
-        Some(place) if received.is_reusable => kept.put(Idle::Session(connection), place),
+    match permits.take() {
+        Some(permit) if received.is_reusable => kept.put(Idle::Session(connection), permit),
         Some(_) | None => {
             kept.let_go();
             connection.close();
@@ -208,7 +208,8 @@ impl Connection {
         let Spec { expected_headers: expected, form, .. } = &*probe.spec;
         let terms = Terms { body: route.body, after: request.after, expected, form: *form };
         let ids = trace.ids.as_deref().copied().filter(|_| route.origin == Origin::Own);
-        let place = Place { scheme: route.scheme, endpoint: route.endpoint, ids: ids.as_ref() };
+        let place =
+            Destination { scheme: route.scheme, endpoint: route.endpoint, ids: ids.as_ref() };
         match &mut self.speech {
             Speech::Http1(stream) => {
                 trace.buffer.clear();

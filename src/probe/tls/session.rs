@@ -30,9 +30,8 @@ use tokio::time::Instant;
 
 use super::verify::{Presented, Verifier};
 use crate::{
-    clock,
-    model::Certificate,
-    probe::grpc::{Place, Places},
+    model::{Certificate, clock},
+    probe::grpc::{Permit, Permits},
 };
 
 /// Maximum time between two full handshakes. A certificate that has expired, been revoked or been
@@ -50,7 +49,7 @@ pub(in crate::probe) struct Session {
 
 #[derive(Debug, Default)]
 struct State {
-    place: Option<Place>,
+    place: Option<Permit>,
     ticket: Option<Ticket>,
     group: Option<NamedGroup>,
     full: Option<Full>,
@@ -85,10 +84,10 @@ impl Full {
 
 impl Session {
     /// Whether there is a slot for it; takes one if necessary.
-    pub(in crate::probe) fn has_place(&self, places: &Places) -> bool {
+    pub(in crate::probe) fn has_place(&self, permits: &Permits) -> bool {
         let state = &mut *self.state();
         if state.place.is_none() {
-            state.place = places.take();
+            state.place = permits.take();
         }
         state.place.is_some()
     }

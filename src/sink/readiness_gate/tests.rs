@@ -9,11 +9,11 @@ use tokio::sync::mpsc;
 
 use super::*;
 use crate::{
-    metrics::Daemon,
-    registry::{Orders, snapshot::Snapshot},
+    monitor::checks::{CommandSenders, checkpoint::Checkpoint},
+    runtime::metrics::Daemon,
     source::{SourceId, testing::discovered},
     store::{
-        Unwritten,
+        WriteError,
         row::{Check, CheckShape, Node, Service, ServiceShape},
     },
 };
@@ -99,14 +99,17 @@ impl Pods for &Cluster {
 
 /// The gate of a node that has the instance `pod`.
 fn gate(cluster: &Cluster) -> ReadinessGate<&Cluster> {
-    let registry = Registry::new(Snapshot::default(), Orders::probed(mpsc::channel(1).0));
-    registry
-        .put(discovered(SourceId("test"), "pod", "").registration, crate::registry::Source::Config);
+    let check_table =
+        CheckTable::new(Checkpoint::default(), CommandSenders::probed(mpsc::channel(1).0));
+    check_table.put(
+        discovered(SourceId("test"), "pod", "").registration,
+        crate::monitor::checks::Source::Config,
+    );
     ReadinessGate {
         pods: cluster,
         node: "node".into(),
         store: Arc::new(Store::in_memory()),
-        registry: Arc::new(registry),
+        check_table: Arc::new(check_table),
         metrics: Metrics::register(&Daemon::new()),
     }
 }
@@ -136,14 +139,14 @@ async fn publish(gate: &ReadinessGate<&Cluster>, uid: usize, status: Option<Heal
                 .into(),
             ..Check::default()
         });
-        Ok::<_, Unwritten>(())
+        Ok::<_, WriteError>(())
     });
     written.await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_condition_follows_the_published_status_on_transitions_only() {
-    use Condition::{Critical, Passing, Withdrawing};
+    use crate::source::kubernetes::gate::Condition::{Critical, Passing, Withdrawing};
     let cluster = Cluster::of(2, Some(Passing));
     cluster.conditions.lock().unwrap()[0] = None;
     let (gate, mut progress) = (gate(&cluster), Progress::default());
@@ -215,7 +218,7 @@ async fn of_pods_that_fail_together_exactly_one_stays() {
 
 #[tokio::test(start_paused = true)]
 async fn late_echoes_change_nothing_but_a_foreign_write_is_undone() {
-    use Condition::{Critical, Passing, Withdrawing};
+    use crate::source::kubernetes::gate::Condition::{Critical, Passing, Withdrawing};
     let cluster = Cluster::of(2, Some(Passing));
     let (gate, mut progress) = (gate(&cluster), Progress::default());
     publish(&gate, 0, Some(Health::Critical)).await;

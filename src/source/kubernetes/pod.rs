@@ -26,13 +26,13 @@ use super::{
     workload::Workload,
 };
 use crate::{
-    clock::Timestamp,
-    probe::{Host, kubernetes::Destination},
-    registry::{
-        Assigned,
+    model::clock::Timestamp,
+    monitor::checks::{
+        CheckSpec,
         discovered::{KIND, NAMESPACE, NODE, POD, UID, WORKLOAD, WORKLOAD_KIND},
         grace::Grace,
     },
+    probe::{Host, kubernetes::Destination},
     source::Discovered,
 };
 
@@ -52,7 +52,7 @@ pub(super) struct Pod {
 
 #[derive(Debug, PartialEq)]
 struct Check {
-    assigned: Assigned,
+    assigned: CheckSpec,
     role: Role,
     initial_delay: Duration,
     /// Of its container; of all together for a check from an annotation.

@@ -17,11 +17,11 @@ use crate::{
     api::{
         consul::{
             encode,
-            read::Asked,
+            read::ReadRequest,
             shape::{self, Told},
             wire::ServiceHealth,
         },
-        router::App,
+        state::App,
     },
     store::row::{Health, Service},
 };
@@ -34,7 +34,7 @@ const RANKS: [&str; 4] = ["passing", "warning", "critical", MAINTENANCE];
 pub(super) async fn by_id(
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
-    asked: Asked,
+    asked: ReadRequest,
     headers: HeaderMap,
 ) -> Response {
     let is_text = wants_text(&asked, &headers);
@@ -51,7 +51,7 @@ pub(super) async fn by_id(
 pub(super) async fn by_name(
     State(app): State<Arc<App>>,
     Path(name): Path<String>,
-    asked: Asked,
+    asked: ReadRequest,
     headers: HeaderMap,
 ) -> Response {
     let is_text = wants_text(&asked, &headers);
@@ -92,7 +92,7 @@ fn code(status: &str) -> StatusCode {
     }
 }
 
-fn wants_text(asked: &Asked, headers: &HeaderMap) -> bool {
+fn wants_text(asked: &ReadRequest, headers: &HeaderMap) -> bool {
     let accept = headers.get(header::ACCEPT).and_then(|accept| accept.to_str().ok());
     asked.params.get("format") == Some("text")
         || accept.is_some_and(|accept| accept.starts_with("text/plain"))

@@ -4,9 +4,8 @@ use std::hash::{Hash as _, Hasher};
 
 use super::plan::Ms;
 use crate::{
-    judge::Verdict,
+    judge::{Verdict, policy::HeldBy},
     model::{Outcome, Status},
-    publish::Brake,
 };
 
 /// A probe was started.
@@ -51,7 +50,7 @@ pub(super) struct Told {
     pub(super) port: u16,
     pub(super) observed: Verdict,
     pub(super) published: Verdict,
-    pub(super) held: Option<Brake>,
+    pub(super) held: Option<HeldBy>,
 }
 
 /// All of it, each in its order.

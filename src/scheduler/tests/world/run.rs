@@ -1,5 +1,5 @@
-//! Plays a world: the prober thread, the monitor, the registry, self-doubt and the board as they are,
-//! on paused time, with targets that play and a driver in place of what befalls a daemon.
+//! Plays a world: the prober thread, the monitor, the check table, self-health and the policy as
+//! they are, on paused time, with targets that play and a driver in place of what befalls a daemon.
 
 use std::{num::NonZeroU32, sync::Arc, time::Duration};
 
@@ -16,22 +16,29 @@ use super::{
     targets::{self, Stage},
 };
 use crate::{
-    clock::{self, Anchor, Timestamp, played},
-    doubt::{Doubt, Seen, Sight},
-    event::Log,
-    judge::{Thresholds, Verdict},
-    metrics::{Daemon, Kept},
-    model::{Cause, CheckKey, Pace, Schedule},
-    monitor::Monitor,
-    probe::{Endpoint, Probe, Spec, http},
-    registry::{
-        Assigned, Definition, Instance, Orders, Registration, Registry, snapshot::Snapshot,
+    judge::{
+        Thresholds, Verdict,
+        self_health::{Reachability, Seen, SelfHealth},
     },
+    model::{
+        Cause, CheckKey, Pace, Schedule,
+        clock::{self, Anchor, Timestamp, played},
+    },
+    monitor::{
+        Monitor,
+        checks::{
+            CheckSpec, CheckTable, CommandSenders, Definition, Instance, Registration,
+            checkpoint::Checkpoint,
+        },
+        events::Log,
+        state::Kept,
+    },
+    probe::{Endpoint, Probe, Spec, http},
+    runtime::{metrics::Daemon, tasks::Tasks},
     scheduler::{
         deal, pulse,
         shard::{Partners, Settings, Shard},
     },
-    tasks::Tasks,
 };
 
 /// From one look at ourselves to the next.
@@ -62,9 +69,9 @@ struct Daemonette {
     world: Arc<World>,
     began: Instant,
     stage: Stage,
-    registry: Arc<Registry>,
+    check_table: Arc<CheckTable>,
     events: Log,
-    doubt: Doubt,
+    doubt: SelfHealth,
     publisher: Publisher,
     history: History,
     /// The last result of each check that is written down here.
@@ -77,11 +84,12 @@ impl Daemonette {
     async fn start(world: Arc<World>) -> Self {
         let began = Instant::now();
         let stage = Stage::new(Arc::clone(&world), began);
-        let (sender, orders) = mpsc::channel(16);
-        let registry = Arc::new(Registry::new(Snapshot::default(), Orders::probed(sender)));
-        let (events, metrics, doubt) = (Log::new(100_000), Daemon::new(), Doubt::default());
+        let (sender, commands) = mpsc::channel(16);
+        let check_table =
+            Arc::new(CheckTable::new(Checkpoint::default(), CommandSenders::probed(sender)));
+        let (events, metrics, doubt) = (Log::new(100_000), Daemon::new(), SelfHealth::default());
         let kept: Kept = serde_json::from_str("32").unwrap();
-        let monitor = Monitor::new(Arc::clone(&registry), events.clone(), metrics.clone());
+        let monitor = Monitor::new(Arc::clone(&check_table), events.clone(), metrics.clone());
         let partners = Partners {
             prober: stage.clone(),
             monitor: monitor.keeping(kept),
@@ -95,8 +103,8 @@ impl Daemonette {
         let never = CancellationToken::new();
         let shard_runs = Shard::new(SETTINGS, partners, anchor).run(receiver, never.clone());
         tasks.spawn("prober", shard_runs);
-        tasks.spawn("dealer", deal(orders, vec![shard], never));
-        registry.replace(registrations(&world.subjects, 0)).await;
+        tasks.spawn("dealer", deal(commands, vec![shard], never));
+        check_table.replace(registrations(&world.subjects, 0)).await;
         Self {
             publisher: Publisher::new(Arc::clone(&world)),
             history: History::default(),
@@ -104,7 +112,7 @@ impl Daemonette {
             world,
             began,
             stage,
-            registry,
+            check_table,
             events,
             doubt,
             _tasks: tasks,
@@ -120,7 +128,7 @@ impl Daemonette {
             tokio::select! {
                 biased;
                 () = sleep_until(next) => {}
-                () = self.registry.news().wait() => {
+                () = self.check_table.dirty().wait() => {
                     self.publish(Vec::new());
                     continue;
                 }
@@ -145,7 +153,7 @@ impl Daemonette {
             Act::Stop(long) => advance(Duration::from_millis(long)).await,
             Act::Jump(by) => played::jump(by),
             Act::Reload(number) => {
-                self.registry.replace(registrations(&self.world.subjects, number)).await;
+                self.check_table.replace(registrations(&self.world.subjects, number)).await;
             }
         }
     }
@@ -156,7 +164,7 @@ impl Daemonette {
         self.doubt.woke(Duration::from_millis(now - due));
         let loss = self.world.blindness(now);
         let seen = |fails| Seen {
-            sight: if fails { Sight::Fails } else { Sight::Answers },
+            sight: if fails { Reachability::Fails } else { Reachability::Answers },
             ..Seen::default()
         };
         let anchors = if self.world.has_anchors { 3 } else { 0 };
@@ -176,15 +184,15 @@ impl Daemonette {
     }
 
     fn publish(&mut self, mut keys: Vec<CheckKey>) {
-        keys.extend(self.registry.news().take_changed());
+        keys.extend(self.check_table.dirty().take_changed());
         let when = (self.stage.now(), self.doubt.confidence());
-        self.publisher.decide(when, &self.registry, keys);
+        self.publisher.decide(when, &self.check_table, keys);
     }
 
     /// Writes down the results that were written down since the last time.
     fn note(&mut self) {
         for subject in &self.world.subjects {
-            let check = self.registry.check(&key(subject)).expect("nobody leaves");
+            let check = self.check_table.check(&key(subject)).expect("nobody leaves");
             let last = &mut self.noted[usize::from(subject.port) - 1];
             for attempt in check.slot.attempts() {
                 let began = targets::began(&attempt);
@@ -199,7 +207,7 @@ impl Daemonette {
 }
 
 fn changes(events: &Log) -> Vec<Changed> {
-    let changed = |event: &Arc<crate::event::Event>| {
+    let changed = |event: &Arc<crate::monitor::events::Event>| {
         let transition = &event.transition;
         let Cause::Probe { observation, .. } = &transition.cause else {
             panic!("{transition:?} is by no probe")
@@ -244,14 +252,14 @@ fn registrations(subjects: &[Subject], number: usize) -> Vec<Registration> {
     for subject in subjects {
         let host = format!("10.0.0.{}", subject.port).parse().unwrap();
         let endpoint = Endpoint { host, port: subject.port };
-        let assigned = Assigned {
+        let check_spec = CheckSpec {
             definition: Arc::new(definition(subject)),
             endpoint: Some(endpoint.clone()),
             consul_id: None,
         };
         let id = key(subject).instance;
         match registrations.last_mut().filter(|last| last.instance.id == id) {
-            Some(last) => last.checks.push(assigned),
+            Some(last) => last.checks.push(check_spec),
             None => registrations.push(Registration {
                 instance: Instance {
                     id,
@@ -261,7 +269,7 @@ fn registrations(subjects: &[Subject], number: usize) -> Vec<Registration> {
                     tags: Arc::new([usize::midpoint(number, subject.instance).to_string().into()]),
                     meta: Arc::default(),
                 },
-                checks: vec![assigned],
+                checks: vec![check_spec],
             }),
         }
     }

@@ -1,0 +1,41 @@
+//! The state that all handlers share.
+
+use super::{
+    Limits, View,
+    consul::{
+        event::Fired,
+        read::{ResponseCache, Waiters},
+    },
+    idempotency, middleware,
+    offload::Offload,
+};
+use std::sync::Arc;
+use tokio_util::sync::CancellationToken;
+
+/// The state shared by all handlers.
+#[derive(Debug)]
+pub(super) struct App {
+    pub(super) view: View,
+    pub(super) rate: middleware::Rate,
+    pub(super) waiters: Waiters,
+    pub(super) kept: ResponseCache,
+    pub(super) offload: Offload,
+    pub(super) fired: Fired,
+    pub(super) answers: Arc<idempotency::Answers>,
+    pub(super) stop: CancellationToken,
+}
+
+impl App {
+    pub(super) fn new(view: View, limits: &Limits, stop: CancellationToken) -> Self {
+        Self {
+            waiters: Waiters::new(limits, &view.metrics),
+            view,
+            rate: middleware::Rate::new(limits),
+            kept: ResponseCache::default(),
+            offload: Offload::default(),
+            fired: Fired::default(),
+            answers: Arc::default(),
+            stop,
+        }
+    }
+}

@@ -1,0 +1,198 @@
+//! Generates `docs/configuration.md` from the JSON Schema of the configuration.
+
+use serde_json::Value;
+
+use super::schema::{properties, referred, schema};
+
+/// The introduction; a test loads the example that follows it.
+const INTRODUCTION: &str = "\
+# Configuration
+
+<!-- Generated from the doc comments in src/ by `UPDATE_EXPECT=1 cargo test --test it`. -->
+
+`rollcall run --config FILE` reads one YAML file; JSON works too. Every key has a default, so the
+file can be empty. Command-line flags take precedence. `rollcall validate FILE` lists every problem
+in a file, or shows what would run. `rollcall schema` prints the JSON Schema for editors.
+
+- Unknown and duplicate keys are errors.
+- Durations are numbers with a unit: `250ms`, `5s`, `1m30s`, `1h`, `1d`.
+- The syntax is YAML 1.2: only `true` and `false` are booleans.
+- Anchors and aliases are supported. Merge keys (`<<`) are not; use `check_defaults`.
+- A list or mapping without a value is empty: `tcp:` means `tcp: {}`.
+
+## Example
+
+```yaml
+";
+
+/// An example that uses most features.
+pub const EXAMPLE: &str = include_str!("example.yaml");
+
+/// The section about Consul's files.
+const CONSUL: &str = "
+## Consul service definitions
+
+The files matched by `service_files` are read like Consul reads them, in JSON only: `service` or
+`services`, with `check` or `checks` inside a service or next to it (with a `service_id`). Keys can
+be in snake case or camel case. Unknown keys are ignored, and empty strings count as absent.
+
+- The defaults are Consul's: a timeout of 10s, up to 10 redirects, and a single result decides.
+  Intervals below 1s are raised to 1s.
+- A service without an address is at 127.0.0.1. An address that is neither an IP address nor a DNS
+  name is only displayed, with a warning.
+- Each run starts one interval after the end of the last, as in Consul, and thresholds count these
+  runs. The first result of all takes effect immediately, whatever the thresholds. Two keys that
+  Consul does not know, `confirm_probes` and `tripwire`, work as for the checks above, but are off
+  by default.
+
+| check | behaviour |
+|---|---|
+| `http`, `tcp`, `grpc`, `h2ping` | probed |
+| `udp` | probed; silence until the timeout is a success |
+| `args` (`script_args`) | run if `checks.exec` allows it, otherwise an error; the default timeout \
+is 30s |
+| `ttl` | a client must report a result at least that often |
+| `alias_service`, `alias_node` | follows other checks |
+| `script` (a shell command), `docker_container_id`, `os_service` | not supported: the service is \
+loaded without the check, with a warning |
+
+- The output of a check shows the last 4096 bytes that a program wrote or that an `http` response
+  contained, or `output_max_size` if that is less. Only the first 64 KiB of a response are read.
+- Before the first result, Consul's API shows the check's `status`, by default `critical`. The check
+  itself is `unknown` until then.
+- `deregister_critical_service_after` has no effect in these files, and causes a warning.
+- Unusual settings cause the same warnings as in this file, but only if they are written out.
+";
+
+/// Generates the whole document.
+pub fn markdown() -> String {
+    let root = schema();
+    let mut out = format!("{INTRODUCTION}{EXAMPLE}```\n\n## Top-level keys\n\n");
+    out.push_str(&table(&root, &root));
+    for name in sections(&root) {
+        let section = &root["$defs"][&name];
+        let description = section["description"].as_str().unwrap_or_default();
+        out.extend(["\n## ", &name, "\n\n", description, "\n\n", &table(section, &root)]);
+    }
+    out.push_str(CONSUL);
+    out
+}
+
+/// The definitions that have keys, in the order in which they are first referred to.
+fn sections(root: &Value) -> Vec<String> {
+    let mut names: Vec<String> = Vec::new();
+    let mut next = 0;
+    collect(root, root, &mut names);
+    while let Some(name) = names.get(next).cloned() {
+        collect(&root["$defs"][&name], root, &mut names);
+        next += 1;
+    }
+    names
+}
+
+fn collect(schema: &Value, root: &Value, names: &mut Vec<String>) {
+    for (_, property) in properties(schema) {
+        if let Some(name) = target(property)
+            && root["$defs"][name].get("properties").is_some()
+            && !names.iter().any(|known| known == name)
+        {
+            names.push(name.to_owned());
+        }
+    }
+}
+
+/// The definition that a schema refers to: directly, for the items of a list or the values of a
+/// mapping, or as one of several alternatives.
+fn target(schema: &Value) -> Option<&str> {
+    let inner = || {
+        let inner = schema.get("items").or_else(|| schema.get("additionalProperties"))?;
+        target(inner)
+    };
+    let options = || schema.get("anyOf")?.as_array()?.iter().find_map(target);
+    referred(schema).or_else(inner).or_else(options)
+}
+
+fn table(schema: &Value, root: &Value) -> String {
+    let mut out = String::from("| key | type | default | description |\n|---|---|---|---|\n");
+    let required: Vec<&str> =
+        schema["required"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
+    for (key, property) in properties(schema) {
+        let description = property["description"].as_str().unwrap_or_default();
+        let (meaning, output) = split_default(description);
+        let default = match (output, property.get("default")) {
+            _ if required.contains(&key.as_str()) => "required".to_owned(),
+            (Some(output), _) => output,
+            (None, Some(default)) => format!("`{}`", inline(default)),
+            (None, None) if property["type"] == "array" => "`[]`".to_owned(),
+            (None, None) => "see type".to_owned(),
+        };
+        let kind = kind(property, root);
+        let meaning = meaning.replace('|', "\\|");
+        out.extend(["| `", key, "` | ", &kind, " | ", &default, " | ", &meaning, " |\n"]);
+    }
+    out
+}
+
+/// Formats a default value as it would appear in YAML.
+fn inline(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), ToOwned::to_owned)
+}
+
+/// Splits the sentence that states the default from a description.
+fn split_default(text: &str) -> (String, Option<String>) {
+    let text = text.replace(" Required.", "");
+    let Some((before, after)) = text.split_once("Default: ") else { return (text, None) };
+    let end = after.find(". ").map_or(after.len(), |at| at + 1);
+    let (output, rest) = after.split_at(end);
+    let meaning = format!("{}{rest}", before.trim_end());
+    (meaning, Some(output.trim_end_matches('.').to_owned()))
+}
+
+fn kind(schema: &Value, root: &Value) -> String {
+    if let Some(name) = referred(schema) {
+        let target = &root["$defs"][name];
+        if target.get("properties").is_some() {
+            return format!("[{name}](#{})", name.to_lowercase());
+        }
+        return match name {
+            "Duration" => "duration".to_owned(),
+            _ => kind(target, root),
+        };
+    }
+    for key in ["oneOf", "anyOf"] {
+        if let Some(options) = schema[key].as_array() {
+            let kinds: Vec<_> = options.iter().map(|option| kind(option, root)).collect();
+            return kinds.join(" or ");
+        }
+    }
+    if let Some(value) = schema.get("const") {
+        return format!("`{}`", inline(value));
+    }
+    if let Some(values) = schema["enum"].as_array() {
+        let values: Vec<_> = values.iter().map(|value| format!("`{}`", inline(value))).collect();
+        return values.join(" or ");
+    }
+    match &schema["type"] {
+        Value::String(name) => simple(name, schema, root),
+        Value::Array(names) => {
+            let names: Vec<_> =
+                names.iter().filter_map(Value::as_str).map(|n| simple(n, schema, root)).collect();
+            names.join(" or ")
+        }
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::Object(_) => "any".to_owned(),
+    }
+}
+
+fn simple(name: &str, schema: &Value, root: &Value) -> String {
+    match name {
+        "array" => format!("list of {}", kind(&schema["items"], root)),
+        "object" => format!("mapping to {}", kind(&schema["additionalProperties"], root)),
+        "integer" => match (schema["minimum"].as_i64(), schema["maximum"].as_i64()) {
+            (Some(low), Some(high)) => format!("{low} to {high}"),
+            (Some(low), None) => format!("integer from {low}"),
+            (None, _) => "integer".to_owned(),
+        },
+        "string" => "string".to_owned(),
+        other => other.to_owned(),
+    }
+}

@@ -1,0 +1,131 @@
+//! State kept for a target between two probes: a connection, a TLS session. Most targets keep none.
+
+use std::sync::Arc;
+
+use super::{Close, Kind, Probe, Target, grpc, http, tls};
+
+/// State kept for a target from one probe to the next.
+#[derive(Debug)]
+pub(super) enum TargetCache {
+    Grpc(grpc::Kept, Option<Arc<tls::Session>>),
+    Http(http::Kept, Option<Arc<tls::Session>>),
+    Tls(Arc<tls::Session>),
+}
+
+impl TargetCache {
+    /// The initial state for a target of this check; `None` if nothing is kept.
+    pub(super) fn of(probe: &Probe) -> Option<Self> {
+        let session = probe.resumes().then(Arc::default);
+        if let Kind::Grpc(probe) = &probe.0
+            && (probe.spec().watch || probe.spec().keep_alive)
+        {
+            return Some(Self::Grpc(grpc::Kept::of(probe.spec().watch), session));
+        }
+        if let Kind::Http(probe) = &probe.0
+            && probe.spec().keep_alive
+        {
+            return Some(Self::Http(http::Kept::default(), session));
+        }
+        session.map(Self::Tls)
+    }
+
+    pub(super) fn grpc(&self) -> Option<&grpc::Kept> {
+        match self {
+            Self::Grpc(kept, _) => Some(kept),
+            Self::Http(..) | Self::Tls(_) => None,
+        }
+    }
+
+    pub(super) fn http(&self) -> Option<&http::Kept> {
+        match self {
+            Self::Http(kept, _) => Some(kept),
+            Self::Grpc(..) | Self::Tls(_) => None,
+        }
+    }
+
+    pub(super) fn session(&self) -> Option<&Arc<tls::Session>> {
+        match self {
+            Self::Grpc(_, session) | Self::Http(_, session) => session.as_ref(),
+            Self::Tls(session) => Some(session),
+        }
+    }
+}
+
+impl Target {
+    /// Waits until the target reports a change by itself, or breaks the connection that it reports
+    /// over: time to probe it. Waits forever if the check does not listen to its target (`watch` of
+    /// gRPC checks). A change that occurs while nobody waits is reported once, to the next caller.
+    /// Cancel safe.
+    pub async fn woken(&self) {
+        match self.grpc() {
+            Some(kept) => kept.woken().await,
+            None => std::future::pending().await,
+        }
+    }
+
+    /// What an HTTP check keeps.
+    pub(super) fn kept(&self) -> Option<&http::Kept> {
+        self.memory.as_ref().and_then(|memory| memory.http())
+    }
+
+    /// What a gRPC check keeps.
+    pub(super) fn grpc(&self) -> Option<&grpc::Kept> {
+        self.memory.as_ref().and_then(|memory| memory.grpc())
+    }
+}
+
+impl Probe {
+    /// Whether a probe may resume the TLS session of the one before.
+    fn resumes(&self) -> bool {
+        let tls = match &self.0 {
+            Kind::Http(probe) => probe.tls(),
+            Kind::Tcp(probe) => probe.tls(),
+            Kind::Grpc(probe) => probe.tls(),
+            Kind::H2ping(probe) => probe.tls(),
+            // `certificate` checks need full handshakes; `etcd` checks have several targets.
+            Kind::Certificate(_)
+            | Kind::Etcd(_)
+            | Kind::Udp(_)
+            | Kind::Icmp(_)
+            | Kind::Dns(_)
+            | Kind::Exec(_)
+            | Kind::Ttl(_)
+            | Kind::Alias(_)
+            | Kind::Malformed(_) => None,
+        };
+        tls.is_some_and(tls::Client::resumes)
+    }
+
+    /// A copy of the check for one-off probes, whose results must not affect later probes of the
+    /// check.
+    pub fn detached(self: &Arc<Self>) -> Arc<Self> {
+        match &self.0 {
+            Kind::Etcd(probe) => Arc::new(Self(Kind::Etcd(probe.detached()), self.1.clone())),
+            Kind::Http(_)
+            | Kind::Tcp(_)
+            | Kind::Grpc(_)
+            | Kind::Udp(_)
+            | Kind::H2ping(_)
+            | Kind::Certificate(_)
+            | Kind::Dns(_)
+            | Kind::Icmp(_)
+            | Kind::Exec(_)
+            | Kind::Ttl(_)
+            | Kind::Alias(_)
+            | Kind::Malformed(_) => Arc::clone(self),
+        }
+    }
+
+    /// Whether its connections are kept from one probe to the next.
+    pub fn keeps_connections(&self) -> bool {
+        matches!(&self.0, Kind::Http(probe) if probe.spec().keep_alive)
+            || matches!(&self.0, Kind::Grpc(probe) if probe.spec().keep_alive)
+    }
+
+    /// Whether each probe may leave a local port in `TIME_WAIT`.
+    pub fn leaves_ports(&self) -> bool {
+        matches!(&self.0, Kind::H2ping(_) | Kind::Certificate(_))
+            || matches!(&self.0, Kind::Http(probe) if probe.spec().close == Close::Fin)
+            || matches!(&self.0, Kind::Tcp(probe) if probe.close() == Close::Fin)
+    }
+}
