@@ -255,7 +255,7 @@ families! {
     SERIES_DROPPED = "rollcall_series_dropped_total" Counter Process ["metric"]
         "Series omitted from responses because their metric reached the configured limit.";
     BUILD_INFO = "rollcall_build_info" Gauge Process ["version", "revision", "rustversion"]
-        "Always 1; the labels describe the running build. The Rust version is the minimum that it supports, not that of the compiler.";
+        "Always 1; the labels describe the running build.";
 
     PROCESS_CPU = "process_cpu_seconds_total" Counter Process []
         "Total user and system CPU time spent in seconds.";
