@@ -31,7 +31,7 @@ exempt=(
 )
 
 venv=target/lint-venv
-tools=(ruff==0.17.8 mypy==2.5.0)
+tools=(ruff==0.17.8 mypy==2.5.0 types-PyYAML)
 
 # shellcheck source=tests/debian.sh
 source tests/debian.sh
@@ -92,9 +92,11 @@ fi
 if ((${#python[@]})); then
     "$venv/bin/ruff" check --quiet --no-cache "${python[@]}" || status=1
 fi
-# One at a time: scripts in different folders may have the same name.
+# One at a time: scripts in different folders may have the same name. The benchmark of Kubernetes
+# imports the modules of its tests, whose own errors are not reported.
 for file in "${typed[@]}"; do
-    "$venv/bin/mypy" --strict --no-error-summary --cache-dir target/mypy "$file" || status=1
+    MYPYPATH=tests/kubernetes "$venv/bin/mypy" --strict --follow-imports silent --no-error-summary \
+        --cache-dir target/mypy "$file" || status=1
 done
 echo "shellcheck: ${#shell[@]} files, ruff: ${#python[@]}, mypy: ${#typed[@]}"
 exit "$status"
