@@ -214,9 +214,7 @@ impl Daemon {
         systemd::ready();
 
         let fault = supervise(&mut tasks, &mut stop, &core.leave).await;
-        core.readiness.send_replace(Readiness::Stopping);
-        systemd::stopping();
-        info!(grace = ?grace, "Stopping; a second signal stops immediately");
+        announce_stop(&core, grace);
         tokio::select! {
             stopped = wind_up(&stops, &mut tasks, grace, &saver) => match (fault, stopped) {
                 (Some(fault), _) => Err(fault),
@@ -242,6 +240,13 @@ async fn supervise(tasks: &mut Tasks, stop: &mut Stop, leave: &CancellationToken
         () = stop.next() => None,
         () = leave.cancelled() => None,
     }
+}
+
+/// Tells clients, systemd and the log that the daemon is stopping.
+fn announce_stop(core: &Core, grace: Duration) {
+    core.readiness.send_replace(Readiness::Stopping);
+    systemd::stopping();
+    info!(grace = ?grace, "Stopping; a second signal stops immediately");
 }
 
 /// Lets probes finish, saves the state, then closes the listeners.
