@@ -246,7 +246,9 @@ fn no_check_goes_critical_because_a_kill_lost_results() {
     let port = flaky.port();
     let ids: Vec<_> = (1..=50).map(|n| format!("web-{n}")).collect();
     let targets = ids.iter().zip(1..).map(|(id, n)| (&**id, ([127, 0, 0, n], port).into()));
-    let config = write_config(folder.path(), &targets.collect::<Vec<_>>(), "");
+    // The target counts requests, and that of a tripwire could take the one that succeeds.
+    let only_probes = "check_defaults: { tripwire: false }\n";
+    let config = write_config(folder.path(), &targets.collect::<Vec<_>>(), only_probes);
     for life in 0..8 {
         let daemon = Daemon::start(folder.path(), Some(&config));
         let (probes, many) = ("rollcall_scheduler_lag_seconds_count", f64::from(200 + 7 * life));
