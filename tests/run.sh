@@ -74,6 +74,7 @@ go golang-go
 setpriv util-linux
 unshare util-linux
 ip iproute2
+nft nftables
 strace strace
 valgrind valgrind
 mkfs.ext4 e2fsprogs
