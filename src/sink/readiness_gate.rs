@@ -63,6 +63,8 @@ struct Progress {
     current: Option<Condition>,
     /// What has been written and not come back through the watch yet, oldest first.
     echoes: Vec<Condition>,
+    /// Whether this agent has itself found the pod critical.
+    was_critical: bool,
     retry_at: Option<Instant>,
 }
 
@@ -78,6 +80,13 @@ impl Progress {
             self.echoes.clear();
             self.current = condition;
         }
+    }
+
+    /// A pod that an earlier agent has taken out has to answer before it is let in again: this one
+    /// has never reached it, but perhaps because it is down.
+    fn may_become(&self, wanted: Condition) -> bool {
+        let is_inherited = self.current == Some(Condition::Critical) && !self.was_critical;
+        !(is_inherited && wanted == Condition::Unreachable)
     }
 
     fn wrote(&mut self, condition: Condition) {
@@ -124,7 +133,8 @@ impl<P: Pods> ReadinessGate<P> {
                 None => return false,
             },
         };
-        if progress.current == Some(wanted) {
+        progress.was_critical |= wanted == Condition::Critical;
+        if progress.current == Some(wanted) || !progress.may_become(wanted) {
             progress.retry_at = None;
             return true;
         }

@@ -14,7 +14,7 @@ use crate::{
     model::clock,
     source::kubernetes::{
         gate::{self, CONDITION, Condition, Gated},
-        workload::Workload,
+        workload::{self, Workload},
     },
 };
 
@@ -93,9 +93,15 @@ pub(super) fn stands_in_for(other: &Pod, pod: &Gated) -> bool {
     // `Ready` follows the gate only when kubelet has seen it.
     let is_leaving =
         matches!(Condition::of(other), Some(Condition::Withdrawing | Condition::Critical));
+    let workload = Workload::of(other);
+    let is_same_workload = if workload.is_bare_pod() {
+        pod.workload.is_bare_pod() && workload::selector(other) == pod.selector
+    } else {
+        workload == pod.workload
+    };
     other.metadata.uid.as_ref() != Some(&pod.uid)
         && other.metadata.deletion_timestamp.is_none()
-        && Workload::of(other).is_interchangeable_with(&pod.workload)
+        && is_same_workload
         && gate::holds(other, "Ready")
         && !is_leaving
 }

@@ -233,3 +233,23 @@ async fn late_echoes_change_nothing_but_a_foreign_write_is_undone() {
         assert_eq!(cluster.take_writes(), writes, "{seen:?}");
     }
 }
+
+#[test]
+fn silence_does_not_let_in_a_pod_that_an_earlier_agent_took_out() {
+    let mut progress = Progress::default();
+    assert!(progress.may_become(Condition::Unreachable));
+    progress.observe(Some(Condition::Critical));
+    assert!(!progress.may_become(Condition::Unreachable));
+    assert!(progress.may_become(Condition::Passing));
+    progress.was_critical = true;
+    assert!(progress.may_become(Condition::Unreachable));
+}
+
+#[test]
+fn a_pod_without_an_owner_stands_in_only_with_the_same_labels() {
+    let cluster = Cluster::of(2, Some(Condition::Passing));
+    let mut other = cluster.pod(1);
+    assert!(api::stands_in_for(&other, &cluster.gated(0)));
+    other.metadata.labels.get_or_insert_default().insert("role".into(), "backup".into());
+    assert!(!api::stands_in_for(&other, &cluster.gated(0)));
+}

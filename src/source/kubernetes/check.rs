@@ -82,10 +82,7 @@ impl Draft {
         let successes = tuning.successes.unwrap_or(timing.successes);
         let schedule = Schedule {
             interval: tuning.interval.unwrap_or(timing.interval),
-            // A shorter interval than the timeout would only have runs skipped.
-            timeout: tuning.timeout.unwrap_or_else(|| {
-                tuning.interval.map_or(timing.timeout, |every| timing.timeout.min(every * 4 / 5))
-            }),
+            timeout: tuning.timeout.unwrap_or(timing.timeout),
             jitter: Schedule::DEFAULT_JITTER,
             initial_delay: Duration::ZERO,
             // kubelet keeps its period whatever the results, so that a recovery is seen in time.

@@ -33,7 +33,8 @@ pub(crate) struct Gated {
     pub(crate) name: String,
     pub(crate) uid: String,
     pub(crate) workload: Workload,
-    /// Selects the pods of its workload, and perhaps others.
+    /// Selects the pods of its workload, and perhaps others. Pods without an owner are one workload
+    /// if they have the same.
     pub(crate) selector: Option<String>,
     pub(crate) condition: Option<Condition>,
     pub(crate) checks: Checks,
@@ -42,11 +43,11 @@ pub(crate) struct Gated {
 /// Whether a pod's checks run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Checks {
-    /// It has none, and will have none.
+    /// It has none to wait for.
     None,
     /// Some wait for their container to start.
     Pending,
-    /// All run, as those of this instance.
+    /// They run, as those of this instance.
     Running(InstanceId),
 }
 

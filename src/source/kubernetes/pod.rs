@@ -116,12 +116,15 @@ impl Pod {
 
     pub(super) fn plan(&self, site: Site<'_>, now: Timestamp) -> Plan {
         let mut plan = Plan { is_starting: self.checks.is_none(), ..Plan::default() };
+        let mut holds_gate = plan.is_starting;
         let (mut running, mut graces, mut lives) = (Vec::new(), Vec::new(), Vec::new());
         for check in self.checks.iter().flatten().filter(|check| check.can_run_at(site)) {
             let (stage, until) = check.stage(self.startup_grace, now);
             plan.expires = plan.expires.into_iter().chain(until).min();
             let Stage::Running(grace) = stage else {
                 plan.is_starting = true;
+                // The initial delay of a liveness probe can be far longer than the start.
+                holds_gate |= !check.life.is_ready;
                 continue;
             };
             running.push(check.assigned.clone());
@@ -143,7 +146,7 @@ impl Pod {
         plan.instance = check::registration(PODS, &id, &service, &meta, running)
             .map(|registration| Discovered { registration, graces, revision });
         let checks = match &plan.instance {
-            _ if plan.is_starting => Checks::Pending,
+            _ if holds_gate => Checks::Pending,
             Some(instance) => Checks::Running(instance.id().clone()),
             None => Checks::None,
         };
@@ -171,19 +174,22 @@ impl Check {
         if is_ready && self.role == Role::Readiness {
             return (Stage::Running(Some(Grace::ProbePasses)), None);
         }
-        let settled = Stage::Running(is_ready.then_some(Grace::PodReady));
-        if deaths > 0 {
-            return (settled, None);
-        }
-        let Some(started) = started else { return (Stage::Waiting, None) };
+        let pod_ready = Stage::Running(is_ready.then_some(Grace::PodReady));
+        let Some(started) = started else {
+            return (if deaths > 0 { pod_ready } else { Stage::Waiting }, None);
+        };
         let first_probe = started.after(self.initial_delay);
         let end_of_grace = first_probe.after(startup_grace);
-        if now < first_probe {
+        if now >= end_of_grace {
+            // Otherwise kubelet would have restarted the container by now.
+            let passes = is_ready && self.role == Role::Liveness;
+            (if passes { Stage::Running(Some(Grace::ProbePasses)) } else { pod_ready }, None)
+        } else if deaths > 0 {
+            (pod_ready, Some(end_of_grace))
+        } else if now < first_probe {
             (Stage::Waiting, Some(first_probe))
-        } else if now < end_of_grace {
-            (Stage::Running(Some(Grace::Starting)), Some(end_of_grace))
         } else {
-            (settled, None)
+            (Stage::Running(Some(Grace::Starting)), Some(end_of_grace))
         }
     }
 }
@@ -220,9 +226,7 @@ fn checks(pod: &core::Pod, annotations: &mut Annotations) -> Option<Vec<Check>> 
     let mut addresses: Vec<IpAddr> =
         status.pod_ip.iter().chain(listed).filter_map(|ip| ip.parse().ok()).collect();
     addresses.dedup();
-    if addresses.is_empty() {
-        return None;
-    }
+    let primary = *addresses.first()?;
     let hosts = check::hosts(&addresses, annotations);
     let containers = containers(spec, status);
     let mut checks = Vec::new();
@@ -232,8 +236,8 @@ fn checks(pod: &core::Pod, annotations: &mut Annotations) -> Option<Vec<Check>> 
         // What cannot be sent is left to kubelet, like an `exec` probe.
         let made = probe.draft.at(&hosts, Destination::Assigned, &annotations.tuning);
         checks.extend(made.into_iter().flatten().map(|assigned| Check {
+            role: probe.role_at(assigned.endpoint.as_ref().map(|at| &at.host), primary),
             assigned,
-            role: probe.role,
             initial_delay: probe.initial_delay,
             life: *life,
         }));

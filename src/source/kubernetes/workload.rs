@@ -3,6 +3,9 @@
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
+/// Labels that name an application, whatever its version.
+const NAME_LABELS: &[&str] = &["app", "app.kubernetes.io/name", "k8s-app"];
+
 /// Labels that differ between the pods of one workload.
 const PER_POD_LABELS: &[&str] = &[
     "pod-template-hash",
@@ -49,15 +52,22 @@ impl Workload {
         Self { kind: kind.to_owned(), name }
     }
 
-    /// Whether pods of both stand in for each other. Pods without an owner do if their labels say so.
-    pub(crate) fn is_interchangeable_with(&self, other: &Self) -> bool {
-        self == other || (self.kind == "Pod" && other.kind == "Pod")
+    /// Whether its one pod has no owner.
+    pub(crate) fn is_bare_pod(&self) -> bool {
+        self.kind == "Pod"
     }
 }
 
 /// A label selector for the pods of the same workload; `None` if the pod has no labels to go by.
-pub(super) fn selector(pod: &Pod) -> Option<String> {
-    let shared = pod.labels().iter().filter(|(key, _)| !PER_POD_LABELS.contains(&key.as_str()));
-    let terms: Vec<_> = shared.map(|(key, value)| format!("{key}={value}")).collect();
-    (!terms.is_empty()).then(|| terms.join(","))
+pub(crate) fn selector(pod: &Pod) -> Option<String> {
+    let of = |wanted: &dyn Fn(&str) -> bool| {
+        let labels = pod.labels().iter().filter(|(key, _)| wanted(key));
+        let terms: Vec<_> = labels.map(|(key, value)| format!("{key}={value}")).collect();
+        (!terms.is_empty()).then(|| terms.join(","))
+    };
+    // The owner tells the workload, so too wide a selector does no harm. One with a version, or with
+    // a label that only this pod has, would miss the others.
+    let by_name =
+        of(&|key| NAME_LABELS.contains(&key)).filter(|_| !Workload::of(pod).is_bare_pod());
+    by_name.or_else(|| of(&|key| !PER_POD_LABELS.contains(&key)))
 }

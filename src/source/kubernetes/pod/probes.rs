@@ -21,6 +21,9 @@ use crate::{
 pub(super) enum Role {
     /// It decides whether the container is ready.
     Readiness,
+    /// The container is restarted if it fails.
+    Liveness,
+    /// Nothing: kubelet does not make this probe.
     Other,
 }
 
@@ -28,7 +31,7 @@ pub(super) enum Role {
 #[derive(Debug)]
 pub(super) struct Inherited {
     pub(super) draft: Draft,
-    pub(super) role: Role,
+    role: Role,
     pub(super) initial_delay: Duration,
     /// The host that the probe names instead of the pod's address.
     host: Option<String>,
@@ -39,7 +42,7 @@ impl Inherited {
     pub(super) fn of(container: &Container) -> Option<Self> {
         let read = |probe: &Option<Probe>, role| Self::read(container, probe.as_ref()?, role);
         read(&container.readiness_probe, Role::Readiness)
-            .or_else(|| read(&container.liveness_probe, Role::Other))
+            .or_else(|| read(&container.liveness_probe, Role::Liveness))
     }
 
     fn read(container: &Container, probe: &Probe, role: Role) -> Option<Self> {
@@ -75,6 +78,15 @@ impl Inherited {
             initial_delay: seconds(probe.initial_delay_seconds, 0),
             host: host.filter(|host| !host.is_empty()),
         })
+    }
+
+    /// The role of the check at one address. kubelet probes only the `primary` one, or a named host.
+    pub(super) fn role_at(&self, host: Option<&Host>, primary: IpAddr) -> Role {
+        if self.host.is_some() || host == Some(&Host::Ip(primary)) {
+            self.role
+        } else {
+            Role::Other
+        }
     }
 
     /// Where the probe goes: to the `chosen` addresses, unless it names a host. That must be one of

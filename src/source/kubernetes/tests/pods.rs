@@ -10,7 +10,7 @@ use crate::{
         Pods,
         gate::Checks,
         pod::{Plan, Pod, Site},
-        workload::Workload,
+        workload::{self, Workload},
     },
 };
 
@@ -210,9 +210,9 @@ fn annotations_define_and_tune_checks() {
     assert_eq!(
         checks(instance.as_ref()),
         [
-            "app http 10.244.1.5:8080 1s/800ms 2/1",
-            "http http 10.244.1.5:8080 1s/800ms 2/1",
-            "db tcp 10.244.1.5:5432 1s/800ms 2/1"
+            "app http 10.244.1.5:8080 1s/1s 2/1",
+            "http http 10.244.1.5:8080 1s/2s 2/1",
+            "db tcp 10.244.1.5:5432 1s/2s 2/1"
         ]
     );
     let request = http(instance.as_ref(), 1);
@@ -300,5 +300,27 @@ fn workloads_are_named_across_their_revisions() {
         let workload = Workload::of(&whole(&json!({ "metadata": { "ownerReferences": owners } })));
         assert_eq!(format!("{} {}", workload.kind, workload.name), expected);
     }
-    assert_eq!(plan_at(&json!({}), 0).gate.unwrap().selector.unwrap(), "app=web");
+    let selector = |labels: Value| {
+        plan_at(&json!({ "metadata": { "labels": labels } }), 0).gate.unwrap().selector.unwrap()
+    };
+    assert_eq!(selector(json!({ "version": "2", "pod-name": "x" })), "app=web");
+    let mut unnamed = whole(&json!({ "metadata": { "labels": { "tier": "front" } } }));
+    unnamed.metadata.labels.as_mut().unwrap().remove("app");
+    assert_eq!(workload::selector(&unnamed).unwrap(), "tier=front");
+}
+
+#[test]
+fn a_liveness_probe_holds_no_gate_and_passes_once_it_could_have_failed() {
+    let probe = json!({ "tcpSocket": { "port": 1 }, "initialDelaySeconds": 600 });
+    let patch = with_container(&json!({ "readinessProbe": null, "livenessProbe": probe }));
+    let early = plan_at(&patch, 5);
+    assert_eq!((early.instance, early.gate.unwrap().checks), (None, Checks::None));
+    let grace = |seconds| plan_at(&patch, seconds).instance.unwrap().graces[0].1;
+    assert_eq!([grace(659), grace(660)], [Grace::Starting, Grace::ProbePasses]);
+}
+
+#[test]
+fn kubelet_vouches_only_for_the_address_that_it_probes() {
+    let graces = plan_at(&annotated(&[("address-family", "both")]), 3600).instance.unwrap().graces;
+    assert_eq!([graces[0].1, graces[1].1], [Grace::ProbePasses, Grace::PodReady]);
 }
