@@ -32,9 +32,31 @@ const PAUSE: Duration = Duration::from_millis(20);
 const LONG_PAUSE: Duration = Duration::from_millis(200);
 const CLOSE: Duration = Duration::from_millis(2);
 
-/// How long successes that say nothing new may gather at lower rates. A write wakes three threads,
-/// which takes more CPU time than a probe.
+/// How long successes that say nothing new may gather while results are [`Sparse`]. A write wakes
+/// three threads, which takes more CPU time than a probe.
 const GATHER: Duration = Duration::from_secs(1);
+
+/// Whether results have lately been further apart than [`PAUSE`], so that each would be written by
+/// itself.
+struct Sparse {
+    holds: bool,
+    results: u32,
+    since: Instant,
+}
+
+impl Sparse {
+    fn new() -> Self {
+        Self { holds: true, results: 0, since: Instant::now() }
+    }
+
+    fn count(&mut self, results: usize) {
+        self.results = self.results.saturating_add(results.try_into().unwrap_or(u32::MAX));
+        let elapsed = self.since.elapsed();
+        if elapsed >= GATHER {
+            *self = Self { holds: PAUSE * self.results < elapsed, ..Self::new() };
+        }
+    }
+}
 
 /// The pause after writing so many results, which have come in since a pause of the given length began.
 fn pause_after(results: usize, last: Duration) -> Duration {
@@ -130,7 +152,7 @@ impl Saver {
         let recent = self.check_table.recent();
         recent.done();
         let (mut is_working, mut pause) = (true, PAUSE);
-        let mut is_hurried = false;
+        let (mut is_hurried, mut sparse) = (false, Sparse::new());
         loop {
             let is_last = tokio::select! {
                 biased;
@@ -138,10 +160,11 @@ impl Saver {
                 () = recent.wait() => false,
             };
             let began = Instant::now();
-            if pause == PAUSE && !is_hurried {
+            if sparse.holds && !is_hurried {
                 drop(timeout(GATHER, self.last.run_until_cancelled(recent.urgent())).await);
             }
             let batch = recent.take();
+            sparse.count(batch.results());
             pause = pause_after(batch.results(), pause + began.elapsed());
             let (log, check_table) = (Arc::clone(&self.log), Arc::clone(&self.check_table));
             let writing =
@@ -187,6 +210,16 @@ mod tests {
         for (last, per_second) in [(PAUSE, 50), (LONG_PAUSE, 5)] {
             assert_eq!(pause_after(500 / per_second, last), PAUSE);
             assert_eq!(pause_after(600 / per_second, last), LONG_PAUSE);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn results_are_sparse_below_fifty_a_second() {
+        let mut sparse = Sparse::new();
+        for (results, holds) in [(49, true), (50, false), (11, true)] {
+            sleep(GATHER).await;
+            sparse.count(results);
+            assert_eq!(sparse.holds, holds, "{results}");
         }
     }
 
