@@ -11,6 +11,7 @@ pub mod clock;
 pub mod compact;
 pub mod duration;
 pub mod hash;
+pub(crate) mod limits;
 pub mod share;
 pub mod spelling;
 

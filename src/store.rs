@@ -29,6 +29,7 @@ pub mod expiry;
 mod history;
 mod journal;
 pub mod kv;
+mod limits;
 pub mod log;
 mod replay;
 pub mod row;

@@ -113,7 +113,7 @@ impl Expirer {
                 sleep(RETRY).await;
                 continue;
             };
-            let known = |id: &ArcStr| sessions.iter().any(|session| session.id == *id);
+            let known = |id: &ArcStr| sessions.binary_search_by(|other| other.id.cmp(id)).is_ok();
             let gone: Vec<_> = self.deadlines.keys().filter(|id| !known(id)).cloned().collect();
             for id in &gone {
                 self.forget(id);

@@ -2,13 +2,14 @@
 
 use std::{
     borrow::Cow,
-    collections::{BTreeMap, BTreeSet, HashMap},
+    collections::{BTreeMap, BTreeSet},
     ops::Bound,
     sync::Arc,
 };
 
 mod all;
 mod apply;
+mod bindings;
 mod listed;
 mod mark;
 mod node;
@@ -73,12 +74,13 @@ pub struct Tables {
     pub(super) reverts: u64,
     pub(super) delays: super::delay::Deadlines,
     nodes: BTreeMap<ArcStr, NodeEntry>,
+    /// The id and the name, both in lower case, of each node that has an id.
+    node_ids: BTreeSet<(ArcStr, ArcStr)>,
     instances: Instances,
     groups: BTreeMap<ArcStr, Group>,
     pairs: BTreeMap<ArcStr, Arc<Pair>>,
     sessions: BTreeMap<ArcStr, Arc<Session>>,
-    /// How many sessions are bound to checks of each id.
-    bound: HashMap<ArcStr, usize, foldhash::fast::RandomState>,
+    bindings: bindings::Bindings,
     /// The keys that each session holds.
     held: BTreeMap<ArcStr, BTreeSet<ArcStr>>,
     tombstones: BTreeMap<ArcStr, Arc<Tombstone>>,
@@ -168,7 +170,9 @@ impl Tables {
 
     /// A node by its id.
     pub fn node_by_id(&self, id: &str) -> Option<&Arc<Node>> {
-        self.nodes().find(|node| !id.is_empty() && node.id.eq_ignore_ascii_case(id))
+        let id = ArcStr::from(id.to_ascii_lowercase());
+        let (next, name) = self.node_ids.range((id.clone(), ArcStr::new())..).next()?;
+        self.node(name).filter(|_| *next == id)
     }
 
     /// The names of all services, in lower case.
@@ -260,6 +264,26 @@ impl Tables {
         self.checked(node, id).into_iter().flat_map(Checked::checks)
     }
 
+    /// The checks of an instance, or of the node itself if the id is empty, ordered by id.
+    pub(crate) fn checks_of(
+        &self,
+        node: &str,
+        id: &str,
+    ) -> impl ExactSizeIterator<Item = CheckRef<'_>> + use<'_> {
+        let (checks, instance) = if id.is_empty() {
+            (self.entry(node).map(NodeEntry::own), None)
+        } else {
+            let checked = self.checked(node, id);
+            (checked.map(Checked::packed), checked.map(|checked| &checked.row))
+        };
+        checks.unwrap_or_default().iter().map(move |check| check.of(instance))
+    }
+
+    /// How many checks of the node itself are neither passing nor warning.
+    pub(crate) fn failing_node_checks(&self, node: &str) -> usize {
+        self.entry(node).map_or(0, NodeEntry::failing)
+    }
+
     /// A key-value pair by its key.
     pub fn pair(&self, key: &str) -> Option<&Arc<Pair>> {
         self.pairs.get(key)
@@ -287,9 +311,18 @@ impl Tables {
         self.sessions.values()
     }
 
-    /// Whether any session depends on a check with this id, on whatever node.
-    pub(super) fn is_bound(&self, check: &str) -> bool {
-        self.bound.contains_key(check)
+    /// The sessions that are bound to a check, or to the node if `check` is empty, ordered by id.
+    pub(crate) fn sessions_bound_to(
+        &self,
+        node: &str,
+        check: &ArcStr,
+    ) -> impl Iterator<Item = &Arc<Session>> + use<'_> {
+        self.bindings.sessions(node, check).filter_map(|id| self.sessions.get(id))
+    }
+
+    /// Whether there is any session.
+    pub(super) fn has_sessions(&self) -> bool {
+        !self.sessions.is_empty()
     }
 
     /// An instance that was deregistered for being critical, by its id.

@@ -3,6 +3,7 @@
 mod counts;
 mod durable;
 mod kv;
+mod lookups;
 mod loss;
 mod packed;
 mod session;

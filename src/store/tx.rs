@@ -1,7 +1,8 @@
 //! A transaction of the store: its reads and writes, all or nothing.
 
-use std::{mem, ops::Deref, sync::Arc};
+use std::{collections::BTreeMap, mem, ops::Deref, sync::Arc};
 
+use arcstr::ArcStr;
 use tokio::time::Instant;
 
 use super::{
@@ -97,8 +98,9 @@ impl<'a> Tx<'a> {
             return;
         }
         let modify = self.next_index();
-        let checks: Vec<_> =
-            self.instance_checks(&now.node, &now.id).map(CheckRef::unpack).collect();
+        let checks = self.instance_checks(&now.node, &now.id);
+        let unmarked = checks.filter(|check| check.stamp.modify != modify);
+        let checks: Vec<_> = unmarked.map(CheckRef::unpack).collect();
         for check in checks {
             let row = Row::from(check);
             let stamp = Stamp { modify, ..row.stamp() };
@@ -158,26 +160,33 @@ impl<'a> Tx<'a> {
     /// The sessions that must end because of this transaction: their node is gone, or one of their
     /// checks is gone or critical.
     fn untenable(&self) -> Vec<Arc<Session>> {
-        let is_critical = |row: &Row| matches!(row, Row::Check(c) if c.status == Health::Critical);
-        let may_bear = |key: &Key| {
-            matches!(key, Key::Node(_)) || matches!(key, Key::Check(_, id) if self.is_bound(id))
-        };
-        // A session begins with checks that are there and not critical.
-        let bears = |change: &Change| {
-            may_bear(&change.key)
-                && change.before.as_ref().is_some_and(|before| !is_critical(before))
-                && change.after.as_ref().is_none_or(is_critical)
-        };
-        if !self.changes.iter().any(bears) {
+        if !self.has_sessions() {
             return Vec::new();
         }
-        let broken = |session: &&Arc<Session>| {
+        let is_critical = |row: &Row| matches!(row, Row::Check(c) if c.status == Health::Critical);
+        // A session begins with checks that are there and not critical.
+        let failures = self.changes.iter().filter(|change| {
+            change.before.as_ref().is_some_and(|before| !is_critical(before))
+                && change.after.as_ref().is_none_or(is_critical)
+        });
+        let mut affected = BTreeMap::new();
+        for Change { key, .. } in failures {
+            let sessions = if let Key::Check(node, id) = key {
+                self.sessions_bound_to(node, id)
+            } else if let Key::Node(node) = key {
+                self.sessions_bound_to(node, &ArcStr::new())
+            } else {
+                continue;
+            };
+            affected.extend(sessions.map(|session| (&session.id, session)));
+        }
+        let is_broken = |session: &&Arc<Session>| {
             self.node(&session.node).is_none()
                 || session.all_checks().any(|id| {
                     self.check_ref(&session.node, id).is_none_or(|c| c.status == Health::Critical)
                 })
         };
-        self.sessions().filter(broken).cloned().collect()
+        affected.into_values().filter(is_broken).cloned().collect()
     }
 
     /// Finishes the transaction, keeping its changes.

@@ -1,9 +1,6 @@
 //! Applies changes of rows, keeping the lookup tables and the indexes of all topics up to date.
 
-use std::{
-    collections::{BTreeMap, BTreeSet, HashSet},
-    sync::Arc,
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use arcstr::ArcStr;
 
@@ -100,18 +97,8 @@ impl Tables {
     ) {
         self.indexes.sessions = index;
         trace.topics.push(Topic::Sessions);
-        for check in after.iter().flat_map(|session| session.all_checks()) {
-            *self.bound.entry(check.clone()).or_default() += 1;
-        }
-        let before = set(&mut self.sessions, id.clone(), after);
-        for check in before.iter().flat_map(|session| session.all_checks()) {
-            if let Some(count) = self.bound.get_mut(check) {
-                *count -= 1;
-                if *count == 0 {
-                    self.bound.remove(check);
-                }
-            }
-        }
+        let before = set(&mut self.sessions, id.clone(), after.clone());
+        self.bindings.replace(before.as_deref(), after.as_deref());
     }
 
     fn apply_pair(
@@ -176,6 +163,13 @@ impl Tables {
         let entry = self.nodes.entry(folded.clone()).or_insert_with(|| NodeEntry::new(index));
         trace.node(&folded, entry);
         entry.index = index;
+        let by_id = |node: &Arc<Node>| {
+            (!node.id.is_empty()).then(|| (node.id.to_ascii_lowercase().into(), folded.clone()))
+        };
+        if let Some(before) = entry.row.as_ref().and_then(by_id) {
+            self.node_ids.remove(&before);
+        }
+        self.node_ids.extend(after.as_ref().and_then(by_id));
         entry.row = after;
         if entry.row.is_none() {
             entry.checks_index = index;
@@ -187,18 +181,17 @@ impl Tables {
 
     /// Updates all services on a node after a change that affects all of its instances.
     fn touch_groups_on(&mut self, index: Index, node: &str, trace: &mut Trace) {
-        let Some(entry) = self.nodes.get(node) else { return };
-        // Instances of a service share its name with other attributes, so few names are compared.
-        let mut seen = HashSet::<_, foldhash::fast::RandomState>::default();
-        let shapes = entry.instances(&self.instances).map(|existing| &existing.row.shape);
-        let shapes = shapes.filter(|shape| seen.insert(Arc::as_ptr(shape)));
-        let names: BTreeSet<_> = shapes.map(|shape| shared(&shape.name)).collect();
-        for name in names {
-            if let Some(group) = self.groups.get_mut(&name) {
-                trace.service(&name, group);
+        let Some((node, entry)) = self.nodes.get_key_value(node) else { return };
+        // A service that comes to the node later in the transaction is updated then.
+        if entry.services().next().is_none() || !trace.touch_services_on(node, index) {
+            return;
+        }
+        for name in entry.services() {
+            if let Some(group) = self.groups.get_mut(name) {
+                trace.service(name, group);
                 group.index = index;
             }
-            trace.topics.push(Topic::Service(name));
+            trace.topics.push(Topic::Service(name.clone()));
         }
     }
 
@@ -213,7 +206,7 @@ impl Tables {
         let existing =
             self.nodes.get(&folded).and_then(|entry| entry.position(&self.instances, id));
         let before = existing.map(|at| self.instances[at].row.clone());
-        let name = now.map(|now| shared(&now.name));
+        let name = now.map(|now| self.service_name(&now.name));
         if let Some(at) = existing {
             self.leave(index, at, name.as_ref(), trace);
         }
@@ -223,6 +216,8 @@ impl Tables {
         (self.indexes.catalog, self.indexes.services) = (index, index);
         trace.topics.extend([Topic::Catalog, Topic::Node(folded.clone())]);
         entry.tally.replace(before.as_ref().map(Tally::of_instance), now.map(Tally::of_instance));
+        let former = before.as_ref().map(|before| super::folded(&before.name));
+        entry.count_instance(former.as_deref(), name.as_ref());
         let position = match (existing, now.cloned()) {
             (None, now) => now.map(|now| entry.add_instance(&mut self.instances, now)),
             (Some(at), Some(now)) => {
@@ -329,6 +324,12 @@ impl Tables {
         self.nodes
             .get_key_value(&*name)
             .map_or_else(|| (&*name).into(), |(existing, _)| existing.clone())
+    }
+
+    /// The name of a service in lower case, without a copy if there is such a service.
+    fn service_name(&self, service: &str) -> ArcStr {
+        let name = folded(service);
+        self.groups.get(&*name).map_or_else(|| (&*name).into(), |group| group.name.clone())
     }
 
     fn touch_checks(&mut self, index: Index, node: &ArcStr, trace: &mut Trace) {

@@ -1,6 +1,8 @@
 //! The indexes of all topics, as a snapshot holds them, and as they were before a transaction. Rows do
 //! not tell them, since deleted ones are missing.
 
+use std::collections::BTreeSet;
+
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
@@ -27,18 +29,31 @@ pub(in crate::store) struct Trace {
     pub(in crate::store) topics: Vec<Topic>,
     kinds: Indexes,
     before: Vec<Mark>,
+    /// The nodes on which all services have been given the index `touched_at`.
+    touched: BTreeSet<ArcStr>,
+    touched_at: Index,
 }
 
 impl Trace {
     /// The trace of a transaction that begins now.
-    pub(in crate::store) const fn of(tables: &Tables) -> Self {
-        Self { topics: Vec::new(), kinds: tables.indexes, before: Vec::new() }
+    pub(in crate::store) fn of(tables: &Tables) -> Self {
+        let (topics, before, touched) = (Vec::new(), Vec::new(), BTreeSet::new());
+        Self { topics, kinds: tables.indexes, before, touched, touched_at: 0 }
     }
 
-    /// Forgets everything.
+    /// Forgets the topics and the former indexes.
     pub(in crate::store) fn clear(&mut self) {
         self.topics.clear();
         self.before.clear();
+    }
+
+    /// Records that all services on a node get this index. Returns whether they have yet to.
+    pub(super) fn touch_services_on(&mut self, node: &ArcStr, index: Index) -> bool {
+        if self.touched_at != index {
+            self.touched.clear();
+            self.touched_at = index;
+        }
+        self.touched.insert(node.clone())
     }
 
     pub(super) fn node(&mut self, name: &ArcStr, entry: &NodeEntry) {

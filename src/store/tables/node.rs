@@ -1,7 +1,8 @@
 //! A node with its instances and checks, and how they are found.
 
-use std::{hash::BuildHasher as _, mem, sync::Arc};
+use std::{collections::BTreeMap, hash::BuildHasher as _, mem, sync::Arc};
 
+use arcstr::ArcStr;
 use hashbrown::HashTable;
 
 use super::{
@@ -11,7 +12,7 @@ use super::{
 };
 use crate::{
     model::compact::{Few, Lookup, Slab},
-    store::row::{Check, Index, Node, Service},
+    store::row::{Check, Health, Index, Node, Service},
 };
 
 /// An instance with its checks.
@@ -27,6 +28,10 @@ impl Checked {
     /// Its checks, ordered by id.
     pub fn checks(&self) -> impl Iterator<Item = CheckRef<'_>> {
         self.checks.iter().map(|check| check.of(Some(&self.row)))
+    }
+
+    pub(super) fn packed(&self) -> &[PackedCheck] {
+        &self.checks
     }
 
     /// Replaces the instance by one with the same id.
@@ -60,6 +65,10 @@ pub(super) struct NodeEntry {
     hasher: foldhash::fast::RandomState,
     /// The checks of the node itself, and of instances it does not have, ordered by id.
     own: Vec<PackedCheck>,
+    /// How many of those are neither passing nor warning.
+    failing: usize,
+    /// The number of its instances of each service, by the service's name in lower case.
+    services: BTreeMap<ArcStr, u32>,
     pub(super) tally: Tally,
     pub(super) index: Index,
     pub(super) checks_index: Index,
@@ -78,6 +87,11 @@ fn widened(hash: u32) -> u64 {
     u64::from(hash) << 32 | u64::from(hash)
 }
 
+/// One if the check is neither passing nor warning, else zero.
+fn failing(check: &PackedCheck) -> usize {
+    matches!(check.status, Health::Critical | Health::Other).into()
+}
+
 impl NodeEntry {
     /// A node without a row. Its indexes must not be lower than those reported while it was absent.
     pub(super) fn new(index: Index) -> Self {
@@ -87,6 +101,26 @@ impl NodeEntry {
     /// The number of instances and of checks.
     pub(super) fn count(&self) -> (usize, usize) {
         (self.instances.positions().len(), self.owned + self.own.len())
+    }
+
+    /// The names of the services that have instances here, in lower case.
+    pub(super) fn services(&self) -> impl Iterator<Item = &ArcStr> {
+        self.services.keys()
+    }
+
+    /// Counts an instance for the service `now`, and no longer for the service `before`.
+    pub(super) fn count_instance(&mut self, before: Option<&str>, now: Option<&ArcStr>) {
+        if let Some(now) = now {
+            *self.services.entry(now.clone()).or_default() += 1;
+        }
+        if let Some(before) = before
+            && let Some(count) = self.services.get_mut(before)
+        {
+            *count -= 1;
+            if *count == 0 {
+                self.services.remove(before);
+            }
+        }
     }
 
     /// The position of the instance with this id.
@@ -124,6 +158,15 @@ impl NodeEntry {
         self.own.iter().map(|check| check.of(None))
     }
 
+    pub(super) fn own(&self) -> &[PackedCheck] {
+        &self.own
+    }
+
+    /// How many checks that belong to no instance are neither passing nor warning.
+    pub(super) const fn failing(&self) -> usize {
+        self.failing
+    }
+
     /// All checks, in no particular order.
     pub(super) fn checks<'a>(&'a self, all: &'a Instances) -> impl Iterator<Item = CheckRef<'a>> {
         self.own_checks().chain(self.instances(all).flat_map(Checked::checks))
@@ -141,8 +184,9 @@ impl NodeEntry {
     pub(super) fn put_check(&mut self, all: &mut Instances, check: &Check, texts: &mut Texts) {
         let Some(owner) = self.position(all, &check.service) else {
             let packed = PackedCheck::new(check, None, texts);
+            self.failing += failing(&packed);
             match search(&self.own, None, &check.id) {
-                Ok(at) => self.own[at] = packed,
+                Ok(at) => self.failing -= failing(&mem::replace(&mut self.own[at], packed)),
                 Err(at) => {
                     self.remove_check(all, &check.id);
                     self.own.insert(at, packed);
@@ -183,7 +227,7 @@ impl NodeEntry {
                     entry.remove();
                 }
             }
-            Some((None, at)) => drop(self.own.remove(at)),
+            Some((None, at)) => self.failing -= failing(&self.own.remove(at)),
             None => {}
         }
     }
