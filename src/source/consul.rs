@@ -23,9 +23,11 @@ mod service;
 mod sidecar;
 #[cfg(test)]
 mod tests;
+mod unique;
 
 use std::borrow::Cow;
 
+pub(crate) use self::unique::UniqueIds;
 pub use self::{
     assign::{Naming, Programs, add, numbered},
     check::{CheckDefinition, InvalidCheck, Kind, Status, type_word},

@@ -1,8 +1,8 @@
 //! Determines what a check means here: its definition, endpoint and schedule.
 
-use std::{collections::HashSet, num::NonZeroU32, sync::Arc, time::Duration};
+use std::{num::NonZeroU32, sync::Arc, time::Duration};
 
-use super::{CheckDefinition, Invalid, Kind, ask, check::set, prepared};
+use super::{CheckDefinition, Invalid, Kind, UniqueIds, ask, check::set, prepared};
 use crate::{
     judge::{Thresholds, Verdict},
     model::{
@@ -233,21 +233,8 @@ impl CheckDefinition {
 
 /// Adds a check, changing its id if the instance already has one with that id. Consul's ids need
 /// not be unique if they are derived from names, but ours are metric labels.
-pub fn add(all: &mut Vec<CheckSpec>, mut check_spec: CheckSpec) {
-    let taken: HashSet<_> = all.iter().map(|other| other.definition.id.clone()).collect();
-    let base = check_spec.definition.id.to_string();
-    // There is one more number than there are ids, so one of them is free.
-    for n in 2..=taken.len() + 1 {
-        if !taken.contains(&check_spec.definition.id) {
-            break;
-        }
-        if let Some(definition) = Arc::get_mut(&mut check_spec.definition)
-            && let Ok(id) = numbered(&base, n).parse()
-        {
-            definition.id = id;
-        }
-    }
-    all.push(check_spec);
+pub fn add(all: &mut Vec<CheckSpec>, check_spec: CheckSpec) {
+    all.push(UniqueIds::of(all).assign(check_spec));
 }
 
 /// Appends a number to an id, truncated to the maximum length of an id.

@@ -17,6 +17,7 @@ use serde::{
 };
 
 use super::node::{Members, Node};
+use crate::model::limits;
 
 /// Aliases, each with the name that takes precedence over it.
 const ALIASES: &[(&str, &str)] = &[
@@ -122,7 +123,11 @@ impl<'de> Deserializer<'de> for De<'_> {
             Node::Negative(value) => visitor.visit_i64(*value),
             Node::Fraction(value) => visitor.visit_f64(*value),
             Node::Text(text) => visitor.visit_str(text),
-            Node::List(items) => visitor.visit_seq(Items { all: items.iter(), next: 0 }),
+            Node::List(items) => {
+                limits::count("items", items.len(), limits::MAX_JSON_ITEMS)
+                    .map_err(DecodeError::custom)?;
+                visitor.visit_seq(Items { all: items.iter(), next: 0 })
+            }
             Node::Object(members) if members.iter().any(|(key, _)| key == RESERVED) => {
                 Err(DecodeError::custom(format_args!("the key {RESERVED:?} is reserved")))
             }

@@ -88,8 +88,11 @@ impl<'de> Visitor<'de> for NodeVisitor {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<Node<'de>, A::Error> {
-        let mut all = Members::with_capacity(FEW);
+        let mut all = Members::new();
         while let Some((Key(key), value)) = members.next_entry()? {
+            if all.is_empty() {
+                all.reserve(FEW);
+            }
             all.push((key, value));
         }
         // The sort is stable, so after reversing, the last of several equal keys comes first and is

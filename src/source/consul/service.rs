@@ -6,7 +6,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
 use super::{
-    CheckDefinition, Invalid, Naming, Programs, add,
+    CheckDefinition, Invalid, Naming, Programs, UniqueIds,
     check::is_default,
     mesh,
     scalar::{parsed, text},
@@ -111,9 +111,10 @@ impl ServiceDefinition {
         let name = self.name.as_ref().ok_or_else(missing)?;
         let id = self.instance_id().ok_or_else(missing)?;
         let count = self.all_checks().count();
-        let mut all = Vec::new();
+        let (mut all, mut ids) = (Vec::new(), UniqueIds::default());
         for (index, check) in self.all_checks().enumerate() {
-            add(&mut all, check.assigned(&Naming::within(&id, name, index, count), programs)?);
+            let naming = Naming::within(&id, name, index, count);
+            all.push(ids.assign(check.assigned(&naming, programs)?));
         }
         Ok(all)
     }
