@@ -67,7 +67,7 @@ use crate::{
     source::{SourceId, consul::Programs},
     store::{
         CheckRef, Key, Store, Tables, Tx, WriteError, folded,
-        row::{Check, Coordinate, Health, Index, Note, Service, Session, Tombstone},
+        row::{Check, Coordinate, Health, Note, Service, Session, Tombstone},
     },
 };
 use history::History;
@@ -118,9 +118,9 @@ pub struct Agent {
     /// Held from reading an instance's rows until the check table has them, so that it ends up with
     /// the latest ones.
     latest: std::sync::Mutex<()>,
-    /// The instances of which something was deregistered, and the index of that, until the check table
-    /// has their rows again. What is registered later under the same ids is not the same.
-    dropped: std::sync::Mutex<HashMap<ArcStr, Index>>,
+    /// The instances of which something was deregistered, until the check table has their rows again.
+    /// What is registered later under the same ids is not the same.
+    dropped: std::sync::Mutex<HashMap<ArcStr, reconcile::Dropped>>,
     /// The configured instances whose rows could not be written.
     owed: std::sync::Mutex<Option<Vec<Registration>>>,
     /// The sources of instances besides the configuration and the API.

@@ -4,22 +4,19 @@
 //! that are on each other's list, as all aliases of a node are, would keep each other critical after
 //! everything else has recovered.
 
-use std::{
-    borrow::Cow,
-    collections::{HashMap, HashSet},
-};
+mod followers;
+
+use std::{borrow::Cow, collections::HashSet};
 
 use arcstr::ArcStr;
 
-use super::{ALIVE, key};
+pub(super) use self::followers::Aliases;
+use super::{ALIVE, key, rows};
 use crate::{
-    model::{CheckKey, InstanceId},
+    model::{InstanceId, limits::MAX_ALIASES_RESOLVED},
     probe::Alias,
     store::{CheckRef, Tables, folded, row::Health},
 };
-
-/// The aliases among the checks that run here.
-pub(super) type Aliases = HashMap<CheckKey, Alias, foldhash::fast::RandomState>;
 
 /// Finds out what aliases follow.
 pub(super) struct AliasResolver<'a> {
@@ -63,12 +60,13 @@ impl<'a> AliasResolver<'a> {
                 None => count(Health::Critical, None),
                 Some(checks) => {
                     for check in checks {
-                        match key(check).and_then(|key| self.aliases.get(&key)) {
-                            None => count(check.status, Some(check)),
-                            Some(other) if seen.insert(self.target(other)) => {
+                        match self.as_alias(check) {
+                            Some(other) if seen.contains(&self.target(other)) => {}
+                            Some(other) if steps.len() <= MAX_ALIASES_RESOLVED => {
+                                seen.insert(self.target(other));
                                 steps.push(Step { alias: other, by: Some((check, step)) });
                             }
-                            Some(_) => {}
+                            Some(_) | None => count(check.status, Some(check)),
                         }
                     }
                 }
@@ -82,6 +80,11 @@ impl<'a> AliasResolver<'a> {
             }
             Some(worst) => (worst.status, self.explain(&worst, &steps)),
         }
+    }
+
+    /// What a check follows, if it is an alias that runs here.
+    fn as_alias(&self, check: CheckRef<'_>) -> Option<&'a Alias> {
+        self.aliases.get(&rows::is_told(check).then(|| key(check))??)
     }
 
     /// The checks that an alias follows, with or without those of the node; `None` if there is no such

@@ -13,11 +13,12 @@ use arcstr::ArcStr;
 use futures_util::{StreamExt as _, stream::FuturesOrdered};
 use tracing::error;
 
-use super::{Agent, notes, reconcile::again, register::free, rows, sources::Scope};
+use super::{Agent, notes, reconcile::again, rows, sources::Scope};
 use crate::{
-    model::compact::Pairs,
+    model::{InstanceId, compact::Pairs},
     monitor::checks::{self, Difference, Registration},
     probe::Passive,
+    source::consul::UniqueIds,
     store::{
         CheckRef, Key, Tables, Tx, WriteError,
         row::{CheckShape, Origin, Service},
@@ -219,10 +220,8 @@ impl Agent {
         losers: &mut BTreeSet<ArcStr>,
     ) {
         tx.put(rows::service(&self.node, instance));
-        let mut taken = HashSet::new();
         for assigned in checks {
             let row = rows::check(&self.node, instance, assigned, tx.now());
-            taken.insert(row.run.clone());
             let held = tx.check(&self.node, &row.id);
             let before = held.as_ref().map(|held| held.service.clone());
             losers.extend(before.filter(|before| *before != row.service));
@@ -235,9 +234,9 @@ impl Agent {
         }
         let added = tx.instance_checks(&self.node, instance.id.as_str());
         let added: Vec<_> = added.filter(|row| is_added(row)).map(CheckRef::unpack).collect();
+        let mut taken = None;
         for row in added {
-            let run = free(&row.run, &taken);
-            taken.insert(run.clone());
+            let run = taken.get_or_insert_with(|| UniqueIds::of(checks)).take(row.run.clone());
             tx.put(row.run_as(run));
         }
         let maintenance = self.check_table.maintenance(&instance.id);
@@ -257,11 +256,12 @@ impl Agent {
         let added = tables.instance_checks(&self.node, instance.id.as_str());
         let added: Vec<_> = added.filter(|row| is_added(row)).collect();
         self.remind(tables, added.iter().copied());
-        for check_spec in added.into_iter().filter_map(|row| again(row, self.programs())) {
-            if checks.iter().all(|check| check.definition.id != check_spec.definition.id) {
-                checks.push(check_spec);
-            }
+        if added.is_empty() {
+            return;
         }
+        let mut ids: HashSet<_> = checks.iter().map(|check| check.definition.id.clone()).collect();
+        let added = added.into_iter().filter_map(|row| again(row, self.programs()));
+        checks.extend(added.filter(|check| ids.insert(check.definition.id.clone())));
     }
 
     /// The keys of all rows in a scope that come from the configuration or from a source.
@@ -271,11 +271,16 @@ impl Agent {
             scope.is_everything()
                 || tables.instance(&self.node, id).is_none_or(|row| scope.contains(id, &row.meta))
         };
-        let services = tables.each_instance_on(&self.node);
+        let only = scope.only().map(InstanceId::as_str);
+        let all = only.is_none().then(|| tables.each_instance_on(&self.node));
+        let services = all.into_iter().flatten();
+        let services = services.chain(only.and_then(|id| tables.instance(&self.node, id)));
         let services = services.filter(|row| row.origin == Origin::Config && contains(&row.id));
         let services = services.map(|row| Key::Service(self.node.clone(), row.id.clone()));
-        let checks = tables.each_check_on(&self.node).filter(|row| row.origin == Origin::Config);
-        let checks = checks.filter(|row| contains(row.service()));
+        let all = only.is_none().then(|| tables.each_check_on(&self.node));
+        let checks = all.into_iter().flatten();
+        let checks = checks.chain(only.into_iter().flat_map(|id| tables.checks_of(&self.node, id)));
+        let checks = checks.filter(|row| row.origin == Origin::Config && contains(row.service()));
         let checks = checks.map(|row| Key::Check(self.node.clone(), row.id().into()));
         services.chain(checks).collect()
     }

@@ -5,9 +5,12 @@
 //! checks it follows as soon as they change. Results are judged, counted and published like those
 //! of probes.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
+    time::Duration,
+};
 
-use arcstr::ArcStr;
 use futures_util::{StreamExt as _, future::OptionFuture};
 use tokio::{
     sync::{mpsc, oneshot},
@@ -27,7 +30,7 @@ use crate::{
         checks::{Check, Command, Intake, Start},
     },
     probe::Passive,
-    store::{Key, Subscription, row::Health},
+    store::{Deltas, Subscription, row::Health},
 };
 
 #[doc(hidden)]
@@ -179,6 +182,8 @@ pub struct Engine {
     /// Not a hash map: while that grows, checks would expire late.
     entries: BTreeMap<CheckKey, Entry>,
     aliases: Aliases,
+    /// How often the store had rolled changes back when the aliases last learnt of any.
+    reverts: u64,
     alarms: DelayQueue<CheckKey>,
 }
 
@@ -186,10 +191,11 @@ impl Engine {
     /// Creates an engine without checks.
     pub fn new(agent: Arc<Agent>, monitor: Monitor) -> Self {
         Self {
+            aliases: Aliases::new(agent.node()),
             agent,
             monitor,
             entries: BTreeMap::new(),
-            aliases: Aliases::default(),
+            reverts: 0,
             alarms: DelayQueue::new(),
         }
     }
@@ -208,6 +214,7 @@ impl Engine {
             if deltas.is_some() == self.aliases.is_empty() {
                 deltas = self.follow();
             }
+            self.update_aliases();
             tokio::select! {
                 biased;
                 () = stop.cancelled() => return,
@@ -225,8 +232,7 @@ impl Engine {
                 Some(expired) = self.alarms.next() => self.ring(&expired.into_inner()),
                 Some(next) = OptionFuture::from(deltas.as_mut().map(Subscription::next)) => {
                     if let Ok(next) = next {
-                        let changes = next.iter().flat_map(|delta| &delta.changes);
-                        self.resolver(changes.map(|change| &change.key));
+                        self.learn(&next);
                     } else {
                         deltas = self.follow();
                     }
@@ -235,10 +241,10 @@ impl Engine {
         }
     }
 
-    /// Subscribes to changes of the store if there are aliases, and brings them up to date.
+    /// Subscribes to changes of the store if there are aliases, and has them all updated.
     fn follow(&mut self) -> Option<Subscription> {
         let deltas = (!self.aliases.is_empty()).then(|| self.agent.store.subscribe_now());
-        self.update_aliases();
+        self.aliases.invalidate_all();
         deltas
     }
 
@@ -310,10 +316,7 @@ impl Engine {
                     self.arm(&key, Instant::now() + left);
                 }
             }
-            Some(Passive::Alias(of)) => {
-                self.aliases.insert(key.clone(), of.clone());
-                self.reflect(&key);
-            }
+            Some(Passive::Alias(of)) => self.aliases.insert(key, of.clone()),
             None => {}
         }
     }
@@ -377,59 +380,42 @@ impl Engine {
         self.monitor.observe(&entry.check, &mut entry.machine, observation);
     }
 
-    /// Updates the aliases on which these changes may have an effect.
-    fn resolver<'a>(&mut self, changed: impl Iterator<Item = &'a Key>) {
-        if self.aliases.is_empty() {
-            return;
+    /// Has the aliases updated on which these changes may have an effect.
+    fn learn(&mut self, deltas: &Deltas) {
+        for change in deltas.iter().flat_map(|delta| &delta.changes) {
+            self.aliases.invalidate(change);
         }
-        let mut nodes: Vec<&ArcStr> = changed
-            .filter_map(|key| match key {
-                Key::Node(node) | Key::Service(node, _) | Key::Check(node, _) => Some(node),
-                Key::Pair(_)
-                | Key::Session(_)
-                | Key::Tombstone(_)
-                | Key::Note(_)
-                | Key::Coordinate(..) => None,
-            })
-            .collect();
-        nodes.dedup();
-        let own = self.agent.node();
-        let concerned: Vec<CheckKey> = self
-            .aliases
-            .iter()
-            .filter(|(_, of)| {
-                let of = of.node.as_ref().unwrap_or(own);
-                nodes.iter().any(|node| node.eq_ignore_ascii_case(of))
-            })
-            .map(|(key, _)| key.clone())
-            .collect();
-        for key in &concerned {
-            self.reflect(key);
+        // An alias may have seen a change that was rolled back, of which there is no delta.
+        let reverts = self.agent.store.read().seen().reverts;
+        if reverts != self.reverts {
+            self.reverts = reverts;
+            self.aliases.invalidate_all();
         }
     }
 
+    /// Updates the aliases that may differ from what they follow.
     fn update_aliases(&mut self) {
-        let keys: Vec<CheckKey> = self.aliases.keys().cloned().collect();
-        for key in &keys {
-            self.reflect(key);
-        }
-    }
-
-    /// Updates an alias if it differs from what it follows.
-    fn reflect(&mut self, key: &CheckKey) {
-        let (Some(alias), Some(entry)) = (self.aliases.get(key), self.entries.get_mut(key)) else {
+        if !self.aliases.has_outdated() {
             return;
-        };
-        let (health, output) = {
-            let tables = self.agent.store.read();
-            AliasResolver { tables: &tables, own: self.agent.node(), aliases: &self.aliases }
-                .look(alias)
-        };
-        let stats = entry.check.slot.read();
-        let is_same = super::rows::health(stats.verdict).as_ref() == Some(&health);
-        let output = output::bounded(&output, MAX_OUTPUT);
-        if !is_same || stats.detail.as_deref() != Some(&*output) {
-            observe(&self.monitor, entry, health, output);
+        }
+        let mut by_target = HashMap::new();
+        for key in self.aliases.take_outdated() {
+            let (Some(alias), Some(entry)) = (self.aliases.get(&key), self.entries.get_mut(&key))
+            else {
+                continue;
+            };
+            let target = (&alias.node, &alias.service);
+            let (health, output) = &*by_target.entry(target).or_insert_with(|| {
+                let (tables, own) = (&*self.agent.store.read(), self.agent.node());
+                let (health, output) =
+                    AliasResolver { tables, own, aliases: &self.aliases }.look(alias);
+                (health, output::bounded(&output, MAX_OUTPUT))
+            });
+            let stats = entry.check.slot.read();
+            let is_same = super::rows::health(stats.verdict) == Some(*health);
+            if !is_same || stats.detail.as_deref() != Some(&**output) {
+                observe(&self.monitor, entry, *health, output.clone());
+            }
         }
     }
 }

@@ -266,13 +266,14 @@ fn plan(
             due.entry(folded(&row.name)).or_default().push((since, &row.id));
         }
     }
+    let lately = if due.is_empty() { BTreeMap::new() } else { deregistered(tables, node, ages) };
     for (name, mut instances) in due {
         if is_mostly_critical(tables, &name) {
             round.held += instances.len();
             continue;
         }
         let all = tables.service(&name).count();
-        let (gone, missing) = gone(tables, (&name, node), ages);
+        let Deregistered { gone, missing } = lately.get(&name).copied().unwrap_or_default();
         instances.sort_unstable();
         instances.truncate(((all + missing) / SHARE).max(1).saturating_sub(gone));
         round.due.extend(instances.into_iter().map(|(_, id)| id.clone()));
@@ -295,15 +296,28 @@ fn is_mostly_critical(tables: &Tables, service: &str) -> bool {
     critical.count() * 2 > all.count()
 }
 
-/// How many instances of a service were deregistered in the window, and how many of them have not
-/// been registered again.
-fn gone(tables: &Tables, (service, node): (&str, &str), ages: &Ages) -> (usize, usize) {
-    let of_service = tables.tombstones().filter(|gone| folded(&gone.service.name) == service);
-    let lately = of_service.filter(|gone| ages.of(Timestamp::from_millis(gone.at)) < WINDOW);
-    lately.fold((0, 0), |(gone, missing), tombstone| {
-        let is_back = tables.instance(node, &tombstone.service.id).is_some();
-        (gone + 1, missing + usize::from(!is_back))
-    })
+/// The instances of a service that were deregistered in the window.
+#[derive(Debug, Clone, Copy, Default)]
+struct Deregistered {
+    gone: usize,
+    /// How many of them have not been registered again.
+    missing: usize,
+}
+
+/// What was deregistered in the window, by the name of the service in lower case.
+fn deregistered<'a>(
+    tables: &'a Tables,
+    node: &str,
+    ages: &Ages,
+) -> BTreeMap<Cow<'a, str>, Deregistered> {
+    let mut all = BTreeMap::<_, Deregistered>::new();
+    let lately = tables.tombstones().filter(|one| ages.of(Timestamp::from_millis(one.at)) < WINDOW);
+    for Tombstone { service, .. } in lately.map(|one| &**one) {
+        let of_service = all.entry(folded(&service.name)).or_default();
+        of_service.gone += 1;
+        of_service.missing += usize::from(tables.instance(node, &service.id).is_none());
+    }
+    all
 }
 
 /// Whether a check has been critical for so long that its instance may be deregistered.

@@ -2,40 +2,66 @@
 
 use std::{
     cell::LazyCell,
-    sync::{Arc, PoisonError},
+    collections::HashMap,
+    sync::{Arc, MutexGuard, PoisonError},
 };
 
 use arcstr::ArcStr;
 
 use super::{Agent, key, known, maintain::taken_out, refused::Refused, rows};
 use crate::{
-    model::InstanceId,
+    model::{CheckKey, InstanceId},
     monitor::checks::{self, CheckSpec, Registration, Source},
     probe::egress::Origin as Wanted,
     source::consul::{CheckDefinition, Kind, Naming, Programs},
     store::{
         CheckRef, Tables, Tx,
-        row::{Origin, Stamp},
+        row::{Check, Index, Origin, Stamp},
     },
 };
+
+/// From this many checks on, an instance is not built again from all its rows when one check comes or
+/// goes.
+const MANY_CHECKS: usize = 8;
+
+/// What has been deregistered of an instance since the check table had its rows.
+#[derive(Debug)]
+pub(super) struct Dropped {
+    /// The index of the first deregistration.
+    index: Index,
+    /// The ids of the checks, if they were all deregistered one by one.
+    checks: Option<Vec<ArcStr>>,
+}
 
 impl Agent {
     /// Records that a transaction deregisters something of an instance. Call it when nothing can refuse
     /// that any more. The check table follows only later, and may find that a client has registered
     /// the same again meanwhile.
     pub(super) fn drops(&self, tx: &Tx<'_>, id: &str) {
-        let mut dropped = self.dropped.lock().unwrap_or_else(PoisonError::into_inner);
-        dropped.entry(id.into()).or_insert_with(|| tx.next_index());
+        let first = Dropped { index: tx.next_index(), checks: None };
+        self.dropped().entry(id.into()).or_insert(first).checks = None;
+    }
+
+    /// Like [`Agent::drops`], for a single check.
+    pub(super) fn drops_check(&self, tx: &Tx<'_>, row: &Check) {
+        let first = Dropped { index: tx.next_index(), checks: Some(Vec::new()) };
+        let mut dropped = self.dropped();
+        if let Some(checks) = &mut dropped.entry(row.service.clone()).or_insert(first).checks {
+            checks.push(row.id.clone());
+        }
+    }
+
+    fn dropped(&self) -> MutexGuard<'_, HashMap<ArcStr, Dropped>> {
+        self.dropped.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Removes from the check table what has been deregistered and registered again since it was last
     /// updated, so that it does not continue what clients have said of the former: the status of a TTL
     /// check, and maintenance. Checks that are probed go on, since they know their target.
     fn forget_dropped(&self, tables: &Tables, service: &str, id: &InstanceId) {
-        let dropped = self.dropped.lock().unwrap_or_else(PoisonError::into_inner).remove(service);
-        let Some(dropped) = dropped else { return };
+        let Some(dropped) = self.dropped().remove(service) else { return };
         let Some(existing) = self.check_table.instance(id.as_str()) else { return };
-        let is_new = |stamp: Stamp| stamp.create >= dropped;
+        let is_new = |stamp: Stamp| stamp.create >= dropped.index;
         let is_new_instance =
             tables.instance(&self.node, service).is_some_and(|row| is_new(row.stamp));
         if is_new_instance && self.check_table.maintenance(id).is_some() {
@@ -59,6 +85,72 @@ impl Agent {
         let _turn = self.turn.read().await;
         self.reconcile(service);
         self.check_table.flush().await;
+    }
+
+    /// Like [`Agent::schedule`], after one check of the instance has been registered.
+    pub(super) async fn schedule_check(&self, service: &str, id: &str) {
+        self.schedule_part(service, |instance| self.apply_check_row(instance, service, id)).await;
+    }
+
+    /// Like [`Agent::schedule`], after this check has been deregistered.
+    pub(super) async fn unschedule_check(&self, row: &Check) {
+        self.schedule_part(&row.service, |instance| self.apply_check_removal(instance, row)).await;
+    }
+
+    /// Updates an instance with `apply` if it has many checks. If it has few, or `apply` returns
+    /// `None`, it is built from all its rows.
+    async fn schedule_part(&self, service: &str, apply: impl FnOnce(InstanceId) -> Option<()>) {
+        let _turn = self.turn.read().await;
+        {
+            let _latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
+            let id = rows::instance_id(service).parse().ok();
+            let id = id.filter(|id| self.check_table.count_checks(id) >= MANY_CHECKS);
+            if id.and_then(apply).is_none() {
+                self.apply_rows(service);
+            }
+        }
+        self.check_table.flush().await;
+    }
+
+    /// Updates one check from its row; `None` if that would not be enough.
+    fn apply_check_row(&self, instance: InstanceId, service: &str, id: &str) -> Option<()> {
+        let check_spec = {
+            let tables = self.store.read();
+            let row = tables.check_ref(&self.node, id).filter(|row| *row.service() == service)?;
+            if self.dropped().contains_key(service) {
+                return None;
+            }
+            let check_spec = again(row, self.programs())?;
+            self.remind(&tables, [row]);
+            check_spec
+        };
+        let key = CheckKey { instance, check: check_spec.definition.id.clone() };
+        self.check_table.put_check(&key.instance, check_spec);
+        let check = self.check_table.check(&key)?;
+        self.mark_if_unpublished(&self.store.read(), &check);
+        Some(())
+    }
+
+    /// Removes the check whose row this was; `None` if that would not be enough.
+    fn apply_check_removal(&self, instance: InstanceId, row: &Check) -> Option<()> {
+        let key = CheckKey { instance, check: row.run.clone().try_into().ok()? };
+        {
+            let tables = self.store.read();
+            if tables.check_ref(&self.node, &row.id).is_some() {
+                return None;
+            }
+            let mut dropped = self.dropped();
+            // Without an entry, the check table has had all rows since.
+            let Some(of_instance) = dropped.get_mut(&row.service) else { return Some(()) };
+            let checks = of_instance.checks.as_mut()?;
+            self.check_table.check(&key).filter(|check| *check.public_id() == *row.id)?;
+            checks.retain(|id| *id != row.id);
+            if checks.is_empty() {
+                dropped.remove(&row.service);
+            }
+        }
+        self.check_table.remove_check(&key);
+        Some(())
     }
 
     /// Updates an instance in the check table from its rows. Since this depends on nothing else, the
@@ -102,7 +194,7 @@ impl Agent {
 
     /// Queues an instance's checks for publication if their rows do not show their current state.
     /// This happens if a row is deleted and created again while its check continues.
-    fn mark_unpublished(&self, id: &InstanceId) {
+    pub(super) fn mark_unpublished(&self, id: &InstanceId) {
         let Some(listed) = self.check_table.instance(id.as_str()) else { return };
         let tables = self.store.read();
         for check in listed.checks {
@@ -179,8 +271,8 @@ pub(super) fn again(row: CheckRef<'_>, programs: Programs) -> Option<CheckSpec> 
 
 /// A check from the configuration, taken from the check table since its row has no definition.
 fn from(existing: &checks::InstanceView, row: CheckRef<'_>) -> Option<CheckSpec> {
-    let check = existing.checks.iter().find(|check| check.definition.id.as_str() == &*row.run)?;
-    Some(as_assigned(check))
+    let at = existing.checks.binary_search_by(|check| check.definition.id.as_str().cmp(&row.run));
+    Some(as_assigned(&existing.checks[at.ok()?]))
 }
 
 /// The definition of a check in the check table, as it was registered.
@@ -199,9 +291,5 @@ pub(super) fn run_for<'a>(
     service: &'a str,
 ) -> Vec<CheckRef<'a>> {
     let is_run = |check: &CheckRef<'_>| !check.run.is_empty() && *check.service() == service;
-    if service.is_empty() {
-        tables.node_checks(node).filter(is_run).collect()
-    } else {
-        tables.instance_checks(node, service).filter(is_run).collect()
-    }
+    tables.checks_of(node, service).filter(is_run).collect()
 }

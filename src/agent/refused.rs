@@ -1,6 +1,6 @@
 //! The reasons why the agent rejects a request.
 
-use crate::{probe::egress, store::WriteError};
+use crate::{model::limits::Exceeded, probe::egress, store::WriteError};
 
 /// Why a request was rejected. Messages are taken from Consul where it has one.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -71,4 +71,10 @@ pub enum Refused {
         .0.cause()
     )]
     Forgettable(WriteError),
+}
+
+impl From<Exceeded> for Refused {
+    fn from(exceeded: Exceeded) -> Self {
+        Self::Invalid(exceeded.to_string())
+    }
 }

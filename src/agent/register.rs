@@ -15,14 +15,14 @@ use arcstr::ArcStr;
 pub use super::refused::Refused;
 use super::{
     Agent, notes,
-    reconcile::{assigned, run_for},
+    reconcile::assigned,
     rows::{self, Given},
     sidecar, validate,
 };
 use crate::{
     model::{CheckId, InstanceId},
     probe::Passive,
-    source::consul::{self, CheckDefinition, Naming, ServiceDefinition},
+    source::consul::{CheckDefinition, Naming, ServiceDefinition, UniqueIds},
     store::{Key, Tables, Tx, row::Service},
 };
 
@@ -125,16 +125,16 @@ impl Agent {
             return Err(Refused::Owned { id: row.id.to_string(), place });
         }
         // If it was the configuration's, the next reload that still has it restores it.
-        tx.put(row.clone());
+        tx.put_limited(row.clone())?;
         if terms.replaces_checks {
             let mentioned: HashSet<&str> = checks.iter().map(|c| &*c.1.id).collect();
             self.drop_checks(tx, &row.id, &mentioned);
         }
-        let mut taken = runs(tx, &self.node, &row.id);
+        let mut taken: UniqueIds = runs(tx, &self.node, &row.id).cloned().collect();
         let mut losers = BTreeSet::new();
         for (definition, naming) in &checks {
             let given = Given { definition, naming, unset: "" };
-            losers.extend(self.put_check(tx, given, &row.id, &mut taken)?);
+            losers.extend(self.put_check(tx, given, &row.id, |_, run| taken.take(run))?);
         }
         let conflict = before.map(|before| [before, rows::place(&node, &row)]);
         let checks = checks.into_iter().map(|(_, naming)| naming.id).collect();
@@ -169,15 +169,20 @@ impl Agent {
                 if !service.is_empty() && instance.is_none() {
                     return Err(Refused::NoSuchService(service.to_owned()));
                 }
-                let mut taken = runs(tx, &self.node, service);
                 let given = Given { definition, naming: &naming, unset: "0s" };
-                self.put_check(tx, given, service, &mut taken)
+                self.put_check(tx, given, service, |tables, run| {
+                    let taken = || runs(tables, &self.node, service);
+                    if taken().all(|taken| *taken != run) {
+                        return run;
+                    }
+                    taken().cloned().collect::<UniqueIds>().take(run)
+                })
             })
             .await?;
         if let Some(loser) = loser {
             self.schedule(&loser).await;
         }
-        self.schedule(service).await;
+        self.schedule_check(service, &naming.id).await;
         self.renew(&[naming.id]).await;
         Ok(())
     }
@@ -214,41 +219,41 @@ impl Agent {
         }) {
             return self.end_maintenance(id).await;
         }
-        let service = self
+        let removed = self
             .store
             .write(|tx| {
                 let existing =
                     tx.check(&self.node, id).filter(|existing| existing.origin.is_local());
                 let existing = existing.ok_or_else(|| Refused::UnknownCheck(id.to_owned()))?;
-                let service = existing.service.clone();
-                self.drops(tx, &service);
+                self.drops_check(tx, &existing);
                 self.drop_check(tx, id);
-                Ok::<_, Refused>(service)
+                Ok::<_, Refused>(existing)
             })
             .await?;
-        self.schedule(&service).await;
+        self.unschedule_check(&removed).await;
         Ok(())
     }
 
     /// Writes a check's row, keeping the status of an existing one with the same id. If that one
-    /// belonged to another instance, returns the instance.
+    /// belonged to another instance, returns the instance. `unique` turns a new check's id in the
+    /// scheduler into one that no other check of the instance has.
     fn put_check(
         &self,
         tx: &mut Tx<'_>,
         given: Given<'_>,
         service: &str,
-        taken: &mut HashSet<ArcStr>,
+        unique: impl FnOnce(&Tables, ArcStr) -> ArcStr,
     ) -> Result<Option<ArcStr>, Refused> {
         let existing = tx.check(&self.node, &given.naming.id);
         let assigned = assigned(given.definition, given.naming, self.programs())?;
         validate::destination(&assigned, self.egress.get())?;
         let run = match existing.as_ref().filter(|existing| *existing.service == *service) {
             Some(existing) if !existing.run.is_empty() => existing.run.clone(),
-            _ => free(assigned.definition.id.as_str(), taken),
+            _ => unique(tx, assigned.definition.id.shared()),
         };
-        taken.insert(run.clone());
         let row = rows::registered_check(&self.node, (service, run), given, tx.now());
-        tx.put(rows::going_on(row, existing.as_ref()));
+        validate::alias(tx, &row)?;
+        tx.put_limited(rows::going_on(row, existing.as_ref()))?;
         if let Some(Passive::Ttl(ttl)) = assigned.definition.probe.pushed() {
             self.store_heard(tx, &given.naming.id, ttl);
         }
@@ -283,15 +288,6 @@ impl Agent {
 }
 
 /// The scheduler ids of an instance's checks, which they keep when registered again.
-fn runs(tables: &Tables, node: &str, service: &str) -> HashSet<ArcStr> {
-    run_for(tables, node, service).into_iter().map(|check| check.run.clone()).collect()
-}
-
-/// An id that is not taken: `base`, with a number appended if necessary.
-pub(super) fn free(base: &str, taken: &HashSet<ArcStr>) -> ArcStr {
-    if !taken.contains(base) {
-        return base.into();
-    }
-    let mut numbered = (2..).map(|n| ArcStr::from(consul::numbered(base, n)));
-    numbered.find(|name| !taken.contains(name)).unwrap_or_else(|| base.into())
+fn runs<'a>(tables: &'a Tables, node: &str, service: &str) -> impl Iterator<Item = &'a ArcStr> {
+    tables.checks_of(node, service).map(|check| &check.packed.run)
 }

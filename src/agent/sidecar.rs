@@ -1,7 +1,5 @@
 //! Sidecar proxies, which services register along with themselves, and their default ports.
 
-use std::collections::HashSet;
-
 use crate::{
     source::consul::sidecar_id,
     store::{Tables, row::Service},
@@ -13,9 +11,14 @@ const PORTS: std::ops::RangeInclusive<u16> = 21_000..=21_255;
 /// The port of a proxy: its current one, or the first in Consul's range that no instance uses. Call
 /// it in the transaction that registers the proxy, or another one may get the same port.
 pub(super) fn port(tables: &Tables, node: &str, id: &str) -> u16 {
-    let existing = tables.instance(node, id).map(|existing| existing.port);
-    let taken: HashSet<u16> = tables.each_instance_on(node).map(|row| row.port).collect();
-    existing.or_else(|| PORTS.into_iter().find(|port| !taken.contains(port))).unwrap_or(0)
+    if let Some(existing) = tables.instance(node, id) {
+        return existing.port;
+    }
+    let mut is_taken = vec![false; PORTS.len()];
+    for row in tables.each_instance_on(node).filter(|row| PORTS.contains(&row.port)) {
+        is_taken[usize::from(row.port - PORTS.start())] = true;
+    }
+    PORTS.zip(is_taken).find(|(_, is_taken)| !is_taken).map_or(0, |(port, _)| port)
 }
 
 /// The id of the proxy that was registered along with an instance, if it is still there.

@@ -29,7 +29,12 @@ pub(super) enum Scope<'a> {
     Instance(SourceId, &'a InstanceId),
 }
 
-impl Scope<'_> {
+impl<'a> Scope<'a> {
+    /// The only instance that it can contain, if it is one of a single instance.
+    pub(super) const fn only(self) -> Option<&'a InstanceId> {
+        if let Self::Instance(_, id) = self { Some(id) } else { None }
+    }
+
     pub(super) fn contains(self, id: &str, meta: &Pairs) -> bool {
         let is_of = |source: SourceId| discovered::source(meta) == Some(source.0);
         match self {
@@ -136,20 +141,28 @@ impl Agent {
         let stored = self.keep_within(scope, &registrations).await;
         self.join_all(&mut registrations);
         let contains = |id: &str, meta: &Pairs| scope.contains(id, meta);
-        let difference = self.check_table.replace_within(contains, registrations).await;
+        let difference =
+            self.check_table.replace_among(scope.only(), contains, registrations).await;
         let counts = [("register", difference.registered), ("deregister", difference.deregistered)];
         for (action, count) in counts {
             self.metrics.registrations.with_label_values(&[action]).inc_by(count as u64);
         }
         let graces = self.check_table.graces();
-        for gone in graces.keys().iter().filter(|key| !self.check_table.has(&key.instance)) {
-            graces.set(&gone.instance, &[]);
+        let candidates = match scope.only() {
+            Some(id) => vec![id.clone()],
+            None => graces.keys().into_iter().map(|key| key.instance).collect(),
+        };
+        for gone in candidates.iter().filter(|id| !self.check_table.has(id)) {
+            graces.set(gone, &[]);
         }
         for instance in stored? {
             self.reconcile(&instance);
         }
         self.check_table.flush().await;
-        self.say_what_is_known();
+        match scope.only() {
+            Some(id) => self.mark_unpublished(id),
+            None => self.say_what_is_known(),
+        }
         Ok(())
     }
 }

@@ -32,6 +32,7 @@ mod alias;
 mod configured;
 mod heartbeat;
 mod holds;
+mod many;
 mod registration;
 mod restart;
 mod resuming;

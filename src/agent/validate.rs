@@ -4,10 +4,14 @@ use super::{
     ALIVE, CONSUL, NODE_MAINTENANCE, SERVICE_MAINTENANCE, refused::Refused, rows::NODE_INSTANCE,
 };
 use crate::{
+    model::limits::{self, Exceeded, MAX_ALIASES, MAX_CHECKS},
     monitor::checks::CheckSpec,
     probe::{Host, egress::Policy},
     source::consul::{self, CheckDefinition, Kind, Naming, Programs, ServiceDefinition, Weights},
-    store::row::Service,
+    store::{
+        Tables,
+        row::{Check, Service},
+    },
 };
 
 pub(super) fn service(definition: &ServiceDefinition) -> Result<(), Refused> {
@@ -61,7 +65,26 @@ pub(super) fn check(
     if [ALIVE, NODE_MAINTENANCE].contains(&id) || id.starts_with(SERVICE_MAINTENANCE) {
         return refuse(format!("the id {id:?} is reserved for the daemon itself"));
     }
-    Ok(())
+    let headers = definition.header.iter();
+    let headers = headers.flat_map(|(name, values)| values.iter().map(move |value| (name, value)));
+    limits::map("headers", headers)?;
+    Ok(limits::list("arguments", &definition.args)?)
+}
+
+/// Rejects an alias that would be one too many for its instance or node.
+pub(super) fn alias(tables: &Tables, row: &Check) -> Result<(), Exceeded> {
+    let kind = Kind::Alias.as_str();
+    if row.kind != kind {
+        return Ok(());
+    }
+    let mut found = 1;
+    for other in tables.checks_of(&row.node, &row.service).filter(|other| other.kind == kind) {
+        if *other.id() == *row.id {
+            return Ok(());
+        }
+        found += 1;
+    }
+    limits::count("aliases of one instance or node", found, MAX_ALIASES)
 }
 
 /// The checks of a definition with their ids and names. Fails if one of them is rejected.
@@ -71,6 +94,7 @@ pub(super) fn checks<'a>(
     programs: Programs,
 ) -> Result<Vec<(&'a CheckDefinition, Naming)>, Refused> {
     let count = definition.all_checks().count();
+    limits::count("checks of one instance", count, MAX_CHECKS)?;
     let mut checks = Vec::with_capacity(count);
     for (index, given) in definition.all_checks().enumerate() {
         let (Ok(id), Ok(name)) = (row.id.parse(), row.name.parse()) else { continue };

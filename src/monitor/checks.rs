@@ -248,10 +248,21 @@ impl CheckTable {
         contains: impl Fn(&str, &Pairs) -> bool,
         registrations: impl IntoIterator<Item = Registration>,
     ) -> Difference {
+        self.replace_among(None, contains, registrations).await
+    }
+
+    /// Like [`CheckTable::replace_within`]. If `only` is given, no other instance is looked at.
+    pub(crate) async fn replace_among(
+        &self,
+        only: Option<&InstanceId>,
+        contains: impl Fn(&str, &Pairs) -> bool,
+        registrations: impl IntoIterator<Item = Registration>,
+    ) -> Difference {
         let difference = {
             let mut remembered = self.remembered.lock().unwrap_or_else(PoisonError::into_inner);
             let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
-            let (difference, commands) = state.replace(contains, registrations, &mut remembered);
+            let (difference, commands) =
+                state.replace(only, contains, registrations, &mut remembered);
             self.recent.begin_afresh(&commands);
             self.outbox.leave(commands);
             difference
@@ -271,6 +282,21 @@ impl CheckTable {
         let commands = state.put(registration, source, &mut remembered);
         self.recent.begin_afresh(&commands);
         self.outbox.leave(commands);
+    }
+
+    /// Like [`CheckTable::put`], for one check of an instance that is registered.
+    pub(crate) fn put_check(&self, instance: &InstanceId, check_spec: CheckSpec) {
+        let mut remembered = self.remembered.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+        let commands = state.put_check(instance, check_spec, &mut remembered);
+        self.recent.begin_afresh(&commands);
+        self.outbox.leave(commands);
+    }
+
+    /// Like [`CheckTable::remove`], for one check.
+    pub(crate) fn remove_check(&self, key: &CheckKey) {
+        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+        self.outbox.leave(state.remove_check(key));
     }
 
     /// Deregisters an instance. Call [`CheckTable::flush`] afterwards to send the resulting commands.
@@ -410,9 +436,12 @@ impl CheckTable {
 
     /// The check with this key.
     pub fn check(&self, key: &CheckKey) -> Option<Arc<Check>> {
-        let state = self.read();
-        let checks = state.instances.get(key.instance.as_str())?.checks();
-        checks.iter().find(|check| check.definition.id == key.check).cloned()
+        self.read().instances.get(key.instance.as_str())?.check(&key.check).cloned()
+    }
+
+    /// The number of checks that an instance has; zero if there is no such instance.
+    pub(crate) fn count_checks(&self, id: &InstanceId) -> usize {
+        self.read().instances.get(id.as_str()).map_or(0, |entry| entry.checks().len())
     }
 
     /// Tells whenever the set of checks or a status has changed.

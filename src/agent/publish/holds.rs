@@ -371,8 +371,9 @@ fn is_out(tables: &Tables, row: &Check) -> bool {
         rows::told(other.status) == Verdict::Critical && other.id() != *row.id
     };
     let is_of_instance = !row.service.is_empty();
-    (is_of_instance && tables.instance_checks(&row.node, &row.service).any(is_critical))
-        || tables.node_checks(&row.node).any(is_critical)
+    let itself = !is_of_instance && rows::told(row.status) == Verdict::Critical;
+    tables.failing_node_checks(&row.node) > usize::from(itself)
+        || (is_of_instance && tables.instance_checks(&row.node, &row.service).any(is_critical))
 }
 
 /// The evidence for a check's last result. For pushed results, only silence is observed by this

@@ -143,10 +143,9 @@ impl Check {
         self.consul_id().unwrap_or_else(derived)
     }
 
-    /// Whether this is the check that a registration describes.
+    /// Whether this is the check that a registration describes. `instance` must equal its own.
     pub(super) fn same_as(&self, instance: &Instance, check_spec: &CheckSpec) -> bool {
-        self.to_instance() == *instance
-            && self.definition.is_same_as(&check_spec.definition)
+        self.definition.is_same_as(&check_spec.definition)
             && self.consul_id().as_deref() == check_spec.consul_id.as_deref()
             && self.target.endpoint() == check_spec.endpoint.as_ref().unwrap_or(&instance.endpoint)
     }

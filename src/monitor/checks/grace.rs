@@ -46,7 +46,9 @@ impl Grace {
 
 /// The graces of all checks that have one.
 #[derive(Debug, Default)]
-pub(crate) struct Graces(Mutex<BTreeMap<CheckKey, Granted>>);
+pub(crate) struct Graces(Mutex<BTreeMap<InstanceId, OfInstance>>);
+
+type OfInstance = BTreeMap<CheckId, Granted>;
 
 #[derive(Debug, Clone, Copy)]
 struct Granted {
@@ -59,12 +61,13 @@ impl Graces {
     /// Makes these the only graces of an instance's checks.
     pub(crate) fn set(&self, instance: &InstanceId, graces: &[(CheckId, Grace)]) {
         let mut all = self.lock();
-        all.retain(|key, granted| {
-            key.instance != *instance || graces.contains(&(key.check.clone(), granted.grace))
+        let before = all.remove(instance).unwrap_or_default();
+        let granted = graces.iter().map(|(check, grace)| {
+            let is_used = before.get(check).is_some_and(|old| old.grace == *grace && old.is_used);
+            (check.clone(), Granted { grace: *grace, is_used })
         });
-        for (check, grace) in graces {
-            let key = CheckKey { instance: instance.clone(), check: check.clone() };
-            all.entry(key).or_insert(Granted { grace: *grace, is_used: false });
+        if !graces.is_empty() {
+            all.insert(instance.clone(), granted.collect());
         }
     }
 
@@ -76,7 +79,8 @@ impl Graces {
             return false;
         }
         let mut all = self.lock();
-        let granted = all.get_mut(&check.key()).filter(|granted| granted.grace.covers(reason));
+        let granted = all.get_mut(&check.instance).and_then(|of| of.get_mut(&check.definition.id));
+        let granted = granted.filter(|granted| granted.grace.covers(reason));
         let Some(granted) = granted else { return false };
         granted.is_used = true;
         let detail = observation.detail.as_deref().unwrap_or(reason.as_str());
@@ -87,17 +91,23 @@ impl Graces {
 
     /// Whether the target works for kubelet, but no probe of this check has reached it.
     pub(crate) fn is_unreachable(&self, check: &Check) -> bool {
-        let granted = self.lock().get(&check.key()).copied();
+        let granted =
+            self.lock().get(&check.instance).and_then(|of| of.get(&check.definition.id).copied());
         granted.is_some_and(|granted| granted.is_used && granted.grace != Grace::Starting)
             && !check.slot.read_numbers().is_judged()
     }
 
     /// The checks that have a grace.
     pub(crate) fn keys(&self) -> Vec<CheckKey> {
-        self.lock().keys().cloned().collect()
+        let mut keys = Vec::new();
+        for (instance, graces) in &*self.lock() {
+            let key = |check| CheckKey { instance: instance.clone(), check };
+            keys.extend(graces.keys().cloned().map(key));
+        }
+        keys
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<CheckKey, Granted>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<InstanceId, OfInstance>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

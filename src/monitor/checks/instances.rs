@@ -1,10 +1,10 @@
 //! All instances with their checks, by id and by service.
 
-use std::{collections::BTreeMap, ops::Bound, slice, sync::Arc};
+use std::{collections::BTreeMap, mem, ops::Bound, slice, sync::Arc};
 
 use super::{Check, Instance, Source};
 use crate::model::{
-    InstanceId, ServiceName,
+    CheckId, InstanceId, ServiceName,
     compact::{Lookup, Pairs, Slab, Sorted},
 };
 
@@ -39,6 +39,27 @@ impl Held {
             Self::One(_, one) => slice::from_ref(one),
             Self::Many(_, many) => many,
         }
+    }
+
+    /// Where the check with this id is among the checks, or where it belongs.
+    pub(super) fn search(&self, id: &CheckId) -> Result<usize, usize> {
+        self.checks().binary_search_by(|check| check.definition.id.cmp(id))
+    }
+
+    /// The check with this id.
+    pub(super) fn check(&self, id: &CheckId) -> Option<&Arc<Check>> {
+        Some(&self.checks()[self.search(id).ok()?])
+    }
+
+    /// Changes the checks, which must remain in order.
+    fn edit(&mut self, change: impl FnOnce(&mut Vec<Arc<Check>>)) {
+        let (source, instance) = (self.source(), self.to_instance());
+        let mut checks = match self {
+            Self::Many(_, many) => mem::take(&mut **many).into_vec(),
+            Self::Unchecked(..) | Self::One(..) => self.checks().to_vec(),
+        };
+        change(&mut checks);
+        *self = Self::new(source, instance, checks);
     }
 
     pub(super) fn id(&self) -> &InstanceId {
@@ -90,6 +111,13 @@ impl Instances {
         let at = self.all.insert(existing);
         service.insert(at, ids(&self.all));
         self.by_id.insert(at, ids(&self.all));
+    }
+
+    /// Changes the checks of an instance, which must remain in order.
+    pub(super) fn edit(&mut self, id: &InstanceId, change: impl FnOnce(&mut Vec<Arc<Check>>)) {
+        if let Some(at) = self.position(id.as_str()) {
+            self.all[at].edit(change);
+        }
     }
 
     /// Removes and returns the instance with this id.

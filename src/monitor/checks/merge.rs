@@ -1,7 +1,7 @@
 //! Merges a list of registrations into the existing state.
 
 use std::{
-    collections::{HashMap, HashSet, hash_map::Entry},
+    collections::{BTreeMap, HashMap, HashSet, hash_map::Entry},
     sync::{Arc, Weak},
 };
 
@@ -18,7 +18,7 @@ use super::{
 use crate::{
     judge::{Machine, Streak},
     model::{
-        CheckId, InstanceId, ServiceName, clock,
+        CheckId, CheckKey, InstanceId, ServiceName, clock,
         compact::{Interner, Pairs},
     },
     monitor::state::ClassState,
@@ -73,16 +73,18 @@ impl State {
         }
     }
 
-    /// Replaces the configured instances for which `contains` holds with this list. Returns what
-    /// changed, and the commands to carry it out.
+    /// Replaces the configured instances for which `contains` holds with this list. If `only` is given,
+    /// no other is looked at. Returns what changed, and the commands to carry it out.
     pub(super) fn replace(
         &mut self,
+        only: Option<&InstanceId>,
         contains: impl Fn(&str, &Pairs) -> bool,
         registrations: impl IntoIterator<Item = Registration>,
         remembered: &mut Checkpoint,
     ) -> (Difference, Vec<Command>) {
-        let configured =
-            self.instances.values().filter(|existing| existing.source() == Source::Config);
+        let all = only.is_none().then(|| self.instances.values()).into_iter().flatten();
+        let candidates = all.chain(only.and_then(|id| self.instances.get(id.as_str())));
+        let configured = candidates.filter(|existing| existing.source() == Source::Config);
         let configured =
             configured.filter(|existing| contains(existing.id().as_str(), existing.meta()));
         let mut missing: HashSet<_, RandomState> =
@@ -117,6 +119,41 @@ impl State {
         merge.commands
     }
 
+    /// Adds a check to an instance, replacing any with the same id. Returns the resulting commands.
+    pub(super) fn put_check(
+        &mut self,
+        id: &InstanceId,
+        check_spec: CheckSpec,
+        remembered: &mut Checkpoint,
+    ) -> Vec<Command> {
+        let Some(entry) = self.instances.get(id.as_str()) else { return Vec::new() };
+        let (instance, position) = (entry.to_instance(), entry.search(&check_spec.definition.id));
+        let existing = position.ok().map(|at| Arc::clone(&entry.checks()[at]));
+        if existing.as_ref().is_some_and(|existing| existing.same_as(&instance, &check_spec)) {
+            return Vec::new();
+        }
+        let mut merge = Merge { remembered, commands: Vec::new(), gone: Vec::new() };
+        let check = self.succeed(&instance, check_spec, existing, &mut merge);
+        self.instances.edit(id, |checks| match position {
+            Ok(at) => checks[at] = check,
+            Err(at) => checks.insert(at, check),
+        });
+        self.leave_classes(&merge.gone);
+        merge.commands
+    }
+
+    /// Removes a check from its instance. Returns the resulting commands.
+    pub(super) fn remove_check(&mut self, key: &CheckKey) -> Vec<Command> {
+        let entry = self.instances.get(key.instance.as_str());
+        let Some(at) = entry.and_then(|entry| entry.search(&key.check).ok()) else {
+            return Vec::new();
+        };
+        let mut gone = Vec::new();
+        self.instances.edit(&key.instance, |checks| gone.push(checks.remove(at)));
+        self.leave_classes(&gone);
+        vec![Command::Stop(key.clone())]
+    }
+
     /// Removes an instance. Returns the resulting commands.
     pub(super) fn remove(&mut self, id: &InstanceId) -> Vec<Command> {
         self.maintenance.set(id, None);
@@ -149,34 +186,44 @@ impl State {
         let instance = registration.instance;
         let old = self.instances.get(instance.id.as_str());
         let is_other = old.map(|old| old.to_instance() != instance);
-        let mut before = old.map(|old| old.checks().to_vec()).unwrap_or_default();
+        let before = old.into_iter().flat_map(Held::checks);
+        let mut before: BTreeMap<_, _> =
+            before.map(|check| (check.definition.id.clone(), Arc::clone(check))).collect();
         let ordered = merge.commands.len();
         let mut checks = Vec::with_capacity(registration.checks.len());
         for check_spec in registration.checks {
-            let existing =
-                before.iter().position(|check| check.definition.id == check_spec.definition.id);
-            match existing.map(|index| before.swap_remove(index)) {
-                Some(check) if check.same_as(&instance, &check_spec) => checks.push(check),
-                existing => {
-                    // A different Consul id makes it a different check, of which nothing is known.
-                    let id = check_spec.consul_id.as_deref();
-                    let (same, other) = match existing.as_deref() {
-                        Some(existing) if existing.consul_id().as_deref() == id => {
-                            (Some(existing), None)
-                        }
-                        other => (None, other),
-                    };
-                    merge.commands.extend(other.map(|other| Command::Stop(other.key())));
-                    checks.push(self.run(&instance, check_spec, same, merge));
-                    merge.gone.extend(existing);
+            checks.push(match before.remove(&check_spec.definition.id) {
+                Some(check) if is_other == Some(false) && check.same_as(&instance, &check_spec) => {
+                    check
                 }
-            }
+                existing => self.succeed(&instance, check_spec, existing, merge),
+            });
         }
-        merge.commands.extend(before.iter().map(|gone| Command::Stop(gone.key())));
-        merge.gone.append(&mut before);
+        merge.commands.extend(before.values().map(|gone| Command::Stop(gone.key())));
+        merge.gone.extend(before.into_values());
         checks.sort_unstable_by(|a, b| a.definition.id.cmp(&b.definition.id));
         self.instances.put(Held::new(source, instance, checks));
         is_other.map(|is_other| is_other || merge.commands.len() > ordered)
+    }
+
+    /// Creates a check in place of the one that has its id, if any does.
+    fn succeed(
+        &mut self,
+        instance: &Instance,
+        check_spec: CheckSpec,
+        existing: Option<Arc<Check>>,
+        merge: &mut Merge<'_>,
+    ) -> Arc<Check> {
+        // A different Consul id makes it a different check, of which nothing is known.
+        let id = check_spec.consul_id.as_deref();
+        let (same, other) = match existing.as_deref() {
+            Some(existing) if existing.consul_id().as_deref() == id => (Some(existing), None),
+            other => (None, other),
+        };
+        merge.commands.extend(other.map(|other| Command::Stop(other.key())));
+        let check = self.run(instance, check_spec, same, merge);
+        merge.gone.extend(existing);
+        check
     }
 
     /// Creates a check from its previous or saved state, and has it run.
