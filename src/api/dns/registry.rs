@@ -1,13 +1,13 @@
 //! The store as a [`Directory`].
 
-use std::{collections::BTreeSet, net::IpAddr, sync::Arc};
+use std::{cmp::max_by_key, collections::BTreeSet, net::IpAddr, sync::Arc};
 
 use arcstr::ArcStr;
 
 use super::{Directory, Health, Instance, Node};
 use crate::{
     probe::Host,
-    store::{Checked, Store, Tables, row},
+    store::{CheckRef, Checked, Store, row},
 };
 
 /// All instances on all nodes in the store, with their published health.
@@ -17,8 +17,14 @@ pub struct Registered(pub Arc<Store>);
 impl Directory for Registered {
     fn service(&self, name: &str) -> Vec<Instance> {
         let tables = self.0.read();
-        let rows = tables.checked_service(name);
-        rows.filter_map(|row| instance(&tables, row)).collect()
+        let rows: Vec<_> = tables.checked_service(name).collect();
+        let mut found = Vec::with_capacity(rows.len());
+        for on_node in rows.chunk_by(|one, other| one.row.node == other.row.node) {
+            let Some(row) = tables.node(&on_node[0].row.node) else { continue };
+            let (node, health) = (node(row), worst(Health::Passing, tables.node_checks(&row.name)));
+            found.extend(on_node.iter().filter_map(|one| instance(one, &node, health)));
+        }
+        found
     }
 
     fn node(&self, name: &str) -> Option<Arc<Node>> {
@@ -39,21 +45,24 @@ impl Directory for Registered {
     }
 }
 
-fn instance(tables: &Tables, held: &Checked) -> Option<Instance> {
-    let row = &held.row;
-    let checks = tables.node_checks(&row.node).chain(held.checks());
-    let health = checks.map(|check| health(check.status)).max_by_key(|health| *health as u8);
+fn worst<'a>(least: Health, checks: impl Iterator<Item = CheckRef<'a>>) -> Health {
+    let all = checks.map(|check| health(check.status));
+    all.fold(least, |worst, next| max_by_key(worst, next, |health| *health as u8))
+}
+
+fn instance(checked: &Checked, node: &Arc<Node>, of_node: Health) -> Option<Instance> {
+    let row = &checked.row;
     // An instance whose address DNS cannot express is left out; the node's address would be wrong.
     let address = match &*row.address {
         "" => None,
         text => Some(text.parse().ok()?),
     };
     Some(Instance {
-        node: node(tables.node(&row.node)?),
+        node: Arc::clone(node),
         address,
         port: row.port,
         tags: Arc::clone(&row.tags),
-        health: health.unwrap_or(Health::Passing),
+        health: worst(of_node, checked.checks()),
         weight_passing: weight(row.weights.passing),
         weight_warning: weight(row.weights.warning),
     })
