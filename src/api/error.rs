@@ -1,6 +1,6 @@
 //! Error responses.
 
-use crate::store::WriteError;
+use crate::{model::limits::Exceeded, store::WriteError};
 use axum::response::{IntoResponse, Response};
 use http::{HeaderName, HeaderValue, StatusCode, header};
 use std::time::Duration;
@@ -53,6 +53,12 @@ impl From<WriteError> for ApiError {
         let text = format!("{write_error}: {}", write_error.cause());
         error!(error = text, "Cannot write change to disk");
         Self::new(StatusCode::INTERNAL_SERVER_ERROR, text)
+    }
+}
+
+impl From<Exceeded> for ApiError {
+    fn from(exceeded: Exceeded) -> Self {
+        Self::bad(exceeded.to_string())
     }
 }
 

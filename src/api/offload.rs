@@ -14,6 +14,7 @@ use std::{
 use arcstr::ArcStr;
 use bytes::Bytes;
 use http::StatusCode;
+use serde_json::Value;
 use tokio::{
     runtime::{Handle, RuntimeFlavor},
     sync::{OwnedSemaphorePermit, Semaphore},
@@ -24,7 +25,7 @@ use tokio::{
 use super::error::ApiError;
 use crate::store::{
     PackedCheck,
-    row::{Coordinate, Node, Pair, Service, Session},
+    row::{Coordinate, Map, Node, Pair, Service, Session},
 };
 
 /// The size in bytes from which a response is large.
@@ -155,7 +156,7 @@ impl Shown for ArcStr {
     }
 }
 
-impl<T: Shown> Shown for Arc<T> {
+impl<T: Shown + ?Sized> Shown for Arc<T> {
     fn size(&self) -> usize {
         T::size(self)
     }
@@ -167,9 +168,15 @@ impl<T: Shown> Shown for Option<T> {
     }
 }
 
-impl<T: Shown> Shown for Vec<T> {
+impl<T: Shown> Shown for [T] {
     fn size(&self) -> usize {
         self.iter().map(T::size).sum()
+    }
+}
+
+impl<T: Shown> Shown for Vec<T> {
+    fn size(&self) -> usize {
+        self.as_slice().size()
     }
 }
 
@@ -186,27 +193,53 @@ impl Shown for Pair {
     }
 }
 
+impl Shown for Map {
+    fn size(&self) -> usize {
+        self.iter().map(|(key, value)| key.size() + value.size()).sum()
+    }
+}
+
+impl Shown for Value {
+    fn size(&self) -> usize {
+        match self {
+            Self::Null | Self::Bool(_) | Self::Number(_) => 5,
+            Self::String(text) => text.len() + 3,
+            Self::Array(items) => 3 + items.size(),
+            Self::Object(members) => {
+                3 + members.iter().map(|(key, value)| key.len() + 3 + value.size()).sum::<usize>()
+            }
+        }
+    }
+}
+
 impl Shown for Node {
     fn size(&self) -> usize {
-        400
+        300 + self.name.len() + self.address.len() + self.tagged_addresses.size() + self.meta.size()
     }
 }
 
 impl Shown for Service {
     fn size(&self) -> usize {
-        600
+        let extras = self.extras.as_deref().map_or(0, |extras| {
+            let addresses = extras.tagged_addresses.iter();
+            let addresses = addresses.map(|(tag, tagged)| 25 + tag.len() + tagged.address.len());
+            let mesh = extras.proxy.size() + extras.connect.size() + extras.locality.size();
+            addresses.sum::<usize>() + mesh
+        });
+        let names = self.id.len() + self.name.len() + self.address.len();
+        550 + names + self.tags.size() + self.meta.size() + extras
     }
 }
 
 impl Shown for PackedCheck {
     fn size(&self) -> usize {
-        400 + self.text_size()
+        400 + self.name.len() + self.text_size()
     }
 }
 
 impl Shown for Session {
     fn size(&self) -> usize {
-        300
+        300 + self.name.len() + self.all_checks().map(Shown::size).sum::<usize>()
     }
 }
 

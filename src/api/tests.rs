@@ -46,6 +46,7 @@ mod grpc;
 mod idempotency;
 mod index;
 mod kv;
+mod limits;
 mod metrics;
 mod mistyped;
 mod probing;

@@ -14,7 +14,7 @@ use super::{
     Params,
     filter::field,
     read::ReadRequest,
-    shape::{self, Told},
+    shape::{self, Entry, Placed, Told},
 };
 use crate::{
     agent::maintain::{NO_NODE_REASON, NO_SERVICE_REASON, Unmaintained},
@@ -84,22 +84,15 @@ async fn local_services(app: &App) -> Vec<Service> {
     .await
 }
 
-/// The instances registered here that satisfy `is_wanted`, each with its checks and those of the node,
-/// and their published statuses.
-async fn local_health(
-    app: &App,
-    is_wanted: impl Fn(&Service) -> bool,
-) -> Vec<(Service, Vec<Told>)> {
-    let node = &app.view.node_name;
+/// Those instances that `select` returns and that are registered here, each with its checks and those
+/// of the node, and their published statuses.
+async fn local_health(app: &App, select: impl Fn(&Tables) -> Vec<&Service>) -> Vec<Entry> {
     settled(app, |tables| {
-        let rows = tables.instances_on(node);
-        let rows = rows.filter(|row| row.origin.is_local() && is_wanted(row));
-        let checks = |row: &Service| {
-            let own = tables.instance_checks(node, &row.id);
-            let all = tables.node_checks(node).chain(own).filter(|check| check.origin.is_local());
-            all.map(Told::from).collect()
-        };
-        rows.map(|row| (row.clone(), checks(row))).collect()
+        let Some(node) = tables.node(&app.view.node_name) else { return Vec::new() };
+        let rows = select(tables).into_iter();
+        let rows = rows.filter(|row| row.origin.is_local() && row.node == node.name);
+        let rows = rows.map(|row| Placed { node: Arc::clone(node), service: row.clone() });
+        Entry::all(tables, rows.collect(), |check| check.origin.is_local())
     })
     .await
 }
@@ -123,6 +116,7 @@ async fn local_checks(app: &App) -> Vec<Told> {
 async fn checks(State(app): State<Arc<App>>, asked: ReadRequest) -> Result<Response, ApiError> {
     let filter = super::filter_of(&asked.params, field::CHECK)?;
     let rows = local_checks(&app).await;
+    shape::limit_repetition(&rows)?;
     let answer = || {
         let checks = rows.iter().map(shape::agent_check);
         let checks = checks.filter(|check| filter.matches(check));

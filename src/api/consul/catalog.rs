@@ -94,6 +94,9 @@ pub(super) async fn gateway_services(
 fn instances(asked: &ReadRequest, choice: &Choice, mut rows: Vec<Placed>) -> Answer {
     let is_absent = rows.is_empty();
     rows.retain(|row| choice.has_tags(&row.service));
+    if let Err(exceeded) = shape::limit_repetition(&rows) {
+        return Answer::refused(&exceeded);
+    }
     choice.order(&mut rows, |row| &row.node.name);
     let shown = rows.iter().map(shape::service_node);
     let shown: Vec<_> = shown.filter(|row| choice.filter.matches(row)).collect();

@@ -9,6 +9,7 @@ use super::{
 };
 use crate::{
     api::{error::ApiError, state::App},
+    model::limits::{self, MAX_SELECTORS},
     store::{
         CheckRef, Tables, Topic, folded,
         row::{Node, Service},
@@ -38,6 +39,8 @@ impl Choice {
             let (key, value) = text.split_once(':').unwrap_or((text, ""));
             (key.to_owned(), value.to_owned())
         };
+        limits::count("`tag` parameters", params.all("tag").count(), MAX_SELECTORS)?;
+        limits::count("`node-meta` parameters", params.all("node-meta").count(), MAX_SELECTORS)?;
         let near = params.get("near").filter(|near| !near.is_empty());
         let near = near.map(|near| if near == "_agent" { &*app.view.node_name } else { near });
         Ok(Self {
@@ -60,7 +63,11 @@ impl Choice {
 
     /// Whether an instance has all requested tags, ignoring case.
     pub(super) fn has_tags(&self, service: &Service) -> bool {
-        self.tags.iter().all(|wanted| service.tags.iter().any(|tag| tag.to_lowercase() == *wanted))
+        if self.tags.is_empty() {
+            return true;
+        }
+        let tags: Vec<_> = service.tags.iter().map(|tag| tag.to_lowercase()).collect();
+        self.tags.iter().all(|wanted| tags.contains(wanted))
     }
 
     /// Whether the request selects everything, without restriction by metadata or filter.
@@ -101,12 +108,7 @@ impl Choice {
         tables: &Tables,
         services: impl Iterator<Item = &'a Service>,
     ) -> Vec<Entry> {
-        let entry = |placed: Placed| {
-            let (node, service) = (&placed.node.name, &placed.service);
-            let checks = tables.node_checks(node).chain(tables.instance_checks(node, &service.id));
-            Entry { checks: checks.map(Told::from).collect(), placed }
-        };
-        self.placed(tables, services).into_iter().map(entry).collect()
+        Entry::all(tables, self.placed(tables, services), |_| true)
     }
 
     /// The checks on selected nodes, each with the instance it belongs to.

@@ -144,7 +144,7 @@ impl Filters {
         };
         let tables = view.store.read();
         tables
-            .instances_on(&view.node_name)
+            .each_instance_on(&view.node_name)
             .any(|service| name.is_match(&service.name) && tagged(&service.tags))
     }
 }
@@ -161,7 +161,6 @@ pub(super) async fn fire(
 ) -> Result<Response, ApiError> {
     let params = &asked.params;
     params.validate_read(DATACENTER)?;
-    let filters = Filters::parse(params)?;
     let text = |name: &str| params.get(name).unwrap_or_default().to_owned();
     let event = Event {
         id: Uuid::new_v4(),
@@ -178,6 +177,7 @@ pub(super) async fn fire(
         let text = format!("user event exceeds configured limit of {MAX_SIZE} bytes");
         return Err(ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, text));
     }
+    let filters = Filters::parse(params)?;
     let response = super::json(params, &event);
     if filters.admit(&app.view) {
         app.fired.push(event);

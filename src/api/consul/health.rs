@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     api::{error::ApiError, state::App},
-    store::{Checked, Tables, Topic, folded, row::Health},
+    store::{Checked, Tables, Topic, folded},
 };
 
 pub(super) async fn service(
@@ -64,7 +64,10 @@ fn entries(
     let is_absent = rows.is_empty();
     rows.retain(|row| choice.has_tags(&row.placed.service));
     if only_passing {
-        rows.retain(|row| row.checks.iter().all(|told| told.check.status == Health::Passing));
+        rows.retain(Entry::is_passing);
+    }
+    if let Err(exceeded) = shape::limit_repetition(&rows) {
+        return Answer::refused(&exceeded);
     }
     choice.order(&mut rows, |row| &row.placed.node.name);
     let entries = rows.iter().map(shape::entry);
@@ -134,6 +137,9 @@ fn id(row: &Told) -> String {
 }
 
 fn list(asked: &ReadRequest, choice: &Choice, mut rows: Vec<Told>) -> Answer {
+    if let Err(exceeded) = shape::limit_repetition(&rows) {
+        return Answer::refused(&exceeded);
+    }
     choice.order(&mut rows, |row| &row.check.node);
     let checks = rows.iter().map(shape::check);
     let checks: Vec<_> = checks.filter(|check| choice.filter.matches(check)).collect();

@@ -192,6 +192,7 @@ impl<'a> Put<'a> {
     }
 
     fn apply(&self, tx: &mut Tx<'_>, entry: Entry) -> Result<bool, ApiError> {
+        tx.admit_key(&entry.key)?;
         Ok(match *self {
             Self::Set => {
                 tx.set(entry);

@@ -33,7 +33,7 @@ use crate::{
         serve::Peer,
         state::App,
     },
-    model::clock,
+    model::{clock, limits::Exceeded},
     runtime::metrics,
     store::{Index, Seen, Tables, Topic},
 };
@@ -95,7 +95,8 @@ impl ReadRequest {
         match self.params.get("filter") {
             None | Some("") => 1,
             Some(filter) if filter.contains("matches") => 100,
-            Some(_) => 3,
+            // Each comparison has its cost, and is about ten bytes long at least.
+            Some(filter) => 3 + filter.len() / 100,
         }
     }
 
@@ -137,6 +138,11 @@ impl Answer {
     pub(super) fn raw(body: Bytes) -> Self {
         let content_type = HeaderValue::from_static("text/plain");
         Self { status: StatusCode::OK, content_type, body, absent: false, packed: None }
+    }
+
+    /// The response in place of one that would be beyond a limit.
+    pub(super) fn refused(exceeded: &Exceeded) -> Self {
+        Self { status: StatusCode::BAD_REQUEST, ..Self::raw(exceeded.to_string().into()) }
     }
 
     /// An empty 404 response.

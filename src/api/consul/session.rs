@@ -24,9 +24,8 @@ use crate::{
     api::{error::ApiError, state::App},
     model::duration::Period,
     store::{
-        Topic,
+        Tables, Topic,
         expiry::Stopping,
-        folded,
         row::{self, Behavior},
         session::Untenable,
     },
@@ -201,6 +200,7 @@ pub(super) async fn create(
     let is_blank = body.trim_ascii().is_empty();
     let wanted: Option<Wanted> = if is_blank { None } else { decode(&body)? };
     let session = wanted.unwrap_or_default().into_row(&app.view.node_name)?;
+    app.view.store.read().admit(&session.clone().into())?;
     let id = session.id.clone();
     app.view.store.write(|tx| tx.create_session(session).map_err(ApiError::from)).await?;
     Ok(super::json(&asked.params, &json!({ "ID": id })))
@@ -251,7 +251,7 @@ pub(super) async fn info(
     Path(id): Path<String>,
     asked: ReadRequest,
 ) -> Result<Response, ApiError> {
-    shown(&app, &asked, |session| *session.id == *id).await
+    shown(&app, &asked, |tables| tables.session(&id).into_iter().cloned().collect()).await
 }
 
 pub(super) async fn of_node(
@@ -259,26 +259,27 @@ pub(super) async fn of_node(
     Path(node): Path<String>,
     asked: ReadRequest,
 ) -> Result<Response, ApiError> {
-    shown(&app, &asked, |session| folded(&session.node) == folded(&node)).await
+    shown(&app, &asked, |tables| tables.sessions_bound_to(&node, &ArcStr::new()).cloned().collect())
+        .await
 }
 
 pub(super) async fn list(
     State(app): State<Arc<App>>,
     asked: ReadRequest,
 ) -> Result<Response, ApiError> {
-    shown(&app, &asked, |_| true).await
+    shown(&app, &asked, |tables| tables.sessions().cloned().collect()).await
 }
 
 async fn shown(
     app: &App,
     asked: &ReadRequest,
-    wanted: impl Fn(&row::Session) -> bool,
+    select: impl Fn(&Tables) -> Vec<Arc<row::Session>>,
 ) -> Result<Response, ApiError> {
     read(
         app,
         asked,
         &[Topic::Sessions],
-        |tables| Ok(tables.sessions().filter(|session| wanted(session)).cloned().collect()),
+        |tables| Ok(select(tables)),
         |sessions: Vec<Arc<row::Session>>| {
             let shown: Vec<_> = sessions.iter().map(|session| Shown::from(&**session)).collect();
             let answer = Answer::json(&asked.params, &shown);

@@ -1,6 +1,6 @@
 //! Converts rows of the store to Consul's objects.
 
-use std::{net::IpAddr, sync::Arc};
+use std::{collections::HashMap, net::IpAddr, sync::Arc};
 
 use serde_json::{Map, Value, json};
 
@@ -13,9 +13,10 @@ use super::{
 };
 use crate::{
     api::offload::Shown,
+    model::limits::{self, Exceeded, FREELY_REPEATED, MAX_REPEATED},
     store::{
-        CheckRef, PackedCheck,
-        row::{self, Extras},
+        CheckRef, PackedCheck, Tables,
+        row::{self, Extras, Health},
     },
 };
 
@@ -49,12 +50,61 @@ pub(super) struct Placed {
 #[derive(Debug)]
 pub(super) struct Entry {
     pub(super) placed: Placed,
-    pub(super) checks: Vec<Told>,
+    of_node: Arc<NodeChecks>,
+    own: Vec<Told>,
+}
+
+/// The checks of a node itself, which the entries of its instances share.
+#[derive(Debug)]
+struct NodeChecks {
+    all: Vec<Told>,
+    are_passing: bool,
+    /// The [size](Shown::size) of the node and these checks.
+    size: usize,
+}
+
+impl Entry {
+    /// These instances, each with those of its own and of its node's checks that are `wanted`.
+    pub(super) fn all(
+        tables: &Tables,
+        instances: Vec<Placed>,
+        wanted: fn(&CheckRef<'_>) -> bool,
+    ) -> Vec<Self> {
+        let checks = |node: &str, id: &str| -> Vec<Told> {
+            tables.checks_of(node, id).filter(wanted).map(Told::from).collect()
+        };
+        let mut nodes = HashMap::<_, _, foldhash::fast::RandomState>::default();
+        let entry = |placed: Placed| {
+            let node = &placed.node;
+            let of_node = nodes.entry(Arc::as_ptr(node)).or_insert_with(|| {
+                let all = checks(&node.name, "");
+                let (are_passing, size) = (are_passing(&all), node.size() + all.size());
+                Arc::new(NodeChecks { all, are_passing, size })
+            });
+            let own = checks(&node.name, &placed.service.id);
+            Self { of_node: Arc::clone(of_node), own, placed }
+        };
+        instances.into_iter().map(entry).collect()
+    }
+
+    /// The checks of the node, and then those of the instance.
+    pub(super) fn checks(&self) -> impl Iterator<Item = &Told> {
+        self.of_node.all.iter().chain(&self.own)
+    }
+
+    /// Whether all checks are passing.
+    pub(super) fn is_passing(&self) -> bool {
+        self.of_node.are_passing && are_passing(&self.own)
+    }
+}
+
+fn are_passing(checks: &[Told]) -> bool {
+    checks.iter().all(|one| one.check.status == Health::Passing)
 }
 
 impl Shown for Told {
     fn size(&self) -> usize {
-        self.check.size()
+        self.check.size() + self.service.as_ref().map_or(0, |service| service.tags.size())
     }
 }
 
@@ -66,8 +116,40 @@ impl Shown for Placed {
 
 impl Shown for Entry {
     fn size(&self) -> usize {
-        self.placed.size() + self.checks.size()
+        self.of_node.size + self.placed.service.size() + self.own.size()
     }
+}
+
+/// An object that Consul's format shows with a copy of something that many others show too.
+pub(super) trait Repeats {
+    /// The bytes that it counts towards [`MAX_REPEATED`].
+    fn repeated(&self) -> usize;
+}
+
+impl Repeats for Told {
+    fn repeated(&self) -> usize {
+        self.service.as_ref().map_or(0, |row| row.tags.size().saturating_sub(FREELY_REPEATED))
+    }
+}
+
+impl Repeats for Placed {
+    fn repeated(&self) -> usize {
+        self.node.size().saturating_sub(FREELY_REPEATED)
+    }
+}
+
+impl Repeats for Entry {
+    fn repeated(&self) -> usize {
+        let tags = self.own.first().map_or(0, Told::repeated) * self.own.len();
+        self.of_node.size.saturating_sub(FREELY_REPEATED) + tags
+    }
+}
+
+/// Rejects a response that would be far larger than what it is made from.
+pub(super) fn limit_repetition(rows: &[impl Repeats]) -> Result<(), Exceeded> {
+    let what = "what this response repeats (a node and its checks for each instance, tags for each \
+                check)";
+    limits::size(what, rows.iter().map(Repeats::repeated).sum(), MAX_REPEATED)
 }
 
 pub(super) fn node(row: &row::Node) -> Node<'_> {
@@ -87,7 +169,7 @@ pub(super) fn entry(row: &Entry) -> ServiceEntry<'_> {
     ServiceEntry {
         node: node(&row.placed.node),
         service: node_service(&row.placed.service),
-        checks: row.checks.iter().map(check).collect(),
+        checks: row.checks().map(check).collect(),
     }
 }
 

@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use super::{DATACENTER, decode, kv::KvPair, read::ReadRequest};
 use crate::{
-    api::{error::ApiError, state::App},
+    api::{error::ApiError, offload::Shown, state::App},
     store::{Index, Tx, WriteError},
 };
 
@@ -45,6 +45,15 @@ enum Given {
     Node(Value),
     Service(Value),
     Check(Value),
+}
+
+impl Shown for Given {
+    fn size(&self) -> usize {
+        match self {
+            Self::Kv(found) => found.size(),
+            Self::Node(row) | Self::Service(row) | Self::Check(row) => row.size(),
+        }
+    }
 }
 
 /// Encodes a pair only when the response is written: nobody can read or write while a transaction is
@@ -164,6 +173,7 @@ pub(super) async fn commit(
             return Ok((StatusCode::CONFLICT, super::json(params, &outcome)).into_response());
         }
     };
+    let size = results.size();
     let results = Some(results).filter(|results| !results.is_empty());
     let outcome = Outcome { results, errors: None };
     Ok(if is_read {
@@ -180,8 +190,8 @@ pub(super) async fn commit(
         let fixed = [("x-consul-knownleader", "true"), ("x-consul-lastcontact", "0")];
         let fixed = fixed
             .map(|(name, value)| (HeaderName::from_static(name), HeaderValue::from_static(value)));
-        (fixed, super::json(params, &outcome)).into_response()
+        (fixed, app.offload.run(size, || super::json(params, &outcome)).await).into_response()
     } else {
-        super::json(params, &outcome)
+        app.offload.run(size, || super::json(params, &outcome)).await
     })
 }

@@ -18,12 +18,14 @@ use crate::{
         consul::{
             encode,
             read::ReadRequest,
-            shape::{self, Told},
+            shape::{self, Entry, Told},
             wire::ServiceHealth,
         },
+        error::ApiError,
+        offload::Shown as _,
         state::App,
     },
-    store::row::{Health, Service},
+    store::row::Health,
 };
 
 const MAINTENANCE: &str = "maintenance";
@@ -38,14 +40,19 @@ pub(super) async fn by_id(
     headers: HeaderMap,
 ) -> Response {
     let is_text = wants_text(&asked, &headers);
-    let Some((service, checks)) = local_health(&app, |row| *row.id == *id).await.pop() else {
+    let node = &app.view.node_name;
+    let mut found = local_health(&app, |tables| Vec::from_iter(tables.instance(node, &id))).await;
+    let Some(entry) = found.pop() else {
         let health = ServiceHealth { aggregated_status: "critical", service: None, checks: None };
         let reason = format!("ServiceId {id} not found");
         return told(StatusCode::NOT_FOUND, reason, is_text, encode(&asked.params, &health));
     };
-    let health = health(&service, &checks);
-    let status = health.aggregated_status;
-    told(code(status), status.to_owned(), is_text, encode(&asked.params, &health))
+    let answer = || {
+        let health = health(&entry);
+        let status = health.aggregated_status;
+        told(code(status), status.to_owned(), is_text, encode(&asked.params, &health))
+    };
+    app.offload.run(entry.size(), answer).await
 }
 
 pub(super) async fn by_name(
@@ -55,18 +62,26 @@ pub(super) async fn by_name(
     headers: HeaderMap,
 ) -> Response {
     let is_text = wants_text(&asked, &headers);
-    let services = local_health(&app, |row| *row.name == *name).await;
+    let services =
+        local_health(&app, |tables| tables.service(&name).filter(|row| row.name == name).collect())
+            .await;
     if services.is_empty() {
         let reason = format!("ServiceName {name} Not Found");
         return told(StatusCode::NOT_FOUND, reason, is_text, b"[]".to_vec());
     }
-    let all: Vec<_> = services.iter().map(|(service, checks)| health(service, checks)).collect();
-    let worst = all.iter().map(|health| health.aggregated_status).max_by_key(|s| rank(s));
-    let worst = worst.unwrap_or(RANKS[0]);
-    told(code(worst), worst.to_owned(), is_text, encode(&asked.params, &all))
+    if let Err(exceeded) = shape::limit_repetition(&services) {
+        return ApiError::from(exceeded).into_response();
+    }
+    let answer = || {
+        let all: Vec<_> = services.iter().map(health).collect();
+        let worst = all.iter().map(|health| health.aggregated_status).max_by_key(|s| rank(s));
+        let worst = worst.unwrap_or(RANKS[0]);
+        told(code(worst), worst.to_owned(), is_text, encode(&asked.params, &all))
+    };
+    app.offload.run(services.size(), answer).await
 }
 
-fn health<'a>(service: &'a Service, checks: &'a [Told]) -> ServiceHealth<'a> {
+fn health(entry: &Entry) -> ServiceHealth<'_> {
     let status = |told: &Told| match (&*told.view().id(), &told.check.status) {
         (id, _) if id == NODE_MAINTENANCE || id.starts_with(SERVICE_MAINTENANCE) => MAINTENANCE,
         (_, Health::Passing) => "passing",
@@ -74,9 +89,9 @@ fn health<'a>(service: &'a Service, checks: &'a [Told]) -> ServiceHealth<'a> {
         (_, Health::Critical | Health::Other) => "critical",
     };
     ServiceHealth {
-        aggregated_status: checks.iter().map(status).max_by_key(|s| rank(s)).unwrap_or(RANKS[0]),
-        service: Some(shape::agent_service(service)),
-        checks: Some(checks.iter().map(shape::agent_check).collect()),
+        aggregated_status: entry.checks().map(status).max_by_key(|s| rank(s)).unwrap_or(RANKS[0]),
+        service: Some(shape::agent_service(&entry.placed.service)),
+        checks: Some(entry.checks().map(shape::agent_check).collect()),
     }
 }
 

@@ -154,14 +154,14 @@ fn put_node(tx: &mut Tx<'_>, own: &str, registration: &Registration) -> Result<A
     }
     let name = existing.map_or_else(|| name.as_str().into(), |existing| existing.name.clone());
     let tagged = registration.tagged_addresses.as_ref();
-    tx.put(Node {
+    tx.put_limited(Node {
         name: name.clone(),
         id: id.to_lowercase().into(),
         address: address.as_str().into(),
         tagged_addresses: tagged.map(|tagged| tagged.iter().map(address_of).collect()),
         meta: registration.node_meta.as_ref().map(map),
         ..Node::default()
-    });
+    })?;
     Ok(name)
 }
 
@@ -188,7 +188,7 @@ fn put_service(
 ) -> Result<(), ApiError> {
     let tags: Arc<[ArcStr]> = given.tags.iter().map(|tag| tag.as_str().into()).collect();
     if let Some(existing) = kept::service(tx, own, node, &given.id) {
-        tx.put(kept::tagged(&existing, tags));
+        tx.put_limited(kept::tagged(&existing, tags))?;
         return Ok(());
     }
     consul::validate_meta(&given.meta).map_err(|text| {
@@ -223,14 +223,14 @@ fn put_service(
         }),
         origin: Origin::Catalog,
     };
-    tx.put(Service {
+    tx.put_limited(Service {
         id: given.id.as_str().into(),
         address: given.address.as_str().into(),
         port: given.port,
         meta: map(&given.meta).into(),
         shape: shape.into(),
         ..Service::default()
-    });
+    })?;
     Ok(())
 }
 
@@ -267,7 +267,7 @@ fn put_check(
     let existing =
         existing.filter(|existing| (existing.status, &existing.word) == (status, &shape.word));
     let since = existing.map_or_else(|| tx.now().millis(), |existing| existing.since);
-    tx.put(Check {
+    tx.put_limited(Check {
         id: given.id.as_str().into(),
         service: given.service_id.as_str().into(),
         status,
@@ -277,7 +277,7 @@ fn put_check(
         definition: definition.map(body::Definition::text).unwrap_or_default().into(),
         shape: shape.into(),
         ..Check::default()
-    });
+    })?;
     Ok(())
 }
 

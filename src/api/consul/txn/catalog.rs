@@ -142,7 +142,7 @@ fn act(
         "get" => {}
         "set" | "cas" => {
             let row = make(tx)?;
-            tx.put(row);
+            tx.put_limited(row).map_err(|exceeded| exceeded.to_string())?;
         }
         "delete" | "delete-cas" => {
             if !is_kept {

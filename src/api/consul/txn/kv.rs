@@ -7,7 +7,7 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde::{Deserialize, Deserializer, de::Error as _};
 
 use crate::{
-    api::consul::kv::KvPair,
+    api::{consul::kv::KvPair, offload::Shown},
     store::{Tx, kv::Entry, row},
 };
 
@@ -33,6 +33,12 @@ impl Found {
 
     fn without_value(pair: &Arc<row::Pair>) -> Self {
         Self { pair: Arc::clone(pair), is_whole: false }
+    }
+}
+
+impl Shown for Found {
+    fn size(&self) -> usize {
+        if self.is_whole { self.pair.size() } else { FRAME + self.pair.key.len() }
     }
 }
 
@@ -93,6 +99,7 @@ impl Op {
 
     fn put(&self, tx: &mut Tx<'_>) -> Result<Vec<Found>, String> {
         let Self { key, session, .. } = self;
+        tx.admit_key(key).map_err(|exceeded| exceeded.to_string())?;
         let entry = Entry { key: key.clone(), value: Arc::clone(&self.value), flags: self.flags };
         let (done, failed) = match &*self.verb {
             "cas" => (tx.cas(entry, self.index), format!("set key {key:?}, index is stale")),
