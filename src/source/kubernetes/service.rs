@@ -142,6 +142,10 @@ fn ingress_checks(ingress: &Ingress, annotations: &mut Annotations) -> Vec<Check
     let secured = || spec.tls.iter().flatten().flat_map(|tls| tls.hosts.iter().flatten());
     let mut drafts: Vec<(Draft, Vec<Host>)> = Vec::new();
     for rule in spec.rules.iter().flatten() {
+        // One more than is probed shows that there are too many.
+        if drafts.len() > MAX_CHECKS {
+            break;
+        }
         // A wildcard is no host.
         let Some((name, Ok(host))) = rule.host.as_ref().map(|name| (name, name.parse())) else {
             continue;
