@@ -19,6 +19,7 @@ mod destination;
 pub mod detection_time;
 pub(crate) mod files;
 mod holds;
+mod limits;
 mod program;
 mod read;
 mod self_health;
@@ -356,6 +357,7 @@ fn assemble(
     if let Some(file) = &file {
         validate::file(&mut reader, &root, file, overrides);
         consul::read_all(&mut reader, &mut roll, &Globs { folder, patterns: patterns.as_ref() });
+        limits::validate(&mut reader, &roll);
         let means = budget::Means::read();
         crowd::warn(&mut reader, &roll, file.scheduler.per_host_limit_of(means.files));
         budget::judge(&mut reader, &root, &roll, (&file.scheduler, &means));

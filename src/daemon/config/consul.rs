@@ -23,7 +23,7 @@ use crate::{
     model::{InstanceId, compact::Pairs},
     monitor::checks::{CheckSpec, Instance, Registration},
     probe::Host,
-    source::consul::{Naming, ServiceDefinition, add},
+    source::consul::{Naming, ServiceDefinition, UniqueIds},
 };
 
 /// A check outside the services, whose service may come from a file that is read later.
@@ -145,11 +145,11 @@ fn service(reader: &mut Reader<'_>, roll: &mut Roll, mut node: Node) {
 
 fn checks_of(reader: &mut Reader<'_>, instance: &Instance, nodes: &[Node]) -> Vec<CheckSpec> {
     let nodes: Vec<&Node> = nodes.iter().filter(|node| !is_empty(node)).collect();
-    let mut all: Vec<CheckSpec> = Vec::new();
+    let (mut all, mut ids) = (Vec::new(), UniqueIds::default());
     for (index, node) in nodes.iter().enumerate() {
         let naming = Naming::within(&instance.id, &instance.service, index, nodes.len());
         if let Some((_, check_spec)) = check(reader, node, &naming) {
-            add(&mut all, check_spec);
+            all.push(ids.assign(check_spec));
         }
     }
     all
@@ -178,9 +178,13 @@ fn loose_check(reader: &mut Reader<'_>, node: &Node) -> Option<Loose> {
 
 /// Adds loose checks to the instances that they refer to.
 fn attach(reader: &mut Reader<'_>, roll: &mut Roll, loose: Vec<Loose>) {
+    let mut ids = super::HashMap::default();
     for Loose { service, assigned, place } in loose {
         match roll.checks_of(&service) {
-            Some(checks) => add(checks, assigned),
+            Some(checks) => {
+                let ids = ids.entry(service).or_insert_with(|| UniqueIds::of(checks));
+                checks.push(ids.assign(assigned));
+            }
             None => reader.report(
                 Problem::warning(format!("no instance has the id `{service}`"))
                     .at(place, "this check is ignored"),

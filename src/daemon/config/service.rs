@@ -252,10 +252,10 @@ impl Template<'_> {
         let location = reader.place(&span);
         let Some(id) = id_of(reader, service, &value, &location) else { return };
         let mut tags = Arc::clone(&self.tags);
-        for tag in roll.interner.tags(&value.tags) {
-            if !tags.contains(&tag) {
-                tags = tags.iter().cloned().chain([tag]).collect();
-            }
+        if !value.tags.is_empty() {
+            let mut seen: HashSet<_> = tags.iter().cloned().collect();
+            let own = roll.interner.tags(&value.tags).into_iter();
+            tags = tags.iter().cloned().chain(own.filter(|tag| seen.insert(tag.clone()))).collect();
         }
         let mut meta = Arc::clone(&self.meta);
         if !value.meta.is_empty() {

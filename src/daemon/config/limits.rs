@@ -1,0 +1,29 @@
+//! Applies the limits on an instance to those from files.
+
+use super::{diagnostic::Problem, read::Reader, service::Roll};
+use crate::{
+    model::limits::{self, Exceeded, MAX_ALIASES, MAX_CHECKS},
+    monitor::checks::Registration,
+    probe::Passive,
+};
+
+/// Reports the instances that are beyond a limit.
+pub(super) fn validate(reader: &mut Reader<'_>, roll: &Roll) {
+    for (registration, location) in roll.registrations.iter().zip(&roll.places) {
+        if let Err(exceeded) = instance(registration) {
+            let problem = Problem::error(exceeded.to_string());
+            reader.report(problem.at(location.clone(), "this instance"));
+        }
+    }
+}
+
+fn instance(Registration { instance, checks }: &Registration) -> Result<(), Exceeded> {
+    limits::list("tags", &*instance.tags)?;
+    limits::map("metadata pairs", &*instance.meta)?;
+    // In our own format, one instance may stand for any number of URLs.
+    let of_consul = checks.iter().filter(|check| check.consul_id.is_some());
+    limits::count("checks of one instance", of_consul.count(), MAX_CHECKS)?;
+    let aliases = checks.iter().map(|check| check.definition.probe.pushed());
+    let aliases = aliases.filter(|passive| matches!(passive, Some(Passive::Alias(_))));
+    limits::count("aliases of one instance or node", aliases.count(), MAX_ALIASES)
+}
