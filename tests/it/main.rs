@@ -14,6 +14,7 @@ mod explain;
 mod exposed;
 mod fixture;
 mod hostile;
+mod limits;
 mod lock;
 mod public_api;
 mod registry;
