@@ -53,7 +53,7 @@ use ttl_clock::TtlClock;
 pub use self::Hold as Standstill;
 use crate::{
     judge::{
-        Verdict,
+        Change, Verdict,
         policy::{damping, guard},
         self_health::SelfHealth,
     },
@@ -122,7 +122,7 @@ pub struct Agent {
     /// What is registered later under the same ids is not the same.
     dropped: std::sync::Mutex<HashMap<ArcStr, reconcile::Dropped>>,
     /// The configured instances whose rows could not be written.
-    owed: std::sync::Mutex<Option<Vec<Registration>>>,
+    unwritten: std::sync::Mutex<Option<Vec<Registration>>>,
     /// The sources of instances besides the configuration and the API.
     sources: OnceLock<Vec<SourceId>>,
     /// Whether the configured instances have been scheduled since the start.
@@ -139,7 +139,7 @@ impl Agent {
         check_table: Arc<CheckTable>,
         (metrics, events): (metrics::Daemon, events::Log),
     ) -> (Self, mpsc::Receiver<passive::Heartbeat>) {
-        let (pushed, heard) = mpsc::channel(passive::DEPTH);
+        let (pushed, heartbeats) = mpsc::channel(passive::DEPTH);
         let configured = watch::Sender::default();
         let history = History::new(Arc::clone(&store), events.clone());
         let publisher = Publisher {
@@ -167,12 +167,12 @@ impl Agent {
                 turn: RwLock::default(),
                 latest: std::sync::Mutex::default(),
                 dropped: std::sync::Mutex::default(),
-                owed: std::sync::Mutex::default(),
+                unwritten: std::sync::Mutex::default(),
                 sources: OnceLock::new(),
                 configured,
                 history,
             },
-            heard,
+            heartbeats,
         )
     }
 
@@ -372,7 +372,7 @@ impl Agent {
         self.metrics.registration_conflicts.inc();
         let detail = format!("registered at {before}, now taken over by another owner at {now}");
         let status = self.status_of(&row.id);
-        self.report(row, (status, status), Registered::Conflict, &detail);
+        self.report(row, Change { from: status, to: status }, Registered::Conflict, &detail);
         warn!(
             instance = &*row.id,
             service = &*row.name,
@@ -384,18 +384,18 @@ impl Agent {
 
     /// The status of an instance.
     fn status_of(&self, id: &str) -> Status {
-        self.check_table.instance(id).map_or(Status::Unknown, |listed| listed.status())
+        self.check_table.instance(id).map_or(Status::Unknown, |view| view.status())
     }
 
     /// Records what happened to a registration as an event.
-    fn report(&self, row: &Service, (from, to): (Status, Status), what: Registered, detail: &str) {
+    fn report(&self, row: &Service, change: Change, what: Registered, detail: &str) {
         let (Ok(service), Ok(instance)) = (row.name.parse(), row.id.parse()) else { return };
         let Ok(check) = Cause::REGISTRATION.parse() else { return };
         self.events.push(Transition {
             service,
             key: CheckKey { instance, check },
-            from,
-            to,
+            from: change.from,
+            to: change.to,
             at: clock::now(),
             cause: Cause::Registration { what, detail: detail.into() },
         });
@@ -422,9 +422,9 @@ fn known(tables: &Tables, check: CheckRef<'_>) -> Option<Known> {
     if verdict.is_none() && streak.is_none() {
         return None;
     }
-    // The output of a successful probe is composed for display, and what the target said is not in
+    // The output of a successful probe is composed for display, and the target's response is not in
     // the row.
-    let is_shown = verdict != Some(Verdict::Passing) || rows::is_told(check);
+    let is_shown = verdict != Some(Verdict::Passing) || rows::is_passive(check);
     let output = check.output();
     let output = Some(output::without_note(&output)).filter(|text| is_shown && !text.is_empty());
     let output = output.map(Box::from);
@@ -434,7 +434,7 @@ fn known(tables: &Tables, check: CheckRef<'_>) -> Option<Known> {
         since,
         streak,
         output,
-        is_reported: rows::is_told(check),
+        is_reported: rows::is_passive(check),
         is_held: output::is_held(check),
     })
 }

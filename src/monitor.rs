@@ -106,7 +106,8 @@ impl Monitor {
         }
         let consecutive = machine.streak().len();
         let observation = Box::new(observation);
-        self.tell(check, (change, at), Cause::Probe { observation, consecutive }, recording);
+        let cause = Cause::Probe { observation, consecutive };
+        self.report(transition(check, change, at, cause), recording);
     }
 
     /// Lets a check continue from the state of the one it replaces. That state was copied earlier,
@@ -146,27 +147,14 @@ impl Monitor {
             let at = clock::now();
             check.slot.changed(at);
             recording.changed(check);
-            self.tell(check, (change, at), Cause::Operator { reason }, recording);
+            self.report(transition(check, change, at, Cause::Operator { reason }), recording);
         }
     }
 
     /// Reports a change that has been recorded.
-    fn tell(
-        &self,
-        check: &Check,
-        (change, at): (Change, Timestamp),
-        cause: Cause,
-        recording: Recording<'_>,
-    ) {
-        self.metrics.transition(change.from, change.to);
-        let event = self.events.push(Transition {
-            service: check.service.clone(),
-            key: check.key(),
-            from: change.from,
-            to: change.to,
-            at,
-            cause,
-        });
+    fn report(&self, transition: Transition, recording: Recording<'_>) {
+        self.metrics.transition(transition.from, transition.to);
+        let event = self.events.push(transition);
         self.check_table.touch();
         drop(recording);
         let Transition { service, key, from, to, cause, .. } = &event.transition;
@@ -180,4 +168,9 @@ impl Monitor {
             "Status changed"
         );
     }
+}
+
+fn transition(check: &Check, change: Change, at: Timestamp, cause: Cause) -> Transition {
+    let Change { from, to } = change;
+    Transition { service: check.service.clone(), key: check.key(), from, to, at, cause }
 }

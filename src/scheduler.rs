@@ -175,7 +175,7 @@ impl<P: Prober> Scheduler<P> {
                 prober: self.prober.clone(),
                 monitor: self.monitor.clone(),
                 metrics: self.metrics.clone(),
-                doubt: self.doubt.clone(),
+                self_health: self.doubt.clone(),
                 beat,
             };
             let cut = cut.clone();
@@ -191,7 +191,7 @@ impl<P: Prober> Scheduler<P> {
     }
 }
 
-/// Passes every order to the prober thread of its check, in batches of limited size.
+/// Passes every command to the prober thread of its check, in batches of limited size.
 async fn deal(
     commands: mpsc::Receiver<Vec<Command>>,
     shards: Vec<mpsc::Sender<Vec<Command>>>,

@@ -252,7 +252,7 @@ impl Store {
         let thread = thread::Builder::new().name("store".to_owned()).spawn(move || {
             // Dropped even if the thread panics, which notifies whoever waits for its end.
             let _end: oneshot::Sender<()> = end;
-            journal::run((&weak, &queue), log, snapshot_after);
+            journal::run(&weak, &queue, log, snapshot_after);
         });
         let store_writer = Writer {
             queue: Arc::clone(&store.queue),

@@ -26,7 +26,7 @@ pub(super) struct AliasResolver<'a> {
     pub(super) aliases: &'a Aliases,
 }
 
-/// An alias whose target counts, and the place of the one that led to it.
+/// An alias whose target counts, and the position of the one that led to it.
 struct Step<'a> {
     alias: &'a Alias,
     by: Option<(CheckRef<'a>, usize)>,
@@ -84,7 +84,7 @@ impl<'a> AliasResolver<'a> {
 
     /// What a check follows, if it is an alias that runs here.
     fn as_alias(&self, check: CheckRef<'_>) -> Option<&'a Alias> {
-        self.aliases.get(&rows::is_told(check).then(|| key(check))??)
+        self.aliases.get(&rows::is_passive(check).then(|| key(check))??)
     }
 
     /// The checks that an alias follows, with or without those of the node; `None` if there is no such

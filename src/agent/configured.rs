@@ -41,7 +41,7 @@ impl Agent {
             self.remind_rest();
         }
         let begun = self.begin(&registrations).await;
-        let (losers, owed) = match self.keep(&registrations).await {
+        let (losers, unwritten) = match self.keep(&registrations).await {
             Ok(losers) => (losers, None),
             Err(write_error) => {
                 let error = &write_error as &dyn std::error::Error;
@@ -49,7 +49,7 @@ impl Agent {
                 (BTreeSet::new(), Some(registrations.clone()))
             }
         };
-        *self.owed() = owed;
+        *self.unwritten() = unwritten;
         let difference = if let Some(difference) = begun {
             difference
         } else {
@@ -62,7 +62,7 @@ impl Agent {
             self.reconcile(&instance);
         }
         self.check_table.flush().await;
-        self.say_what_is_known();
+        self.mark_all_unpublished();
         self.configured.send_replace(true);
         difference
     }
@@ -77,25 +77,25 @@ impl Agent {
     /// Whether rows of configured instances are still to be written. Until then consumers do not
     /// see new instances, and still see removed ones.
     pub fn owes(&self) -> bool {
-        self.owed().is_some()
+        self.unwritten().is_some()
     }
 
     /// Writes the rows that could not be written before, if there are any.
     pub async fn settle(&self) -> Result<(), WriteError> {
         let _turn = self.turn.write().await;
-        let Some(owed) = self.owed().clone() else { return Ok(()) };
-        let losers = self.keep(&owed).await?;
-        *self.owed() = None;
+        let Some(unwritten) = self.unwritten().clone() else { return Ok(()) };
+        let losers = self.keep(&unwritten).await?;
+        *self.unwritten() = None;
         for instance in losers {
             self.reconcile(&instance);
         }
         self.check_table.flush().await;
-        self.say_what_is_known();
+        self.mark_all_unpublished();
         Ok(())
     }
 
-    fn owed(&self) -> MutexGuard<'_, Option<Vec<Registration>>> {
-        self.owed.lock().unwrap_or_else(PoisonError::into_inner)
+    fn unwritten(&self) -> MutexGuard<'_, Option<Vec<Registration>>> {
+        self.unwritten.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Starts probing the configured instances before their rows are written, which takes longer
@@ -172,8 +172,8 @@ impl Agent {
             Ok((losers, conflicts))
         });
         let (losers, conflicts) = written.await?;
-        for (row, places) in &conflicts {
-            self.report_conflict(row, places);
+        for (row, addresses) in &conflicts {
+            self.report_conflict(row, addresses);
         }
         Ok(losers)
     }
@@ -185,8 +185,8 @@ impl Agent {
             return None;
         }
         let (node, row) = (tx.node(&self.node)?, rows::service(&self.node, &one.instance));
-        let places = [rows::place(node, existing), rows::place(node, &row)];
-        (!rows::same_owner(node, existing, &row)).then_some((row, places))
+        let addresses = [rows::endpoint(node, existing), rows::endpoint(node, &row)];
+        (!rows::same_owner(node, existing, &row)).then_some((row, addresses))
     }
 
     /// Deletes a row that is no longer configured. Returns the instance that has lost a check, if a
@@ -287,7 +287,7 @@ impl Agent {
 
     /// Queues checks for publication whose rows do not show their current state, such as state
     /// saved before the store existed.
-    pub(super) fn say_what_is_known(&self) {
+    pub(super) fn mark_all_unpublished(&self) {
         let tables = self.store.read();
         self.check_table.each_check(|check| self.mark_if_unpublished(&tables, check));
     }

@@ -115,10 +115,10 @@ impl History {
         self.store
             .write(|tx| {
                 for event in events {
-                    let place = event.sequence % u64::try_from(capacity).unwrap_or(u64::MAX);
+                    let slot = event.sequence % u64::try_from(capacity).unwrap_or(u64::MAX);
                     let text = serde_json::to_string(&Stored::of(event)).unwrap_or_default().into();
                     tx.put(Note {
-                        name: format!("{NAME}{place:08}").into(),
+                        name: format!("{NAME}{slot:08}").into(),
                         text,
                         ..Note::default()
                     });

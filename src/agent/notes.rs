@@ -35,7 +35,7 @@ pub(super) fn forget_output(tx: &mut Tx<'_>, check: &str) {
     tx.delete(Key::Note(name(check)));
 }
 
-/// Keeps what a check has said until consumers see it.
+/// Keeps a check's output until consumers see it.
 pub(super) fn keep_output(tx: &mut Tx<'_>, check: &str, text: &str) {
     tx.put(Note { name: name(check), text: text.into(), ..Note::default() });
 }

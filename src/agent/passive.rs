@@ -104,19 +104,19 @@ impl Agent {
         let ttl = self.ttl(&key).ok_or_else(untimed)?;
         // The command to run the check must arrive before its heartbeat.
         self.check_table.sent().await;
-        let (heard, taken) = Heartbeat::new(key.clone(), status, output);
+        let (heartbeat, taken) = Heartbeat::new(key.clone(), status, output);
         let gone = || Refused::UnknownCheck(id.to_owned());
-        self.pushed.send(heard).await.map_err(|_| gone())?;
+        self.pushed.send(heartbeat).await.map_err(|_| gone())?;
         taken.await.map_err(|_| gone())?;
-        let is_told = {
+        let is_published = {
             let tables = self.store.read();
             tables
                 .check_ref(&self.node, id)
                 .is_none_or(|existing| existing.judged && existing.status == status)
         };
-        if !is_told {
-            let told = self.publish_now(vec![key.clone()]).await;
-            told.map_err(|(write_error, _)| Refused::Forgettable(write_error))?;
+        if !is_published {
+            let published = self.publish_now(vec![key.clone()]).await;
+            published.map_err(|(write_error, _)| Refused::Forgettable(write_error))?;
         }
         self.keep_heartbeat(id, &key, ttl).await.map_err(Refused::Forgettable)
     }
@@ -204,7 +204,7 @@ impl Engine {
     pub async fn run(
         mut self,
         commands: mpsc::Receiver<Vec<Command>>,
-        mut heard: mpsc::Receiver<Heartbeat>,
+        mut heartbeats: mpsc::Receiver<Heartbeat>,
         stop: CancellationToken,
     ) {
         let mut commands = Intake::new(commands);
@@ -222,12 +222,12 @@ impl Engine {
                     Some(some) => some.into_iter().for_each(|command| self.take(command)),
                     None => return,
                 },
-                Some(heard) = heard.recv() => {
-                    // It may be about a check whose order has come since they were looked at.
+                Some(heartbeat) = heartbeats.recv() => {
+                    // It may be about a check whose command has come since they were looked at.
                     for command in commands.arrived() {
                         self.take(command);
                     }
-                    self.heartbeat(heard);
+                    self.heartbeat(heartbeat);
                 }
                 Some(expired) = self.alarms.next() => self.ring(&expired.into_inner()),
                 Some(next) = OptionFuture::from(deltas.as_mut().map(Subscription::next)) => {
@@ -321,8 +321,8 @@ impl Engine {
         }
     }
 
-    fn heartbeat(&mut self, heard: Heartbeat) {
-        let Heartbeat { key, result, taken } = heard;
+    fn heartbeat(&mut self, heartbeat: Heartbeat) {
+        let Heartbeat { key, result, taken } = heartbeat;
         let Some(entry) = self.entries.get_mut(&key) else { return };
         let Some(Passive::Ttl(ttl)) = entry.check.definition.probe.pushed() else { return };
         if let Some((status, output)) = result {

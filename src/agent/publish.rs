@@ -73,14 +73,14 @@ pub(super) struct Publisher {
 impl Publisher {
     /// Publishes observed changes until `stop`, and then those that remain.
     pub(super) async fn run(&self, stop: CancellationToken) {
-        let (mut say, mut reconsider) = (interval(SAY_EVERY), interval(RECONSIDER));
+        let (mut outputs, mut reconsider) = (interval(SAY_EVERY), interval(RECONSIDER));
         reconsider.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let dirty = self.check_table.dirty();
         loop {
             let (output, mut changed, is_over) = tokio::select! {
                 biased;
                 () = stop.cancelled() => (dirty.take_outputs(), Vec::new(), true),
-                _ = say.tick() => (dirty.take_outputs(), Vec::new(), false),
+                _ = outputs.tick() => (dirty.take_outputs(), Vec::new(), false),
                 // Comes before new changes, which may arrive without pause, so that no hold exceeds
                 // its limit.
                 _ = reconsider.tick(), if !self.holds.is_idle() => {
@@ -186,7 +186,7 @@ impl Publisher {
             for key in &missing {
                 self.holds.forget(key);
             }
-            self.holds.bury(|instance| !self.check_table.has(instance));
+            self.holds.forget_instances(|instance| !self.check_table.has(instance));
         }
         self.report_holds(Vec::new());
         there

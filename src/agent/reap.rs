@@ -8,7 +8,7 @@
 //! - None are deregistered while more than half of them are critical: the cause is then unlikely to
 //!   be the instances, and somebody has to look. A service therefore keeps its last instance.
 //! - Instances in maintenance stay.
-//! - Nothing is deregistered while the guard holds back failures or the daemon doubts itself.
+//! - Nothing is deregistered while the guard holds back failures or the daemon's self-health is poor.
 //! - Only the observed status counts, not one that is kept critical because the check is flapping.
 //! - When the wall clock is set, the time of all checks starts again.
 //!
@@ -28,7 +28,7 @@ use super::{
     sidecar,
 };
 use crate::{
-    judge::Verdict,
+    judge::{Change, Verdict},
     model::{
         Registered, Status,
         clock::{self, Ages, Timestamp},
@@ -43,7 +43,7 @@ use crate::{
 const EVERY: Duration = Duration::from_secs(30);
 
 /// How long a deregistered instance can be restored.
-const KEPT: Duration = Duration::from_secs(86_400);
+const RESTORABLE_FOR: Duration = Duration::from_secs(86_400);
 
 /// One in this many instances of a service may be deregistered per window.
 const SHARE: usize = 10;
@@ -96,9 +96,9 @@ impl Agent {
         let round = {
             let tables = self.store.read();
             let observed = |check: CheckRef<'_>| self.critical_since(check, ages);
-            plan((&tables, &self.node), started, ages, observed)
+            plan(&tables, &self.node, started, ages, observed)
         };
-        let round = if self.publisher.holds.is_in_doubt() { round.paused() } else { round };
+        let round = if self.publisher.holds.is_unreliable() { round.paused() } else { round };
         let held = i64::try_from(round.held).unwrap_or(i64::MAX);
         if held > self.metrics.deregistrations_held.get() {
             warn!(
@@ -120,7 +120,7 @@ impl Agent {
             .await?;
         for id in round.due {
             // Each of them waits for the disk, and everything may change in the meantime.
-            if self.publisher.holds.is_in_doubt() {
+            if self.publisher.holds.is_unreliable() {
                 break;
             }
             self.expire(&id, started, ages).await?;
@@ -160,7 +160,7 @@ impl Agent {
                 }
                 let sidecar = sidecar::of(tx, &self.node, id);
                 for id in [Some(&**id), sidecar.as_deref()].into_iter().flatten() {
-                    self.bury(tx, id, ages.now());
+                    self.drop_with_tombstone(tx, id, ages.now());
                 }
                 Ok::<_, WriteError>(Some((service, sidecar)))
             })
@@ -172,7 +172,8 @@ impl Agent {
                 "Deregistered after being critical for too long; `rollcall undo` restores it"
             );
             let detail = "critical for longer than its definition allows";
-            self.report(&service, (Status::Critical, Status::Unknown), Registered::Expired, detail);
+            let change = Change { from: Status::Critical, to: Status::Unknown };
+            self.report(&service, change, Registered::Expired, detail);
             for id in [Some(&**id), sidecar.as_deref()].into_iter().flatten() {
                 self.metrics.registrations.with_label_values(&["expire"]).inc();
                 self.schedule(id).await;
@@ -182,7 +183,7 @@ impl Agent {
     }
 
     /// Deletes an instance and its checks, keeping them in a tombstone.
-    pub(super) fn bury(&self, tx: &mut Tx<'_>, id: &str, at: Timestamp) {
+    pub(super) fn drop_with_tombstone(&self, tx: &mut Tx<'_>, id: &str, at: Timestamp) {
         let Some(service) = tx.instance(&self.node, id).cloned() else {
             return;
         };
@@ -199,9 +200,9 @@ impl Agent {
         let back = self
             .store
             .write(|tx| {
-                let mut back = vec![self.exhume(tx, id)?];
-                if let Some(sidecar) = sidecar::buried_with(tx, id) {
-                    back.push(self.exhume(tx, &sidecar)?);
+                let mut back = vec![self.restore(tx, id)?];
+                if let Some(sidecar) = sidecar::deregistered_with(tx, id) {
+                    back.push(self.restore(tx, &sidecar)?);
                 }
                 Ok::<_, Refused>(back)
             })
@@ -211,23 +212,23 @@ impl Agent {
         drop(turn);
         for Tombstone { service, .. } in back.iter().map(|one| &**one) {
             self.metrics.registrations.with_label_values(&["restore"]).inc();
-            let turn = (Status::Unknown, Status::Critical);
-            self.report(service, turn, Registered::Restored, "restored");
+            let change = Change { from: Status::Unknown, to: Status::Critical };
+            self.report(service, change, Registered::Restored, "restored");
             self.schedule(&service.id).await;
         }
         Ok(())
     }
 
     /// Restores the rows of an instance and its checks, unless their ids are in use.
-    fn exhume(&self, tx: &mut Tx<'_>, id: &str) -> Result<Arc<Tombstone>, Refused> {
+    fn restore(&self, tx: &mut Tx<'_>, id: &str) -> Result<Arc<Tombstone>, Refused> {
         let tombstone = tx.tombstone(id).filter(|tombstone| !tombstone.is_spent).cloned();
         let tombstone = tombstone.ok_or_else(|| Refused::NoTombstone(id.to_owned()))?;
         if tx.instance(&self.node, id).is_some() {
             return Err(Refused::Exists(id.to_owned()));
         }
         for check in &tombstone.checks {
-            if let Some(held) = tx.check(&self.node, &check.id) {
-                let (check, instance) = (check.id.to_string(), held.service.to_string());
+            if let Some(existing) = tx.check(&self.node, &check.id) {
+                let (check, instance) = (check.id.to_string(), existing.service.to_string());
                 return Err(Refused::Taken { check, instance });
             }
         }
@@ -250,7 +251,8 @@ impl Round {
 }
 
 fn plan(
-    (tables, node): (&Tables, &str),
+    tables: &Tables,
+    node: &str,
     started: Timestamp,
     ages: &Ages,
     critical_since: impl Fn(CheckRef<'_>) -> Option<Timestamp>,
@@ -278,7 +280,7 @@ fn plan(
         instances.truncate(((all + missing) / SHARE).max(1).saturating_sub(gone));
         round.due.extend(instances.into_iter().map(|(_, id)| id.clone()));
     }
-    let is_old = |at: i64| ages.of(Timestamp::from_millis(at)) >= KEPT;
+    let is_old = |at: i64| ages.of(Timestamp::from_millis(at)) >= RESTORABLE_FOR;
     round.forgotten = tables
         .tombstones()
         .filter(|tombstone| is_old(tombstone.at))
@@ -392,7 +394,7 @@ mod tests {
     async fn planned(instances: usize, critical: &[i64]) -> (usize, usize) {
         let store = web(instances, critical).await;
         let long_ago = Timestamp::from_millis(-1000 * HOUR);
-        let round = plan((&store.read(), "n"), long_ago, &ages(), seen);
+        let round = plan(&store.read(), "n", long_ago, &ages(), seen);
         (round.due.len(), round.held)
     }
 
@@ -425,7 +427,7 @@ mod tests {
             let store = web(instances, &vec![2; critical]).await;
             went(&store, minutes).await;
             let long_ago = Timestamp::from_millis(-1000 * HOUR);
-            let round = plan((&store.read(), "n"), long_ago, &ages(), seen);
+            let round = plan(&store.read(), "n", long_ago, &ages(), seen);
             assert_eq!((round.due.len(), round.held), (due, 0), "{instances} {minutes:?}");
         }
     }
@@ -452,7 +454,7 @@ mod tests {
         let store = web(10, &[2]).await;
         let round = |seen: fn(CheckRef<'_>) -> Option<Timestamp>| {
             let long_ago = Timestamp::from_millis(-1000 * HOUR);
-            plan((&store.read(), "n"), long_ago, &ages(), seen)
+            plan(&store.read(), "n", long_ago, &ages(), seen)
         };
         assert_eq!(round(|_| None), Round::default());
         assert_eq!(round(|_| Some(Timestamp::from_millis(-HOUR / 2))), Round::default());
@@ -462,7 +464,7 @@ mod tests {
     #[tokio::test]
     async fn the_longest_critical_goes_first_and_our_absence_does_not_count() {
         let store = web(10, &[2, 7, 3]).await;
-        let round = |started| plan((&store.read(), "n"), started, &ages(), seen);
+        let round = |started| plan(&store.read(), "n", started, &ages(), seen);
         assert_eq!(round(Timestamp::from_millis(-10 * HOUR)).due, ["web-1"]);
         assert_eq!(round(Timestamp::from_millis(-HOUR / 2)), Round::default());
     }
@@ -471,7 +473,7 @@ mod tests {
     async fn a_clock_that_is_set_makes_nobody_critical_for_longer() {
         let store = web(10, &[2]).await;
         let long_ago = Timestamp::from_millis(-1000 * HOUR);
-        let round = |ages: &Ages| plan((&store.read(), "n"), long_ago, ages, seen).due.len();
+        let round = |ages: &Ages| plan(&store.read(), "n", long_ago, ages, seen).due.len();
         let (start, hour) = (Instant::now(), Duration::from_secs(3600));
         let mut ages = Ages::new(start, Timestamp::from_millis(-HOUR * 3 / 2));
         assert_eq!(round(&ages), 0, "half an hour");

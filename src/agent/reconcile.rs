@@ -56,7 +56,7 @@ impl Agent {
     }
 
     /// Removes from the check table what has been deregistered and registered again since it was last
-    /// updated, so that it does not continue what clients have said of the former: the status of a TTL
+    /// updated, so that it does not continue what clients have reported of the former: the status of a TTL
     /// check, and maintenance. Checks that are probed go on, since they know their target.
     fn forget_dropped(&self, tables: &Tables, service: &str, id: &InstanceId) {
         let Some(dropped) = self.dropped().remove(service) else { return };
@@ -195,9 +195,9 @@ impl Agent {
     /// Queues an instance's checks for publication if their rows do not show their current state.
     /// This happens if a row is deleted and created again while its check continues.
     pub(super) fn mark_unpublished(&self, id: &InstanceId) {
-        let Some(listed) = self.check_table.instance(id.as_str()) else { return };
+        let Some(view) = self.check_table.instance(id.as_str()) else { return };
         let tables = self.store.read();
-        for check in listed.checks {
+        for check in view.checks {
             self.mark_if_unpublished(&tables, &check);
         }
     }

@@ -116,10 +116,11 @@ impl Agent {
         Validated { row, checks }: Validated<'_>,
         terms: Terms,
     ) -> Result<Put, Refused> {
-        let held = tx.instance(&self.node, &row.id).cloned();
+        let existing = tx.instance(&self.node, &row.id).cloned();
         let node = tx.node(&self.node).cloned().unwrap_or_default();
-        let is_other = |held: &&Service| !rows::same_owner(&node, held, &row);
-        let before = held.as_ref().filter(is_other).map(|held| rows::place(&node, held));
+        let is_other = |existing: &&Service| !rows::same_owner(&node, existing, &row);
+        let before =
+            existing.as_ref().filter(is_other).map(|existing| rows::endpoint(&node, existing));
         if let Some(place) = before.clone().filter(|_| terms.respects_owner) {
             self.metrics.registration_conflicts.inc();
             return Err(Refused::Owned { id: row.id.to_string(), place });
@@ -136,17 +137,17 @@ impl Agent {
             let given = Given { definition, naming, unset: "" };
             losers.extend(self.put_check(tx, given, &row.id, |_, run| taken.take(run))?);
         }
-        let conflict = before.map(|before| [before, rows::place(&node, &row)]);
+        let conflict = before.map(|before| [before, rows::endpoint(&node, &row)]);
         let checks = checks.into_iter().map(|(_, naming)| naming.id).collect();
-        Ok(Put { row, is_new: held.is_none(), checks, conflict, losers })
+        Ok(Put { row, is_new: existing.is_none(), checks, conflict, losers })
     }
 
     /// Reports a registration whose rows have been written. Returns the instances to schedule.
     fn announce(&self, put: Put) -> impl Iterator<Item = ArcStr> + use<> {
         let Put { row, is_new, conflict, losers, .. } = put;
         tracing::debug!(instance = &*row.id, service = &*row.name, is_new, "Registered");
-        if let Some(places) = conflict {
-            self.report_conflict(&row, &places);
+        if let Some(addresses) = conflict {
+            self.report_conflict(&row, &addresses);
         }
         if is_new {
             self.metrics.registrations.with_label_values(&["register"]).inc();
@@ -251,7 +252,7 @@ impl Agent {
             Some(existing) if !existing.run.is_empty() => existing.run.clone(),
             _ => unique(tx, assigned.definition.id.shared()),
         };
-        let row = rows::registered_check(&self.node, (service, run), given, tx.now());
+        let row = rows::registered_check(&self.node, service, run, given, tx.now());
         validate::alias(tx, &row)?;
         tx.put_limited(rows::going_on(row, existing.as_ref()))?;
         if let Some(Passive::Ttl(ttl)) = assigned.definition.probe.pushed() {
@@ -260,11 +261,11 @@ impl Agent {
         Ok(existing.map(|existing| existing.service.clone()).filter(|before| **before != *service))
     }
 
-    /// Deletes the checks of an instance, except for its maintenance and those in `kept`.
-    pub(super) fn drop_checks(&self, tx: &mut Tx<'_>, service: &str, kept: &HashSet<&str>) {
+    /// Deletes the checks of an instance, but not its maintenance nor those in `except`.
+    pub(super) fn drop_checks(&self, tx: &mut Tx<'_>, service: &str, except: &HashSet<&str>) {
         let ids: Vec<_> = tx
             .instance_checks(&self.node, service)
-            .filter(|check| !kept.contains(&*check.id()) && !check.run.is_empty())
+            .filter(|check| !except.contains(&*check.id()) && !check.run.is_empty())
             .map(|check| check.id().into_owned())
             .collect();
         for id in ids {

@@ -45,7 +45,7 @@ impl Agent {
     }
 
     /// Schedules the checks of the node itself, and instances that are in the store but not in the
-    /// registry: their deregistration was seen, and could not be written to disk.
+    /// check table: their deregistration was seen, and could not be written to disk.
     async fn resume_rest(&self) {
         loop {
             let (seen, rest): (_, Vec<_>) = {

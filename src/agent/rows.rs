@@ -104,8 +104,8 @@ pub(super) fn check(
     now: Timestamp,
 ) -> Check {
     let (definition, service) = (&check_spec.definition, instance.service.as_str());
-    let is_asked = definition.probe.pushed().is_none();
-    let shown = |time| if is_asked { Time(time).to_string().into() } else { ArcStr::new() };
+    let is_probed = definition.probe.pushed().is_none();
+    let shown = |time| if is_probed { Time(time).to_string().into() } else { ArcStr::new() };
     let shape = CheckShape {
         node: node.clone(),
         name: match &definition.name {
@@ -125,7 +125,7 @@ pub(super) fn check(
         service: instance.id.shared(),
         status: health(check_spec.definition.initial).unwrap_or_default(),
         since: now.millis(),
-        output: if is_asked { NOTHING_YET.into() } else { ArcStr::new() },
+        output: if is_probed { NOTHING_YET.into() } else { ArcStr::new() },
         shape: shape.into(),
         ..Check::default()
     }
@@ -195,7 +195,8 @@ pub(super) struct Given<'a> {
 /// A check registered through the API, with its initial status.
 pub(super) fn registered_check(
     node: &ArcStr,
-    (service, run): (&str, ArcStr),
+    service: &str,
+    run: ArcStr,
     Given { definition, naming, unset }: Given<'_>,
     now: Timestamp,
 ) -> Check {
@@ -236,16 +237,17 @@ pub(super) fn registered_check(
 /// only counts if they do not name two owners.
 pub(super) fn same_owner(node: &Node, existing: &Service, new: &Service) -> bool {
     let token = |row: &Service| row.extras.as_ref().map_or(0, |extras| extras.token);
-    let is_same_place = existing.port == new.port && address(existing, node) == address(new, node);
+    let is_same_endpoint =
+        existing.port == new.port && address(existing, node) == address(new, node);
     let owners = existing.meta.get("owner").zip(new.meta.get("owner"));
     let are_two = owners.is_some_and(|(existing, new)| existing != new);
     (owners.is_some() && !are_two)
         || (token(existing) != 0 && token(existing) == token(new))
-        || (is_same_place && (new.port > 0 || !are_two))
+        || (is_same_endpoint && (new.port > 0 || !are_two))
 }
 
 /// Where an instance is, for messages: its address, with its port if it has one.
-pub(super) fn place(node: &Node, row: &Service) -> String {
+pub(super) fn endpoint(node: &Node, row: &Service) -> String {
     match row.port {
         0 => address(row, node).to_string(),
         port => format!("{}:{port}", address(row, node)),
@@ -313,17 +315,17 @@ pub(super) fn going_on(row: Check, existing: Option<&Check>) -> Check {
 }
 
 /// Whether the results of a check are pushed.
-pub(super) fn is_told(check: CheckRef<'_>) -> bool {
+pub(super) fn is_passive(check: CheckRef<'_>) -> bool {
     [Protocol::Ttl, Protocol::Alias].iter().any(|pushed| *check.kind == *pushed.as_str())
 }
 
 /// The published verdict, if the check has been judged.
 pub(super) fn verdict(check: CheckRef<'_>) -> Option<Verdict> {
-    check.judged.then(|| told(check.status))
+    check.judged.then(|| published(check.status))
 }
 
 /// The published status of a row, whoever wrote it.
-pub(super) fn told(status: Health) -> Verdict {
+pub(super) fn published(status: Health) -> Verdict {
     match status {
         Health::Passing => Verdict::Passing,
         Health::Warning => Verdict::Warning,
@@ -343,7 +345,7 @@ pub(super) fn health(verdict: Verdict) -> Option<Health> {
 
 /// Whether the guard holds back a failure of this check.
 pub(super) fn is_guarded(check: CheckRef<'_>) -> bool {
-    told(check.status) != Verdict::Critical && output::is_held(check)
+    published(check.status) != Verdict::Critical && output::is_held(check)
 }
 
 #[cfg(test)]
@@ -377,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn a_check_that_is_told_has_no_interval() {
+    fn a_passive_check_has_no_interval() {
         let ttl = row(r#"{"ttl":"30s","status":"warning"}"#);
         assert_eq!((&ttl.status, &*ttl.kind), (&Health::Warning, "ttl"));
         assert_eq!((&*ttl.interval, &*ttl.timeout, &*ttl.output), ("", "", ""));

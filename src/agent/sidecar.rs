@@ -28,7 +28,7 @@ pub(super) fn of(tables: &Tables, node: &str, id: &str) -> Option<String> {
 }
 
 /// The same for an instance that has been deregistered for being critical.
-pub(super) fn buried_with(tables: &Tables, id: &str) -> Option<String> {
+pub(super) fn deregistered_with(tables: &Tables, id: &str) -> Option<String> {
     let sidecar = sidecar_id(id);
     let tombstone = tables.tombstone(&sidecar).filter(|existing| !existing.is_spent);
     tombstone.is_some_and(|existing| is_marked(&existing.service)).then_some(sidecar)

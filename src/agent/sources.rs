@@ -74,7 +74,7 @@ impl Agent {
             }
             Change::Remove(id) => self.replace(Scope::Instance(source, &id), Vec::new()).await,
             Change::Recheck(id) => {
-                let checks = self.check_table.instance(id.as_str()).map(|listed| listed.checks);
+                let checks = self.check_table.instance(id.as_str()).map(|view| view.checks);
                 for check in checks.unwrap_or_default() {
                     self.check_table.recheck(&check.key()).await;
                 }
@@ -161,7 +161,7 @@ impl Agent {
         self.check_table.flush().await;
         match scope.only() {
             Some(id) => self.mark_unpublished(id),
-            None => self.say_what_is_known(),
+            None => self.mark_all_unpublished(),
         }
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! Remembers across restarts how long TTL checks have been silent.
 //!
-//! Only silence while the daemon runs counts, since it hears nobody at other times. Heartbeats of
+//! Only silence while the daemon runs counts, since it gets no heartbeats at other times. Heartbeats of
 //! checks with a long time to live are therefore stored when they arrive, as times on a clock that
 //! stands still while the daemon is not running. Checks with a short time to live get all of it again
 //! after a restart, and the others at least as much: a heartbeat may have been lost meanwhile, and no
@@ -20,7 +20,7 @@ use tracing::warn;
 use super::Agent;
 use crate::store::{Key, Tables, Tx, WriteError, row::Note};
 
-/// The prefix of notes that say when a check was last heard of.
+/// The prefix of notes that say when a check had its last heartbeat.
 pub(super) const HEARD: &str = "heard/";
 
 /// The note that says how long the daemon has been running, in all its lives.
@@ -94,7 +94,7 @@ impl Agent {
         *self.ttl_clock.state() = State { uptime, since: Instant::now(), before };
     }
 
-    /// Stores that a check was heard of, or registered, if its time to live is long.
+    /// Stores that a check had a heartbeat, or was registered, if its time to live is long.
     pub(super) fn store_heard(&self, tx: &mut Tx<'_>, check: &str, ttl: Duration) {
         let (name, now) = (format!("{HEARD}{check}"), self.ttl_clock.state().now());
         if ttl <= SHORT {

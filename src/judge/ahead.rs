@@ -39,10 +39,10 @@ impl Machine {
                 at_once(turn_well, Verdict::Passing),
             ];
         }
-        let held = self.streak.since_gap();
-        let (failures, successes) = (held.failures(), held.successes());
+        let counted = self.streak.since_gap();
+        let (failures, successes) = (counted.failures(), counted.successes());
         // If the threshold has been lowered in the meantime, the next result reaches it.
-        let more = |needed: u32, held: u32| needed.saturating_sub(held).max(1);
+        let more = |needed: u32, counted: u32| needed.saturating_sub(counted).max(1);
         let critical = more(thresholds.failures_before_critical(), failures);
         let warning = more(thresholds.failures_before_warning(), failures);
         let well = more(thresholds.success_before_passing(), successes);

@@ -186,6 +186,13 @@ pub struct Policy {
     damper: Damper,
 }
 
+/// A check that is critical, with what is known about the results of others.
+#[derive(Clone, Copy)]
+struct Failure<'a> {
+    input: &'a Input<'a>,
+    context: Context<'a>,
+}
+
 impl Policy {
     /// Creates a policy without any history.
     pub fn new(guard: guard::Config, damping: damping::Config) -> Self {
@@ -211,7 +218,7 @@ impl Policy {
     /// Restores what was observed of a check before a restart: its state at a moment, and how often it
     /// had changed into or out of critical since the one before. Nothing is reported.
     pub fn relive(&mut self, then: Duration, key: &CheckKey, is_critical: bool, flips: u32) {
-        self.damper.observe(then, key, (flips, is_critical));
+        self.damper.observe(then, key, flips, is_critical);
     }
 
     /// Applies new settings. Existing holds stay until the next decision about them.
@@ -237,41 +244,42 @@ impl Policy {
     ) -> Decision {
         let failed_at = (input.evidence != Evidence::Nothing).then_some(now);
         let context = Context { path: Path::Network, failed_at, survey: &Survey::default };
-        self.decide_in(now, (input, context), crowd)
+        self.decide_in(now, input, context, crowd)
     }
 
     /// Like [`Policy::decide`], with what is known about the results of other checks.
     pub(crate) fn decide_in(
         &mut self,
         now: Duration,
-        (input, context): (&Input<'_>, Context<'_>),
+        input: &Input<'_>,
+        context: Context<'_>,
         crowd: impl FnOnce() -> Crowd,
     ) -> Decision {
-        let mut told = Vec::new();
+        let mut reports = Vec::new();
         let is_critical = input.observed == Verdict::Critical;
-        match self.damper.observe(now, input.key, (input.flips, is_critical)) {
+        match self.damper.observe(now, input.key, input.flips, is_critical) {
             Some(Mark::Flapping) => {
                 let points = self.damper.penalty(input.key, now);
-                told.push((Publication::Flapping, format!("flapping: {points:.0} points")));
+                reports.push((Publication::Flapping, format!("flapping: {points:.0} points")));
             }
-            Some(Mark::Steady) => told.push((Publication::Steady, "stable again".to_owned())),
+            Some(Mark::Steady) => reports.push((Publication::Steady, "stable again".to_owned())),
             None => {}
         }
         let held = if is_critical {
-            self.fail(now, (input, context), crowd, &mut told)
+            self.fail(now, Failure { input, context }, crowd, &mut reports)
         } else {
-            self.recover(now, input, crowd, &mut told)
+            self.recover(now, input, crowd, &mut reports)
         };
         let status = if held.is_some() { input.published } else { input.observed };
-        Decision { status, held, told }
+        Decision { status, held, told: reports }
     }
 
     fn fail(
         &mut self,
         now: Duration,
-        (input, context): (&Input<'_>, Context<'_>),
+        Failure { input, context }: Failure<'_>,
         crowd: impl FnOnce() -> Crowd,
-        told: &mut Vec<(Publication, String)>,
+        reports: &mut Vec<(Publication, String)>,
     ) -> Option<HeldBy> {
         if self.damper.release(input.key) {
             self.guard.undamped(now, &input.key.instance);
@@ -280,15 +288,15 @@ impl Policy {
             self.guard.forget(input.key);
             return None;
         }
-        match self.guard.rule(now, (input, context), crowd) {
+        match self.guard.rule(now, input, context, crowd) {
             Ruling::Pass(release) => {
                 let release = release.map(|release| (Publication::Released, release_text(release)));
-                told.extend(release);
+                reports.extend(release);
                 None
             }
             Ruling::Hold { limit, is_new } => {
                 if is_new {
-                    told.push((Publication::Held, self.hold_text(limit)));
+                    reports.push((Publication::Held, self.hold_text(limit)));
                 }
                 Some(HeldBy::Guard)
             }
@@ -300,7 +308,7 @@ impl Policy {
         now: Duration,
         input: &Input<'_>,
         crowd: impl FnOnce() -> Crowd,
-        told: &mut Vec<(Publication, String)>,
+        reports: &mut Vec<(Publication, String)>,
     ) -> Option<HeldBy> {
         let may_damp = self.damper.config.enabled
             && input.published == Verdict::Critical
@@ -311,14 +319,15 @@ impl Policy {
             if self.guard.lets_damp(input, &crowd) {
                 if self.damper.hold(now, input.key) {
                     self.guard.damped(now, input, &crowd);
-                    told.push((Publication::Damped, self.damp_text()));
+                    reports.push((Publication::Damped, self.damp_text()));
                 }
                 return Some(HeldBy::Damping);
             }
         }
         if self.damper.release(input.key) {
             self.guard.undamped(now, &input.key.instance);
-            told.push((Publication::Released, "the observed status is published again".to_owned()));
+            reports
+                .push((Publication::Released, "the observed status is published again".to_owned()));
         }
         self.guard.recovered(input);
         None
@@ -382,7 +391,7 @@ impl Policy {
 
     /// Marks instances as removed. They stop counting when the window has passed.
     pub fn bury(&mut self, is_gone: impl Fn(&InstanceId) -> bool) {
-        self.guard.bury(is_gone);
+        self.guard.forget_instances(is_gone);
     }
 
     /// The current state of a check.

@@ -184,9 +184,9 @@ impl Default for Shared {
 impl SelfHealth {
     /// Creates a handle that abstains at this score, 1 to [`MAX_SCORE`].
     pub fn new(abstain_at: u8) -> Self {
-        let doubt = Self::default();
-        doubt.state().score = Score::new(abstain_at);
-        doubt
+        let health = Self::default();
+        health.state().score = Score::new(abstain_at);
+        health
     }
 
     /// How much a failure says about the target at the moment. Costs one atomic load.

@@ -31,8 +31,8 @@ use crate::{
     probe::{Endpoint, Probe},
 };
 use arcstr::ArcStr;
-use changes::Bell;
 pub use changes::Changes;
+use changes::Notifier;
 pub use check::{Check, Shape};
 use checkpoint::{Checkpoint, Known, Maintained};
 use command::Outbox;
@@ -173,7 +173,7 @@ impl InstanceView {
 pub struct CheckTable {
     state: RwLock<State>,
     remembered: std::sync::Mutex<Checkpoint>,
-    changed: Bell,
+    changed: Notifier,
     dirty: DirtySet,
     recent: Recent,
     graces: Graces,
@@ -188,7 +188,7 @@ impl CheckTable {
         Self {
             state: RwLock::new(state),
             remembered: std::sync::Mutex::new(remembered),
-            changed: Bell::default(),
+            changed: Notifier::default(),
             dirty: DirtySet::default(),
             recent: Recent::default(),
             graces: Graces::default(),
@@ -363,13 +363,13 @@ impl CheckTable {
     /// Probes a check immediately, outside its schedule. Returns false if there is no such check,
     /// or if its results are pushed.
     pub async fn recheck(&self, key: &CheckKey) -> bool {
-        let is_asked =
+        let is_probed =
             self.check(key).is_some_and(|check| check.definition.probe.pushed().is_none());
-        if is_asked {
+        if is_probed {
             self.outbox.leave(vec![Command::Recheck(key.clone())]);
             self.flush().await;
         }
-        is_asked
+        is_probed
     }
 
     /// Why the whole node is in maintenance, if it is.
@@ -385,7 +385,7 @@ impl CheckTable {
     /// All instances, ordered by service name and id.
     pub fn list(&self) -> Vec<InstanceView> {
         let state = self.read();
-        state.instances.after(None).map(|existing| state.listed(existing)).collect()
+        state.instances.after(None).map(|existing| state.view(existing)).collect()
     }
 
     /// All checks, ordered by service name, instance and id.
@@ -402,13 +402,13 @@ impl CheckTable {
     pub fn service(&self, name: &str) -> Vec<InstanceView> {
         let Ok(name) = name.parse::<ServiceName>() else { return Vec::new() };
         let state = self.read();
-        state.instances.of(&name).map(|existing| state.listed(existing)).collect()
+        state.instances.of(&name).map(|existing| state.view(existing)).collect()
     }
 
     /// The instance with this id.
     pub fn instance(&self, id: &str) -> Option<InstanceView> {
         let state = self.read();
-        state.instances.get(id).map(|existing| state.listed(existing))
+        state.instances.get(id).map(|existing| state.view(existing))
     }
 
     /// Whether any instance comes from the configuration.
@@ -451,7 +451,7 @@ impl CheckTable {
 
     /// Announces a change to those who listen to [`CheckTable::changes`].
     pub fn touch(&self) {
-        self.changed.ring();
+        self.changed.notify();
     }
 
     /// Writes everything that must survive a restart to a data directory. `rest` is called between

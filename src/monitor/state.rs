@@ -158,8 +158,8 @@ fn moment(at: Timestamp) -> Option<Timestamp> {
 }
 
 /// Sets a value. Returns whether it was another before.
-fn differs<T: PartialEq + Copy>(held: &mut T, new: T) -> bool {
-    mem::replace(held, new) != new
+fn differs<T: PartialEq + Copy>(current: &mut T, new: T) -> bool {
+    mem::replace(current, new) != new
 }
 
 impl State {

@@ -165,7 +165,7 @@ impl<P: Prober> Canary<P> {
             let change = self.doubt.review(now, canary, anchors);
             let report = self.doubt.report(now);
             self.metrics.doubt.show(&report);
-            tell(change, &report);
+            log_change(change, &report);
         }
     }
 }
@@ -174,7 +174,7 @@ fn lock(round: &Mutex<Round>) -> std::sync::MutexGuard<'_, Round> {
     round.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn tell(change: Option<Change>, report: &Report) {
+fn log_change(change: Option<Change>, report: &Report) {
     let symptoms: Vec<_> = report.symptoms.iter().map(Symptom::as_str).collect();
     match change {
         Some(Change::Abstains) => {

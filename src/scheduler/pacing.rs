@@ -89,7 +89,8 @@ impl Pacing {
     pub(super) fn after(
         &mut self,
         ended: &Ended<'_>,
-        (schedule, thresholds): (&Schedule, &Thresholds),
+        schedule: &Schedule,
+        thresholds: &Thresholds,
     ) -> Option<(Micros, Extra)> {
         if ended.outcome == Outcome::Success && !ended.was_connected {
             let took = u32::try_from(ended.took.as_micros()).unwrap_or(u32::MAX).max(1);
@@ -102,7 +103,7 @@ impl Pacing {
         let wish = ended.ask_again.filter(|_| schedule.pace.heeds_wishes);
         let confirmation = confirmation(ended, &schedule.pace, thresholds);
         let (start, why) = match wish {
-            Some(wish) => return self.heed(wish, ended, (schedule, confirmation.is_some())),
+            Some(wish) => return self.heed(wish, ended, schedule, confirmation.is_some()),
             None => confirmation.or_else(|| self.retry(ended, &schedule.pace))?,
         };
         let is_worth_it = start + spacing(&schedule.pace) <= ended.next;
@@ -129,7 +130,8 @@ impl Pacing {
         &mut self,
         wish: Duration,
         ended: &Ended<'_>,
-        (schedule, is_unconfirmed): (&Schedule, bool),
+        schedule: &Schedule,
+        is_unconfirmed: bool,
     ) -> Option<(Micros, Extra)> {
         let start = ended.now.max(ended.started + micros(wish.max(SOONEST)));
         let near = spacing(&schedule.pace);
@@ -189,7 +191,8 @@ impl Pacing {
     pub(super) fn stretch(
         &self,
         machine: &Machine,
-        (schedule, thresholds): (&Schedule, &Thresholds),
+        schedule: &Schedule,
+        thresholds: &Thresholds,
     ) -> u32 {
         if machine.verdict() != Verdict::Critical {
             return 1;
@@ -207,10 +210,12 @@ impl Pacing {
         &mut self,
         number: i64,
         machine: &Machine,
-        rules: (&Schedule, &Thresholds),
+        schedule: &Schedule,
+        thresholds: &Thresholds,
     ) -> bool {
         self.indulged = false;
-        std::mem::take(&mut self.rests) || !is_taken(number, self.stretch(machine, rules))
+        std::mem::take(&mut self.rests)
+            || !is_taken(number, self.stretch(machine, schedule, thresholds))
     }
 
     /// How many runs are left out, starting with `number`.
@@ -218,9 +223,10 @@ impl Pacing {
         &self,
         number: i64,
         machine: &Machine,
-        rules: (&Schedule, &Thresholds),
+        schedule: &Schedule,
+        thresholds: &Thresholds,
     ) -> i64 {
-        let stretch = i64::from(self.stretch(machine, rules));
+        let stretch = i64::from(self.stretch(machine, schedule, thresholds));
         let rests = i64::from(self.rests);
         rests + (-(number + rests)).rem_euclid(stretch)
     }
@@ -280,7 +286,8 @@ pub(super) fn due_after(
     last: Micros,
     machine: &Machine,
     grid: &Grid,
-    (schedule, thresholds): (&Schedule, &Thresholds),
+    schedule: &Schedule,
+    thresholds: &Thresholds,
 ) -> Micros {
     let (_, run) = grid.next_from(last);
     if is_unconfirmed(machine, &schedule.pace, thresholds) {

@@ -111,7 +111,7 @@ impl Grid {
     }
 
     /// The grid point of run `number`, without jitter.
-    pub(super) fn place(&self, number: i64) -> Micros {
+    pub(super) fn nominal(&self, number: i64) -> Micros {
         self.phase.offset + number * self.interval
     }
 
@@ -119,11 +119,11 @@ impl Grid {
     /// run, also after a restart, which therefore repeats none.
     pub(super) fn due(&self, number: i64) -> Micros {
         if self.jitter == 0 {
-            return self.place(number);
+            return self.nominal(number);
         }
         let width = self.jitter.unsigned_abs() * 2 + 1;
         let draw = mix(self.phase.seed ^ mix(number.unsigned_abs())) % width;
-        self.place(number) - self.jitter + Micros::try_from(draw).unwrap_or(0)
+        self.nominal(number) - self.jitter + Micros::try_from(draw).unwrap_or(0)
     }
 }
 
@@ -219,7 +219,7 @@ mod tests {
         #[test]
         fn a_run_stays_within_its_jitter(n in 0usize..1000, number in 0i64..1_000_000) {
             let grid = grid(n, Duration::from_secs(10), 1_795_183_200_000);
-            let moved = grid.due(number) - grid.place(number);
+            let moved = grid.due(number) - grid.nominal(number);
             prop_assert!(moved.abs() <= 500_000);
             prop_assert_eq!(grid.due(number), grid.due(number));
         }

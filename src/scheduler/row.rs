@@ -62,11 +62,16 @@ impl Row {
     /// When the check is probed next, and why: outside the grid, or at the next run that is not
     /// left out.
     pub(super) fn next(&self, check: &Check) -> (Micros, Turn) {
-        let rules = (&check.definition.schedule, &check.definition.thresholds);
-        let left_out = self.pacing.left_out(self.number + self.phase.lot(), &self.machine, rules);
+        let (schedule, thresholds) = (&check.definition.schedule, &check.definition.thresholds);
+        let left_out = self.pacing.left_out(
+            self.number + self.phase.lot(),
+            &self.machine,
+            schedule,
+            thresholds,
+        );
         let run = match left_out {
             0 => (self.due, Turn::Schedule),
-            _ => (self.phase.grid(rules.0).due(self.number + left_out), Turn::BackOff),
+            _ => (self.phase.grid(schedule).due(self.number + left_out), Turn::BackOff),
         };
         match self.extra {
             Some((due, why)) if due <= run.0 => (due, why.into()),

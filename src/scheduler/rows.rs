@@ -22,13 +22,13 @@ use crate::{
 /// Rows by their number, and by the key of their check.
 #[derive(Debug, Default)]
 pub(super) struct Rows {
-    all: Blocks<Held>,
+    all: Blocks<Slot>,
     free: Vec<u32>,
     by_key: Lookup,
 }
 
 #[derive(Debug)]
-enum Held {
+enum Slot {
     /// Without a check: it is free, or becomes so when it fires.
     Vacant,
     Resting(Resting),
@@ -61,7 +61,7 @@ impl Resting {
     }
 }
 
-impl Held {
+impl Slot {
     #[inline]
     fn wake(self) -> Row {
         match self {
@@ -107,8 +107,8 @@ impl Rows {
 
     /// Adds a row with a check whose key no other has, and returns its number.
     pub(super) fn add(&mut self, row: Row) -> u32 {
-        let index = self.free.pop().unwrap_or_else(|| self.all.push(Held::Vacant));
-        self.all[index] = Held::Awake(Box::new(row));
+        let index = self.free.pop().unwrap_or_else(|| self.all.push(Slot::Vacant));
+        self.all[index] = Slot::Awake(Box::new(row));
         self.by_key.insert(index, |at| self.all[at].key());
         index
     }
@@ -116,12 +116,12 @@ impl Rows {
     /// Takes the check out of a row. Its number stays in use until [`Rows::release`].
     pub(super) fn vacate(&mut self, index: u32) {
         self.by_key.remove(&self.all[index].key(), |at| self.all[at].key());
-        self.all[index] = Held::Vacant;
+        self.all[index] = Slot::Vacant;
     }
 
     /// Lets the number of a row without a check be used again.
     pub(super) fn release(&mut self, index: u32) {
-        self.all[index] = Held::Vacant;
+        self.all[index] = Slot::Vacant;
         self.free.push(index);
     }
 
@@ -129,20 +129,20 @@ impl Rows {
     #[inline]
     pub(super) fn get(&self, index: u32) -> Cow<'_, Row> {
         match &self.all[index] {
-            Held::Awake(row) => Cow::Borrowed(row),
-            Held::Resting(resting) => Cow::Owned(Held::Resting(resting.clone()).wake()),
-            Held::Vacant => Cow::Owned(Row::default()),
+            Slot::Awake(row) => Cow::Borrowed(row),
+            Slot::Resting(resting) => Cow::Owned(Slot::Resting(resting.clone()).wake()),
+            Slot::Vacant => Cow::Owned(Row::default()),
         }
     }
 
     /// A row, to be changed. It stays awake until [`Rows::rest`].
     #[inline]
     pub(super) fn wake(&mut self, index: u32) -> &mut Row {
-        let held = &mut self.all[index];
-        if !matches!(held, Held::Awake(_)) {
-            held.wake_in_place();
+        let slot = &mut self.all[index];
+        if !matches!(slot, Slot::Awake(_)) {
+            slot.wake_in_place();
         }
-        let Held::Awake(row) = held else { unreachable!("it has just been woken") };
+        let Slot::Awake(row) = slot else { unreachable!("it has just been woken") };
         row
     }
 
@@ -157,11 +157,11 @@ impl Rows {
 
     /// Lets a row rest, if nothing that matters from `now` on is lost by that.
     pub(super) fn rest(&mut self, index: u32, now: Micros) {
-        let held = &mut self.all[index];
-        if let Held::Awake(row) = held
+        let slot = &mut self.all[index];
+        if let Slot::Awake(row) = slot
             && let Some(resting) = Resting::of(row, now)
         {
-            *held = Held::Resting(resting);
+            *slot = Slot::Resting(resting);
         }
     }
 }
@@ -170,6 +170,6 @@ impl Rows {
 mod tests {
     #[test]
     fn a_resting_row_is_small() {
-        assert_eq!(size_of::<super::Held>(), 40);
+        assert_eq!(size_of::<super::Slot>(), 40);
     }
 }

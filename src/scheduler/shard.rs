@@ -82,7 +82,7 @@ pub(super) struct Partners<P> {
     pub(super) prober: P,
     pub(super) monitor: Monitor,
     pub(super) metrics: Daemon,
-    pub(super) doubt: SelfHealth,
+    pub(super) self_health: SelfHealth,
     pub(super) beat: Beat,
 }
 
@@ -136,14 +136,14 @@ impl<P: Prober> Shard<P> {
         loop {
             self.partners.beat.at(self.now());
             let (due, flying) = (self.next_wake(), !self.flights.is_empty());
-            let next = self.stall.doze(due, flying, &self.partners.doubt);
+            let next = self.stall.doze(due, flying, &self.partners.self_health);
             if wake.deadline() != next {
                 wake.as_mut().reset(next);
             }
             tokio::select! {
                 biased;
                 () = &mut wake => {}
-                () = self.flights.news() => {}
+                () = self.flights.wait() => {}
                 Some(end) = self.wires.next_end() => self.hear(&end),
                 batch = commands.recv() => match batch {
                     Some(batch) => batch.into_iter().for_each(|command| self.take(command)),
@@ -160,7 +160,7 @@ impl<P: Prober> Shard<P> {
         while !self.flights.is_empty() {
             let deadline = self.flights.next_deadline();
             tokio::select! {
-                () = self.flights.news() => {}
+                () = self.flights.wait() => {}
                 () = sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() => {}
                 () = cut.cancelled() => {
                     self.partners.metrics.skip(Skip::Shutdown, self.flights.len() as u64);
@@ -176,7 +176,7 @@ impl<P: Prober> Shard<P> {
         if landed.is_empty() {
             return;
         }
-        self.stall.wake(&self.partners.doubt);
+        self.stall.wake(&self.partners.self_health);
         let now = self.now();
         for landing in landed {
             self.land(landing, now);
@@ -237,24 +237,24 @@ impl<P: Prober> Shard<P> {
         let now = self.now();
         let from = now + micros(schedule.initial_delay);
         let mut row = Row::new(&grid, grid.first_from(from));
-        let held = self.rows.find(&key);
-        let before = held.and_then(|held| self.rows.get(held).check.clone());
+        let existing = self.rows.find(&key);
+        let before = existing.and_then(|existing| self.rows.get(existing).check.clone());
         let is_other = before.is_some_and(|before| !before.asks_the_same_as(&check));
         let is_untried = is_other || matches!(start, Start::Afresh(_));
-        match (start, held) {
+        match (start, existing) {
             (Start::Afresh(machine), _) => {
                 row.machine = machine;
                 self.resume(&mut row, &check, &grid);
             }
-            (Start::InPlace, Some(held)) => self.hand_over(held, &check, &mut row),
+            (Start::InPlace, Some(existing)) => self.hand_over(existing, &check, &mut row),
             // The check table and the scheduler only disagree if a command was lost, so start afresh.
             (Start::InPlace, None) => {}
         }
         if row.extra.is_none() && is_untried {
             row.extra = self.soon(&row, from).map(|due| (due, Extra::New));
         }
-        if let Some(held) = held {
-            self.retire(held);
+        if let Some(existing) = existing {
+            self.retire(existing);
         }
         check.slot.judged(&row.machine);
         row.check = Some(check);
@@ -271,32 +271,32 @@ impl<P: Prober> Shard<P> {
     fn resume(&self, row: &mut Row, check: &Check, grid: &Grid) {
         let Some(last) = check.slot.last_started() else { return };
         let last = self.planned(last);
-        let rules = (&check.definition.schedule, &check.definition.thresholds);
+        let (schedule, thresholds) = (&check.definition.schedule, &check.definition.thresholds);
         // The last one may have started up to half a tick before it was due. How long it took is not
         // known.
-        let took = micros(rules.0.longest_delay());
-        let due = due_after(last + self.tick + took, &row.machine, grid, rules);
+        let took = micros(schedule.longest_delay());
+        let due = due_after(last + self.tick + took, &row.machine, grid, schedule, thresholds);
         let is_wrong = last > self.now();
         if due < row.due || is_wrong {
             row.machine.interrupt();
         }
-        let longest = plan::interval(rules.0) * Micros::from(rules.0.pace.max_backoff);
+        let longest = plan::interval(schedule) * Micros::from(schedule.pace.max_backoff);
         if self.now() - last > longest || is_wrong {
             row.pacing.forgive(&row.machine);
         }
     }
 
-    fn hand_over(&self, held: u32, check: &Check, row: &mut Row) {
-        let held = self.rows.get(held);
-        row.machine = held.machine;
-        row.pacing = held.pacing;
-        row.extra = held.extra;
-        if let Some(before) = &held.check {
+    fn hand_over(&self, existing: u32, check: &Check, row: &mut Row) {
+        let existing = self.rows.get(existing);
+        row.machine = existing.machine;
+        row.pacing = existing.pacing;
+        row.extra = existing.extra;
+        if let Some(before) = &existing.check {
             if before.definition.schedule.has_same_grid(&check.definition.schedule) {
-                (row.phase, row.number, row.due) = (held.phase, held.number, held.due);
+                (row.phase, row.number, row.due) = (existing.phase, existing.number, existing.due);
             }
             self.partners.monitor.hand_over(before, check, &row.machine);
-            row.flight = held.flight.filter(|_| before.asks_the_same_as(check));
+            row.flight = existing.flight.filter(|_| before.asks_the_same_as(check));
         }
     }
 
@@ -341,7 +341,7 @@ impl<P: Prober> Shard<P> {
         self.wheel.advance(self.step(now) + STEPS - 1, &mut fired);
         for (before, some) in fired.chunks(IN_A_ROW).enumerate() {
             if before > 0 {
-                self.flights.expect_news();
+                self.flights.expect_events();
                 self.land_all();
             }
             self.rows.prefetch(some);
@@ -362,13 +362,13 @@ impl<P: Prober> Shard<P> {
         // A run that has been delayed meanwhile fires early, and has to be inserted again.
         let soon = now + self.tick / 2;
         if row.due <= soon {
-            let rules = (&check.definition.schedule, &check.definition.thresholds);
+            let (schedule, thresholds) = (&check.definition.schedule, &check.definition.thresholds);
             let due = row.due;
-            let passed = row.pass(soon, rules.0);
+            let passed = row.pass(soon, schedule);
             let number = row.number - 1 + row.phase.lot();
-            if !row.awaits_end(rules.0) {
+            if !row.awaits_end(schedule) {
                 self.partners.metrics.skip(Skip::Late, passed - 1);
-                if !row.pacing.leaves_out(number, &row.machine, rules) {
+                if !row.pacing.leaves_out(number, &row.machine, schedule, thresholds) {
                     self.start(index, check, due, None);
                 }
             }
@@ -381,9 +381,9 @@ impl<P: Prober> Shard<P> {
         let started = self.now();
         let lateness = (started - due).max(0);
         let lag = Duration::from_micros(lateness.unsigned_abs());
-        self.partners.doubt.started(lag);
+        self.partners.self_health.started(lag);
         if let Some(skip) = self.obstacle(index, &check, lateness) {
-            if self.postpones(index, started, (why, skip)) {
+            if self.postpones(index, started, why, skip) {
                 return;
             }
             self.partners.metrics.skip(skip, 1);
@@ -405,7 +405,7 @@ impl<P: Prober> Shard<P> {
         }
         self.partners.metrics.in_flight(check.target.protocol()).inc();
         self.partners.metrics.lag.observe(lag.as_secs_f64());
-        let timeout = self.partners.doubt.stretch(timeout, room);
+        let timeout = self.partners.self_health.stretch(timeout, room);
         let departure = self.stall.depart(timeout);
         let flight = Flight { row: index, id, check, started, departure };
         self.flights.start(&self.partners.prober, flight, timeout);
@@ -449,9 +449,9 @@ impl<P: Prober> Shard<P> {
         let Some(row) = self.waiting(row, id, &check) else { return };
         self.rows.wake(row).flight = None;
         if let Some(observation) = observation {
-            let partners = (&self.partners.doubt, &self.partners.metrics);
-            let observation = self.stall.weigh(departure, observation, partners);
-            self.judge(row, (started, now), observation);
+            let Partners { self_health, metrics, .. } = &self.partners;
+            let observation = self.stall.weigh(departure, observation, self_health, metrics);
+            self.judge(row, started, now, observation);
         }
         self.wake_extra(row);
         self.rows.rest(row, started);
@@ -483,7 +483,7 @@ impl<P: Prober> Shard<P> {
 }
 
 /// How many probes may be in flight, of `most`, for one of this check to start. Targets that hang
-/// occupy their place for the whole timeout, and many of them would leave no room for healthy ones. The
+/// occupy their slot for the whole timeout, and many of them would leave no room for healthy ones. The
 /// last quarter is therefore reserved for checks that are not failing.
 fn room_for(machine: &Machine, most: usize) -> usize {
     if machine.streak().failures() > 0 { most - most / 4 } else { most }

@@ -54,21 +54,26 @@ impl Stall {
     }
 
     /// Returns when the loop has to wake up, given that it intends to sleep until `until`.
-    pub(super) fn doze(&mut self, until: Instant, flying: bool, doubt: &SelfHealth) -> Instant {
-        self.wake(doubt);
+    pub(super) fn doze(
+        &mut self,
+        until: Instant,
+        flying: bool,
+        self_health: &SelfHealth,
+    ) -> Instant {
+        self.wake(self_health);
         let paced = Instant::now() + PACE;
         self.expected = if flying { until.min(paced) } else { until };
         self.expected
     }
 
     /// Records that the loop is awake.
-    pub(super) fn wake(&mut self, doubt: &SelfHealth) {
+    pub(super) fn wake(&mut self, self_health: &SelfHealth) {
         let now = Instant::now();
         let late = now.saturating_duration_since(self.expected);
         if late > HICCUP {
             self.lost += late;
             self.expected = now;
-            doubt.woke(late);
+            self_health.woke(late);
         }
     }
 
@@ -83,15 +88,16 @@ impl Stall {
         &self,
         departure: Departure,
         mut found: Observation,
-        (doubt, metrics): (&SelfHealth, &Daemon),
+        self_health: &SelfHealth,
+        metrics: &Daemon,
     ) -> Observation {
-        doubt.learnt(found.outcome);
+        self_health.learnt(found.outcome);
         let Outcome::Failure(reason) = found.outcome else { return found };
         let lost = self.lost.saturating_sub(departure.lost);
         let over = found.duration.saturating_sub(departure.timeout);
         let void = if lost.max(over) > departure.bearable() {
             Void::Stalled
-        } else if doubt.abstains() {
+        } else if self_health.abstains() {
             Void::Abstaining
         } else {
             return found;

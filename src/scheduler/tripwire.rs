@@ -184,15 +184,20 @@ fn wanted(check: &Check) -> Option<Holding> {
     }
 }
 
+/// How a probe has ended.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct ProbeResult {
+    pub(super) outcome: Outcome,
+    pub(super) took: Duration,
+    /// The check's status after this result.
+    pub(super) status: Status,
+    pub(super) now: Micros,
+}
+
 impl Wire {
     /// Processes the result of a probe.
-    fn judged(
-        &mut self,
-        check: &Check,
-        (outcome, took, status): (Outcome, Duration, Status),
-        now: Micros,
-        metrics: &Daemon,
-    ) {
+    fn judged(&mut self, check: &Check, result: ProbeResult, metrics: &Daemon) {
+        let ProbeResult { outcome, took, status, now } = result;
         let (schedule, record) = (&check.definition.schedule, &mut self.record);
         // A shared connection cannot hinder the probes, which use it.
         let is_extra = self.holding != Holding::Shared;
@@ -294,14 +299,15 @@ impl Wires {
     /// Processes the result of a row's probe, and opens a connection if that is due.
     pub(super) fn judged<P: Prober>(
         &mut self,
-        (row, check): (u32, &Arc<Check>),
-        (outcome, took, status): (Outcome, Duration, Status),
-        now: Micros,
+        row: u32,
+        check: &Arc<Check>,
+        result: ProbeResult,
         prober: &P,
     ) {
+        let ProbeResult { outcome, status, now, .. } = result;
         let is_listened_to = check.target.is_listened_to();
         if let Some(wire) = self.rows.get_mut(&row) {
-            wire.judged(check, (outcome, took, status), now, &self.metrics);
+            wire.judged(check, result, &self.metrics);
             let is_allowed = is_listened_to || wire.record.allows(now);
             if !(is_allowed && matches!(wire.state, State::Loose)) {
                 return;

@@ -158,7 +158,7 @@ impl Queue {
 }
 
 /// Writes changes until the queue has ended.
-pub(super) fn run((store, queue): (&Weak<Store>, &Queue), mut log: Log, least: u64) {
+pub(super) fn run(store: &Weak<Store>, queue: &Queue, mut log: Log, least: u64) {
     let mut snapshot: Option<Snapshot> = None;
     let mut snapshot_after = least;
     let mut batch = Batch::default();
@@ -299,7 +299,7 @@ fn begin_snapshot(
     };
     let counts = Arc::clone(&store.counts);
     let written = move || {
-        let result = write_snapshot(writer, all, (index, &marks));
+        let result = write_snapshot(writer, all, index, &marks);
         counts.snapshot(result.is_ok());
         match &result {
             Ok(size) => debug!(index, size, "Snapshot written"),
@@ -318,7 +318,8 @@ fn begin_snapshot(
 fn write_snapshot(
     mut writer: SnapshotWriter,
     mut rows: impl Iterator<Item = Row>,
-    (index, marks): (Index, &[Mark]),
+    index: Index,
+    marks: &[Mark],
 ) -> Result<u64, log::Error> {
     let mut bytes = Vec::new();
     wire::encode_index(index, &mut bytes);

@@ -329,7 +329,7 @@ impl Log {
         let end = self.length + size;
         let written = disk.write(&file, bytes, self.length).and_then(|()| {
             let ahead = if self.is_short { 1 } else { self.options.ahead_bytes };
-            let room = make_room(&**disk, &file, (end, self.room), ahead);
+            let room = make_room(&**disk, &file, end, self.room, ahead);
             self.is_short |= room.is_err();
             self.room = room.unwrap_or(end);
             disk.sync(&file)
@@ -400,7 +400,7 @@ impl Log {
 
 /// Writes zeros after the end of the data, unless they are already there, and returns where they
 /// end. Failing to do so does not affect the data: zeros only save time.
-fn make_room(disk: &dyn Disk, file: &File, (end, room): (u64, u64), ahead: u64) -> io::Result<u64> {
+fn make_room(disk: &dyn Disk, file: &File, end: u64, room: u64, ahead: u64) -> io::Result<u64> {
     if end <= room {
         return Ok(room);
     }

@@ -106,7 +106,7 @@ fn apply(decoded: &Receiver<Vec<Decoded>>) -> Tables {
             trace.clear();
         }
         tables.index = tables.index.max(index);
-        tables.limit_graves();
+        tables.limit_deletions();
     }
     tables
 }

@@ -10,10 +10,10 @@ use std::{
 mod all;
 mod apply;
 mod bindings;
-mod listed;
 mod mark;
 mod node;
 mod packed;
+mod service_list;
 mod tally;
 mod text;
 
@@ -82,15 +82,15 @@ pub struct Tables {
     sessions: BTreeMap<ArcStr, Arc<Session>>,
     bindings: bindings::Bindings,
     /// The keys that each session holds.
-    held: BTreeMap<ArcStr, BTreeSet<ArcStr>>,
+    locks: BTreeMap<ArcStr, BTreeSet<ArcStr>>,
     tombstones: BTreeMap<ArcStr, Arc<Tombstone>>,
     notes: BTreeMap<ArcStr, Arc<Note>>,
     /// By the name of the node in lower case, and the segment.
     coordinates: BTreeMap<(ArcStr, ArcStr), Arc<Coordinate>>,
     /// The index at which each deleted key was deleted.
-    graves: BTreeMap<ArcStr, Index>,
+    deletions: BTreeMap<ArcStr, Index>,
     indexes: Indexes,
-    listed: listed::Listed,
+    service_list: service_list::ServiceList,
     texts: text::Texts,
 }
 
@@ -298,7 +298,7 @@ impl Tables {
 
     /// The pairs that a session holds, ordered by key.
     pub fn held_by(&self, session: &str) -> impl Iterator<Item = &Arc<Pair>> {
-        self.held.get(session).into_iter().flatten().filter_map(|key| self.pairs.get(key))
+        self.locks.get(session).into_iter().flatten().filter_map(|key| self.pairs.get(key))
     }
 
     /// A session by its id.
@@ -395,7 +395,7 @@ impl Tables {
         topics.iter().map(|topic| self.topic_index(topic)).max().unwrap_or(0).max(1)
     }
 
-    /// The index that readers of these topics are told. As in Consul, it also moves with some changes
+    /// The index that readers of these topics are given. As in Consul, it also moves with some changes
     /// that are not worth waking them for.
     pub fn shown_index_of(&self, topics: &[Topic]) -> Index {
         let shown = topics.iter().map(|topic| self.shown_index(topic));
@@ -408,12 +408,12 @@ impl Tables {
             self.indexes.services
         } else if let Topic::Pair(key) = topic
             && !self.pairs.contains_key(key)
-            && !self.graves.contains_key(key)
+            && !self.deletions.contains_key(key)
         {
             self.indexes.deleted
         } else if let Topic::Prefix(prefix) = topic
             && self.pairs(prefix).next().is_none()
-            && self.buried(prefix).next().is_none()
+            && self.deletions_under(prefix).next().is_none()
         {
             self.indexes.pairs
         } else {
@@ -440,7 +440,7 @@ impl Tables {
             Topic::Checks => self.indexes.checks,
             Topic::Pair(key) => match self.pairs.get(key) {
                 Some(pair) => pair.stamp.modify,
-                None => self.graves.get(key).copied().unwrap_or(self.indexes.forgotten),
+                None => self.deletions.get(key).copied().unwrap_or(self.indexes.forgotten),
             },
             Topic::Prefix(prefix) => self.prefix_index(prefix),
             Topic::Sessions => self.indexes.sessions,
@@ -450,13 +450,13 @@ impl Tables {
 
     fn prefix_index(&self, prefix: &str) -> Index {
         let live = self.pairs(prefix).map(|pair| pair.stamp.modify);
-        live.chain(self.buried(prefix)).max().unwrap_or(0).max(self.indexes.forgotten)
+        live.chain(self.deletions_under(prefix)).max().unwrap_or(0).max(self.indexes.forgotten)
     }
 
     /// When each deleted key with this prefix was deleted.
-    fn buried<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = Index> {
-        let graves = from(&self.graves, prefix);
-        graves.take_while(move |(key, _)| key.starts_with(prefix)).map(|(_, at)| *at)
+    fn deletions_under<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = Index> {
+        let deletions = from(&self.deletions, prefix);
+        deletions.take_while(move |(key, _)| key.starts_with(prefix)).map(|(_, at)| *at)
     }
 }
 

@@ -197,7 +197,7 @@ impl<'a> Tx<'a> {
         if !self.changes.iter().all(Change::is_quiet) {
             self.tables.index += 1;
         }
-        self.tables.limit_graves();
+        self.tables.limit_deletions();
         let delta = Delta { index: self.tables.index, changes: self.changes };
         Done { delta: Arc::new(delta), trace: self.trace }
     }

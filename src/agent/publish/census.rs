@@ -126,9 +126,9 @@ impl OfService {
             row.node.eq_ignore_ascii_case(node) && *row.name == *service
         };
         for instance in tables.checked_service(service).filter(here).filter(|one| is_watched(one)) {
-            let mut told = instance.checks().map(|check| rows::told(check.status));
+            let mut verdicts = instance.checks().map(|check| rows::published(check.status));
             counted.all += 1;
-            counted.critical += usize::from(told.any(|told| told == Verdict::Critical));
+            counted.critical += usize::from(verdicts.any(|verdict| verdict == Verdict::Critical));
         }
         counted
     }

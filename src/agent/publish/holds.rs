@@ -156,9 +156,9 @@ impl Holds {
         self.lock().policy.is_idle()
     }
 
-    /// Whether nothing should be deregistered for being critical, because observations are in
-    /// doubt.
-    pub(in crate::agent) fn is_in_doubt(&self) -> bool {
+    /// Whether nothing should be deregistered for being critical, because observations are
+    /// unreliable.
+    pub(in crate::agent) fn is_unreliable(&self) -> bool {
         self.lock().policy.is_guarding() || self.self_health.confidence() == Confidence::Doubtful
     }
 
@@ -177,8 +177,8 @@ impl Holds {
             let is_out = is_late && is_seen && rows::verdict(row) == Some(Verdict::Critical);
             let instance = row.instance.filter(|_| is_out)?;
             let service = Some(instance.name.clone().try_into().ok()?);
-            let place = Groups { service, zone: zone(&instance.meta).cloned() };
-            Some((instance.id.clone().try_into().ok()?, place))
+            let groups = Groups { service, zone: zone(&instance.meta).cloned() };
+            Some((instance.id.clone().try_into().ok()?, groups))
         });
         state.policy.recall(self.now(), outs, is_holding);
     }
@@ -214,7 +214,7 @@ impl Holds {
     }
 
     /// Forgets instances that no longer exist.
-    pub(super) fn bury(&self, is_gone: impl Fn(&InstanceId) -> bool) {
+    pub(super) fn forget_instances(&self, is_gone: impl Fn(&InstanceId) -> bool) {
         self.lock().policy.bury(is_gone);
     }
 
@@ -226,26 +226,26 @@ impl Holds {
         Candidate { check, stats, row }: Candidate<'_>,
         reports: &mut Vec<Report>,
     ) -> Decision {
-        let place = place(check, row);
+        let groups = groups(check, row);
         let input = Input {
             key: &check.key(),
-            place: &place,
+            place: &groups,
             observed: stats.verdict,
-            published: rows::told(row.status),
+            published: rows::published(row.status),
             flips: check.slot.take_flips(),
             evidence: evidence(check, stats, self.has_local_clients.load(Relaxed)),
             is_out: is_out(tables, row),
         };
         let mut state = self.lock();
         let State { policy, census, surveyor } = &mut *state;
-        let crowd = || census.crowd(&place, tables, &row.node);
+        let crowd = || census.crowd(&groups, tables, &row.node);
         let now = self.now();
         let context = Context {
             path: survey::path(check),
             failed_at: survey::failed_at(now, check, stats),
             survey: &|| surveyor.borrow_mut().survey(now, check_table),
         };
-        let decision = policy.decide_in(now, (&input, context), crowd);
+        let decision = policy.decide_in(now, &input, context, crowd);
         let limit = policy.limit(&check.key());
         reports.extend(decision.told.iter().map(|(what, detail)| Report {
             transition: Transition {
@@ -286,7 +286,7 @@ impl Publisher {
         let published = {
             let tables = self.store.read();
             let row = tables.check_ref(&self.node, &check.public_id())?;
-            (key(row).as_ref() == Some(of)).then(|| rows::told(row.status))?
+            (key(row).as_ref() == Some(of)).then(|| rows::published(row.status))?
         };
         let now = self.holds.now();
         let standing = self.holds.lock().policy.standing(now, of);
@@ -312,12 +312,12 @@ impl Publisher {
     }
 
     /// The published status of an instance.
-    pub(in crate::agent) fn published(&self, listed: &checks::InstanceView) -> Status {
-        if listed.maintenance.is_some() {
+    pub(in crate::agent) fn published(&self, view: &checks::InstanceView) -> Status {
+        if view.maintenance.is_some() {
             return Status::Maintenance;
         }
         let tables = self.store.read();
-        crate::judge::worst(listed.checks.iter().map(|check| {
+        crate::judge::worst(view.checks.iter().map(|check| {
             let row = tables.check_ref(&self.node, &check.public_id());
             row.and_then(rows::verdict).map_or(Status::Unknown, status)
         }))
@@ -358,7 +358,7 @@ impl Publisher {
 }
 
 /// The service and zone of a check's instance.
-fn place(check: &checks::Check, row: &Check) -> Groups {
+fn groups(check: &checks::Check, row: &Check) -> Groups {
     Groups {
         service: (!row.service.is_empty()).then(|| check.service.clone()),
         zone: zone(&check.meta).cloned(),
@@ -368,10 +368,10 @@ fn place(check: &checks::Check, row: &Check) -> Groups {
 /// Whether another check of the instance, or of its node, is published as critical.
 fn is_out(tables: &Tables, row: &Check) -> bool {
     let is_critical = |other: CheckRef<'_>| {
-        rows::told(other.status) == Verdict::Critical && other.id() != *row.id
+        rows::published(other.status) == Verdict::Critical && other.id() != *row.id
     };
     let is_of_instance = !row.service.is_empty();
-    let itself = !is_of_instance && rows::told(row.status) == Verdict::Critical;
+    let itself = !is_of_instance && rows::published(row.status) == Verdict::Critical;
     tables.failing_node_checks(&row.node) > usize::from(itself)
         || (is_of_instance && tables.instance_checks(&row.node, &row.service).any(is_critical))
 }

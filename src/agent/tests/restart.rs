@@ -354,7 +354,7 @@ async fn what_was_deregistered_can_be_brought_back_after_the_node_was_renamed() 
     rig.put(web()).await.unwrap();
     rig.store
         .write(|tx| {
-            rig.agent.bury(tx, "web-1", clock::now());
+            rig.agent.drop_with_tombstone(tx, "web-1", clock::now());
             Ok::<_, WriteError>(())
         })
         .await

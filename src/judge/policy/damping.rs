@@ -111,7 +111,8 @@ impl Damper {
         &mut self,
         now: Duration,
         key: &CheckKey,
-        (flips, is_critical): (u32, bool),
+        flips: u32,
+        is_critical: bool,
     ) -> Option<Mark> {
         if flips == 0 && !self.flaps.contains_key(key) {
             return None;

@@ -141,7 +141,7 @@ pub(super) enum Ruling {
 #[derive(Debug)]
 struct Out {
     since: Duration,
-    place: Groups,
+    groups: Groups,
     weight: usize,
     /// The instance has been removed, and counts only until the window has passed.
     is_gone: bool,
@@ -193,11 +193,11 @@ impl Guard {
         outs: impl IntoIterator<Item = (InstanceId, Groups)>,
         is_holding: bool,
     ) {
-        for (instance, place) in outs {
-            if self.is_exempt(&place) {
+        for (instance, groups) in outs {
+            if self.is_exempt(&groups) {
                 continue;
             }
-            let out = Out { since: now, place, weight: 1, is_gone: false, damped: 0 };
+            let out = Out { since: now, groups, weight: 1, is_gone: false, damped: 0 };
             if let Entry::Vacant(entry) = self.outs.entry(instance) {
                 self.tally.change(entry.insert(out), |count| *count += 1);
             }
@@ -225,7 +225,7 @@ impl Guard {
         if !self.holds.is_empty() {
             let held = self.holds.iter().map(|(key, hold)| (&key.instance, hold.service.as_ref()));
             let out = self.outs.iter().filter(|(_, out)| !out.is_gone);
-            let out = out.map(|(instance, out)| (instance, out.place.service.as_ref()));
+            let out = out.map(|(instance, out)| (instance, out.groups.service.as_ref()));
             self.spread.count(now, held.chain(out));
         }
     }
@@ -238,7 +238,8 @@ impl Guard {
     pub(super) fn rule(
         &mut self,
         now: Duration,
-        (input, context): (&Input<'_>, Context<'_>),
+        input: &Input<'_>,
+        context: Context<'_>,
         crowd: impl FnOnce() -> Crowd,
     ) -> Ruling {
         if self.lets_by(input) {
@@ -303,8 +304,9 @@ impl Guard {
     /// The reason to hold a failure, if there is one.
     fn limit(&self, input: &Input<'_>, context: Context<'_>, crowd: &Crowd) -> Option<Limit> {
         let is_silent = input.evidence == Evidence::Silence;
-        let is_doubted = is_silent && self.trust.confidence == Confidence::Doubtful;
-        let limit = is_doubted.then_some(Limit::Doubt).or_else(|| self.exceeded(input, crowd))?;
+        let is_unreliable = is_silent && self.trust.confidence == Confidence::Doubtful;
+        let limit =
+            is_unreliable.then_some(Limit::Doubt).or_else(|| self.exceeded(input, crowd))?;
         (self.are_many(input, crowd) || (context.survey)().is_cut_off()).then_some(limit)
     }
 
@@ -371,7 +373,7 @@ impl Guard {
     }
 
     /// Lets removed instances count only until the window has passed.
-    pub(super) fn bury(&mut self, is_gone: impl Fn(&InstanceId) -> bool) {
+    pub(super) fn forget_instances(&mut self, is_gone: impl Fn(&InstanceId) -> bool) {
         let outs = self.outs.iter_mut().filter(|(id, out)| !out.is_gone && is_gone(id));
         for (_, out) in outs {
             out.is_gone = true;
@@ -382,7 +384,7 @@ impl Guard {
     fn count(&mut self, now: Duration, input: &Input<'_>, crowd: &Crowd) {
         let out = Out {
             since: now,
-            place: input.place.clone(),
+            groups: input.place.clone(),
             weight: weight(input.place, crowd),
             is_gone: false,
             damped: 0,
@@ -452,14 +454,14 @@ fn weight(groups: &Groups, crowd: &Crowd) -> usize {
 impl Tally {
     fn change(&mut self, out: &Out, by: impl Fn(&mut usize)) {
         by(&mut self.all);
-        if let Some(service) = &out.place.service {
+        if let Some(service) = &out.groups.service {
             let count = self.services.entry(service.clone()).or_default();
             by(count);
             if *count == 0 {
                 self.services.remove(service);
             }
         }
-        if let Some(zone) = &out.place.zone {
+        if let Some(zone) = &out.groups.zone {
             let count = self.zones.entry(zone.clone()).or_default();
             by(count);
             if *count == 0 {

@@ -128,7 +128,7 @@ impl Bench {
         let failed_at =
             (one.evidence != Evidence::Nothing).then(|| self.failed.unwrap_or(self.now));
         let context = Context { path: Path::Network, failed_at, survey: &|| self.survey() };
-        let decision = policy.decide_in(self.now, (&input, context), || self.crowd(&one.place));
+        let decision = policy.decide_in(self.now, &input, context, || self.crowd(&one.place));
         self.policy = policy;
         self.told.extend(decision.told.iter().map(|(what, _)| format!("{} {what}", key.instance)));
         let one = self.checks.get_mut(key).unwrap();

@@ -12,23 +12,25 @@ use tokio::sync::watch;
 
 /// The side that announces changes.
 #[derive(Debug, Default)]
-pub(super) struct Bell {
-    /// Whether it has rung and nobody has looked since.
-    has_rung: Arc<AtomicBool>,
-    rings: watch::Sender<()>,
+pub(super) struct Notifier {
+    /// Whether there was a notification and nobody has looked since.
+    is_notified: Arc<AtomicBool>,
+    sender: watch::Sender<()>,
 }
 
-impl Bell {
+impl Notifier {
     /// Announces a change that has been made.
-    pub(super) fn ring(&self) {
-        if !self.has_rung.swap(true, AcqRel) {
-            self.rings.send_replace(());
+    pub(super) fn notify(&self) {
+        if !self.is_notified.swap(true, AcqRel) {
+            self.sender.send_replace(());
         }
     }
 
     pub(super) fn listen(&self) -> Changes {
-        let mut changes =
-            Changes { has_rung: Arc::clone(&self.has_rung), rings: self.rings.subscribe() };
+        let mut changes = Changes {
+            is_notified: Arc::clone(&self.is_notified),
+            receiver: self.sender.subscribe(),
+        };
         changes.look();
         changes
     }
@@ -37,28 +39,28 @@ impl Bell {
 /// Tells whether anything in the check table has changed since the last look.
 #[derive(Debug)]
 pub struct Changes {
-    has_rung: Arc<AtomicBool>,
-    rings: watch::Receiver<()>,
+    is_notified: Arc<AtomicBool>,
+    receiver: watch::Receiver<()>,
 }
 
 impl Changes {
     /// Starts a look at the check table: call it before reading. Changes made from now on count as
     /// new.
     pub fn look(&mut self) {
-        // In this order: a ring between the two steps would otherwise be taken as seen, but still
+        // In this order: a change between the two steps would otherwise be taken as seen, but still
         // silence the next one.
-        self.rings.mark_unchanged();
-        self.has_rung.swap(false, AcqRel);
+        self.receiver.mark_unchanged();
+        self.is_notified.swap(false, AcqRel);
     }
 
     /// Whether there may have been a change since the last look.
     pub fn are_there(&self) -> bool {
-        self.rings.has_changed().unwrap_or(false)
+        self.receiver.has_changed().unwrap_or(false)
     }
 
     /// Waits for a change since the last look. Never returns once the check table is gone.
     pub async fn wait(&mut self) {
-        if self.rings.changed().await.is_err() {
+        if self.receiver.changed().await.is_err() {
             std::future::pending::<()>().await;
         }
     }
@@ -72,17 +74,17 @@ mod tests {
 
     #[test]
     fn everyone_learns_of_a_change_after_their_last_look() {
-        let bell = Bell::default();
-        let mut listeners = [bell.listen(), bell.listen()];
+        let notifier = Notifier::default();
+        let mut listeners = [notifier.listen(), notifier.listen()];
         assert!(listeners.iter().all(|listener| !listener.are_there()));
         for _ in 0..3 {
-            bell.ring();
-            bell.ring();
+            notifier.notify();
+            notifier.notify();
             assert!(listeners.iter().all(Changes::are_there));
             listeners[0].look();
             assert!(!listeners[0].are_there() && listeners[1].are_there());
             // The second has not looked yet, but the first must learn of this one.
-            bell.ring();
+            notifier.notify();
             assert!(listeners[0].wait().now_or_never().is_some());
             listeners.iter_mut().for_each(Changes::look);
             assert!(listeners[1].wait().now_or_never().is_none());
@@ -90,11 +92,11 @@ mod tests {
     }
 
     #[test]
-    fn who_comes_after_an_unheard_ring_learns_of_the_next() {
-        let bell = Bell::default();
-        bell.ring();
-        let late = bell.listen();
-        bell.ring();
+    fn who_comes_after_an_unseen_change_learns_of_the_next() {
+        let notifier = Notifier::default();
+        notifier.notify();
+        let late = notifier.listen();
+        notifier.notify();
         assert!(late.are_there());
     }
 }

@@ -98,7 +98,7 @@ pub struct Known {
     /// If recent results point to another verdict: how many in a row, and when the last of them
     /// started.
     pub streak: Option<(Streak, Timestamp)>,
-    /// What the last result said, unless that is not known.
+    /// The output of the last result, unless that is not known.
     pub output: Option<Box<str>>,
     /// Whether results are reported to the daemon. Then each is in this source before it counts.
     pub is_reported: bool,

@@ -154,16 +154,16 @@ impl Outbox {
         if some(&mut self.left()).is_empty() {
             return;
         }
-        let place = to.reserve().await;
+        let permit = to.reserve().await;
         let mut left = self.left();
         let commands = mem::take(some(&mut left));
         // The channel closes only when the daemon stops, and then nobody needs the commands. The
         // queue is empty if another caller has sent it meanwhile.
-        if let Ok(place) = place
+        if let Ok(permit) = permit
             && !commands.is_empty()
         {
             // Sent under the lock, so that commands queued later cannot overtake these.
-            place.send(commands);
+            permit.send(commands);
         }
         drop(left);
     }

@@ -4,7 +4,7 @@
 //! current state of their checks, so several changes of one check are published as one. There are
 //! never more keys than checks.
 //!
-//! Who has heard of a change elsewhere can wait until it has been published ([`DirtySet::published`]).
+//! Who has learnt of a change elsewhere can wait until it has been published ([`DirtySet::published`]).
 
 use std::{
     collections::{HashMap, HashSet},
@@ -30,7 +30,7 @@ struct Left {
     changed: HashSet<CheckKey, foldhash::fast::RandomState>,
     outputs: HashSet<CheckKey, foldhash::fast::RandomState>,
     /// Outputs that may still have to be published.
-    kept: HashMap<CheckKey, String, foldhash::fast::RandomState>,
+    pending: HashMap<CheckKey, String, foldhash::fast::RandomState>,
     /// How many changes have been recorded.
     recorded: u64,
     /// How many had been when the publisher last took them.
@@ -61,7 +61,7 @@ impl DirtySet {
     /// published.
     pub fn keep(&self, key: &CheckKey, output: String) {
         let mut left = self.lock();
-        left.kept.insert(key.clone(), output);
+        left.pending.insert(key.clone(), output);
         left.change(key);
         drop(left);
         self.urgent.notify_one();
@@ -69,7 +69,7 @@ impl DirtySet {
 
     /// The output that is kept of a check.
     pub fn kept(&self, key: &CheckKey) -> Option<String> {
-        self.lock().kept.get(key).cloned()
+        self.lock().pending.get(key).cloned()
     }
 
     /// Waits until a status, or the progress towards one, has changed.
@@ -110,8 +110,8 @@ impl DirtySet {
     /// Takes the checks recorded by [`DirtySet::output_changed`].
     pub fn take_outputs(&self) -> Vec<CheckKey> {
         let mut left = self.lock();
-        let Left { changed, outputs, kept, .. } = &mut *left;
-        kept.retain(|key, _| changed.contains(key) || outputs.contains(key));
+        let Left { changed, outputs, pending, .. } = &mut *left;
+        pending.retain(|key, _| changed.contains(key) || outputs.contains(key));
         let outputs = mem::take(outputs);
         drop(left);
         outputs.into_iter().collect()

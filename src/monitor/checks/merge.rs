@@ -31,13 +31,13 @@ use crate::{
 pub(super) struct State {
     pub(super) instances: Instances,
     pub(super) maintenance: Maintained,
-    classes: HashMap<(ServiceName, CheckId, Protocol), Kin, RandomState>,
+    classes: HashMap<(ServiceName, CheckId, Protocol), ClassEntry, RandomState>,
     shapes: Interner<Shape>,
 }
 
 /// What the checks of a class share.
 #[derive(Debug)]
-struct Kin {
+struct ClassEntry {
     class: Arc<Class>,
     /// How many checks there are.
     members: usize,
@@ -61,7 +61,7 @@ impl State {
     }
 
     /// An instance as readers see it.
-    pub(super) fn listed(&self, existing: &Held) -> InstanceView {
+    pub(super) fn view(&self, existing: &Held) -> InstanceView {
         InstanceView {
             source: existing.source(),
             instance: existing.to_instance(),
@@ -93,7 +93,7 @@ impl State {
         let mut difference = Difference::default();
         for registration in registrations {
             missing.remove(&registration.instance.id);
-            match self.list(registration, Source::Config, &mut merge) {
+            match self.merge(registration, Source::Config, &mut merge) {
                 None => difference.registered += 1,
                 Some(has_changed) => difference.changed += usize::from(has_changed),
             }
@@ -114,7 +114,7 @@ impl State {
         remembered: &mut Checkpoint,
     ) -> Vec<Command> {
         let mut merge = Merge { remembered, commands: Vec::new(), gone: Vec::new() };
-        self.list(registration, source, &mut merge);
+        self.merge(registration, source, &mut merge);
         self.leave_classes(&merge.gone);
         merge.commands
     }
@@ -166,10 +166,10 @@ impl State {
     fn leave_classes(&mut self, gone: &[Arc<Check>]) {
         for check in gone {
             let key = (check.service.clone(), check.definition.id.clone(), check.target.protocol());
-            if let Entry::Occupied(mut kin) = self.classes.entry(key) {
-                kin.get_mut().members -= 1;
-                if kin.get().members == 0 {
-                    kin.remove();
+            if let Entry::Occupied(mut entry) = self.classes.entry(key) {
+                entry.get_mut().members -= 1;
+                if entry.get().members == 0 {
+                    entry.remove();
                 }
             }
         }
@@ -177,7 +177,7 @@ impl State {
 
     /// Merges one registration with the previous one of the same instance. Returns whether they
     /// differ; `None` if there is no previous one.
-    fn list(
+    fn merge(
         &mut self,
         registration: Registration,
         source: Source,
@@ -189,7 +189,7 @@ impl State {
         let before = old.into_iter().flat_map(Held::checks);
         let mut before: BTreeMap<_, _> =
             before.map(|check| (check.definition.id.clone(), Arc::clone(check))).collect();
-        let ordered = merge.commands.len();
+        let commands_before = merge.commands.len();
         let mut checks = Vec::with_capacity(registration.checks.len());
         for check_spec in registration.checks {
             checks.push(match before.remove(&check_spec.definition.id) {
@@ -203,7 +203,7 @@ impl State {
         merge.gone.extend(before.into_values());
         checks.sort_unstable_by(|a, b| a.definition.id.cmp(&b.definition.id));
         self.instances.put(Held::new(source, instance, checks));
-        is_other.map(|is_other| is_other || merge.commands.len() > ordered)
+        is_other.map(|is_other| is_other || merge.commands.len() > commands_before)
     }
 
     /// Creates a check in place of the one that has its id, if any does.
@@ -234,7 +234,7 @@ impl State {
         existing: Option<&Check>,
         merge: &mut Merge<'_>,
     ) -> Arc<Check> {
-        let (class, definition) = self.kin(instance, check_spec.definition);
+        let (class, definition) = self.join_class(instance, check_spec.definition);
         let check_spec = CheckSpec { definition, ..check_spec };
         let check = Check::new(instance, check_spec, class, &mut self.shapes);
         let maintenance = self.maintenance.of(&instance.id);
@@ -263,27 +263,27 @@ impl State {
 
     /// Adds a check to its class. Returns the class, and the definition, shared with the rest of the
     /// class if it is equal.
-    fn kin(
+    fn join_class(
         &mut self,
         instance: &Instance,
         definition: Arc<Definition>,
     ) -> (Arc<Class>, Arc<Definition>) {
         let protocol = definition.probe.protocol();
         let key = (instance.service.clone(), definition.id.clone(), protocol);
-        let kin = self.classes.entry(key).or_insert_with(|| {
+        let entry = self.classes.entry(key).or_insert_with(|| {
             let mut labels = String::new();
             text::push_label(&mut labels, "check", definition.id.as_str());
             text::push_label(&mut labels, "service_name", instance.service.as_str());
             text::push_label(&mut labels, "protocol", protocol.as_str());
             discovered::push_labels(&mut labels, &instance.meta, discovered::CLASS_LABELS);
             let class = Arc::new(Class { labels: labels.into(), slot: ClassState::default() });
-            Kin { class, members: 0, definition: Weak::new() }
+            ClassEntry { class, members: 0, definition: Weak::new() }
         });
-        kin.members += 1;
-        let shared = kin.definition.upgrade().filter(|existing| existing.is_same_as(&definition));
+        entry.members += 1;
+        let shared = entry.definition.upgrade().filter(|existing| existing.is_same_as(&definition));
         let definition = shared.unwrap_or(definition);
-        kin.definition = Arc::downgrade(&definition);
-        (Arc::clone(&kin.class), definition)
+        entry.definition = Arc::downgrade(&definition);
+        (Arc::clone(&entry.class), definition)
     }
 
     /// Commands that announce the current maintenance state of these instances.

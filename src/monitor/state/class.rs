@@ -97,11 +97,11 @@ impl ClassState {
 
     fn count_code(&self, code: u16) {
         for (slot, count) in &self.codes {
-            let held = match slot.compare_exchange(0, code, Relaxed, Relaxed) {
+            let existing = match slot.compare_exchange(0, code, Relaxed, Relaxed) {
                 Ok(_) => code,
-                Err(held) => held,
+                Err(existing) => existing,
             };
-            if held == code {
+            if existing == code {
                 count.fetch_add(1, Relaxed);
                 return;
             }

@@ -13,11 +13,11 @@ use crate::{
         pacing::Ended,
         plan::Micros,
         row::Row,
-        tripwire::{End, Then},
+        tripwire::{End, ProbeResult, Then},
     },
 };
 
-/// How soon an urgent probe for which there was no place is tried again.
+/// How soon an urgent probe for which there was no slot is tried again.
 const RETRY: Micros = 50_000;
 
 /// How soon a check is probed whose next run is long in coming, or, with many checks, how long it takes
@@ -52,7 +52,7 @@ impl<P: Prober> Shard<P> {
             let row = self.rows.wake(index);
             let Some((_, why)) = row.extra.filter(|(at, _)| *at == due) else { continue };
             let is_flying = row.flight.is_some();
-            if is_flying && is_news(why) {
+            if is_flying && is_reaction(why) {
                 // Wait for the probe in flight, which started before the event and may not reflect
                 // it.
                 continue;
@@ -65,7 +65,7 @@ impl<P: Prober> Shard<P> {
         }
     }
 
-    /// Whether a probe that cannot start now does so later. An urgent one that only lacks a place is
+    /// Whether a probe that cannot start now does so later. An urgent one that only lacks a slot is
     /// tried again shortly, if no regular run is due before: when a host dies, all its checks want to be
     /// probed at once. Any other is made up for if the next run is long in coming, at a leisurely pace,
     /// since very many may be waiting.
@@ -73,7 +73,8 @@ impl<P: Prober> Shard<P> {
         &mut self,
         index: u32,
         now: Micros,
-        (why, skip): (Option<Extra>, Skip),
+        why: Option<Extra>,
+        skip: Skip,
     ) -> bool {
         let (row, again) = (self.rows.get(index), now + RETRY);
         let is_urgent = why.is_some_and(is_urgent) && again < row.due;
@@ -93,7 +94,7 @@ impl<P: Prober> Shard<P> {
             return;
         }
         let now = self.now();
-        let waits = |(due, why): &&mut (Micros, Extra)| *due <= now && is_news(*why);
+        let waits = |(due, why): &&mut (Micros, Extra)| *due <= now && is_reaction(*why);
         if let Some((due, _)) = self.rows.wake(index).extra.as_mut().filter(waits) {
             // It only becomes due now, so waiting does not make it late.
             *due = now;
@@ -105,7 +106,8 @@ impl<P: Prober> Shard<P> {
     pub(super) fn judge(
         &mut self,
         index: u32,
-        (started, now): (Micros, Micros),
+        started: Micros,
+        now: Micros,
         observation: Observation,
     ) {
         let row = self.rows.wake(index);
@@ -118,14 +120,14 @@ impl<P: Prober> Shard<P> {
         self.partners.monitor.observe(&check, &mut row.machine, observation);
         let (next, machine) = (row.due, &row.machine);
         let ended = Ended { started, now, next, outcome, took, was_connected, ask_again, machine };
-        let rules = (&check.definition.schedule, &check.definition.thresholds);
+        let (schedule, thresholds) = (&check.definition.schedule, &check.definition.thresholds);
         let status = row.machine.status();
-        let extra = row.pacing.after(&ended, rules);
+        let extra = row.pacing.after(&ended, schedule, thresholds);
         // A probe that started before a connection was cut says nothing about the cut.
         let is_older = row.extra.is_some_and(|(due, why)| due <= now && why == Extra::Tripwire);
         if !is_older {
-            let result = (outcome, took, status);
-            self.wires.judged((index, &check), result, now, &self.partners.prober);
+            let result = ProbeResult { outcome, took, status, now };
+            self.wires.judged(index, &check, result, &self.partners.prober);
         }
         let row = self.rows.get(index);
         if let Some(extra) = extra {
@@ -171,7 +173,7 @@ impl<P: Prober> Shard<P> {
 }
 
 /// Whether the probe is a reaction to something that has just happened.
-const fn is_news(why: Extra) -> bool {
+const fn is_reaction(why: Extra) -> bool {
     match why {
         Extra::Tripwire | Extra::Operator => true,
         Extra::New | Extra::Late | Extra::Confirm | Extra::Asked => false,

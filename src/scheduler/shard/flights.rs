@@ -49,13 +49,13 @@ pub(super) struct Flights {
     poller: Option<Poller<Flight>>,
     tasks: JoinSet<Landing>,
     /// Whether plain probes may have made progress.
-    has_news: bool,
+    has_events: bool,
     landed: Vec<Landing>,
 }
 
 impl Flights {
     pub(super) fn new(most: usize) -> Self {
-        Self { most, poller: None, tasks: JoinSet::new(), has_news: false, landed: Vec::new() }
+        Self { most, poller: None, tasks: JoinSet::new(), has_events: false, landed: Vec::new() }
     }
 
     /// Prepares for plain probes. Call it on the prober thread, inside its runtime.
@@ -103,9 +103,9 @@ impl Flights {
     }
 
     /// Waits until a probe may have finished. Cancel safe.
-    pub(super) async fn news(&mut self) {
+    pub(super) async fn wait(&mut self) {
         tokio::select! {
-            () = ready(self.poller.as_ref()) => self.has_news = true,
+            () = ready(self.poller.as_ref()) => self.has_events = true,
             // Panics are caught inside the tasks, and tasks are only aborted together with the
             // shard.
             Some(landed) = self.tasks.join_next() => self.landed.extend(landed.ok()),
@@ -113,8 +113,8 @@ impl Flights {
     }
 
     /// Has the next [`Flights::take_landed`] look for progress, although nobody has waited for it.
-    pub(super) const fn expect_news(&mut self) {
-        self.has_news = true;
+    pub(super) const fn expect_events(&mut self) {
+        self.has_events = true;
     }
 
     /// Takes the probes that have finished.
@@ -122,10 +122,10 @@ impl Flights {
         while let Some(landed) = self.tasks.try_join_next() {
             self.landed.extend(landed.ok());
         }
-        let has_news = std::mem::take(&mut self.has_news);
+        let has_events = std::mem::take(&mut self.has_events);
         if let Some(poller) = &mut self.poller {
             poller.sweep_spares();
-            if has_news || poller.wants_a_turn() {
+            if has_events || poller.wants_a_turn() {
                 poller.turn(&mut self.landed);
                 for detour in poller.detours() {
                     self.tasks.spawn(detour.follow());

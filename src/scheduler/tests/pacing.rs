@@ -316,7 +316,7 @@ fn a_target_whose_connections_are_kept_is_given_the_time_of_a_fresh_one_to_confi
     use crate::judge::Machine;
     let n = |n| NonZeroU32::new(n).unwrap();
     let thresholds = Thresholds::new(n(1), n(3), n(3)).unwrap();
-    let rules = (&lively(TEN), &thresholds);
+    let schedule = &lively(TEN);
     let (mut pacing, machine) = (Pacing::default(), Machine::default());
     let mut ends = |millis, was_connected, outcome| {
         let ended = Ended {
@@ -329,15 +329,15 @@ fn a_target_whose_connections_are_kept_is_given_the_time_of_a_fresh_one_to_confi
             ask_again: None,
             machine: &machine,
         };
-        pacing.after(&ended, rules);
-        pacing.timeout(Some(Extra::Confirm), rules.0)
+        pacing.after(&ended, schedule, &thresholds);
+        pacing.timeout(Some(Extra::Confirm), schedule)
     };
     let silence = Outcome::Failure(Reason::TimeoutResponse);
     let mut after_silence = |millis, was_connected| {
         ends(millis, was_connected, Outcome::Success);
         ends(2000, was_connected, silence)
     };
-    let whole = rules.0.timeout;
+    let whole = schedule.timeout;
     assert_eq!(after_silence(2, true), whole, "nothing is known of fresh ones");
     let fresh = after_silence(150, false);
     assert_eq!(fresh, Duration::from_millis(600).min(whole));
@@ -360,8 +360,11 @@ async fn a_wish_of_any_length_is_heard_within_bounds() {
 
 /// What a check does beyond its grid when a probe of it ends like this, with this wish.
 fn ends(
-    (pacing, machine): (&mut super::super::pacing::Pacing, &mut crate::judge::Machine),
-    (started, outcome, ask_again): (i64, Outcome, Option<Duration>),
+    pacing: &mut super::super::pacing::Pacing,
+    machine: &mut crate::judge::Machine,
+    started: i64,
+    outcome: Outcome,
+    ask_again: Option<Duration>,
 ) -> Option<(i64, Extra)> {
     let n = |n| NonZeroU32::new(n).unwrap();
     let thresholds = Thresholds::new(n(1), n(3), n(3)).unwrap();
@@ -376,7 +379,7 @@ fn ends(
         ask_again,
         machine,
     };
-    pacing.after(&ended, (&lively(TEN), &thresholds))
+    pacing.after(&ended, &lively(TEN), &thresholds)
 }
 
 #[test]
@@ -384,10 +387,10 @@ fn who_asks_for_patience_while_failing_is_detected_no_later_than_by_polling() {
     let (mut pacing, mut machine) = Default::default();
     let mut probe = |at, outcome, wish: Option<u64>| {
         let wish = wish.map(Duration::from_secs);
-        let extra = ends((&mut pacing, &mut machine), (at * 1_000_000, outcome, wish));
+        let extra = ends(&mut pacing, &mut machine, at * 1_000_000, outcome, wish);
         let n = |n| NonZeroU32::new(n).unwrap();
-        let rules = (&lively(TEN), &Thresholds::new(n(1), n(3), n(3)).unwrap());
-        (extra.map(|(at, _)| at), pacing.leaves_out(at, &machine, rules))
+        let thresholds = Thresholds::new(n(1), n(3), n(3)).unwrap();
+        (extra.map(|(at, _)| at), pacing.leaves_out(at, &machine, &lively(TEN), &thresholds))
     };
     assert_eq!(probe(100, Outcome::Success, None), (None, false));
     assert_eq!(probe(110, FAILED, Some(3600)), (None, false), "the next run takes place");
@@ -399,13 +402,13 @@ fn who_asks_for_patience_while_failing_is_detected_no_later_than_by_polling() {
 fn wishes_leave_room_to_confirm_a_crash() {
     let (mut pacing, mut machine) = Default::default();
     let soon = Some(Duration::from_secs(2));
-    let first = ends((&mut pacing, &mut machine), (100_000_000, Outcome::Success, soon));
+    let first = ends(&mut pacing, &mut machine, 100_000_000, Outcome::Success, soon);
     assert_eq!(first, Some((102_000_000, Extra::Asked)));
-    let again = ends((&mut pacing, &mut machine), (102_000_000, Outcome::Success, soon));
+    let again = ends(&mut pacing, &mut machine, 102_000_000, Outcome::Success, soon);
     assert_eq!(again, None, "one for each run");
     assert!(pacing.tripped(103_000_000, &lively(TEN)).is_some());
     for at in [103, 104] {
-        let extra = ends((&mut pacing, &mut machine), (at * 1_000_000, FAILED, None));
+        let extra = ends(&mut pacing, &mut machine, at * 1_000_000, FAILED, None);
         assert!(matches!(extra, Some((_, Extra::Confirm))), "{extra:?} at {at}");
     }
 }

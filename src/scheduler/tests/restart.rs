@@ -9,7 +9,7 @@ use crate::{
 
 /// Has the check table remember a check: its verdict, its failures in a row, and how many milliseconds
 /// before the start the last of them was.
-fn remember(rig: &Rig, port: u16, verdict: Verdict, (failures, ago): (i32, i64)) {
+fn remember(rig: &Rig, port: u16, verdict: Verdict, failures: i32, ago: i64) {
     let instance = format!("web-{port}").parse().unwrap();
     let last = Timestamp::from_millis(WALL * 1000 - ago);
     let streak = Some((Streak::new(-failures), last));
@@ -22,7 +22,7 @@ fn remember(rig: &Rig, port: u16, verdict: Verdict, (failures, ago): (i32, i64))
 /// twice, and when its first probe starts.
 async fn failures_until_critical(ago: i64, schedule: Schedule) -> (u32, Duration) {
     let rig = Rig::new(SETTINGS, |_, _| FAILS);
-    remember(&rig, 1, Verdict::Passing, (2, ago));
+    remember(&rig, 1, Verdict::Passing, 2, ago);
     rig.check_table.replace(vec![registration(1, schedule)]).await;
     sleep(TEN * 10).await;
     assert_eq!(rig.told(), ["web-1:up passing to critical (status)"]);
@@ -73,7 +73,7 @@ async fn a_run_after_a_long_probe_is_not_taken_for_missed() {
 #[tokio::test(start_paused = true)]
 async fn after_a_restart_a_check_with_a_long_interval_is_probed_soon() {
     let rig = Rig::new(SETTINGS, |_, _| FAILS);
-    (1..=20).for_each(|port| remember(&rig, port, Verdict::Passing, (0, 1000)));
+    (1..=20).for_each(|port| remember(&rig, port, Verdict::Passing, 0, 1000));
     let hourly = Schedule { timeout: TEN, ..schedule(TEN * 360) };
     rig.check_table.replace((1..=20).map(|port| registration(port, hourly))).await;
     sleep(TEN + SETTINGS.tick).await;
@@ -83,7 +83,7 @@ async fn after_a_restart_a_check_with_a_long_interval_is_probed_soon() {
 #[tokio::test(start_paused = true)]
 async fn after_a_long_time_a_critical_target_is_probed_with_the_next_run() {
     let rig = Rig::new(SETTINGS, |_, _| FAILS);
-    (1..=20).for_each(|port| remember(&rig, port, Verdict::Critical, (100, 3_600_000)));
+    (1..=20).for_each(|port| remember(&rig, port, Verdict::Critical, 100, 3_600_000));
     let backs_off = Schedule { pace: Pace::default(), ..schedule(TEN) };
     rig.check_table.replace((1..=20).map(|port| registration(port, backs_off))).await;
     sleep(TEN + SETTINGS.tick).await;

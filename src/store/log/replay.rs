@@ -14,7 +14,7 @@ use tracing::error;
 use super::{
     Directory, Entry, Error, closed,
     frame::{Fault, Reader},
-    segment::{self, Found, HEADER, Header, Kind, Listed},
+    segment::{self, Candidate, Found, HEADER, Header, Kind},
     snapshot,
 };
 
@@ -128,18 +128,18 @@ fn plan(directory: &Directory) -> Result<Option<Plan>, Error> {
 }
 
 /// Fails if a file cannot be read or has a newer format.
-fn refuse(listed: Vec<Listed>) -> Result<Vec<Listed>, Error> {
+fn refuse(candidates: Vec<Candidate>) -> Result<Vec<Candidate>, Error> {
     let keep = |(sequence, found)| match found {
         Err(fatal @ (Error::Newer { .. } | Error::Io { .. })) => Err(fatal),
         found => Ok((sequence, found)),
     };
-    listed.into_iter().map(keep).collect()
+    candidates.into_iter().map(keep).collect()
 }
 
 /// The segments from `first` on. Fails if one is missing or has a bad header.
 fn chain(
     directory: &Directory,
-    segments: Vec<Listed>,
+    segments: Vec<Candidate>,
     first: u64,
     number: u64,
 ) -> Result<Vec<Found>, Error> {

@@ -193,10 +193,10 @@ fn names(directory: &Path) -> Result<Vec<String>, Error> {
 }
 
 /// A file with its sequence number. Reading it may have failed, which may not matter.
-pub(super) type Listed = (u64, Result<Found, Error>);
+pub(super) type Candidate = (u64, Result<Found, Error>);
 
 /// Reads the headers of all files of one kind, ordered by sequence number.
-pub(super) fn find(directory: &Path, kind: Kind) -> Result<Vec<Listed>, Error> {
+pub(super) fn find(directory: &Path, kind: Kind) -> Result<Vec<Candidate>, Error> {
     let read = |(sequence, path)| (sequence, Found::read(kind, path, sequence));
     Ok(list(directory, kind)?.into_iter().map(read).collect())
 }

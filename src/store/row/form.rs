@@ -266,7 +266,7 @@ struct Latest {
     checks: ByName<CheckShape>,
 }
 
-/// The latest value for each name. If several names have the same place, for one of them.
+/// The latest value for each name. If several names have the same slot, for one of them.
 #[derive(Debug)]
 struct ByName<T>(Vec<Arc<T>>);
 
@@ -278,15 +278,15 @@ impl<T> Default for ByName<T> {
 
 impl<T: Default> ByName<T> {
     /// Beyond so many names, more and more rows allocate what they could have shared.
-    const PLACES: usize = 4096;
+    const SLOTS: usize = 4096;
 
-    fn place(&mut self, name: &str) -> &mut Arc<T> {
+    fn slot(&mut self, name: &str) -> &mut Arc<T> {
         if self.0.is_empty() {
-            self.0.resize(Self::PLACES, Arc::default());
+            self.0.resize(Self::SLOTS, Arc::default());
         }
         let hash = foldhash::fast::FixedState::default().hash_one(name);
         #[expect(clippy::cast_possible_truncation, reason = "the lowest bits are wanted")]
-        &mut self.0[hash as usize % Self::PLACES]
+        &mut self.0[hash as usize % Self::SLOTS]
     }
 }
 
@@ -296,7 +296,7 @@ thread_local! {
 
 impl Latest {
     fn service(&mut self, form: &ServiceForm<'_>) -> (Arc<ServiceShape>, Arc<Map>) {
-        let latest = self.services.place(&form.name);
+        let latest = self.services.slot(&form.name);
         let ServiceShape { node, name, tags, weights, extras, origin } = &**latest;
         let is_same = **node == *form.node
             && **name == *form.name
@@ -322,7 +322,7 @@ impl Latest {
     }
 
     fn check(&mut self, form: &CheckForm<'_>) -> Arc<CheckShape> {
-        let latest = self.checks.place(&form.name);
+        let latest = self.checks.slot(&form.name);
         let CheckShape {
             node,
             name,

@@ -11,10 +11,17 @@ use crate::store::{
 };
 
 /// Most deleted keys that are remembered. Of the forgotten ones only the latest deletion is known.
-const GRAVES: usize = 65_536;
+const MAX_DELETIONS: usize = 65_536;
 
 /// Longer keys are not remembered when they are deleted.
 const LONG: usize = 1024;
+
+/// The key of an instance or a check.
+#[derive(Debug, Clone, Copy)]
+struct OnNode<'a> {
+    node: &'a str,
+    id: &'a str,
+}
 
 fn shared(name: &str) -> ArcStr {
     folded(name).into()
@@ -29,7 +36,7 @@ fn set<K: Ord, V>(map: &mut BTreeMap<K, V>, key: K, value: Option<V>) -> Option<
 }
 
 /// What the members of a service are ordered by.
-fn places<'a>(all: &'a Instances) -> impl Fn(u32) -> (&'a str, &'a str) {
+fn node_and_id<'a>(all: &'a Instances) -> impl Fn(u32) -> (&'a str, &'a str) {
     |at| (&all[at].row.node, &all[at].row.id)
 }
 
@@ -53,10 +60,10 @@ impl Tables {
         match key {
             Key::Node(name) => self.apply_node(index, name, row!(Node), trace),
             Key::Service(node, id) => {
-                self.apply_service(index, (node, id), row!(Service).as_deref(), trace);
+                self.apply_service(index, OnNode { node, id }, row!(Service).as_deref(), trace);
             }
             Key::Check(node, id) => {
-                self.apply_check(index, (node, id), row!(Check).as_deref(), trace);
+                self.apply_check(index, OnNode { node, id }, row!(Check).as_deref(), trace);
             }
             Key::Pair(key) => self.apply_pair(index, key, row!(Pair), trace),
             Key::Session(id) => self.apply_session(index, id, row!(Session), trace),
@@ -112,25 +119,25 @@ impl Tables {
         self.indexes.pairs = index;
         let before = self.pairs.remove(key);
         if let Some(holder) = before.as_ref().map(|pair| &pair.session)
-            && let Some(existing) = self.held.get_mut(holder)
+            && let Some(existing) = self.locks.get_mut(holder)
         {
             existing.remove(key);
             if existing.is_empty() {
-                self.held.remove(holder);
+                self.locks.remove(holder);
             }
         }
-        trace.grave(key, self.graves.get(key).copied());
+        trace.deletion(key, self.deletions.get(key).copied());
         if let Some(pair) = after {
-            self.graves.remove(key);
+            self.deletions.remove(key);
             if !pair.session.is_empty() {
-                let existing = self.held.entry(pair.session.clone()).or_default();
+                let existing = self.locks.entry(pair.session.clone()).or_default();
                 existing.insert(pair.key.clone());
             }
             self.pairs.insert(pair.key.clone(), pair);
         } else {
             self.indexes.deleted = index;
             if key.len() <= LONG {
-                self.graves.insert(key.clone(), index);
+                self.deletions.insert(key.clone(), index);
             } else {
                 self.indexes.forgotten = index;
             }
@@ -138,13 +145,13 @@ impl Tables {
     }
 
     /// Forgets half of the deleted keys if there are too many. Call it after each transaction.
-    pub(in crate::store) fn limit_graves(&mut self) {
-        if self.graves.len() > GRAVES {
-            let mut times: Vec<Index> = self.graves.values().copied().collect();
+    pub(in crate::store) fn limit_deletions(&mut self) {
+        if self.deletions.len() > MAX_DELETIONS {
+            let mut times: Vec<Index> = self.deletions.values().copied().collect();
             let middle = times.len() / 2;
             let (_, forgotten, _) = times.select_nth_unstable(middle);
             let forgotten = *forgotten;
-            self.graves.retain(|_, at| *at > forgotten);
+            self.deletions.retain(|_, at| *at > forgotten);
             self.indexes.forgotten = self.indexes.forgotten.max(forgotten);
         }
     }
@@ -198,10 +205,11 @@ impl Tables {
     fn apply_service(
         &mut self,
         index: Index,
-        (node, id): (&str, &str),
+        key: OnNode<'_>,
         now: Option<&Service>,
         trace: &mut Trace,
     ) {
+        let OnNode { node, id } = key;
         let folded = self.node_name(node);
         let existing =
             self.nodes.get(&folded).and_then(|entry| entry.position(&self.instances, id));
@@ -232,7 +240,7 @@ impl Tables {
         let has_checks = position.is_some_and(|at| self.instances[at].checks().next().is_some());
         let shown = [before.as_ref(), now].map(|row| row.map(|row| (&row.name, &row.tags)));
         if shown[0] != shown[1] {
-            if self.listed.replace(before.as_ref(), now) {
+            if self.service_list.replace(before.as_ref(), now) {
                 self.indexes.names = index;
                 trace.topics.push(Topic::Services);
             }
@@ -244,7 +252,7 @@ impl Tables {
             let new = || Group { name: name.clone(), checks_index: index, ..Group::default() };
             let group = self.groups.entry(name.clone()).or_insert_with(new);
             trace.service(&name, group);
-            group.members.insert(at, places(&self.instances));
+            group.members.insert(at, node_and_id(&self.instances));
             group.index = index;
             trace.topics.push(Topic::Service(name.clone()));
             if has_checks {
@@ -259,7 +267,7 @@ impl Tables {
     fn leave(&mut self, index: Index, at: u32, new: Option<&ArcStr>, trace: &mut Trace) {
         let name = shared(&self.instances[at].row.name);
         let Some(group) = self.groups.get_mut(&name) else { return };
-        group.members.remove(at, places(&self.instances));
+        group.members.remove(at, node_and_id(&self.instances));
         if new == Some(&name) {
             return;
         }
@@ -275,10 +283,11 @@ impl Tables {
     fn apply_check(
         &mut self,
         index: Index,
-        (node, id): (&str, &str),
+        key: OnNode<'_>,
         after: Option<&Check>,
         trace: &mut Trace,
     ) {
+        let OnNode { node, id } = key;
         let folded = self.node_name(node);
         let entry = self.nodes.entry(folded.clone()).or_default();
         let before = entry.check(&self.instances, id);

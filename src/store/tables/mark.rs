@@ -20,7 +20,8 @@ pub(in crate::store) enum Mark {
     /// The indexes of a service and of its checks, by its name in lower case.
     Service(ArcStr, Index, Index),
     /// The index at which a key was deleted; zero if that is not known.
-    Grave(ArcStr, Index),
+    #[serde(rename = "grave")]
+    Deletion(ArcStr, Index),
 }
 
 /// What a transaction has affected, and the indexes of all that before it.
@@ -64,8 +65,8 @@ impl Trace {
         self.before.push(Mark::Service(name.clone(), group.index, group.checks_index));
     }
 
-    pub(super) fn grave(&mut self, key: &ArcStr, at: Option<Index>) {
-        self.before.push(Mark::Grave(key.clone(), at.unwrap_or(0)));
+    pub(super) fn deletion(&mut self, key: &ArcStr, at: Option<Index>) {
+        self.before.push(Mark::Deletion(key.clone(), at.unwrap_or(0)));
     }
 }
 
@@ -76,11 +77,11 @@ impl Tables {
         let nodes = nodes.map(|(name, e)| Mark::Node(name.clone(), e.index, e.checks_index));
         let groups = self.groups.iter();
         let groups = groups.map(|(name, g)| Mark::Service(name.clone(), g.index, g.checks_index));
-        let graves = self.graves.iter().map(|(key, at)| Mark::Grave(key.clone(), *at));
+        let deletions = self.deletions.iter().map(|(key, at)| Mark::Deletion(key.clone(), *at));
         std::iter::once(Mark::Kinds(self.indexes))
             .chain(nodes)
             .chain(groups)
-            .chain(graves)
+            .chain(deletions)
             .collect()
     }
 
@@ -98,8 +99,8 @@ impl Tables {
                     (group.index, group.checks_index) = (index, checks);
                 }
             }
-            Mark::Grave(key, 0) => drop(self.graves.remove(&key)),
-            Mark::Grave(key, at) => drop(self.graves.insert(key, at)),
+            Mark::Deletion(key, 0) => drop(self.deletions.remove(&key)),
+            Mark::Deletion(key, at) => drop(self.deletions.insert(key, at)),
         }
     }
 

@@ -74,7 +74,7 @@ pub(super) struct NodeEntry {
     pub(super) checks_index: Index,
 }
 
-/// Where a check is: the position of its instance, if any, and its place among the checks there.
+/// Where a check is: the position of its instance, if any, and its index among the checks there.
 type Position = (Option<u32>, usize);
 
 /// The instance that a check with a default id belongs to: `service:INSTANCE` or `INSTANCE:CHECK`.
@@ -174,7 +174,7 @@ impl NodeEntry {
 
     /// The check with this id.
     pub(super) fn check<'a>(&'a self, all: &'a Instances, id: &str) -> Option<CheckRef<'a>> {
-        Some(match self.place(all, id)? {
+        Some(match self.locate(all, id)? {
             (Some(owner), at) => all[owner].checks[at].of(Some(&all[owner].row)),
             (None, at) => self.own[at].of(None),
         })
@@ -214,7 +214,7 @@ impl NodeEntry {
 
     /// Removes the check with this id, if there is one.
     pub(super) fn remove_check(&mut self, all: &mut Instances, id: &str) {
-        match self.place(all, id) {
+        match self.locate(all, id) {
             Some((Some(owner), at)) => {
                 all[owner].checks.remove(at);
                 self.owned -= 1;
@@ -232,11 +232,11 @@ impl NodeEntry {
         }
     }
 
-    fn place(&self, all: &Instances, id: &str) -> Option<Position> {
+    fn locate(&self, all: &Instances, id: &str) -> Option<Position> {
         let hash = self.hash(id);
-        let listed = self.owners.iter_hash(widened(hash)).filter(|existing| existing.0 == hash);
+        let hashed = self.owners.iter_hash(widened(hash)).filter(|existing| existing.0 == hash);
         let named = named(id).and_then(|instance| self.position(all, instance));
-        let owned = named.into_iter().chain(listed.map(|existing| existing.1)).find_map(|owner| {
+        let owned = named.into_iter().chain(hashed.map(|existing| existing.1)).find_map(|owner| {
             let Checked { row, checks } = &all[owner];
             Some((Some(owner), search(checks, Some(row), id).ok()?))
         });

@@ -21,13 +21,13 @@ pub(in crate::judge::policy) struct Hold {
     is_wide: bool,
     /// Until when that was so.
     pub(super) wide_at: Option<Duration>,
-    /// When the daemon last heard nobody; the start of the hold if it always heard somebody.
-    unheard_at: Duration,
+    /// The last time that no target answered; the start of the hold if one always did.
+    silent_at: Duration,
     proof: Proof,
     /// Since when the limits have left room for it.
     room_since: Option<Duration>,
-    /// Whether a probe has been requested since the daemon last heard nobody.
-    is_asked: bool,
+    /// Whether a probe has been requested since then.
+    is_requested: bool,
 }
 
 /// The steps that show that the target fails while the network works, with the start of the probe
@@ -52,10 +52,10 @@ impl Hold {
             answers_since: None,
             is_wide: false,
             wide_at: None,
-            unheard_at: now,
+            silent_at: now,
             proof: Proof::None,
             room_since: None,
-            is_asked: false,
+            is_requested: false,
         }
     }
 
@@ -87,7 +87,7 @@ impl Hold {
         failed_at: Option<Duration>,
     ) {
         let Some(response) = response else {
-            (self.unheard_at, self.proof, self.is_asked) = (now, Proof::None, false);
+            (self.silent_at, self.proof, self.is_requested) = (now, Proof::None, false);
             return;
         };
         self.proof = match (self.proof, failed_at) {
@@ -102,7 +102,7 @@ impl Hold {
 
     /// Whether the target has kept failing for `time` while other instances kept answering.
     pub(super) fn is_witnessed(&self, now: Duration, time: Duration) -> bool {
-        self.proof == Proof::Complete && now.saturating_sub(self.unheard_at) >= time
+        self.proof == Proof::Complete && now.saturating_sub(self.silent_at) >= time
     }
 
     /// Records the limit that applies now, if any. Returns whether there is none, and the target has
@@ -125,10 +125,10 @@ impl Hold {
     /// is missing. True once.
     pub(super) fn asks_for_probe(&mut self, now: Duration, time: Duration) -> bool {
         let waited = |since| now.saturating_sub(since) >= time;
-        let is_missing = (matches!(self.proof, Proof::Answered(_)) && waited(self.unheard_at))
+        let is_missing = (matches!(self.proof, Proof::Answered(_)) && waited(self.silent_at))
             || self.room_since.is_some_and(waited);
-        let asks = is_missing && !self.is_asked;
-        self.is_asked |= asks;
+        let asks = is_missing && !self.is_requested;
+        self.is_requested |= asks;
         asks
     }
 }

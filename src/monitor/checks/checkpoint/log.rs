@@ -3,7 +3,7 @@
 //! The state file contains all checks, so it is replaced only once a minute while nothing changes.
 //! Results in between are recorded in two logs beside it. One has a short record of each result:
 //! whose it was, when the probe started, how long it took, and the streak it led to. The other has a
-//! line of the state file for each result that said something new.
+//! line of the state file for each result that differed from the one before.
 //!
 //! The logs are written within moments but never synced. So they cost little; they survive the death
 //! of the process, but not always a power failure. Who shows the state of a check waits until it is
@@ -78,8 +78,8 @@ pub struct Waiting {
 #[derive(Debug, Default)]
 pub struct Batch {
     streaks: Vec<u8>,
-    /// The checks whose results said something new.
-    news: HashSet<CheckKey, foldhash::fast::RandomState>,
+    /// The checks whose results differed from the one before.
+    changed: HashSet<CheckKey, foldhash::fast::RandomState>,
 }
 
 impl Batch {
@@ -101,7 +101,7 @@ impl Default for Recent {
     }
 }
 
-/// The recording of a result. Nobody is told of the result until this is dropped, because whoever
+/// The recording of a result. The result is not announced until this is dropped, because whoever
 /// has seen it waits for this first.
 #[derive(Debug)]
 pub struct Recording<'a> {
@@ -123,7 +123,7 @@ impl Recording<'_> {
 
     /// Records that more of a check's state has changed than [`Recording::add`] says.
     pub fn changed(&mut self, check: &Check) {
-        self.waiting.batch.news.insert(check.key());
+        self.waiting.batch.changed.insert(check.key());
         self.count();
         self.notable.notify_one();
     }
@@ -256,7 +256,7 @@ impl Log {
 
     /// Appends results, with the current state of the checks in this check table.
     pub fn append(&mut self, batch: &Batch, check_table: &CheckTable) -> Result<(), Error> {
-        let mut checks = batch.news.iter().filter_map(|key| check_table.check(key)).peekable();
+        let mut checks = batch.changed.iter().filter_map(|key| check_table.check(key)).peekable();
         let mut results = Ok(());
         while results.is_ok() && checks.peek().is_some() {
             results = self.results.append(&super::lines(checks.by_ref().take(LINES)));
@@ -286,7 +286,7 @@ fn read(
     read.map_err(|source| Error::Io { doing: "read", path, source })
 }
 
-/// Calls `each` with every line about a check whose result said something new, and whether it was
+/// Calls `each` with every line about a check whose result differed from the one before, and whether it was
 /// written since the system was started. The latest line of a check comes last. Some may be damaged.
 pub(in crate::monitor::checks) fn results(
     directory: &Path,

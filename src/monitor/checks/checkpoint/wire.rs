@@ -93,7 +93,7 @@ pub(super) fn write_checks(
         let key = check.key();
         write_line(
             file,
-            &Check::of((key.instance.as_str(), key.check.as_str()), &check.slot.read()),
+            &Check::of(key.instance.as_str(), key.check.as_str(), &check.slot.read()),
         )?;
     }
     Ok(())
@@ -197,7 +197,7 @@ impl<'a> Head<'a> {
 }
 
 impl<'a> Check<'a> {
-    fn of((instance, id): (&'a str, &'a str), stats: &'a Stats) -> Self {
+    fn of(instance: &'a str, id: &'a str, stats: &'a Stats) -> Self {
         Self {
             instance: instance.into(),
             id: id.into(),

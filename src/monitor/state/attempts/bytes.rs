@@ -43,32 +43,32 @@ struct Origin {
 #[derive(Debug, Default)]
 pub(super) struct Splice<'a> {
     head: Bytes,
-    kept: &'a [u8],
+    retained: &'a [u8],
     tail: Bytes,
 }
 
 impl<'a> Splice<'a> {
     /// Appends an attempt to `held`, and drops the oldest if there are `most` already.
     #[inline]
-    pub(super) fn new(held: &'a [u8], observation: &Observation, most: usize) -> Self {
+    pub(super) fn new(existing: &'a [u8], observation: &Observation, most: usize) -> Self {
         let Observation { started, answer, peer, .. } = *observation;
         let (mut splice, origin) = (Self::default(), Origin { started, answer, peer });
-        let kept = splice.keep(Reading(held), &origin, most).unwrap_or(0);
-        splice.head.put([kept + 1]);
+        let retained = splice.keep(Reading(existing), &origin, most).unwrap_or(0);
+        splice.head.put([retained + 1]);
         splice.head.origin(&origin);
         splice.tail.attempt(observation);
         splice
     }
 
     /// Links the attempts that stay to the next one. Returns their number, if there are any.
-    fn keep(&mut self, mut held: Reading<'a>, next: &Origin, most: usize) -> Option<u8> {
-        let ([mut count], last) = (held.take()?, held.origin()?);
+    fn keep(&mut self, mut existing: Reading<'a>, next: &Origin, most: usize) -> Option<u8> {
+        let ([mut count], last) = (existing.take()?, existing.origin()?);
         if usize::from(count) >= most {
-            held.attempt()?;
-            held.link()?;
+            existing.attempt()?;
+            existing.link()?;
             count -= 1;
         }
-        self.kept = held.0;
+        self.retained = existing.0;
         let is_alike = (last.answer, last.peer) == (next.answer, next.peer);
         let link = next.started.millis().saturating_sub(last.started.millis() - 1);
         let link = u32::try_from(link).ok().filter(|_| is_alike).unwrap_or(0);
@@ -81,7 +81,7 @@ impl<'a> Splice<'a> {
 
     /// The bytes, to be concatenated.
     pub(super) fn parts(&self) -> [&[u8]; 3] {
-        [&self.head.all[..self.head.len], self.kept, &self.tail.all[..self.tail.len]]
+        [&self.head.all[..self.head.len], self.retained, &self.tail.all[..self.tail.len]]
     }
 }
 

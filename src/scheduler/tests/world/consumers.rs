@@ -111,7 +111,7 @@ impl Publisher {
                 failed_at: survey::failed_at(time, &check, &stats),
                 survey: &|| surveyor.borrow_mut().survey(time, check_table),
             };
-            let decision = self.policy.decide_in(time, (&input, context), || crowd);
+            let decision = self.policy.decide_in(time, &input, context, || crowd);
             self.published.insert(subject.port, decision.status);
             let (observed, published, held) = (stats.verdict, decision.status, decision.held);
             self.told.push(Told { at: now, port: subject.port, observed, published, held });

@@ -7,11 +7,11 @@ use crate::store::row::Service;
 /// The number of instances that show each name, and each tag under a name. They are told apart by
 /// their hashes, which takes little memory however long they are.
 #[derive(Debug, Default)]
-pub(super) struct Listed {
+pub(super) struct ServiceList {
     counts: HashMap<u64, u32, foldhash::fast::RandomState>,
 }
 
-impl Listed {
+impl ServiceList {
     /// Replaces an instance by another. Returns whether the list has changed.
     pub(super) fn replace(&mut self, before: Option<&Service>, now: Option<&Service>) -> bool {
         let mut has_changed = false;
@@ -53,18 +53,18 @@ mod tests {
 
     #[test]
     fn only_what_no_other_instance_shows_changes_the_list() {
-        let mut listed = Listed::default();
+        let mut list = ServiceList::default();
         let (blue, both) = (service("web", &["blue"]), service("web", &["blue", "new"]));
         let (plain, turned) = (service("web", &[]), service("web", &["new", "blue"]));
-        assert!(listed.replace(None, Some(&blue)));
-        assert!(!listed.replace(None, Some(&blue)), "another of the same");
-        assert!(!listed.replace(None, Some(&plain)), "one with less");
-        assert!(listed.replace(Some(&plain), Some(&both)), "another tag");
-        assert!(!listed.replace(Some(&both), Some(&turned)), "the same in another order");
-        assert!(!listed.replace(Some(&blue), None));
-        assert!(listed.replace(Some(&turned), Some(&blue)), "the last one with a tag");
-        assert!(listed.replace(None, Some(&service("Web", &["blue"]))), "another name");
-        assert!(!listed.replace(Some(&blue), None));
-        assert!(listed.replace(Some(&blue), None), "the last one of all");
+        assert!(list.replace(None, Some(&blue)));
+        assert!(!list.replace(None, Some(&blue)), "another of the same");
+        assert!(!list.replace(None, Some(&plain)), "one with less");
+        assert!(list.replace(Some(&plain), Some(&both)), "another tag");
+        assert!(!list.replace(Some(&both), Some(&turned)), "the same in another order");
+        assert!(!list.replace(Some(&blue), None));
+        assert!(list.replace(Some(&turned), Some(&blue)), "the last one with a tag");
+        assert!(list.replace(None, Some(&service("Web", &["blue"]))), "another name");
+        assert!(!list.replace(Some(&blue), None));
+        assert!(list.replace(Some(&blue), None), "the last one of all");
     }
 }
