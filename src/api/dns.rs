@@ -2,8 +2,9 @@
 //!
 //! [`answer()`] does all the work and is pure: bytes in, bytes out. It sees services through the
 //! trait [`Directory`], and receives time and randomness as arguments. It parses the query,
-//! interprets its name (`name`), finds the records (`records`), and fits them into what the client
-//! can receive (`reply`). [`serve`] does the I/O over UDP and TCP.
+//! interprets its name (`name`), finds the records (`records`), follows names that lead back into
+//! the zone (`alias`), and fits the records into what the client can receive (`reply`).
+//! [`serve`] does the I/O over UDP and TCP.
 //!
 //! Only our own zone and reverse lookups are answered. Other servers are never queried, so nothing
 //! is cached or forwarded.
@@ -20,7 +21,9 @@ use crate::{
     probe::Host,
 };
 
+mod alias;
 mod answer;
+mod datagram;
 mod name;
 mod records;
 pub mod registry;
@@ -51,10 +54,13 @@ pub struct Config {
     /// in `*`; the longest match applies. Others: `0s`.
     pub service_ttl: BTreeMap<String, Period>,
     /// Maximum number of records in a UDP response to a client that does not announce its buffer
-    /// size (no EDNS); 1 to 8. A response that is cut off is marked as truncated, and the client
-    /// retries over TCP.
+    /// size (no EDNS); 1 to 8.
     #[schemars(range(min = 1, max = 8))]
     pub udp_answer_limit: u8,
+    /// Marks a UDP response that lacks some records as truncated (TC), so that the client asks again
+    /// over TCP. Otherwise it gets as many as fit, chosen at random. HAProxy discards truncated
+    /// responses.
+    pub enable_truncate: bool,
     /// Maximum number of addresses in a response, over UDP and TCP; 0: no limit. Responses
     /// shortened by this are not marked as truncated.
     pub a_record_limit: u16,
@@ -72,6 +78,7 @@ impl Default for Config {
             node_ttl: Period::from_secs(0),
             service_ttl: BTreeMap::new(),
             udp_answer_limit: 3,
+            enable_truncate: false,
             a_record_limit: 0,
             node_meta_txt: true,
         }

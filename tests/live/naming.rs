@@ -13,7 +13,8 @@ const MANY: usize = 40;
 /// Two services that nothing asks, and which therefore pass.
 pub(crate) fn services() -> String {
     let mut out = String::from(
-        "services:
+        "dns: { enable_truncate: true }
+services:
   - name: web
     instances:
       - { id: web-1, address: 127.0.2.1, port: 8080, tags: [blue] }

@@ -6,7 +6,7 @@ use hickory_proto::{
 };
 
 use super::{
-    Directory, Zone,
+    Directory, Zone, alias,
     name::{self, Scope},
     records::Question,
     reply::{Addressee, Reply, SizeLimit},
@@ -151,7 +151,7 @@ fn reply(
     };
     match name::place(zone, query.name()) {
         Scope::Zone(domain, asked) => {
-            question(domain).answer(asked, |instances| shuffle(instances, asking.seed))
+            alias::answer(&question(domain), asked, &|instances| shuffle(instances, asking.seed))
         }
         Scope::Reverse(above, Some(address)) => question(zone.domain()).reverse(&above, address),
         Scope::Reverse(above, None) => {
@@ -163,17 +163,15 @@ fn reply(
 
 /// How much the client can receive.
 fn room(zone: &Zone, message: &Message, transport: Transport) -> SizeLimit {
-    match (transport, &message.edns) {
-        (Transport::Tcp, _) => SizeLimit { bytes: usize::from(u16::MAX), answers: usize::MAX },
+    let (bytes, answers) = match (transport, &message.edns) {
+        (Transport::Tcp, _) => (usize::from(u16::MAX), usize::MAX),
         (Transport::Udp, Some(edns)) => {
-            let bytes = usize::from(edns.max_payload().min(MAX_UDP)).max(PLAIN_UDP);
-            SizeLimit { bytes, answers: usize::MAX }
+            (usize::from(edns.max_payload().min(MAX_UDP)).max(PLAIN_UDP), usize::MAX)
         }
-        (Transport::Udp, None) => {
-            let answers = usize::from(zone.config().udp_answer_limit);
-            SizeLimit { bytes: PLAIN_UDP, answers }
-        }
-    }
+        (Transport::Udp, None) => (PLAIN_UDP, usize::from(zone.config().udp_answer_limit)),
+    };
+    let marks_truncation = transport == Transport::Tcp || zone.config().enable_truncate;
+    SizeLimit { bytes, answers, marks_truncation }
 }
 
 /// Our EDNS record, for a client that sent one.

@@ -24,6 +24,7 @@ use crate::{model::compact::Pairs, probe::Host};
 const MAX_STRING: usize = 255;
 
 /// A question and the data to answer it from.
+#[derive(Clone, Copy)]
 pub(super) struct Question<'a> {
     pub(super) zone: &'a Zone,
     pub(super) directory: &'a dyn Directory,

@@ -32,6 +32,8 @@ pub(super) struct Reply {
     pub(super) code: ResponseCode,
     /// Whether we are the authority for this answer.
     pub(super) authoritative: bool,
+    /// The CNAME records that lead from the queried name to the name of `found`, in order.
+    pub(super) aliases: Vec<Record>,
     pub(super) found: Vec<Found>,
     pub(super) authority: Vec<Record>,
     /// Additional records that are dropped first.
@@ -43,6 +45,8 @@ pub(super) struct Reply {
 pub(super) struct SizeLimit {
     pub(super) bytes: usize,
     pub(super) answers: usize,
+    /// Whether a response with only some of the answers is marked as truncated.
+    pub(super) marks_truncation: bool,
 }
 
 /// The request that a reply belongs to.
@@ -57,7 +61,9 @@ pub(super) struct Addressee<'a> {
 
 /// How much of a reply is sent.
 #[derive(Debug, Clone, Copy)]
+#[expect(clippy::struct_excessive_bools, reason = "one for each part of a message")]
 struct Cut {
+    aliases: bool,
     answers: usize,
     authority: bool,
     extras: bool,
@@ -76,6 +82,7 @@ impl Reply {
         Self {
             code,
             authoritative: false,
+            aliases: Vec::new(),
             found: Vec::new(),
             authority: Vec::new(),
             additionals: Vec::new(),
@@ -93,9 +100,8 @@ impl Reply {
     }
 
     /// Encodes as much of the reply as there is room for. `additionals` are dropped first, then the
-    /// authority section, then answers from the end, each with its additional records. A message
-    /// that lacks answers is marked as truncated. Returns `None` if not even an empty one can be
-    /// written.
+    /// authority section, then answers from the end, each with its additional records. Returns
+    /// `None` if not even an empty message can be written.
     pub(super) fn fit(&self, to: &Addressee<'_>, room: SizeLimit) -> Option<Vec<u8>> {
         let write = |cut: Cut| {
             self.write(to, cut, room.bytes).ok().filter(|message| message.len() <= room.bytes)
@@ -104,11 +110,11 @@ impl Reply {
         // Without some of the answers, it is unclear which of the additional records still belong
         // to the others.
         let additionals = most == self.found.len();
-        let all = Cut { answers: most, authority: true, extras: true, additionals };
+        let all = Cut { aliases: true, answers: most, authority: true, extras: true, additionals };
         let lean = Cut { authority: false, additionals: false, ..all };
         for cut in [all, Cut { additionals: false, ..all }, lean] {
             if let Some(message) = write(cut) {
-                return Some(self.marked(message, most));
+                return Some(self.marked(message, most, room));
             }
         }
         let fits = largest(most, |answers| write(Cut { answers, ..lean }).is_some());
@@ -116,14 +122,20 @@ impl Reply {
         if fits == 0
             && let Some(message) = write(Cut { answers: 1.min(most), extras: false, ..lean })
         {
-            return Some(self.marked(message, 1));
+            return Some(self.marked(message, 1, room));
         }
-        Some(self.marked(write(Cut { answers: fits, ..lean })?, fits))
+        if let Some(message) = write(Cut { answers: fits, ..lean }) {
+            return Some(self.marked(message, fits, room));
+        }
+        let mut message = write(Cut { aliases: false, answers: 0, ..lean })?;
+        message[2] |= TRUNCATED;
+        Some(message)
     }
 
-    /// Marks a message as truncated if answers are missing.
-    fn marked(&self, mut message: Vec<u8>, answers: usize) -> Vec<u8> {
-        if answers < self.found.len() {
+    /// Marks a message as truncated if answers are missing and the client is to know. Without any
+    /// answer it always is, or it would say that there are none.
+    fn marked(&self, mut message: Vec<u8>, answers: usize, room: SizeLimit) -> Vec<u8> {
+        if answers < self.found.len() && (room.marks_truncation || answers == 0) {
             message[2] |= TRUNCATED;
         }
         message
@@ -131,6 +143,7 @@ impl Reply {
 
     /// Encodes this much of the reply; fails if it does not fit.
     fn write(&self, to: &Addressee<'_>, cut: Cut, bytes: usize) -> Result<Vec<u8>, ProtoError> {
+        let aliases: &[Record] = if cut.aliases { &self.aliases } else { &[] };
         let found = &self.found[..cut.answers];
         let authority: &[Record] = if cut.authority { &self.authority } else { &[] };
         let extras = found.iter().flat_map(|found| &found.extras).filter(|_| cut.extras);
@@ -145,7 +158,7 @@ impl Reply {
         metadata.response_code = self.code;
         let counts = HeaderCounts {
             queries: 1,
-            answers: count(found.len())?,
+            answers: count(aliases.len() + found.len())?,
             authorities: count(authority.len())?,
             additionals: count(extras.len() + usize::from(to.edns.is_some()))?,
         };
@@ -154,7 +167,7 @@ impl Reply {
         encoder.set_max_size(u16::try_from(bytes).unwrap_or(u16::MAX));
         Header { metadata, counts }.emit(&mut encoder)?;
         to.query.emit(&mut encoder)?;
-        let answers = found.iter().map(|found| &found.record);
+        let answers = aliases.iter().chain(found.iter().map(|found| &found.record));
         for record in answers.chain(authority).chain(extras) {
             emit(record, to.query.name(), &mut encoder)?;
         }

@@ -25,6 +25,7 @@ use tracing::{debug, error, warn};
 use super::{
     Directory, Zone,
     answer::{self, Answered, Incoming, MAX_UDP, Transport},
+    datagram::Socket,
 };
 use crate::{model::clock, runtime::metrics};
 
@@ -78,21 +79,23 @@ fn seed() -> u64 {
 
 /// Answers over UDP until `stop`.
 pub async fn udp(socket: UdpSocket, responder: Responder, stop: CancellationToken) {
+    let mut socket = Socket::new(socket);
     let mut seed = seed();
     // One byte more than is accepted, to detect queries that are too long.
     let mut buffer = vec![0; usize::from(MAX_UDP) + 1];
     loop {
         let received = tokio::select! {
             () = stop.cancelled() => return,
-            received = socket.recv_from(&mut buffer) => received,
+            received = socket.receive(&mut buffer) => received,
         };
         match received {
-            Ok((size, client)) if size <= usize::from(MAX_UDP) && client.port() != 0 => {
+            Ok((size, path)) if size <= usize::from(MAX_UDP) && path.client.port() != 0 => {
+                // If the socket's buffer is full, the response is lost, as it could be on the
+                // network.
                 if let Some(message) = responder.respond(&buffer[..size], Transport::Udp, &mut seed)
+                    && let Err(error) = socket.reply(&message, &path)
                 {
-                    // If the socket's buffer is full, the response is lost, as it could be on the
-                    // network.
-                    send(&socket, &message, client);
+                    debug!(%error, client = %path.client, "A DNS answer is lost");
                 }
             }
             Ok(_) => {}
@@ -103,12 +106,6 @@ pub async fn udp(socket: UdpSocket, responder: Responder, stop: CancellationToke
                 sleep(BACKOFF).await;
             }
         }
-    }
-}
-
-fn send(socket: &UdpSocket, message: &[u8], client: SocketAddr) {
-    if let Err(error) = socket.try_send_to(message, client) {
-        debug!(%error, %client, "A DNS answer is lost");
     }
 }
 
@@ -232,6 +229,32 @@ mod tests {
             stop.cancel();
         };
         tokio::join!(serving, asking);
+    }
+
+    #[tokio::test]
+    async fn udp_answers_come_from_the_address_that_was_asked() {
+        if !crate::testing::in_own_network() {
+            return;
+        }
+        let v4 = ["127.0.0.1", "127.0.53.53"];
+        for (any, asked) in [("0.0.0.0:0", &v4[..]), ("[::]:0", &v4), ("[::]:0", &["::1"])] {
+            let server = UdpSocket::bind(any).await.unwrap();
+            let port = server.local_addr().unwrap().port();
+            let stop = CancellationToken::new();
+            let serving = udp(server, responder(), stop.clone());
+            let asking = async {
+                for asked in asked {
+                    let asked = SocketAddr::new(asked.parse().unwrap(), port);
+                    let own = if asked.is_ipv4() { "127.0.0.1:0" } else { "[::1]:0" };
+                    let client = UdpSocket::bind(own).await.unwrap();
+                    client.send_to(SOA, asked).await.unwrap();
+                    let (_, source) = client.recv_from(&mut [0; 600]).await.unwrap();
+                    assert_eq!(source, asked, "listening on {any}");
+                }
+                stop.cancel();
+            };
+            tokio::join!(serving, asking);
+        }
     }
 
     #[tokio::test]

@@ -12,6 +12,7 @@ use proptest::prelude::*;
 
 use super::*;
 
+mod alias;
 mod limits;
 mod zone;
 

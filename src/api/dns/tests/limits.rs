@@ -19,10 +19,22 @@ fn with_size(size: u16, name: &str, kind: &str) -> Message {
 }
 
 #[test]
-fn an_answer_by_udp_is_cut_to_what_the_client_takes_and_says_so() {
+fn an_answer_by_udp_has_what_fits_and_is_not_marked_as_truncated() {
+    let (name, crowd) = ("web.service.consul.", crowd(30));
+    for (query, sent) in [(query(name, "A"), 3), (with_size(512, name, "A"), 29)] {
+        let answer = asked(Config::default(), &crowd, &query, Transport::Udp);
+        assert_eq!((answer.answers.len(), answer.metadata.truncation), (sent, false));
+    }
+    let answer = asked(Config::default(), &crowd, &with_size(512, name, "SRV"), Transport::Udp);
+    assert!((3..30).contains(&answer.answers.len()) && !answer.metadata.truncation, "{answer}");
+}
+
+#[test]
+fn an_answer_by_udp_is_cut_to_what_the_client_takes_and_says_so_if_set() {
+    let truncating = || Config { enable_truncate: true, ..Config::default() };
     let plain = query("web.service.consul.", "A");
     for (instances, limit, sent, cut) in [(3, 3, 3, false), (4, 3, 3, true), (100, 8, 8, true)] {
-        let config = Config { udp_answer_limit: limit, ..Config::default() };
+        let config = Config { udp_answer_limit: limit, ..truncating() };
         let answer = asked(config, &crowd(instances), &plain, Transport::Udp);
         assert_eq!((answer.answers.len(), answer.metadata.truncation), (sent, cut));
         assert!(answer.edns.is_none());
@@ -35,7 +47,7 @@ fn an_answer_by_udp_is_cut_to_what_the_client_takes_and_says_so() {
     }
     let counts = |size, kind| {
         let query = with_size(size, "web.service.consul.", kind);
-        let bytes = bytes(Config::default(), &crowd(400), &query, Transport::Udp);
+        let bytes = bytes(truncating(), &crowd(400), &query, Transport::Udp);
         assert!(bytes.len() <= usize::from(size.clamp(512, 4096)), "{}", bytes.len());
         let answer = Message::from_vec(&bytes).unwrap();
         assert!(answer.metadata.truncation && answer.edns.is_some());
