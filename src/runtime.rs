@@ -3,4 +3,5 @@
 pub mod build;
 pub mod log;
 pub mod metrics;
+pub(crate) mod printable;
 pub mod tasks;

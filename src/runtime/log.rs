@@ -26,6 +26,7 @@ use tracing_subscriber::{
 };
 
 mod aliases;
+mod escape;
 mod stream;
 
 #[cfg(test)]
@@ -182,6 +183,7 @@ fn written(format: Format, writer: NonBlocking) -> Lines {
         return json(writer);
     }
     tracing_subscriber::fmt::layer()
+        .fmt_fields(escape::Fields)
         .with_writer(writer)
         .with_ansi(terminal)
         .with_target(false)
@@ -194,7 +196,7 @@ where
     W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
 {
     tracing_subscriber::fmt::layer()
-        .with_writer(writer)
+        .with_writer(escape::Lines(writer))
         .json()
         .flatten_event(true)
         .with_current_span(false)

@@ -112,7 +112,8 @@ impl Streams {
         let sink = Sink(channel.lines.clone());
         let lines = match form {
             Form::Text => {
-                layer().with_ansi(false).with_writer(sink).event_format(Bracketed).boxed()
+                let plain = layer().with_ansi(false).fmt_fields(super::escape::Fields);
+                plain.with_writer(sink).event_format(Bracketed).boxed()
             }
             Form::Json => super::json(sink),
         };
