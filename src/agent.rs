@@ -23,6 +23,7 @@ use tracing::warn;
 mod alias;
 mod configured;
 mod history;
+mod listeners;
 pub mod maintain;
 mod notes;
 mod output;
@@ -71,6 +72,7 @@ use crate::{
     },
 };
 use history::History;
+pub(crate) use listeners::Listeners;
 use publish::{Publisher, holds::Holds};
 
 /// The only data centre.
@@ -128,6 +130,7 @@ pub struct Agent {
     /// Whether the configured instances have been scheduled since the start.
     configured: watch::Sender<bool>,
     history: History,
+    listeners: OnceLock<Listeners>,
 }
 
 impl Agent {
@@ -171,6 +174,7 @@ impl Agent {
                 sources: OnceLock::new(),
                 configured,
                 history,
+                listeners: OnceLock::new(),
             },
             heard,
         )

@@ -1,6 +1,6 @@
 //! The agent itself: its identity, version and metrics, and its cluster of one.
 
-use std::sync::Arc;
+use std::{net::SocketAddr, sync::Arc};
 
 use axum::{Router, extract::State, response::Response};
 use http::{HeaderMap, header};
@@ -39,7 +39,7 @@ const SERF_PORT: u16 = 8301;
 
 /// `ip:port` of the leader, which is this node.
 pub(in crate::api::consul) fn leader_address(app: &App) -> String {
-    std::net::SocketAddr::new(app.view.node_address, SERVER_PORT).to_string()
+    SocketAddr::new(app.view.node_address, SERVER_PORT).to_string()
 }
 
 /// Our node's row.
@@ -111,11 +111,7 @@ async fn own(State(app): State<Arc<App>>, asked: ReadRequest) -> Response {
             "Version": CONSUL_VERSION,
             "BuildDate": BUILD_DATE,
         },
-        // Clients read this when they make nodes join each other.
-        "DebugConfig": {
-            "EnableDebug": false,
-            "SerfAdvertiseAddrLAN": format!("tcp://{}:{SERF_PORT}", node.address),
-        },
+        "DebugConfig": debug_config(&app, &node),
         "Coord": coordinate::own(&app),
         "Member": member(&node),
         "Stats": stats(&app),
@@ -123,6 +119,29 @@ async fn own(State(app): State<Arc<App>>, asked: ReadRequest) -> Response {
         "xDS": {},
     });
     json(&asked.params, &own)
+}
+
+/// The settings that clients read: Nomad the ports and addresses, others the address to join.
+fn debug_config(app: &App, node: &Node) -> Value {
+    let listeners = app.view.agent.listeners();
+    let (http, grpc) = (listeners.map(|all| all.http), listeners.map(|all| all.grpc));
+    let dns = listeners.and_then(|all| all.dns);
+    // Consul's number for a listener that is off.
+    let port = |address: Option<SocketAddr>| address.map_or(-1, |at| i32::from(at.port()));
+    let urls = |address: Option<SocketAddr>, schemes: &[&str]| -> Vec<String> {
+        schemes.iter().filter_map(|scheme| Some(format!("{scheme}://{}", address?))).collect()
+    };
+    json!({
+        "ConnectEnabled": false,
+        "DNSAddrs": urls(dns, &["tcp", "udp"]),
+        "DNSPort": port(dns),
+        "EnableDebug": false,
+        "GRPCAddrs": urls(grpc, &["tcp"]),
+        "GRPCPort": port(grpc),
+        "HTTPAddrs": urls(http, &["tcp"]),
+        "HTTPPort": port(http),
+        "SerfAdvertiseAddrLAN": format!("tcp://{}:{SERF_PORT}", node.address),
+    })
 }
 
 fn stats(app: &App) -> Value {
