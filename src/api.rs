@@ -39,6 +39,7 @@ pub mod native;
 mod offload;
 mod on_demand;
 mod params;
+mod reflection;
 mod route;
 mod router;
 pub mod serve;

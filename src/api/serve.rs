@@ -113,6 +113,7 @@ async fn http1(
 pub async fn grpc(listener: TcpListener, view: View, limits: Limits, stop: CancellationToken) {
     let room = ConnectionLimit::new(&limits, &view, b"");
     let service = grpc::service(view, &limits, stop.clone());
+    let service = super::reflection::routes(stop.clone()).add_service(service).prepare();
     let mut builder = auto::Builder::new(TokioExecutor::new()).http2_only();
     builder
         .http2()
