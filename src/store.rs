@@ -23,6 +23,7 @@ use std::{
 
 use tokio::sync::{broadcast, oneshot, watch};
 
+pub(crate) mod backup;
 mod counts;
 mod delay;
 pub mod expiry;

@@ -35,6 +35,7 @@ mod events;
 mod explain;
 mod probe;
 mod self_health;
+mod snapshot;
 
 pub use events::{Event, Missed};
 pub use explain::{Ahead, Explanation, Holding, Observed, Published, Thresholds};
@@ -52,6 +53,9 @@ pub const EVENTS: &str = "/v1/rollcall/events";
 
 /// The path of the daemon's assessment of itself.
 pub const SELF: &str = "/v1/rollcall/self";
+
+/// The path of a backup of the registry.
+pub(crate) const SNAPSHOT: &str = "/v1/rollcall/snapshot";
 
 /// The path for registering an instance, unless its id belongs to another owner.
 pub const REGISTER: &str = "/v1/rollcall/register";
@@ -153,6 +157,7 @@ pub(super) fn routes() -> Router<Arc<App>> {
         .route(SERVICES, get(services))
         .route(EVENTS, get(events::list))
         .route(SELF, get(self_health::show))
+        .route(SNAPSHOT, get(snapshot::save))
         .route(REGISTER, put(consul::register::owned))
         .route(&format!("{EXPLAIN}{{*id}}"), get(explain::explain))
         .route(

@@ -85,6 +85,7 @@ async fn index(State(app): State<Arc<App>>) -> String {
         ("/v1/rollcall/probe/ID", "PUT or POST: probe a target now, without affecting its status"),
         (native::EVENTS, "recent status changes; live with Accept: text/event-stream"),
         (native::SELF, "the daemon's own health: score, symptoms, resources, anchors"),
+        (native::SNAPSHOT, "a backup of the registry, for `rollcall snapshot restore`"),
         ("/v1/health/service/NAME", "instances of a service; ?passing: only healthy ones"),
         ("/v1/health/checks/NAME", "checks of a service"),
         ("/v1/health/node/NODE", "checks of a node"),
