@@ -11,23 +11,38 @@ use std::{
 
 use clap::{Parser, Subcommand};
 
+/// Replaces the standard macro in all subcommands: errors quote what others have written.
+macro_rules! eprintln {
+    ($($argument:tt)*) => { $crate::cli::print_error(&format!($($argument)*)) };
+}
+
 mod client;
+mod doctor;
 mod explain;
+mod file;
+mod import;
+mod init;
 mod kv;
 mod lock;
 mod ls;
 mod maint;
+mod manual;
 mod probe;
 mod recheck;
 mod register;
+mod reload;
 mod run;
 mod schema;
+mod snapshot;
 #[cfg(test)]
 mod testing;
 mod validate;
 mod watch;
 
-use crate::daemon::config::diagnostic::{Paint, Report};
+use crate::{
+    daemon::config::diagnostic::{Paint, Report},
+    runtime::printable::{self, Escaping, Keep},
+};
 
 /// Health checks, service registry and RED metrics in one daemon.
 #[derive(Debug, Parser)]
@@ -43,6 +58,16 @@ enum Command {
     Run(run::Args),
     /// Check a configuration file and show what it would run.
     Validate(validate::Args),
+    /// Write a commented configuration file to start from.
+    Init(init::Args),
+    /// Convert another program's configuration, and list what could not be converted.
+    Import(import::Args),
+    /// Check that the daemon can start on this host, and say what to change.
+    ///
+    /// Takes the options of `run`. Run it as the user that the daemon runs as.
+    Doctor(doctor::Args),
+    /// Let the daemon read its configuration again, and show what has changed.
+    Reload(reload::Args),
     /// Print the JSON Schema of the configuration file.
     Schema,
     /// Probe a target once and show how long each phase took.
@@ -80,6 +105,12 @@ enum Command {
     /// is 69 if the lock was not free in time, and 75 if the lock was lost and the command was
     /// stopped.
     Lock(lock::Args),
+    /// Back up the registry of a running daemon, or restore it.
+    Snapshot(snapshot::Args),
+    /// Print the script that completes commands and options in a shell.
+    Completions(manual::Completions),
+    /// Print the manual page, or write the pages of all commands to a folder.
+    Man(manual::Man),
     #[command(hide = true, name = "lock-exec")]
     LockExec(lock::exec::Args),
 }
@@ -134,10 +165,14 @@ pub fn main() -> ExitCode {
 
 impl Command {
     fn execute(self) -> anyhow::Result<Exit> {
-        let out = &mut io::stdout().lock();
+        let out = &mut Escaping::new(io::stdout().lock(), self.output());
         let exit = match self {
             Self::Run(args) => run::run(args),
             Self::Validate(args) => validate::run(&args, out),
+            Self::Init(args) => init::run(&args, out),
+            Self::Import(args) => import::run(args, out),
+            Self::Doctor(args) => asynchronously(doctor::run(args, out)),
+            Self::Reload(args) => asynchronously(reload::run(args, out)),
             Self::Schema => schema::run(out),
             Self::Probe(args) => asynchronously(probe::run(args, out)),
             Self::Ls(args) => asynchronously(ls::run(args, out)),
@@ -150,11 +185,32 @@ impl Command {
             Self::Maint(args) => asynchronously(maint::run(args, out)),
             Self::Kv(args) => asynchronously(kv::run(args, out)),
             Self::Lock(args) => asynchronously(lock::run(args)),
+            Self::Snapshot(args) => asynchronously(snapshot::run(args, out)),
+            Self::Completions(args) => args.run(out),
+            Self::Man(args) => args.run(out),
             Self::LockExec(args) => lock::exec::run(&args),
         }?;
         out.flush()?;
         Ok(exit)
     }
+
+    /// Which control characters may reach standard output.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the default is the safe one")]
+    fn output(&self) -> Keep {
+        let is_terminal = io::stdout().is_terminal();
+        match self {
+            Self::Kv(args) if args.prints_data() && !is_terminal => Keep::Everything,
+            Self::Snapshot(args) if args.prints_data() && !is_terminal => Keep::Everything,
+            // These escape what others have written before they add colours.
+            Self::Ls(_) | Self::Explain(_) | Self::Watch(_) => Keep::Colours,
+            _ => Keep::Layout,
+        }
+    }
+}
+
+/// Prints a message to standard error, with its control characters escaped.
+fn print_error(message: &str) {
+    std::eprintln!("{}", printable::text(message));
 }
 
 fn asynchronously(command: impl Future<Output = anyhow::Result<Exit>>) -> anyhow::Result<Exit> {
@@ -169,9 +225,9 @@ fn colour(stream: &impl IsTerminal) -> bool {
 
 /// Prints the problems of a configuration to standard error.
 fn show(report: &Report) -> io::Result<()> {
-    let mut out = io::stderr().lock();
+    let out = io::stderr().lock();
     let paint = if colour(&out) { Paint::Colour } else { Paint::Plain };
-    out.write_all(report.render(paint).as_bytes())
+    Escaping::new(out, Keep::Colours).write_all(report.render(paint).as_bytes())
 }
 
 /// A count with its noun, in the plural where needed.

@@ -14,6 +14,7 @@ use crate::{
         clock::{self, Timestamp},
         duration::Period,
     },
+    runtime::printable,
 };
 
 use super::{
@@ -53,7 +54,7 @@ pub(super) async fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit
     }
     for (at, explanation) in explained.iter().enumerate() {
         let gap = if at == 0 { "" } else { "\n" };
-        write!(out, "{gap}{}", show(explanation, clock::now(), colour))?;
+        write!(out, "{gap}{}", show(&printable::strings(explanation)?, clock::now(), colour))?;
     }
     Ok(Exit::Ok)
 }

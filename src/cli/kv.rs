@@ -14,6 +14,7 @@ use super::{
     Exit,
     client::{Answer, Call, Client, escape},
 };
+use crate::runtime::printable;
 
 /// Arguments of `rollcall kv`.
 #[derive(Debug, clap::Args)]
@@ -40,7 +41,8 @@ struct Get {
     client: Client,
     #[arg(value_name = "KEY", value_parser = NonEmptyStringValueParser::new())]
     key: String,
-    /// Print exactly the value's bytes, without a trailing newline.
+    /// Print exactly the value's bytes, without a trailing newline. On a terminal, control
+    /// characters are escaped.
     #[arg(long, group = "form")]
     raw: bool,
     /// Print JSON in the format of Consul's API, with the value in base64.
@@ -115,6 +117,13 @@ pub(super) struct Pair {
     pub(super) modify_index: u64,
 }
 
+impl Args {
+    /// Whether the output is a value and nothing else.
+    pub(super) const fn prints_data(&self) -> bool {
+        matches!(self.command, Command::Get(Get { json: false, detailed: false, .. }))
+    }
+}
+
 /// Runs the subcommand.
 pub(super) async fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit> {
     match args.command {
@@ -160,7 +169,8 @@ impl Pair {
             ("CreateIndex", self.create_index.to_string()),
             ("ModifyIndex", self.modify_index.to_string()),
         ];
-        let lines: Vec<_> = rows.iter().map(|(name, value)| format!("{name:<13}{value}")).collect();
+        let line = |(name, value): &(&str, String)| format!("{name:<13}{}", printable::line(value));
+        let lines: Vec<_> = rows.iter().map(line).collect();
         Ok(lines.join("\n") + "\n")
     }
 }
@@ -227,7 +237,7 @@ impl Ls {
             writeln!(out)?;
         } else {
             for key in keys {
-                writeln!(out, "{key}")?;
+                writeln!(out, "{}", printable::line(&key))?;
             }
         }
         Ok(Exit::Ok)

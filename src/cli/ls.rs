@@ -7,6 +7,7 @@ use comfy_table::{CellAlignment, ContentArrangement, Table, presets};
 use crate::{
     api::native::{self, Check, Instance, Service},
     model::{clock, duration::Period},
+    runtime::printable,
 };
 
 use super::{Exit, client::Client, many};
@@ -104,7 +105,7 @@ fn table(services: &[Service], now: clock::Timestamp, colour: bool) -> String {
             checks.extend(instance.checks.iter().map(|check| check.status.as_str()));
             for cells in rows(service, instance, now) {
                 statuses.push(cells[0].split(' ').next().unwrap_or_default().to_owned());
-                table.add_row(cells);
+                table.add_row(cells.iter().map(|cell| printable::line(cell)));
             }
         }
     }

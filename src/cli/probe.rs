@@ -8,6 +8,7 @@ use crate::{
     api::native::{self, Report},
     model::{clock, duration::Period},
     probe::{self, Network, Probe, Prober as _, Protocol, Spec, Target, egress::Policy, http},
+    runtime::printable,
 };
 
 use super::{
@@ -199,7 +200,9 @@ fn show(report: &Report, now: clock::Timestamp) -> String {
     let code = probe.code.as_deref().map(|code| format!(" ({code})")).unwrap_or_default();
     let reason = attempt.reason.as_deref().map(|reason| format!(": {reason}")).unwrap_or_default();
     lines.push(format!("  {}{code}{reason}", attempt.outcome));
-    lines.extend(attempt.detail.as_deref().map(|detail| format!("  {detail}")));
+    let detail = attempt.detail.iter().flat_map(|detail| detail.lines());
+    lines.extend(detail.map(|line| format!("  {line}")));
+    let lines: Vec<_> = lines.iter().map(|line| printable::line(line)).collect();
     lines.join("\n") + "\n"
 }
 

@@ -58,7 +58,7 @@ pub(super) struct Args {
 }
 
 impl Args {
-    fn into_parts(self) -> (Option<PathBuf>, Overrides) {
+    pub(super) fn into_parts(self) -> (Option<PathBuf>, Overrides) {
         let overrides = Overrides {
             node_name: self.node_name,
             data_dir: self.data_dir,

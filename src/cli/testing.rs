@@ -95,6 +95,8 @@ pub(super) async fn run(
         super::Command::Recheck(args) => super::recheck::run(args, &mut out).await,
         super::Command::Maint(args) => super::maint::run(args, &mut out).await,
         super::Command::Kv(args) => super::kv::run(args, &mut out).await,
+        super::Command::Reload(args) => super::reload::run(args, &mut out).await,
+        super::Command::Snapshot(args) => super::snapshot::run(args, &mut out).await,
         other => panic!("{other:?} is not run here"),
     };
     let exit = exit.map_err(|error| format!("{error:#}").replace(&daemon.address, "ADDRESS"));

@@ -4,7 +4,10 @@ use std::{io::Write, time::Duration};
 
 use tokio::time::{sleep, timeout};
 
-use crate::api::native::{self, Event, Missed};
+use crate::{
+    api::native::{self, Event, Missed},
+    runtime::printable,
+};
 
 use super::{
     Exit,
@@ -113,7 +116,7 @@ impl Follower {
                 if self.args.json {
                     writeln!(out, "{}", message.data)?;
                 } else {
-                    writeln!(out, "{}", line(&event, self.colour))?;
+                    writeln!(out, "{}", line(&printable::strings(&event)?, self.colour))?;
                 }
             }
             "missed" => {

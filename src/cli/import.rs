@@ -1,0 +1,195 @@
+//! `rollcall import`: converts another program's configuration, and lists what it could not.
+//!
+//! A service that the loader rejects is written as a comment.
+
+use std::{fmt::Write as _, fs, io::Write, ops::Range, path::PathBuf};
+
+use serde::Serialize;
+use serde_json::{Map, Value};
+
+use super::{Exit, file, many};
+use crate::{
+    daemon::config::{self, Overrides, diagnostic::Severity},
+    runtime::printable,
+};
+
+mod gatus;
+
+/// Most services that are named in a line of the report.
+const MAX_NAMED: usize = 5;
+
+/// Arguments of `rollcall import`.
+#[derive(Debug, clap::Args)]
+pub(super) struct Args {
+    #[command(subcommand)]
+    format: Format,
+    /// Write the configuration to this file instead of standard output.
+    #[arg(long, short, value_name = "FILE", global = true)]
+    output: Option<PathBuf>,
+    /// Replace that file if it exists.
+    #[arg(long, global = true)]
+    force: bool,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Format {
+    /// Convert the endpoints of Gatus.
+    Gatus {
+        /// Its configuration file, or a directory of them.
+        file: PathBuf,
+    },
+}
+
+/// A converted configuration.
+#[derive(Debug, Default)]
+struct Import {
+    entries: Vec<Entry>,
+    /// What could not be converted and belongs to no entry.
+    notes: Vec<String>,
+}
+
+/// What has become of one thing that the other program checks.
+#[derive(Debug)]
+struct Entry {
+    name: String,
+    service: Option<Service>,
+    /// Whether the service is written as settings, rather than as a comment.
+    is_active: bool,
+    /// What could not be converted.
+    notes: Vec<String>,
+}
+
+/// A service of our configuration. Its fields are in the order in which people read them.
+#[derive(Debug, Serialize)]
+struct Service {
+    name: String,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    tags: Vec<String>,
+    #[serde(skip_serializing_if = "Map::is_empty")]
+    meta: Map<String, Value>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    instances: Vec<Value>,
+    checks: Vec<Check>,
+}
+
+#[derive(Debug, Serialize)]
+struct Check {
+    name: String,
+    /// The protocol's key, with its settings.
+    #[serde(flatten)]
+    probe: Map<String, Value>,
+    #[serde(flatten)]
+    settings: Map<String, Value>,
+}
+
+/// Writes the configuration, and the report to standard error.
+pub(super) fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit> {
+    let Format::Gatus { file: source } = args.format;
+    let mut import = match gatus::read(&source) {
+        Ok(import) => import,
+        Err(error) => {
+            eprintln!("rollcall: {error:#}");
+            return Ok(Exit::Usage);
+        }
+    };
+    if let Err(error) = import.set_aside_invalid() {
+        eprintln!("rollcall: {error:#}; check the result with `rollcall validate`");
+    }
+    let (text, _) = import.render(|_| true)?;
+    match args.output.filter(|path| !file::is_standard(path)) {
+        // Headers may hold secrets.
+        Some(path) => file::write(&path, text.as_bytes(), file::PRIVATE, args.force)?,
+        None => out.write_all(text.as_bytes())?,
+    }
+    eprintln!("{}", import.report(text.contains("${")));
+    Ok(Exit::Ok)
+}
+
+impl Import {
+    /// The file with the services whose YAML is `wanted`, and where each entry is in it.
+    fn render(&self, wanted: impl Fn(&str) -> bool) -> anyhow::Result<(String, Vec<Range<usize>>)> {
+        let mut text = "# Converted by `rollcall import`.\n".to_owned();
+        for note in &self.notes {
+            writeln!(text, "# Not converted: {}", printable::line(note))?;
+        }
+        text.push_str("services:\n");
+        let mut spans = Vec::new();
+        for entry in &self.entries {
+            let start = text.len();
+            for note in &entry.notes {
+                writeln!(text, "  # {}", printable::line(&format!("{}: {note}", entry.name)))?;
+            }
+            if let Some(service) = &entry.service {
+                let options = serde_saphyr::ser_options! { prefer_block_scalars: false };
+                let yaml = serde_saphyr::to_string_with_options(&[service].as_slice(), options)?;
+                let prefix = if entry.is_active && wanted(&yaml) { "  " } else { "  # " };
+                text.extend(yaml.lines().flat_map(|line| [prefix, line, "\n"]));
+            }
+            text.push('\n');
+            spans.push(start..text.len());
+        }
+        text.pop();
+        Ok((text, spans))
+    }
+
+    /// Turns services into comments that the daemon would reject. Those with variables cannot be
+    /// judged here.
+    fn set_aside_invalid(&mut self) -> anyhow::Result<()> {
+        let path = std::env::temp_dir().join(format!("rollcall-{}.yml", uuid::Uuid::new_v4()));
+        loop {
+            let (text, spans) = self.render(|yaml| !yaml.contains("${"))?;
+            file::write(&path, text.as_bytes(), file::PRIVATE, false)?;
+            let loaded = config::load(Some(&path), &Overrides::default());
+            fs::remove_file(&path)?;
+            let Err(rejected) = loaded else { return Ok(()) };
+            let errors = rejected.problems.problems().iter();
+            let errors: Vec<_> = errors.filter(|it| it.severity == Severity::Error).collect();
+            let before = self.converted();
+            for error in &errors {
+                let at = error.place.as_ref().map(|place| place.span().start);
+                let found = at.and_then(|at| spans.iter().position(|span| span.contains(&at)));
+                let Some(entry) = found.map(|index| &mut self.entries[index]) else { continue };
+                entry.is_active = false;
+                entry.notes.push(format!("left out: {}", error.message));
+            }
+            if self.converted() == before {
+                let messages: Vec<_> = errors.iter().map(|error| error.message.as_str()).collect();
+                anyhow::bail!("{}", messages.join("; "));
+            }
+        }
+    }
+
+    fn converted(&self) -> usize {
+        self.entries.iter().filter(|entry| entry.is_active).count()
+    }
+
+    /// A summary, and each note once with the entries that it applies to.
+    fn report(&self, has_variables: bool) -> String {
+        let mut notes: Vec<(&str, Vec<&str>)> = Vec::new();
+        for entry in &self.entries {
+            for note in &entry.notes {
+                match notes.iter_mut().find(|(known, _)| known == note) {
+                    Some((_, names)) => names.push(&entry.name),
+                    None => notes.push((note, vec![&entry.name])),
+                }
+            }
+        }
+        let all = many(self.entries.len(), "endpoint");
+        let mut lines = vec![format!("converted {} of {all}", self.converted())];
+        if !notes.is_empty() || !self.notes.is_empty() {
+            lines.push("not converted:".to_owned());
+        }
+        lines.extend(self.notes.iter().map(|note| format!("  {note}")));
+        for (note, names) in notes {
+            let more = names.len().saturating_sub(MAX_NAMED);
+            let more = if more > 0 { format!(" and {more} more") } else { String::new() };
+            let named = &names[..names.len().min(MAX_NAMED)];
+            lines.push(format!("  {}{more}: {note}", named.join(", ")));
+        }
+        if has_variables {
+            lines
+                .push("the result uses environment variables: run it with --expand-env".to_owned());
+        }
+        lines.iter().map(|line| printable::line(line)).collect::<Vec<_>>().join("\n")
+    }
+}

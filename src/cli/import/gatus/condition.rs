@@ -1,0 +1,253 @@
+//! Converts the conditions of an endpoint, such as `[STATUS] == 200`, to settings of a check.
+//!
+//! Gatus compares text: `[BODY].id == 1` holds for the number and for the string.
+
+use std::{collections::BTreeSet, fmt::Write as _, time::Duration};
+
+use serde_json::{Map, Value, json};
+
+use super::endpoint::Kind;
+use crate::model::duration::Period;
+
+/// In the order in which Gatus looks for them.
+const OPERATORS: [&str; 6] = ["==", "!=", "<=", ">=", ">", "<"];
+
+/// Most values of `body_json`.
+const MAX_JSON: usize = 16;
+
+/// What the conditions of an endpoint ask for.
+#[derive(Debug)]
+pub(super) struct Conditions {
+    kind: Kind,
+    statuses: BTreeSet<u16>,
+    /// Settings of the protocol.
+    probe: Map<String, Value>,
+    json: Vec<Value>,
+    pub(super) latency: Option<Duration>,
+    /// How long the certificate must still be valid.
+    pub(super) certificate: Option<Duration>,
+    /// The conditions that could not be converted.
+    pub(super) notes: Vec<String>,
+}
+
+impl Conditions {
+    /// Fails if a check would mean the opposite.
+    pub(super) fn of(kind: Kind, all: impl Iterator<Item = String>) -> Result<Self, String> {
+        let mut conditions = Self {
+            kind,
+            statuses: (200..=999).collect(),
+            probe: Map::new(),
+            json: Vec::new(),
+            latency: None,
+            certificate: None,
+            notes: Vec::new(),
+        };
+        for text in all {
+            let parts = split(&text);
+            if let Some(("[CONNECTED]", "==", "false") | ("[CONNECTED]", "!=", "true")) = parts {
+                return Err(format!("a check cannot expect `{text}`"));
+            }
+            if parts
+                .and_then(|(left, operator, right)| conditions.add(left, operator, right))
+                .is_none()
+            {
+                conditions.notes.push(format!("the condition `{text}`"));
+            }
+        }
+        if conditions.statuses.is_empty() {
+            return Err("no status meets its conditions".to_owned());
+        }
+        Ok(conditions)
+    }
+
+    /// The settings of the protocol.
+    pub(super) fn settings(&self) -> Map<String, Value> {
+        let mut settings = self.probe.clone();
+        if matches!(self.kind, Kind::Http | Kind::Https) {
+            settings.insert("expected_status".to_owned(), ranges(&self.statuses));
+        }
+        if self.kind == Kind::Dns && !settings.contains_key("answer_matches") {
+            settings.insert("min_answers".to_owned(), 0.into());
+        }
+        if !self.json.is_empty() {
+            settings.insert("body_json".to_owned(), self.json.clone().into());
+        }
+        settings
+    }
+
+    /// Adds a condition; `None` if it has no equivalent.
+    fn add(&mut self, left: &str, operator: &str, right: &str) -> Option<()> {
+        let is_http = matches!(self.kind, Kind::Http | Kind::Https);
+        let has_certificate = matches!(self.kind, Kind::Https | Kind::Tls | Kind::Starttls);
+        match (&*left.to_ascii_uppercase(), operator, right) {
+            ("[CONNECTED]", "==", "true") | ("[CONNECTED]", "!=", "false") => {}
+            ("[STATUS]", "==", "0") if self.kind == Kind::Ssh => {}
+            ("[BODY].STATUS", "==", "SERVING") if matches!(self.kind, Kind::Grpc | Kind::Grpcs) => {
+            }
+            ("[STATUS]", ..) if is_http => self.status(operator, right)?,
+            ("[RESPONSE_TIME]", "<" | "<=", _) => {
+                let most = duration(right).filter(|most| !most.is_zero())?;
+                self.latency = Some(self.latency.map_or(most, |other| other.min(most)));
+            }
+            ("[CERTIFICATE_EXPIRATION]", ">" | ">=", _) if has_certificate => {
+                self.certificate = self.certificate.max(Some(duration(right)?));
+            }
+            ("[DNS_RCODE]", "==", _) if self.kind == Kind::Dns => {
+                self.set("expected_rcodes", alternatives(right).into())?;
+            }
+            ("[BODY]", "==", _) => self.body(right)?,
+            _ if is_http && self.json.len() < MAX_JSON => {
+                self.json.push(json(left, operator, right)?);
+            }
+            _ => return None,
+        }
+        Some(())
+    }
+
+    /// Sets a key that is not taken.
+    fn set(&mut self, key: &str, value: Value) -> Option<()> {
+        (!self.probe.contains_key(key)).then(|| drop(self.probe.insert(key.to_owned(), value)))
+    }
+
+    fn status(&mut self, operator: &str, right: &str) -> Option<()> {
+        if matches!(operator, "==" | "!=") {
+            let wanted = regex::Regex::new(&format!("^{}$", expression(right)?)).ok()?;
+            self.statuses.retain(|it| wanted.is_match(&it.to_string()) == (operator == "=="));
+            return Some(());
+        }
+        let bound: u16 = right.parse().ok()?;
+        self.statuses.retain(|status| match operator {
+            "<" => *status < bound,
+            "<=" => *status <= bound,
+            ">" => *status > bound,
+            _ => *status >= bound,
+        });
+        Some(())
+    }
+
+    /// Gatus trims the body before it compares.
+    fn body(&mut self, right: &str) -> Option<()> {
+        let inner = call("pat", right).and_then(|it| it.strip_prefix('*')?.strip_suffix('*'));
+        let part = inner.filter(|it| !it.is_empty() && !it.contains(['*', '?', '[', '\\']));
+        let (contains, matches) = match self.kind {
+            Kind::Http | Kind::Https => ("body_contains", "body_matches"),
+            Kind::Tcp | Kind::Tls | Kind::Udp => ("expect", "expect_matches"),
+            // Gatus has only the last field of a record, such as the host of MX.
+            Kind::Dns => {
+                let last = expression(right.trim_end_matches('.'))?;
+                return self.set("answer_matches", format!(r"(?i)(^| ){last}\.?$").into());
+            }
+            Kind::Starttls | Kind::Icmp | Kind::Grpc | Kind::Grpcs | Kind::Ssh => return None,
+        };
+        match part {
+            Some(part) if self.set(contains, part.into()).is_some() => Some(()),
+            Some(_) => self.set(matches, literal(part?)?.into()),
+            None => self.set(matches, format!(r"^\s*{}\s*$", expression(right)?).into()),
+        }
+    }
+}
+
+/// The placeholder, the operator and the value, whichever way round they are written.
+fn split(condition: &str) -> Option<(&str, &str, &str)> {
+    let (left, operator, right) = OPERATORS.iter().find_map(|operator| {
+        let (left, right) = condition.split_once(&format!(" {operator} "))?;
+        Some((left.trim(), *operator, right.trim()))
+    })?;
+    match (is_placeholder(left), is_placeholder(right)) {
+        (true, false) => Some((left, operator, right)),
+        (false, true) => {
+            let mirrored = [("<", ">"), (">", "<"), ("<=", ">="), (">=", "<=")];
+            let mirrored = mirrored.iter().find(|(written, _)| *written == operator);
+            Some((right, mirrored.map_or(operator, |(_, mirrored)| mirrored), left))
+        }
+        (true, true) | (false, false) => None,
+    }
+}
+
+fn is_placeholder(text: &str) -> bool {
+    let text = call("len", text).or_else(|| call("has", text)).unwrap_or(text);
+    let name = text.strip_prefix('[').and_then(|rest| rest.split_once(']'));
+    name.is_some_and(|(name, _)| {
+        !name.is_empty() && name.bytes().all(|b| b.is_ascii_alphabetic() || b == b'_')
+    })
+}
+
+/// The argument of a function.
+fn call<'a>(function: &str, text: &'a str) -> Option<&'a str> {
+    text.strip_prefix(function)?.strip_prefix('(')?.strip_suffix(')')
+}
+
+fn alternatives(value: &str) -> Vec<&str> {
+    call("any", value).map_or_else(|| vec![value], |all| all.split(',').map(str::trim).collect())
+}
+
+/// Milliseconds, or a duration with units.
+fn duration(text: &str) -> Option<Duration> {
+    let millis = text.parse().map(Duration::from_millis);
+    millis.ok().or_else(|| Some(text.parse::<Period>().ok()?.get()))
+}
+
+/// The regular expression for a text; `None` if it has a variable, whose value would not be escaped.
+fn literal(text: &str) -> Option<String> {
+    (!text.contains("${")).then(|| regex::escape(text))
+}
+
+/// The regular expression for a value, `any(…)` or `pat(…)`, without anchors.
+fn expression(value: &str) -> Option<String> {
+    if let Some(pattern) = call("pat", value) {
+        let is_simple = !pattern.contains(['[', '\\']);
+        let escaped = literal(pattern).filter(|_| is_simple)?;
+        return Some(format!("(?s:{})", escaped.replace(r"\*", ".*").replace(r"\?", ".")));
+    }
+    let all: Vec<_> = alternatives(value).into_iter().map(literal).collect::<Option<_>>()?;
+    Some(if all.len() == 1 { all.concat() } else { format!("(?:{})", all.join("|")) })
+}
+
+/// An entry of `body_json`.
+fn json(left: &str, operator: &str, right: &str) -> Option<Value> {
+    if let Some(path) = call("has", left) {
+        let wanted: bool = right.parse().ok().filter(|_| matches!(operator, "==" | "!="))?;
+        return Some(json!({ "path": json_path(path)?, "exists": wanted == (operator == "==") }));
+    }
+    if let Some(path) = call("len", left) {
+        let is_not_empty = matches!((operator, right), (">" | "!=", "0") | (">=", "1"));
+        // Of the bare body, Gatus takes the length as text.
+        let path = json_path(path).filter(|path| is_not_empty && path != "$")?;
+        // Anything but the empty string and the empty list.
+        return Some(json!({ "path": path, "matches": r"^(?:[^\[]|\[[^\]])" }));
+    }
+    let path = json_path(left).filter(|_| operator == "==")?;
+    let is_function = call("any", right).or_else(|| call("pat", right)).is_some();
+    if is_function || serde_json::from_str::<Value>(right).is_ok() {
+        return Some(json!({ "path": path, "matches": format!("^{}$", expression(right)?) }));
+    }
+    Some(json!({ "path": path, "equals": right }))
+}
+
+/// `[BODY].a-b[0].c` in the syntax of RFC 9535.
+fn json_path(placeholder: &str) -> Option<String> {
+    let (name, rest) = placeholder.split_at_checked("[BODY]".len())?;
+    let mut path = name.eq_ignore_ascii_case("[BODY]").then(|| "$".to_owned())?;
+    for part in rest.split('.').filter(|part| !part.is_empty()) {
+        let (key, indexes) = part.split_at(part.find('[').unwrap_or(part.len()));
+        let is_word = key.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_');
+        if is_word && !key.starts_with(|c: char| c.is_ascii_digit()) {
+            path.extend((!key.is_empty()).then_some([".", key]).into_iter().flatten());
+        } else {
+            write!(path, "[{}]", Value::from(key)).ok()?;
+        }
+        path.push_str(indexes);
+    }
+    Some(path)
+}
+
+/// A set of statuses as `expected_status` takes it.
+fn ranges(statuses: &BTreeSet<u16>) -> Value {
+    let all: Vec<u16> = statuses.iter().copied().collect();
+    let range = |run: &[u16]| match run {
+        [first, .., last] => json!(format!("{first}-{last}")),
+        _ => json!(run.first()),
+    };
+    let mut ranges: Vec<Value> = all.chunk_by(|a, b| a + 1 == *b).map(range).collect();
+    if ranges.len() == 1 { ranges.remove(0) } else { ranges.into() }
+}
