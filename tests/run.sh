@@ -47,6 +47,7 @@ esac
 
 # --- Installing ---------------------------------------------------------------------------
 
+source tests/conda.sh
 source tests/debian.sh
 
 # Names the Debian packages whose programs are missing.
@@ -68,6 +69,8 @@ prometheus-blackbox-exporter prometheus-blackbox-exporter
 python3 python3
 dig bind9-dnsutils
 curl curl
+haproxy haproxy
+script bsdutils
 node nodejs
 npm npm
 go golang-go
@@ -95,6 +98,7 @@ install_all() {
         "$venv/bin/python" -m pip install -q 'grpcio>=1.60' 'grpcio-health-checking>=1.60'
     fi
     tests/live/clients/install.sh "$clients" "$venv/bin/python"
+    conda_install target/conda/grpcurl grpcurl || untested+=("grpcurl: it could not be installed")
     tests/lint.sh --install
     for component in rustfmt clippy; do
         cargo "${component/rustfmt/fmt}" --version >/dev/null 2>&1 || rustup component add "$component"

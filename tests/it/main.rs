@@ -3,7 +3,10 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on may panic")]
 
 mod braked;
+mod cli;
 mod config;
+#[cfg(target_os = "linux")]
+mod consumers;
 mod daemon;
 mod dial;
 mod dns;
