@@ -24,6 +24,7 @@ use crate::{
     store::{Store, expiry::Renewer},
 };
 
+mod accept;
 mod clients;
 mod consul;
 pub mod dns;

@@ -26,6 +26,7 @@ mod dns;
 mod kubernetes;
 mod reload;
 mod signal;
+mod sinks;
 mod sources;
 mod state;
 mod stops;
@@ -184,6 +185,7 @@ impl Daemon {
         let pulse = core.start_scheduler(&config, probed, &stops, &mut tasks)?;
         core.start_canary(&config, stops.listening.clone(), &mut tasks)?;
         core.start_agent(&config, (pushed, heard), &mut store_writer, (&stops, &mut tasks)).await?;
+        sinks::start(&core, &config, &stops.listening, &mut tasks)?;
         let (reload, requests) = api::reload_channel();
         let (view, limits) =
             (core.view(&config, reloader.streams(), reload), config.limits.clone());

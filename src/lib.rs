@@ -27,10 +27,7 @@
 )]
 #![cfg_attr(
     not(feature = "kubernetes"),
-    allow(
-        dead_code,
-        reason = "Kubernetes is the only source, and so the only user of their parts"
-    )
+    allow(dead_code, reason = "some parts of sources and sinks serve Kubernetes only")
 )]
 
 pub mod model;
@@ -47,8 +44,7 @@ pub mod scheduler;
 pub mod source;
 
 pub mod agent;
-#[cfg(feature = "kubernetes")]
-mod sink;
+pub mod sink;
 
 pub mod api;
 

@@ -38,18 +38,30 @@ pub struct Monitor {
     events: Log,
     metrics: Daemon,
     attempts: usize,
+    native_histograms: bool,
 }
 
 impl Monitor {
     /// Creates a monitor that reports to these, and keeps the default number of attempts.
     pub fn new(check_table: Arc<CheckTable>, events: Log, metrics: Daemon) -> Self {
-        Self { check_table, events, metrics, attempts: Kept::default().get() }
+        Self {
+            check_table,
+            events,
+            metrics,
+            attempts: Kept::default().get(),
+            native_histograms: false,
+        }
     }
 
     /// Returns the monitor with another number of attempts to keep for each check.
     #[must_use]
     pub fn keeping(self, attempts: Kept) -> Self {
         Self { attempts: attempts.get(), ..self }
+    }
+
+    /// Sets whether durations are also counted in native histograms.
+    pub(crate) fn with_native_histograms(self, native_histograms: bool) -> Self {
+        Self { native_histograms, ..self }
     }
 
     /// Processes a finished probe. An inconclusive result is counted but not judged, since it says
@@ -73,6 +85,9 @@ impl Monitor {
         let says_otherwise = check.slot.record(&observation, self.attempts);
         if !is_excused {
             check.class.slot.record(&observation);
+            if self.native_histograms {
+                check.class.slot.record_native(observation.duration);
+            }
         }
         recording.add(check, &observation, machine.streak());
         if says_otherwise || machine.verdict() != verdict {

@@ -14,6 +14,7 @@ use crate::{
 
 pub mod consul;
 pub mod kubernetes;
+pub mod sd;
 pub(crate) mod sharding;
 
 /// The name of a source, in metrics and in the metadata of its instances.
@@ -74,6 +75,18 @@ impl Differ {
         }
         self.last = Some(now);
         changes
+    }
+
+    /// Like [`Differ::changes`], but a reset instead of many changes, each of which is a write.
+    pub(crate) fn changes_or_reset(&mut self, list: Vec<Discovered>) -> Vec<Change> {
+        const MOST: usize = 64;
+        let changes = self.changes(list);
+        match &self.last {
+            Some(all) if changes.len() > MOST => {
+                vec![Change::Reset(all.values().cloned().collect())]
+            }
+            Some(_) | None => changes,
+        }
     }
 
     /// Makes the next list count as the first.

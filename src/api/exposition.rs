@@ -27,7 +27,7 @@ use crate::{
     runtime::metrics::{
         Config, Daemon, PerTarget,
         catalogue::{self, Family},
-        text::{Value, Writer, push_label, push_label_of},
+        text::{Format, Value, Writer, push_label, push_label_of},
     },
     store::Store,
 };
@@ -149,6 +149,13 @@ impl Scrape {
         }
     }
 
+    /// The same scrape, which must not have begun, in another format. Protobuf needs native
+    /// histograms to be on.
+    fn in_format(mut self, format: Format) -> Self {
+        self.out.writer = Writer::new(format);
+        self
+    }
+
     /// The next chunk; `None` at the end.
     pub fn next_chunk(&mut self) -> Option<String> {
         self.write_on().then(|| self.out.writer.take())
@@ -237,6 +244,7 @@ impl Scrape {
         }
         registry::write(writer, &self.store);
         self.daemon.write(writer);
+        writer.finish();
     }
 }
 

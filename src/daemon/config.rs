@@ -17,6 +17,7 @@ mod consul;
 mod crowd;
 mod destination;
 pub mod detection_time;
+pub mod discovery;
 pub(crate) mod files;
 mod holds;
 mod program;
@@ -25,6 +26,7 @@ mod self_health;
 mod series;
 pub mod service;
 mod setting;
+mod sinks;
 mod validate;
 
 use std::{
@@ -60,7 +62,8 @@ use crate::{
     },
     runtime::{log, metrics},
     scheduler::{self, canary as own},
-    source::kubernetes,
+    sink,
+    source::{kubernetes, sd},
 };
 
 /// Hash collections for the contents of the file, which may have a hundred thousand entries.
@@ -128,9 +131,15 @@ pub struct File {
     pub check_defaults: Option<Check>,
     /// The services, their instances and their checks.
     pub services: Vec<Service>,
-    /// Alertmanagers to send alerts to. Not supported yet, so the list must be empty. Use the
-    /// Prometheus rules in `alerts/` instead.
+    /// Lists of targets in files or at URLs, and their checks.
+    pub discovery: Vec<discovery::Discovery>,
+    /// The URLs of all Alertmanagers that the daemon itself sends alerts to, such as
+    /// `http://alertmanager:9093`; not that of a load balancer.
     pub alertmanagers: Vec<String>,
+    /// How alerts are sent to `alertmanagers`.
+    pub alerting: sink::Alerting,
+    /// URLs that every change of status is posted to.
+    pub webhooks: Vec<sink::Webhook>,
 }
 
 impl Default for File {
@@ -158,7 +167,10 @@ impl Default for File {
             service_files: Vec::new(),
             check_defaults: None,
             services: Vec::new(),
+            discovery: Vec::new(),
             alertmanagers: Vec::new(),
+            alerting: sink::Alerting::default(),
+            webhooks: Vec::new(),
         }
     }
 }
@@ -204,6 +216,14 @@ pub struct Config {
     pub kubernetes: kubernetes::Config,
     /// Whether to reload when a file of the configuration has changed.
     pub watch_files: bool,
+    /// Lists of targets to follow.
+    pub discovery: Vec<sd::List>,
+    /// The URLs of Alertmanagers.
+    pub alertmanagers: Vec<String>,
+    /// How alerts are sent to them.
+    pub alerting: sink::Alerting,
+    /// Where changes of status are posted.
+    pub webhooks: Vec<sink::Webhook>,
     /// The instances and their checks, in file order, with unique ids.
     pub registrations: Vec<Registration>,
 }
@@ -341,6 +361,7 @@ fn assemble(
     let mut reader = Reader { source, dialect: Dialect::Strict, may, problems };
     let mut roll = Roll::default();
     let services = reader.take_list(&mut root, "services");
+    let lists = reader.take_list(&mut root, "discovery");
     let defaults = check::defaults(&mut reader, &mut root);
     let patterns = root.get("service_files").cloned();
     let file = reader.read::<File>(root.clone()).map(|reading| reading.value);
@@ -353,6 +374,7 @@ fn assemble(
     for node in services {
         service::service(&mut reader, &mut roll, node, common);
     }
+    let discovery = discovery::read_all(&mut reader, lists, common, folder);
     if let Some(file) = &file {
         validate::file(&mut reader, &root, file, overrides);
         consul::read_all(&mut reader, &mut roll, &Globs { folder, patterns: patterns.as_ref() });
@@ -365,7 +387,7 @@ fn assemble(
         }
         destination::warn(&mut reader, &root);
     }
-    file.map(|file| mean(file, overrides, roll.registrations))
+    file.map(|file| Config { discovery, ..mean(file, overrides, roll.registrations) })
 }
 
 /// The patterns of `service_files`, with the folder that they are relative to.
@@ -409,6 +431,10 @@ fn mean(mut file: File, overrides: &Overrides, registrations: Vec<Registration>)
         explain_attempts: file.explain_attempts,
         watch_files: file.watch_files.unwrap_or(file.kubernetes.enabled),
         kubernetes: file.kubernetes,
+        discovery: Vec::new(),
+        alertmanagers: file.alertmanagers,
+        alerting: file.alerting,
+        webhooks: file.webhooks,
         registrations,
     }
 }

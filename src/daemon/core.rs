@@ -51,11 +51,13 @@ pub(super) struct Core {
     pub(super) check_table: Arc<CheckTable>,
     pub(super) events: events::Log,
     pub(super) metrics: metrics::Daemon,
+    pub(super) outbound: metrics::outbound::Outbound,
     pub(super) doubt: SelfHealth,
     pub(super) readiness: watch::Sender<Readiness>,
     /// Cancelled by the API to stop the daemon.
     pub(super) leave: CancellationToken,
     attempts: crate::monitor::state::Kept,
+    native_histograms: bool,
     network: Network,
 }
 
@@ -92,11 +94,13 @@ impl Core {
             leases,
             check_table,
             events,
+            outbound: metrics::outbound::Outbound::register(&metrics),
             metrics,
             doubt,
             readiness: watch::Sender::new(Readiness::Recalling),
             leave: CancellationToken::new(),
             attempts: config.explain_attempts,
+            native_histograms: config.metrics.native_histograms,
             network,
         };
         Ok((core, Receivers { probed: commands, pushed: told, heard, sessions }))
@@ -105,6 +109,7 @@ impl Core {
     pub(super) fn monitor(&self) -> Monitor {
         Monitor::new(Arc::clone(&self.check_table), self.events.clone(), self.metrics.clone())
             .keeping(self.attempts)
+            .with_native_histograms(self.native_histograms)
     }
 
     pub(super) fn start_scheduler(

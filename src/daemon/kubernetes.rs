@@ -54,7 +54,7 @@ pub(super) async fn start(
     };
     let sources = Sources {
         sharding: Some(discovery.sharding.subscribe()),
-        listed: Some(discovery.listed.subscribe()),
+        listed: vec![discovery.listed.subscribe()],
     };
     let agent = Arc::clone(&core.agent);
     let discovery = discovery.run(move |source, change| {

@@ -133,7 +133,10 @@ impl Reloader {
         let registrations = self.own(&mut config);
         let configured = registrations.len();
         let difference = agent.configure(registrations).await;
-        if check_table.services().is_empty() && !config.kubernetes.enabled {
+        if check_table.services().is_empty()
+            && !config.kubernetes.enabled
+            && config.discovery.is_empty()
+        {
             info!(
                 "Started with an empty registry; to fill it, define services in a file, check it \
                  with `rollcall validate FILE` and start with `--config FILE`"
@@ -272,6 +275,10 @@ fn fixed_settings(old: &Config, new: &Config) -> Vec<&'static str> {
         ("event_history", old.event_history != new.event_history),
         ("explain_attempts", old.explain_attempts != new.explain_attempts),
         ("kubernetes", old.kubernetes != new.kubernetes),
+        ("discovery", old.discovery != new.discovery),
+        ("alertmanagers", old.alertmanagers != new.alertmanagers),
+        ("alerting", old.alerting != new.alerting),
+        ("webhooks", old.webhooks != new.webhooks),
         ("watch_files", old.watch_files != new.watch_files),
     ];
     differ.into_iter().filter(|(_, differs)| *differs).map(|(name, _)| name).collect()

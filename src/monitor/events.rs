@@ -130,6 +130,16 @@ impl Ring {
 }
 
 impl Subscription {
+    /// Like [`Subscription::next`], but `None` instead of waiting.
+    pub(crate) fn try_next(&mut self) -> Option<Result<Arc<Event>, Missed>> {
+        use broadcast::error::TryRecvError::{Closed, Empty, Lagged};
+        match self.receiver.try_recv() {
+            Ok(event) => Some(Ok(event)),
+            Err(Lagged(count)) => Some(Err(Missed(count))),
+            Err(Empty | Closed) => None,
+        }
+    }
+
     /// Waits for the next event, or returns how many were missed. `None` once the log is gone.
     pub async fn next(&mut self) -> Option<Result<Arc<Event>, Missed>> {
         match self.receiver.recv().await {

@@ -104,6 +104,19 @@ impl Default for Spec {
 #[schemars(with = "String", inline)]
 pub struct Name(ServerName<'static>);
 
+impl Name {
+    pub(crate) const fn get(&self) -> &ServerName<'static> {
+        &self.0
+    }
+}
+
+impl Spec {
+    /// Reads the files, for a client that is not a probe.
+    pub(crate) fn client_config(&self) -> Result<ClientConfig, PrepareError> {
+        Ok(Arc::unwrap_or_clone(Client::prepare(self, None)?.config))
+    }
+}
+
 /// The text is not a [`Name`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("a server name must be a DNS name or an IP address, without port or brackets")]

@@ -11,8 +11,11 @@ use serde::{Deserialize, Serialize};
 
 pub mod catalogue;
 mod daemon;
+pub(crate) mod histogram;
 pub(crate) mod kubernetes;
+pub(crate) mod outbound;
 mod process;
+mod protobuf;
 mod self_health;
 pub mod text;
 
@@ -31,11 +34,20 @@ pub struct Config {
     /// Keys of instance metadata shown as labels of `rollcall_target_info`. None by default, since
     /// every value is a label value in every scrape.
     pub metadata_labels: Vec<String>,
+    /// Offer `rollcall_probe_duration_seconds` as a native histogram too, to scrapers that prefer
+    /// protobuf. Prometheus then drops its `_bucket` series, which the shipped rules and dashboards
+    /// use, unless the scrape job has `always_scrape_classic_histograms: true`.
+    pub native_histograms: bool,
 }
 
 impl Default for Config {
     fn default() -> Self {
-        Self { per_target: PerTarget::Full, max_series: 1_000_000, metadata_labels: Vec::new() }
+        Self {
+            per_target: PerTarget::Full,
+            max_series: 1_000_000,
+            metadata_labels: Vec::new(),
+            native_histograms: false,
+        }
     }
 }
 
@@ -50,4 +62,9 @@ pub enum PerTarget {
     State,
     /// None.
     Off,
+}
+
+/// Sets a gauge to a number of things.
+pub(crate) fn set_count(gauge: &prometheus::IntGauge, count: usize) {
+    gauge.set(i64::try_from(count).unwrap_or(i64::MAX));
 }

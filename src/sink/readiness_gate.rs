@@ -25,7 +25,7 @@ use self::api::{Error, Pods};
 use crate::{
     model::InstanceId,
     monitor::checks::{CheckTable, discovered::UID},
-    runtime::metrics::kubernetes::{Kubernetes as Metrics, set_count},
+    runtime::metrics::{kubernetes::Kubernetes as Metrics, set_count},
     source::kubernetes::gate::{Checks, Condition, Gated},
     store::{Store, Topic, folded, row::Health},
 };

@@ -213,7 +213,7 @@ fn family_of(name: &str) -> &str {
         .find_map(|suffix| {
             let stem = name.strip_suffix(suffix)?;
             let histogram = |f: &&&catalogue::Family| f.name == stem;
-            let family = catalogue::ALL.iter().find(histogram)?;
+            let family = catalogue::ALL.iter().chain(catalogue::OUTBOUND).find(histogram)?;
             (family.kind == catalogue::Kind::Histogram).then_some(stem)
         })
         .unwrap_or(name)
@@ -223,7 +223,7 @@ fn family_of(name: &str) -> &str {
 /// promise is documented.
 #[test]
 fn metric_names_are_in_step() {
-    let families = catalogue::ALL.iter().chain(catalogue::KUBERNETES);
+    let families = catalogue::ALL.iter().chain(catalogue::KUBERNETES).chain(catalogue::OUTBOUND);
     let exported: BTreeSet<&str> = families.map(|family| family.name).collect();
     let rules = fs::read_to_string(root().join("alerts/rollcall.rules.yml")).unwrap();
     let record = Regex::new(r"record: *(\S+)").unwrap();

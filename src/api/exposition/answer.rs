@@ -1,4 +1,5 @@
-//! Streams a scrape as an HTTP response, compressed with gzip if the client accepts it.
+//! Streams a scrape as an HTTP response, in the format that the client prefers, and compressed with
+//! gzip if it accepts that.
 //!
 //! Prometheus always does. Level 1 compresses to a tenth of the size and takes a few times as long
 //! as writing the text. Higher levels take ten times that to save another third, which is not worth
@@ -17,10 +18,10 @@ use http::{HeaderMap, HeaderValue, header};
 use super::Scrape;
 use crate::{
     api::{
-        View,
+        View, accept,
         gzip::{INFALLIBLE, takes_gzip},
     },
-    runtime::metrics::text,
+    runtime::metrics::text::Format,
 };
 
 /// Size in bytes from which a compressed chunk is sent.
@@ -30,23 +31,50 @@ const PACKED_CHUNK: usize = 16 * 1024;
 pub(in crate::api) fn answer(view: &View, headers: &HeaderMap) -> Response {
     let View { registry, store, metrics, metrics_config, .. } = view;
     let scrape = Scrape::new(registry, Arc::clone(store), metrics.clone(), metrics_config);
+    let format = negotiate(headers, metrics_config.native_histograms);
+    let scrape = scrape.in_format(format);
     let takes_gzip = takes_gzip(headers);
     let body = if takes_gzip { packed(scrape) } else { plain(scrape) };
     let mut response = body.into_response();
     let head = response.headers_mut();
-    head.insert(header::CONTENT_TYPE, HeaderValue::from_static(text::CONTENT_TYPE));
-    head.insert(header::VARY, HeaderValue::from_static("Accept-Encoding"));
+    head.insert(header::CONTENT_TYPE, HeaderValue::from_static(format.content_type()));
+    head.insert(header::VARY, HeaderValue::from_static("Accept, Accept-Encoding"));
     if takes_gzip {
         head.insert(header::CONTENT_ENCODING, HeaderValue::from_static("gzip"));
     }
     response
 }
 
+/// The format with the highest weight, the first of equal ones; the text format if there is none.
+fn negotiate(headers: &HeaderMap, offers_protobuf: bool) -> Format {
+    let mut best = (Format::Text, 0.0);
+    for range in accept::ranges(headers) {
+        let is_protobuf = range.is("application/vnd.google.protobuf")
+            && range.parameter("proto") == Some("io.prometheus.client.MetricFamily")
+            && range.parameter("encoding") == Some("delimited");
+        let is_open_metrics = range.is("application/openmetrics-text")
+            && matches!(range.parameter("version"), None | Some("1.0.0" | "0.0.1"));
+        let format = if is_protobuf && offers_protobuf {
+            Format::Protobuf
+        } else if is_open_metrics {
+            Format::OpenMetrics
+        } else if ["text/plain", "text/*", "*/*"].iter().any(|media| range.is(media)) {
+            Format::Text
+        } else {
+            continue;
+        };
+        if range.weight() > best.1 {
+            best = (format, range.weight());
+        }
+    }
+    best.0
+}
+
 /// The text in chunks, yielding to other tasks in between.
 fn plain(scrape: Scrape) -> Body {
     Body::from_stream(stream::unfold(scrape, async |mut scrape| {
         tokio::task::yield_now().await;
-        let chunk = scrape.next_chunk()?;
+        let chunk = scrape.write_on().then(|| scrape.out.writer.take_bytes())?;
         Some((Ok::<_, Infallible>(Bytes::from(chunk)), scrape))
     }))
 }
@@ -83,7 +111,33 @@ impl Packing {
     /// Compresses the next chunk. Returns whether there was one.
     fn take_in(&mut self) -> bool {
         let written = self.scrape.refill();
-        self.gzip.write_all(self.scrape.chunk().as_bytes()).expect(INFALLIBLE);
+        self.gzip.write_all(self.scrape.out.writer.bytes()).expect(INFALLIBLE);
         written
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_scraper_gets_the_best_format_that_is_offered() {
+        const PROTOBUF: &str = "application/vnd.google.protobuf;\
+            proto=io.prometheus.client.MetricFamily;encoding=delimited";
+        const OPEN: &str = "application/openmetrics-text;version=1.0.0";
+        let both = format!("{PROTOBUF},{OPEN};q=0.8,text/plain;version=0.0.4;q=0.5,*/*;q=0.1");
+        for (accept, offers_protobuf, format) in [
+            ("*/*", true, Format::Text),
+            ("text/html", true, Format::Text),
+            (&both, true, Format::Protobuf),
+            (&both, false, Format::OpenMetrics),
+            (&format!("{OPEN}; q=0.4, text/plain; q=0.5"), false, Format::Text),
+            (&format!("{OPEN};q=0"), false, Format::Text),
+            ("application/openmetrics-text;version=2.0.0", false, Format::Text),
+            ("application/vnd.google.protobuf;encoding=text", true, Format::Text),
+        ] {
+            let headers = HeaderMap::from_iter([(header::ACCEPT, accept.parse().unwrap())]);
+            assert_eq!(negotiate(&headers, offers_protobuf), format, "{accept}");
+        }
     }
 }

@@ -10,7 +10,10 @@ use crate::{
         state::DURATION_BUCKETS,
     },
     probe::Protocol,
-    runtime::metrics::text::{Value, push_label},
+    runtime::metrics::{
+        histogram::Histogram,
+        text::{Format, Value, push_label},
+    },
 };
 
 /// A state of [`crate::runtime::metrics::catalogue::TARGETS`], for passing and warning checks whose
@@ -115,9 +118,19 @@ pub(super) fn duration(out: &mut Out, row: &Row) {
     const SERIES: u64 = DURATION_BUCKETS.len() as u64 + 3;
     if out.admit(SERIES) {
         let totals = row.class.slot.read();
-        let buckets = (&DURATION_BUCKETS[..], &totals.buckets[..]);
-        let sum = Value::Took(totals.total);
-        out.writer.histogram(out.family.name, row.labels(), buckets, sum);
+        let details = row.class.slot.details();
+        let mut histogram = Histogram {
+            bounds: &DURATION_BUCKETS,
+            counts: &totals.buckets,
+            sum: Value::Took(totals.total),
+            exemplars: &details.exemplars,
+            native: None,
+        };
+        if out.writer.format() == Format::Protobuf {
+            (histogram.counts, histogram.sum) = (&details.buckets, Value::Took(details.total));
+            histogram.native = Some(&details.native);
+        }
+        out.writer.series(out.family.name, row.labels(), &histogram);
     }
 }
 

@@ -23,12 +23,16 @@ use axum::{
     },
 };
 use futures_util::{Stream, StreamExt as _, stream};
-use http::{HeaderMap, HeaderValue, header};
+use http::{HeaderMap, HeaderValue};
 use serde::{Deserialize, Serialize};
 
 use super::{Params, Probe};
 use crate::{
-    api::{error::ApiError, state::App},
+    api::{
+        accept::{self, Range},
+        error::ApiError,
+        state::App,
+    },
     model::{Cause, clock::Timestamp},
     monitor::events::{self, Subscription},
 };
@@ -109,31 +113,11 @@ pub(super) async fn list(
 /// Whether a client asks for a stream: it accepts `text/event-stream` and does not prefer JSON. A
 /// client that accepts anything (`*/*`) gets the list, which ends.
 fn wants_stream(headers: &HeaderMap) -> bool {
-    let accepted: Vec<_> = headers
-        .get_all(header::ACCEPT)
-        .iter()
-        .filter_map(|accept| accept.to_str().ok())
-        .flat_map(|accept| accept.split(','))
-        .map(range)
-        .collect();
-    let quality = |media: &str| {
-        accepted.iter().find(|(range, _)| range.eq_ignore_ascii_case(media)).map(|(_, q)| *q)
-    };
+    let quality = |media| accept::ranges(headers).find(|range| range.is(media)).map(Range::weight);
     let stream = quality("text/event-stream").unwrap_or(0.0);
     // The most specific range decides (RFC 9110, 12.5.1).
     let list = ["application/json", "application/*", "*/*"].into_iter().find_map(quality);
     stream > 0.0 && stream >= list.unwrap_or(0.0)
-}
-
-/// A media range and its weight, as in `text/html;q=0.5`. An invalid weight counts as 1.
-fn range(text: &str) -> (&str, f32) {
-    let mut parts = text.split(';').map(str::trim);
-    let media = parts.next().unwrap_or_default();
-    let weight = parts.find_map(|part| {
-        let (name, value) = part.split_once('=')?;
-        name.eq_ignore_ascii_case("q").then(|| value.parse().ok())?
-    });
-    (media, weight.unwrap_or(1.0))
 }
 
 /// Converts a sequence number to one of this process. If it lies beyond the last event, it is from
@@ -271,7 +255,7 @@ impl Reader {
 }
 
 impl Event {
-    pub(super) fn of(event: &events::Event) -> Self {
+    pub(crate) fn of(event: &events::Event) -> Self {
         let transition = &event.transition;
         let (consecutive, probe) = match &transition.cause {
             Cause::Probe { observation, consecutive } => {

@@ -410,7 +410,7 @@ async fn who_takes_gzip_is_given_the_same_packed() {
         let packed = Request::get(path).header("accept-encoding", "deflate, gzip;q=0.9");
         let (headers, packed) = asked_with(&rig, packed).await;
         assert_eq!(headers["content-encoding"], "gzip");
-        assert_eq!(headers["vary"], "Accept-Encoding");
+        assert_eq!(headers["vary"], "Accept, Accept-Encoding");
         assert_eq!(headers["content-type"], "text/plain; version=0.0.4; charset=utf-8");
         let (headers, plain) = asked_with(&rig, Request::get(path)).await;
         assert!(!headers.contains_key("content-encoding"), "{path}");

@@ -230,6 +230,15 @@ fn define(reader: &mut Reader<'_>, known: &Checks, nodes: &[Node], common: Commo
     checks
 }
 
+/// Reads the checks of instances that are discovered later.
+pub(super) fn check_specs(
+    reader: &mut Reader<'_>,
+    nodes: &[Node],
+    common: Common<'_>,
+) -> Vec<CheckSpec> {
+    define(reader, &Checks::default(), nodes, common).all.iter().map(check_spec).collect()
+}
+
 /// What all instances of a service share.
 struct Template<'a> {
     /// `None` if the service is invalid. Its instances are then only read to report their problems.

@@ -36,11 +36,7 @@ pub(super) fn file(reader: &mut Reader<'_>, root: &Node, file: &File, overrides:
             &format!("set to {filter:?}"),
         );
     }
-    if !file.alertmanagers.is_empty() {
-        let problem = Problem::error("pushing alerts to Alertmanager is not supported yet")
-            .help("remove the list; the Prometheus rules in `alerts/` raise the same alerts");
-        setting("alertmanagers", "", false).blame(reader, problem, "not empty");
-    }
+    super::sinks::validate(reader, root, file);
     if file.kubernetes.enabled && !cfg!(feature = "kubernetes") {
         let problem = Problem::error("this build of rollcall does not include Kubernetes")
             .help("build it with the feature `kubernetes`, which is on by default");

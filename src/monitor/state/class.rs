@@ -1,12 +1,18 @@
 //! Totals over all checks of a class: durations, reasons, phases and response codes.
 
 use std::{
-    sync::atomic::{AtomicU16, AtomicU64, Ordering::Relaxed},
+    sync::{
+        Mutex, MutexGuard, OnceLock, PoisonError,
+        atomic::{AtomicU16, AtomicU64, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
 use super::nanos;
-use crate::model::{Answer, Observation, Outcome, Phase, Reason, Serving};
+use crate::{
+    model::{Answer, Observation, Outcome, Phase, Reason, Serving},
+    runtime::metrics::histogram::{Exemplar, Exponential},
+};
 
 /// Upper bounds of the duration histogram in seconds; the last bucket, up to infinity, is implied.
 /// They match the metric catalogue: one at each common latency objective, and the last finite one
@@ -44,6 +50,24 @@ pub struct ClassState {
     codes: [(AtomicU16, AtomicU64); MAX_CODES],
     other_codes: AtomicU64,
     serving: [AtomicU64; Serving::COUNT],
+    /// Allocated only if native histograms or traces are on.
+    details: OnceLock<Box<Mutex<Details>>>,
+}
+
+/// What the duration histogram has beyond its classic buckets.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Details {
+    /// The latest traced probe of each bucket.
+    pub(crate) exemplars: [Option<Exemplar>; DURATION_BUCKETS.len() + 1],
+    pub(crate) native: Exponential,
+    /// The classic buckets and the sum of exactly the probes in `native`. The format has one count
+    /// for both kinds of bucket, and Prometheus refuses a histogram that does not add up.
+    pub(crate) buckets: [u64; DURATION_BUCKETS.len() + 1],
+    pub(crate) total: Duration,
+}
+
+fn bucket(took: Duration) -> usize {
+    BOUNDS_NANOS.partition_point(|bound| *bound < nanos(took))
 }
 
 /// The contents of a [`ClassState`].
@@ -93,6 +117,26 @@ impl ClassState {
                 self.serving[serving.index()].fetch_add(1, Relaxed);
             }
         }
+    }
+
+    /// Counts a probe in the native histogram.
+    pub(crate) fn record_native(&self, took: Duration) {
+        let mut details = self.details_mut();
+        details.native.observe(took);
+        details.buckets[bucket(took)] += 1;
+        details.total = details.total.saturating_add(took);
+    }
+
+    pub(crate) fn record_exemplar(&self, exemplar: Exemplar) {
+        self.details_mut().exemplars[bucket(exemplar.took)] = Some(exemplar);
+    }
+
+    pub(crate) fn details(&self) -> Details {
+        self.details.get().map(|_| self.details_mut().clone()).unwrap_or_default()
+    }
+
+    fn details_mut(&self) -> MutexGuard<'_, Details> {
+        self.details.get_or_init(Box::default).lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn count_code(&self, code: u16) {

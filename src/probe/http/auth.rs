@@ -42,6 +42,13 @@ pub struct Auth {
     pub user: Option<User>,
 }
 
+impl Auth {
+    /// Reads the file, and returns the value of `Authorization` for a client that is not a probe.
+    pub(crate) fn header(&self) -> Result<String, AuthError> {
+        Ok(Credentials::read(self)?.header().to_owned())
+    }
+}
+
 /// User name and password.
 #[derive(Debug, Clone, PartialEq, serde::Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

@@ -101,6 +101,31 @@ families! {
 }
 
 families! {
+    /// The families of a daemon that calls other systems, in the order of the documentation.
+    OUTBOUND:
+    ALERTS = "rollcall_alerts" Gauge Process ["state", "severity"]
+        "Alerts that the daemon itself sends to Alertmanager; the state is always firing.";
+    ALERTS_DIRECT = "rollcall_alerts_direct" Gauge Process ["alert"]
+        "1 while the daemon sends this alert itself and an Alertmanager accepts its requests, otherwise 0. The shipped rule of that name then leaves the daemon's targets out.";
+    NOTIFICATIONS_SENT = "rollcall_notifications_sent_total" Counter Process ["alertmanager"]
+        "Alerts delivered to an Alertmanager, and changes delivered to a webhook.";
+    NOTIFICATIONS_ERRORS = "rollcall_notifications_errors_total" Counter Process ["alertmanager"]
+        "Notifications in requests that failed with all their retries; a request without alerts counts as one.";
+    NOTIFICATIONS_DROPPED = "rollcall_notifications_dropped_total" Counter Process ["alertmanager"]
+        "Notifications given up because the queue was full or the receiver refused them.";
+    NOTIFICATIONS_LATENCY = "rollcall_notifications_latency_seconds" Histogram Process ["alertmanager"]
+        "Time to deliver a batch of notifications, with retries.";
+    NOTIFICATIONS_QUEUE_LENGTH = "rollcall_notifications_queue_length" Gauge Process ["alertmanager"]
+        "Notifications waiting for delivery.";
+    NOTIFICATIONS_QUEUE_CAPACITY = "rollcall_notifications_queue_capacity" Gauge Process ["alertmanager"]
+        "Maximum number of notifications waiting for delivery.";
+    OUTBOUND_REQUESTS = "rollcall_outbound_requests_total" Counter Process ["destination", "result"]
+        "Requests to Alertmanagers, webhooks, lists of targets and trace collectors, by result; each retry counts.";
+    OUTBOUND_CIRCUIT_OPEN = "rollcall_outbound_circuit_open" Gauge Process ["destination"]
+        "1 while a destination is mostly left alone because requests to it have failed or it has asked for a pause, otherwise 0.";
+}
+
+families! {
     /// The families of every daemon, in the order of the documentation.
     ALL:
     PROBES = "rollcall_probes_total" Counter Target ["check", "service_name", "protocol", "target"]
@@ -287,6 +312,12 @@ pub fn markdown() -> String {
          series of what it discovers.\n\n",
     );
     table(KUBERNETES, &mut out);
+    out.push_str(
+        "\n## Calls to other systems\n\n\
+         A daemon has these metrics for its [Alertmanagers and webhooks](alerts.md), \
+         [lists of targets](discovery.md) and [trace collector](traces.md).\n\n",
+    );
+    table(OUTBOUND, &mut out);
     out
 }
 
@@ -335,7 +366,7 @@ mod tests {
 
     #[test]
     fn names_follow_the_rules_of_promlint() {
-        for family in ALL.iter().chain(KUBERNETES) {
+        for family in ALL.iter().chain(KUBERNETES).chain(OUTBOUND) {
             let counter = family.kind == Kind::Counter;
             assert_eq!(counter, family.name.ends_with("_total"), "{}", family.name);
             assert!(family.help.ends_with('.'), "{}", family.name);
@@ -349,15 +380,16 @@ mod tests {
 
     #[test]
     fn names_are_unique() {
-        let mut names: Vec<_> = ALL.iter().chain(KUBERNETES).map(|family| family.name).collect();
+        let mut names: Vec<_> =
+            ALL.iter().chain(KUBERNETES).chain(OUTBOUND).map(|family| family.name).collect();
         names.sort_unstable();
         names.dedup();
-        assert_eq!(names.len(), ALL.len() + KUBERNETES.len());
+        assert_eq!(names.len(), ALL.len() + KUBERNETES.len() + OUTBOUND.len());
     }
 
     #[test]
     fn no_label_collides_with_a_target_label() {
-        for family in ALL.iter().chain(KUBERNETES) {
+        for family in ALL.iter().chain(KUBERNETES).chain(OUTBOUND) {
             for label in family.labels {
                 assert!(!RESERVED.contains(label), "{} has label {label}", family.name);
             }

@@ -40,8 +40,3 @@ impl Kubernetes {
         })
     }
 }
-
-/// Sets a gauge to a number of things.
-pub(crate) fn set_count(gauge: &IntGauge, count: usize) {
-    gauge.set(i64::try_from(count).unwrap_or(i64::MAX));
-}

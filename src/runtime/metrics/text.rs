@@ -1,8 +1,9 @@
-//! A writer for the Prometheus text exposition format 0.0.4.
+//! A writer for the Prometheus text format 0.0.4, OpenMetrics 1.0 and, through `protobuf`, the
+//! protobuf format.
 //!
 //! Specification: <https://prometheus.io/docs/instrumenting/exposition_formats/>. Bucket bounds are
-//! written as `1.0`, not `1`, so that they identify the same series in every format and every
-//! version of Prometheus.
+//! written as `1.0` and `1e-05`, as Prometheus spells them, so that they identify the same series in
+//! every format and every version of Prometheus.
 
 use std::{
     fmt::{self, Write as _},
@@ -11,14 +12,40 @@ use std::{
 
 use prometheus::proto::{MetricFamily, MetricType};
 
-use super::catalogue::{Family, Kind};
+use super::{
+    catalogue::{Family, Kind},
+    histogram::{Exemplar, Histogram},
+    protobuf,
+};
 use crate::model::clock::Timestamp;
 
 /// Why results of writing to a [`String`] are not checked.
 const INFALLIBLE: &str = "a String takes all that is written to it";
 
-/// The content type of this format.
+/// The content type of the text format.
 pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
+
+/// An exposition format.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) enum Format {
+    #[default]
+    Text,
+    OpenMetrics,
+    Protobuf,
+}
+
+impl Format {
+    pub(crate) const fn content_type(self) -> &'static str {
+        match self {
+            Self::Text => CONTENT_TYPE,
+            Self::OpenMetrics => "application/openmetrics-text; version=1.0.0; charset=utf-8",
+            Self::Protobuf => {
+                "application/vnd.google.protobuf; proto=io.prometheus.client.MetricFamily; \
+                 encoding=delimited"
+            }
+        }
+    }
+}
 
 /// The value of a sample. Times are formatted from their integer parts, which takes a tenth of the
 /// time of formatting a float and causes no rounding errors.
@@ -34,21 +61,56 @@ pub enum Value {
     Number(f64),
 }
 
-/// Writes samples to a string.
+impl Value {
+    #[expect(clippy::cast_precision_loss, reason = "Prometheus stores every value as a float")]
+    pub(super) fn to_f64(self) -> f64 {
+        match self {
+            Self::Count(count) => count as f64,
+            Self::Took(took) => took.as_secs_f64(),
+            Self::At(at) => at.seconds(),
+            Self::Number(number) => number,
+        }
+    }
+}
+
+/// Writes samples to a string, by default in the text format.
 #[derive(Debug, Default)]
 pub struct Writer {
     out: String,
+    format: Format,
+    protobuf: protobuf::Encoder,
 }
 
 impl Writer {
+    pub(crate) fn new(format: Format) -> Self {
+        Self { format, ..Self::default() }
+    }
+
+    pub(crate) const fn format(&self) -> Format {
+        self.format
+    }
+
+    /// Like [`Writer::text`], in any format.
+    pub(crate) fn bytes(&self) -> &[u8] {
+        if self.format == Format::Protobuf { &self.protobuf.out } else { self.out.as_bytes() }
+    }
+
+    /// Like [`Writer::take`], in any format.
+    pub(crate) fn take_bytes(&mut self) -> Vec<u8> {
+        match self.format {
+            Format::Protobuf => std::mem::take(&mut self.protobuf.out),
+            Format::Text | Format::OpenMetrics => self.take().into(),
+        }
+    }
+
     /// The number of bytes written since the last [`Writer::take`].
     pub fn len(&self) -> usize {
-        self.out.len()
+        self.out.len() + self.protobuf.out.len()
     }
 
     /// Whether nothing has been written since the last [`Writer::take`].
     pub fn is_empty(&self) -> bool {
-        self.out.is_empty()
+        self.len() == 0
     }
 
     /// The text written since the last [`Writer::take`].
@@ -59,6 +121,7 @@ impl Writer {
     /// Discards the text, but keeps the buffer.
     pub fn clear(&mut self) {
         self.out.clear();
+        self.protobuf.out.clear();
     }
 
     /// Returns the text written so far, leaving the writer empty.
@@ -73,17 +136,24 @@ impl Writer {
     }
 
     fn head(&mut self, name: &str, help: &str, kind: Kind) {
-        writeln!(
-            self.out,
-            "# HELP {name} {}\n# TYPE {name} {}",
-            help.replace('\\', "\\\\").replace('\n', "\\n"),
-            kind.as_str()
-        )
-        .expect(INFALLIBLE);
+        let escaped = help.replace('\\', "\\\\").replace('\n', "\\n");
+        let (name, help) = match self.format {
+            Format::Text => (name, escaped),
+            Format::OpenMetrics => {
+                let stem = name.strip_suffix("_total").filter(|_| kind == Kind::Counter);
+                (stem.unwrap_or(name), escaped.replace('"', "\\\""))
+            }
+            Format::Protobuf => return self.protobuf.head(name, help, kind),
+        };
+        writeln!(self.out, "# HELP {name} {help}\n# TYPE {name} {}", kind.as_str())
+            .expect(INFALLIBLE);
     }
 
     /// Writes a sample. `labels` are strings built by [`push_label`], without braces.
     pub fn sample(&mut self, name: &str, labels: &[&str], value: Value) {
+        if self.format == Format::Protobuf {
+            return self.protobuf.sample(labels, value.to_f64());
+        }
         self.start(name, labels);
         self.end(value);
     }
@@ -96,6 +166,10 @@ impl Writer {
     /// Writes a sample whose series is already rendered except for the value of its last label:
     /// `opened` ends with that label's opening quote, and `last` is [escaped](push_escaped).
     pub fn close(&mut self, opened: &str, last: &str, value: Value) {
+        if self.format == Format::Protobuf {
+            let labels = opened.split_once('{').map_or(opened, |(_, labels)| labels);
+            return self.protobuf.sample(&[&[labels, last, "\""].concat()], value.to_f64());
+        }
         self.out.push_str(opened);
         self.out.push_str(last);
         self.out.push_str("\"} ");
@@ -143,23 +217,50 @@ impl Writer {
         (bounds, counts): (&[f64], &[u64]),
         sum: Value,
     ) -> u64 {
+        self.series(name, labels, &Histogram { bounds, counts, sum, exemplars: &[], native: None });
+        counts.len() as u64 + 2
+    }
+
+    /// Writes a histogram with as much of it as the format can carry.
+    pub(crate) fn series(&mut self, name: &str, labels: &str, histogram: &Histogram<'_>) {
+        if self.format == Format::Protobuf {
+            return self.protobuf.histogram(labels, histogram);
+        }
         let mut total = 0;
         let mut le = String::new();
         let bucket = format!("{name}_bucket");
-        for (index, count) in counts.iter().enumerate() {
+        for (index, count) in histogram.counts.iter().enumerate() {
             total += count;
             le.clear();
-            match bounds.get(index) {
-                Some(bound) => {
-                    write!(le, "le=\"{bound:?}\"").expect(INFALLIBLE);
-                }
-                None => le.push_str("le=\"+Inf\""),
-            }
+            le.push_str("le=\"");
+            push_bound(&mut le, histogram.bounds.get(index).copied());
+            le.push('"');
             self.count(&bucket, &[labels, &le], total);
+            if let Some(Some(exemplar)) = histogram.exemplars.get(index)
+                && self.format == Format::OpenMetrics
+            {
+                self.exemplar(exemplar);
+            }
         }
-        self.sample(&format!("{name}_sum"), &[labels], sum);
+        self.sample(&format!("{name}_sum"), &[labels], histogram.sum);
         self.count(&format!("{name}_count"), &[labels], total);
-        counts.len() as u64 + 2
+    }
+
+    /// Adds an exemplar to the last line.
+    fn exemplar(&mut self, Exemplar { trace_id, took, at }: &Exemplar) {
+        self.out.pop();
+        write!(self.out, " # {{trace_id=\"{trace_id:032x}\"}} {} ", took.as_secs_f64())
+            .expect(INFALLIBLE);
+        self.end(Value::At(*at));
+    }
+
+    /// Ends the exposition.
+    pub(crate) fn finish(&mut self) {
+        match self.format {
+            Format::Text => {}
+            Format::OpenMetrics => self.out.push_str("# EOF\n"),
+            Format::Protobuf => self.protobuf.finish(),
+        }
     }
 
     /// Writes families gathered by the `prometheus` crate.
@@ -272,6 +373,21 @@ fn push_fraction<const DIGITS: usize>(out: &mut String, fraction: u32) {
     out.push_str(digits.trim_end_matches('0'));
 }
 
+/// Writes the upper bound of a bucket as Go formats it with `%g`, but never as an integer.
+fn push_bound(out: &mut String, bound: Option<f64>) {
+    match bound {
+        None => out.push_str("+Inf"),
+        Some(bound) if bound == 0.0 || (1e-4..1e6).contains(&bound) => {
+            write!(out, "{bound:?}").expect(INFALLIBLE);
+        }
+        Some(bound) => {
+            let text = format!("{bound:e}");
+            let (digits, exponent) = text.split_once('e').unwrap_or((&text, "0"));
+            write!(out, "{digits}e{:+03}", exponent.parse().unwrap_or(0)).expect(INFALLIBLE);
+        }
+    }
+}
+
 fn push_number(out: &mut String, number: f64) {
     if number.is_finite() {
         write!(out, "{number}").expect(INFALLIBLE);
@@ -347,6 +463,39 @@ mod tests {
                 "h_bucket{a=\"b\",le=\"+Inf\"} 6\nh_sum{a=\"b\"} 7.5\nh_count{a=\"b\"} 6\n"
             )
         );
+    }
+
+    #[test]
+    fn bounds_are_spelt_as_prometheus_spells_them() {
+        for text in ["0.0", "1e-05", "2.5e-05", "0.0001", "0.25", "1.0", "100000.0", "1.5e+06"] {
+            let mut out = String::new();
+            push_bound(&mut out, text.parse().ok());
+            assert_eq!(out, text);
+        }
+    }
+
+    #[test]
+    fn open_metrics_has_exemplars_and_an_end_and_the_text_format_has_neither() {
+        let (took, at) = (Duration::from_millis(250), Timestamp::from_millis(1500));
+        let exemplars = [Some(Exemplar { trace_id: 0xab, took, at })];
+        let (bounds, counts, sum) = (&[0.5][..], &[1, 0][..], Value::Took(took));
+        let write = |format| {
+            let mut writer = Writer::new(format);
+            writer.head("a_total", "\"A\".", Kind::Counter);
+            writer.series(
+                "h",
+                "",
+                &Histogram { bounds, counts, sum, exemplars: &exemplars, native: None },
+            );
+            writer.finish();
+            writer.take()
+        };
+        let rest = "h_bucket{le=\"+Inf\"} 1\nh_sum 0.25\nh_count 1\n";
+        let text = "# HELP a_total \"A\".\n# TYPE a_total counter\nh_bucket{le=\"0.5\"} 1\n";
+        assert_eq!(write(Format::Text), [text, rest].concat());
+        let open = "# HELP a \\\"A\\\".\n# TYPE a counter\n\
+                    h_bucket{le=\"0.5\"} 1 # {trace_id=\"000000000000000000000000000000ab\"} 0.25 1.5\n";
+        assert_eq!(write(Format::OpenMetrics), [open, rest, "# EOF\n"].concat());
     }
 
     #[test]

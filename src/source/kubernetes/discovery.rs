@@ -23,7 +23,7 @@ use super::{
 };
 use crate::{
     model::clock::{self, Timestamp},
-    runtime::metrics::kubernetes::{Kubernetes as Metrics, set_count},
+    runtime::metrics::{kubernetes::Kubernetes as Metrics, set_count},
     source::{Change, Differ, Discovered, SourceId, sharding::Sharding},
 };
 

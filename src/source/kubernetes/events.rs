@@ -12,7 +12,7 @@ use tokio::{sync::mpsc, time::timeout};
 use tracing::warn;
 
 use super::annotations::Kind;
-use crate::runtime::metrics::kubernetes::set_count;
+use crate::runtime::metrics::set_count;
 
 /// Events that may wait to be sent. Further ones are only logged.
 const DEPTH: usize = 128;

@@ -727,20 +727,26 @@ fn dns_is_vetted() {
 }
 
 #[test]
-fn alertmanagers_come_later() {
+fn receivers_of_alerts_are_checked() {
     check(
-        "alertmanagers: [\"http://am:9093\"]\n",
-        &expect![[r#"
-        error: pushing alerts to Alertmanager is not supported yet
-         --> rollcall.yaml:1:16
-          |
-        1 | alertmanagers: ["http://am:9093"]
-          |                ^^^^^^^^^^^^^^^^^^ not empty
-          |
-          = help: remove the list; the Prometheus rules in `alerts/` raise the same alerts
+        "alertmanagers: [\"am:9093\"]\n\
+         alerting: { labels: { a-b: c, target: d }, resend_interval: 2h, external_url: here }\n\
+         webhooks: [{ url: \"http://hook\", auth: { bearer_file: /missing } }]\n",
+        &expect![[r#""#]],
+    );
+}
 
-        error: 1 error, 0 warnings
-    "#]],
+#[test]
+fn lists_of_targets_are_checked() {
+    check(
+        "discovery:\n\
+         - { name: a, files: [a.json] }\n\
+         - { name: b, checks: [{ tcp: {} }] }\n\
+         - { name: c/d, files: [a.json], checks: [{ tcp: {} }] }\n\
+         - { name: e, url: \"http://e\", refresh: 1h, checks: [{ tcp: {} }] }\n\
+         - { name: f, files: [a.json], checks: [{ tcp: {} }] }\n\
+         - { name: f, files: [b.json], checks: [{ tcp: {} }] }\n",
+        &expect![[r#""#]],
     );
 }
 

@@ -1,0 +1,129 @@
+//! The entries of `discovery`: lists of targets with the checks that they get.
+
+use std::{num::NonZeroU16, ops::RangeInclusive, path::Path, time::Duration};
+
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use super::{
+    check::{Check, Common, head},
+    diagnostic::Problem,
+    read::Reader,
+    scalar::ServiceNameText,
+    service,
+    tree::Node,
+};
+use crate::{
+    model::duration::Period,
+    probe::{http::Auth, tls},
+    runtime::outbound::Destination,
+    source::sd::{List, Origin, Template},
+};
+
+/// Above ten minutes, `RollcallDiscoveryFailing` would fire between two refreshes.
+const REFRESH: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(600);
+
+/// A list of targets in the format of Prometheus' `file_sd` or `http_sd`. See
+/// [Discovery](discovery.md).
+#[derive(Debug, Clone, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Discovery {
+    /// The name of the list, of letters, digits, `-` and `_`; also the service of targets without
+    /// `service_label`. Required.
+    pub name: ServiceNameText,
+    /// JSON or YAML files with the list, relative to this file's folder; wildcards are allowed.
+    #[serde(default)]
+    pub files: Vec<String>,
+    /// The URL of the list, instead of `files`. Default: none.
+    pub url: Option<String>,
+    /// How often the list is read, 1s to 10m. Default: 5s for files, 1m for a URL.
+    pub refresh: Option<Period>,
+    /// The label whose value is the name of a target's service.
+    #[serde(default = "job")]
+    pub service_label: String,
+    /// The port of targets that name none. Default: none.
+    pub port: Option<NonZeroU16>,
+    /// The checks of every target; at least one. `check_defaults` of the file apply.
+    #[serde(default)]
+    pub checks: Vec<Check>,
+    /// The credentials for `url`. Default: none.
+    pub auth: Option<Auth>,
+    /// TLS settings for an `https://` URL.
+    #[serde(default)]
+    pub tls: tls::Spec,
+}
+
+fn job() -> String {
+    "job".to_owned()
+}
+
+/// Reads all entries; files are relative to `folder`.
+pub(super) fn read_all(
+    reader: &mut Reader<'_>,
+    nodes: Vec<Node>,
+    common: Common<'_>,
+    folder: &Path,
+) -> Vec<List> {
+    let mut lists: Vec<List> = Vec::new();
+    for mut node in nodes {
+        let checks = reader.take_list(&mut node, "checks");
+        let location = reader.place(&head(&node));
+        let entry = reader.read::<Discovery>(node);
+        let specs = service::check_specs(reader, &checks, common);
+        let Some(entry) = entry.map(|reading| reading.value) else { continue };
+        let name = entry.name.get().clone();
+        let origin = if checks.is_empty() {
+            Err("a list needs `checks`, or nothing is probed".to_owned())
+        } else if lists.iter().any(|list| list.template.name == name) {
+            Err(format!("the name `{name}` is used by another list"))
+        } else {
+            entry.origin(folder)
+        };
+        match origin {
+            Ok(origin) => {
+                let (refresh, port) = (entry.refresh(), entry.port.map(NonZeroU16::get));
+                let service_label = entry.service_label;
+                let template = Template { name, service_label, port, checks: specs };
+                lists.push(List { origin, refresh, template });
+            }
+            Err(problem) => reader.report(Problem::error(problem).at(location, "in this list")),
+        }
+    }
+    lists
+}
+
+impl Discovery {
+    fn refresh(&self) -> Duration {
+        let default = Duration::from_secs(if self.url.is_some() { 60 } else { 5 });
+        self.refresh.map_or(default, Period::get)
+    }
+
+    /// Where the list is read from, if the entry is valid.
+    fn origin(&self, folder: &Path) -> Result<Origin, String> {
+        // The name is part of a file's.
+        let is_plain = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
+        if !self.name.get().as_str().chars().all(is_plain) {
+            return Err("`name` may only have letters, digits, `-` and `_`".into());
+        }
+        if !REFRESH.contains(&self.refresh()) {
+            return Err("`refresh` must be between 1s and 10m".into());
+        }
+        match (&self.url, self.files.is_empty()) {
+            (Some(url), true) => {
+                let to = Destination::new(url, self.auth.as_ref(), &self.tls);
+                Ok(Origin::Url(to.map_err(|problem| format!("invalid `url`: {problem}"))?.into()))
+            }
+            (None, false) => {
+                let folder = glob::Pattern::escape(&folder.to_string_lossy());
+                let pattern = |file: &String| {
+                    glob::Pattern::new(file)
+                        .map_err(|e| format!("invalid pattern `{file}`: {e}"))?;
+                    Ok::<_, String>(Path::new(&folder).join(file).display().to_string())
+                };
+                self.files.iter().map(pattern).collect::<Result<_, _>>().map(Origin::Files)
+            }
+            _ => Err("a list needs either `files` or `url`".into()),
+        }
+    }
+}

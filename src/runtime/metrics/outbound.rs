@@ -1,0 +1,107 @@
+//! Metrics of the daemon's own calls and notifications. A family is exported once it has a series.
+
+use std::{
+    collections::HashMap,
+    sync::{Arc, Mutex, PoisonError},
+};
+
+use prometheus::{Histogram, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
+
+use super::{
+    Daemon,
+    catalogue::{self, Family},
+    daemon::{add, buckets, counters, opts},
+};
+
+const LATENCY_BUCKETS: [f64; 7] = [0.01, 0.05, 0.25, 1.0, 2.5, 10.0, 30.0];
+
+/// Clones share the same values.
+#[derive(Debug, Clone)]
+pub(crate) struct Outbound {
+    names: Arc<Mutex<HashMap<String, u32>>>,
+    requests: IntCounterVec,
+    circuit_open: IntGaugeVec,
+    sent: IntCounterVec,
+    errors: IntCounterVec,
+    dropped: IntCounterVec,
+    latency: HistogramVec,
+    queue_length: IntGaugeVec,
+    queue_capacity: IntGaugeVec,
+    pub(crate) alerts: IntGaugeVec,
+    pub(crate) alerts_direct: IntGaugeVec,
+}
+
+/// The series of one destination.
+#[derive(Debug, Clone)]
+pub(crate) struct Series {
+    pub(crate) successes: IntCounter,
+    pub(crate) failures: IntCounter,
+    pub(crate) circuit_open: IntGauge,
+}
+
+/// The series of one Alertmanager or webhook.
+#[derive(Debug, Clone)]
+pub(crate) struct Notifications {
+    pub(crate) sent: IntCounter,
+    pub(crate) errors: IntCounter,
+    pub(crate) dropped: IntCounter,
+    pub(crate) latency: Histogram,
+    pub(crate) queue_length: IntGauge,
+    pub(crate) queue_capacity: IntGauge,
+}
+
+impl Outbound {
+    /// Adds the families to those of a daemon, which must not have them yet.
+    pub(crate) fn register(daemon: &Daemon) -> Self {
+        Self::try_register(daemon).expect("the catalogue's names are valid and unique")
+    }
+
+    fn try_register(daemon: &Daemon) -> prometheus::Result<Self> {
+        let registry = &daemon.registry;
+        let gauges = |family: &Family| add(registry, IntGaugeVec::new(opts(family), family.labels));
+        let latency = &catalogue::NOTIFICATIONS_LATENCY;
+        let latency = HistogramVec::new(buckets(latency, &LATENCY_BUCKETS), latency.labels);
+        Ok(Self {
+            names: Arc::default(),
+            requests: counters(registry, &catalogue::OUTBOUND_REQUESTS)?,
+            circuit_open: gauges(&catalogue::OUTBOUND_CIRCUIT_OPEN)?,
+            sent: counters(registry, &catalogue::NOTIFICATIONS_SENT)?,
+            errors: counters(registry, &catalogue::NOTIFICATIONS_ERRORS)?,
+            dropped: counters(registry, &catalogue::NOTIFICATIONS_DROPPED)?,
+            latency: add(registry, latency)?,
+            queue_length: gauges(&catalogue::NOTIFICATIONS_QUEUE_LENGTH)?,
+            queue_capacity: gauges(&catalogue::NOTIFICATIONS_QUEUE_CAPACITY)?,
+            alerts: gauges(&catalogue::ALERTS)?,
+            alerts_direct: gauges(&catalogue::ALERTS_DIRECT)?,
+        })
+    }
+
+    /// The name itself the first time, then with `#2`, `#3` and so on.
+    pub(crate) fn unique_name(&self, name: &str) -> String {
+        let mut names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
+        match *names.entry(name.to_owned()).and_modify(|uses| *uses += 1).or_insert(1) {
+            1 => name.to_owned(),
+            uses => format!("{name}#{uses}"),
+        }
+    }
+
+    pub(crate) fn of(&self, destination: &str) -> Series {
+        Series {
+            successes: self.requests.with_label_values(&[destination, "success"]),
+            failures: self.requests.with_label_values(&[destination, "failure"]),
+            circuit_open: self.circuit_open.with_label_values(&[destination]),
+        }
+    }
+
+    pub(crate) fn notifications(&self, receiver: &str) -> Notifications {
+        let labels = &[receiver];
+        Notifications {
+            sent: self.sent.with_label_values(labels),
+            errors: self.errors.with_label_values(labels),
+            dropped: self.dropped.with_label_values(labels),
+            latency: self.latency.with_label_values(labels),
+            queue_length: self.queue_length.with_label_values(labels),
+            queue_capacity: self.queue_capacity.with_label_values(labels),
+        }
+    }
+}

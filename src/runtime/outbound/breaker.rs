@@ -1,0 +1,89 @@
+//! A circuit breaker: after several failures in a row nothing is sent for a while, then one request
+//! finds out whether the server is back.
+
+use std::{
+    sync::{Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use tokio::time::{Instant, sleep_until};
+
+use super::Error;
+use crate::runtime::metrics::outbound::Series;
+
+/// Consecutive failed attempts that open the circuit.
+const FAILURES: u32 = 5;
+
+/// How long it stays open, plus up to a quarter. Short, since alerts wait for it.
+const OPEN_FOR: Duration = Duration::from_secs(8);
+
+/// The longest `Retry-After` that is honoured.
+const LONGEST_PAUSE: Duration = Duration::from_secs(300);
+
+#[derive(Debug)]
+pub(super) struct Breaker {
+    state: Mutex<State>,
+    series: Series,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    failures: u32,
+    open_until: Option<Instant>,
+}
+
+impl Breaker {
+    pub(super) fn new(series: Series) -> Self {
+        Self { state: Mutex::default(), series }
+    }
+
+    /// Whether an attempt may be made now. An open circuit admits one per period.
+    pub(super) fn admit(&self) -> Result<(), Error> {
+        let (mut state, now) = (self.state(), Instant::now());
+        match &mut state.open_until {
+            Some(until) if now < *until => return Err(Error::CircuitOpen),
+            Some(until) => *until = now + OPEN_FOR,
+            None => {}
+        }
+        Ok(())
+    }
+
+    /// Counts the result of an attempt. A refusal such as 404 shows that the server is there.
+    pub(super) fn record(&self, error: Option<&Error>) {
+        let mut state = self.state();
+        match error {
+            None => self.series.successes.inc(),
+            Some(_) => self.series.failures.inc(),
+        }
+        if let Some(error) = error.filter(|error| error.is_transient()) {
+            state.failures = state.failures.saturating_add(1);
+            let tripped = state.failures >= FAILURES;
+            let own = tripped.then(|| OPEN_FOR.mul_f64(rand::random_range(1.0..1.25)));
+            let asked = match error {
+                Error::Status { retry_after, .. } => retry_after.map(|d| d.min(LONGEST_PAUSE)),
+                Error::Transport(_) | Error::Timeout(_) | Error::CircuitOpen => None,
+            };
+            state.open_until = own.max(asked).map(|pause| Instant::now() + pause);
+        } else {
+            *state = State::default();
+        }
+        self.series.circuit_open.set(state.open_until.is_some().into());
+    }
+
+    /// How long until the next attempt is admitted.
+    pub(super) fn pause(&self) -> Duration {
+        let until = self.state().open_until;
+        until.map_or(Duration::ZERO, |until| until.duration_since(Instant::now()))
+    }
+
+    pub(super) async fn ready(&self) {
+        let until = self.state().open_until;
+        if let Some(until) = until {
+            sleep_until(until).await;
+        }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,133 @@
+//! Retries and the circuit breaker in paused time; the client against a server on loopback.
+
+use std::{cell::RefCell, fs};
+
+use axum::{Router, routing::post};
+use tokio::{net::TcpListener, time::Instant};
+
+use super::*;
+use crate::runtime::metrics::Daemon;
+
+fn metrics() -> Metrics {
+    Metrics::register(&Daemon::new())
+}
+
+fn status(code: u16, retry_after: Option<u64>) -> Result<(), Error> {
+    let status = StatusCode::from_u16(code).unwrap();
+    Err(Error::Status { status, retry_after: retry_after.map(Duration::from_secs) })
+}
+
+/// Makes a request that gets these answers. Returns its result and the seconds until each attempt.
+async fn request(
+    breaker: &Breaker,
+    answers: &[Result<(), Error>],
+) -> (Result<(), Error>, Vec<f64>) {
+    let (start, times) = (Instant::now(), RefCell::new(Vec::new()));
+    let attempt = || async {
+        let mut times = times.borrow_mut();
+        times.push(start.elapsed().as_secs_f64());
+        answers[(times.len() - 1).min(answers.len() - 1)].clone()
+    };
+    (retry::run(breaker, attempt).await, times.take())
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_what_may_pass_is_repeated_and_ever_later() {
+    for (code, attempts) in [(400, 1), (401, 1), (404, 1), (501, 1), (408, 3), (429, 3), (503, 3)] {
+        let breaker = Breaker::new(metrics().of("test"));
+        let (result, times) = request(&breaker, &[status(code, None)]).await;
+        assert_eq!((result, times.len()), (status(code, None), attempts), "{code}");
+        if let [_, second, third] = times[..] {
+            assert!((0.2..0.41).contains(&second), "{times:?}");
+            assert!((0.8..1.61).contains(&(third - second)), "{times:?}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_server_is_left_alone_for_as_long_as_it_asks() {
+    let breaker = Breaker::new(metrics().of("test"));
+    assert_eq!(request(&breaker, &[status(429, Some(3)), Ok(())]).await, (Ok(()), vec![0.0, 3.0]));
+    let long = status(503, Some(120));
+    assert_eq!(request(&breaker, &[long.clone(), Ok(())]).await, (long, vec![0.0]));
+    assert_eq!(request(&breaker, &[Ok(())]).await, (Err(Error::CircuitOpen), vec![]));
+    let start = Instant::now();
+    breaker.ready().await;
+    assert_eq!(start.elapsed().as_secs(), 120);
+    assert_eq!(request(&breaker, &[Ok(())]).await.0, Ok(()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn five_failures_open_the_circuit_and_one_success_closes_it() {
+    let series = metrics().of("test");
+    let breaker = Breaker::new(series.clone());
+    let down = [Err(Error::Timeout(TIMEOUT))];
+    assert_eq!((request(&breaker, &down).await.1.len(), series.circuit_open.get()), (3, 0));
+    assert_eq!((request(&breaker, &down).await.1.len(), series.circuit_open.get()), (2, 1));
+    assert_eq!(request(&breaker, &down).await, (Err(Error::CircuitOpen), vec![]));
+    breaker.ready().await;
+    assert_eq!((request(&breaker, &down).await.1.len(), series.circuit_open.get()), (1, 1));
+    breaker.ready().await;
+    assert_eq!((request(&breaker, &[Ok(())]).await.0, series.circuit_open.get()), (Ok(()), 0));
+    assert_eq!((series.failures.get(), series.successes.get()), (6, 1));
+}
+
+#[test]
+fn retry_after_is_seconds_or_a_date() {
+    let read = |text| {
+        let value = HeaderValue::from_static(text);
+        retry::retry_after(&HeaderMap::from_iter([(header::RETRY_AFTER, value)]))
+    };
+    assert_eq!(read("7"), Some(Duration::from_secs(7)));
+    assert_eq!(read("Sun, 06 Nov 1994 08:49:37 GMT"), Some(Duration::ZERO));
+    assert!(read("Fri, 31 Dec 2100 23:59:59 GMT").unwrap() > Duration::from_secs(86_400));
+    assert_eq!(read("soon"), None);
+}
+
+#[test]
+fn names_show_no_secret_and_differ() {
+    let metrics = metrics();
+    let name = |url| {
+        let destination = Destination::new(url, None, &tls::Spec::default()).unwrap();
+        Client::new(destination, &metrics).name().to_owned()
+    };
+    assert_eq!(name("https://me:secret@example.org/hook/secret?secret"), "https://example.org");
+    assert_eq!(name("https://example.org/other"), "https://example.org#2");
+}
+
+#[test]
+fn a_path_is_completed_once() {
+    for (url, path) in [("http://a", "/v2"), ("http://a/am/", "/am/v2"), ("http://a/v2/", "/v2")] {
+        let destination = Destination::new(url, None, &tls::Spec::default()).unwrap();
+        assert_eq!(destination.ending_in("/v2").url.path(), path);
+    }
+    assert!(Destination::new("a:9093", None, &tls::Spec::default()).is_err());
+}
+
+#[tokio::test]
+async fn credentials_are_read_for_every_request() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let echo = async |headers: HeaderMap| headers[header::AUTHORIZATION].as_bytes().to_vec();
+    let server = axum::serve(listener, Router::new().route("/", post(echo)));
+    let token = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&token, "one\n").unwrap();
+    let auth = Auth { bearer_file: Some(token.path().into()), ..Auth::default() };
+    let client = |url: String| {
+        Client::new(Destination::new(&url, Some(&auth), &tls::Spec::default()).unwrap(), &metrics())
+    };
+    let sent = async |client: &Client| {
+        client.send(Method::POST, HeaderMap::new(), Bytes::new()).await.unwrap().into_body()
+    };
+    let test = async {
+        let by_file = client(format!("http://{address}"));
+        assert_eq!(sent(&by_file).await, "Bearer one");
+        fs::write(&token, "two\n").unwrap();
+        assert_eq!(sent(&by_file).await, "Bearer two");
+        assert_eq!(sent(&client(format!("http://a:b@{address}"))).await, "Basic YTpi");
+    };
+    tokio::select! {
+        ended = server.into_future() => panic!("{ended:?}"),
+        () = test => {}
+    }
+}

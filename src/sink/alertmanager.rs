@@ -1,0 +1,170 @@
+//! Sends alerts straight to Alertmanager, by its API v2.
+//!
+//! Alerts follow from the present statuses (`rules`), not from the events, which only say where to
+//! look. So a missed event, a deregistration and a restart need no cases of their own. `ledger`
+//! knows which alerts fire and which have ended; `peer` delivers them to one Alertmanager.
+
+use std::{collections::BTreeSet, path::PathBuf, sync::Arc, time::Duration};
+
+use futures_util::future::join_all;
+use tokio::{
+    sync::watch,
+    task::yield_now,
+    time::{Instant, MissedTickBehavior, interval, sleep},
+};
+use tokio_util::sync::CancellationToken;
+use tracing::warn;
+
+mod alert;
+mod ledger;
+mod peer;
+mod rules;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use self::rules::Rules;
+use self::{alert::Alert, ledger::Ledger, peer::Peer};
+use crate::{
+    model::{ServiceName, Status, clock},
+    monitor::{
+        checks::CheckTable,
+        events::{Event, Missed, Subscription},
+    },
+    runtime::{
+        files,
+        metrics::{outbound::Outbound as Metrics, set_count},
+        outbound::Client,
+    },
+};
+
+/// How often services with alerts are looked at, for targets that have been deregistered.
+const REVIEW_EVERY: Duration = Duration::from_secs(1);
+
+/// After an evaluation, the next waits this many times as long as it took. That bounds the CPU time
+/// that a large service with a stream of transitions can take.
+const REST: u32 = 9;
+
+/// The task that raises, repeats and resolves alerts.
+#[derive(Debug)]
+pub(crate) struct Alerter {
+    pub(crate) rules: Rules,
+    pub(crate) check_table: Arc<CheckTable>,
+    pub(crate) resend_interval: Duration,
+    /// Where the firing alerts are kept, so that they can be resolved after a restart.
+    pub(crate) file: PathBuf,
+    /// True once every source has listed; until then an absent target is not known to be gone.
+    pub(crate) is_complete: watch::Receiver<bool>,
+    pub(crate) metrics: Metrics,
+}
+
+impl Alerter {
+    pub(crate) async fn run(
+        self,
+        clients: Vec<Client>,
+        events: Subscription,
+        stop: CancellationToken,
+    ) {
+        let valid_for = self.resend_interval * 4;
+        let peers: Vec<_> =
+            clients.into_iter().map(|client| Peer::new(client, valid_for, &self.metrics)).collect();
+        let send = |alerts: &[Arc<Alert>]| peers.iter().for_each(|peer| peer.enqueue(alerts));
+        let reporting = async {
+            let mut ticks = interval(REVIEW_EVERY);
+            loop {
+                ticks.tick().await;
+                let is_delivering = peers.iter().any(Peer::is_accepting);
+                for name in self.rules.names() {
+                    let gauge = self.metrics.alerts_direct.with_label_values(&[name]);
+                    gauge.set(is_delivering.into());
+                }
+            }
+        };
+        let contacting = join_all(peers.iter().map(|peer| peer.contact(self.resend_interval)));
+        tokio::select! {
+            () = self.evaluate(events, send) => {}
+            () = reporting => {}
+            _ = contacting => {}
+            _ = join_all(peers.iter().map(|peer| peer.deliver(&stop))) => {}
+        }
+    }
+
+    /// Calls `send` with every alert that begins, ends or is due again.
+    async fn evaluate(&self, mut events: Subscription, send: impl Fn(&[Arc<Alert>])) {
+        let mut ledger = Ledger::load(&self.file).await;
+        let mut changes = self.check_table.changes();
+        let (mut resend, mut review) = (interval(self.resend_interval), interval(REVIEW_EVERY));
+        for ticks in [&mut resend, &mut review] {
+            ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        }
+        let (mut was_complete, mut is_saved) = (false, true);
+        loop {
+            let (mut services, mut is_resend) = (BTreeSet::new(), false);
+            tokio::select! {
+                Some(event) = events.next() => self.note(event, &mut services),
+                _ = resend.tick() => is_resend = true,
+                _ = review.tick() => {
+                    if changes.are_there() || !was_complete {
+                        changes.look();
+                        services.extend(ledger.services());
+                    }
+                    if !was_complete {
+                        services.extend(self.check_table.services());
+                    }
+                    was_complete = *self.is_complete.borrow();
+                    if !is_saved {
+                        is_saved = self.save(&ledger).await;
+                    }
+                }
+            }
+            while let Some(event) = events.try_next() {
+                self.note(event, &mut services);
+            }
+            if is_resend {
+                services.extend(self.check_table.services().into_iter().chain(ledger.services()));
+            }
+            let started = Instant::now();
+            let news = self.update(&mut ledger, services).await;
+            is_saved &= news.is_empty();
+            send(&if is_resend { ledger.due(clock::now()) } else { news });
+            sleep(started.elapsed() * REST).await;
+        }
+    }
+
+    /// Adds the services that an event may have changed the alerts of.
+    fn note(&self, event: Result<Arc<Event>, Missed>, services: &mut BTreeSet<ServiceName>) {
+        match event {
+            // A target that passes for the first time changes little, and a start has many.
+            Ok(event) if (event.transition.from, event.transition.to) == FIRST_PASS => {}
+            Ok(event) => drop(services.insert(event.transition.service.clone())),
+            Err(Missed(_)) => services.extend(self.check_table.services()),
+        }
+    }
+
+    /// Evaluates the rules for these services. Returns the alerts that have begun or ended.
+    async fn update(
+        &self,
+        ledger: &mut Ledger,
+        services: BTreeSet<ServiceName>,
+    ) -> Vec<Arc<Alert>> {
+        let mut changed = Vec::new();
+        for service in services {
+            let is_complete = *self.is_complete.borrow();
+            let instances = self.check_table.service(service.as_str());
+            let findings = self.rules.evaluate(&instances, clock::now());
+            changed.extend(ledger.update(&service, findings, is_complete, clock::now()));
+            yield_now().await;
+        }
+        for severity in rules::SEVERITIES {
+            let gauge = self.metrics.alerts.with_label_values(&["firing", severity]);
+            set_count(&gauge, ledger.firing(severity));
+        }
+        changed
+    }
+
+    async fn save(&self, ledger: &Ledger) -> bool {
+        let saved = files::replace(self.file.clone(), ledger.to_json()).await;
+        saved.inspect_err(|error| warn!(%error, "Cannot save the firing alerts")).is_ok()
+    }
+}
+
+const FIRST_PASS: (Status, Status) = (Status::Unknown, Status::Passing);

@@ -1,0 +1,127 @@
+//! The alerts that fire, and those that have ended a short while ago.
+
+use std::{collections::BTreeMap, io, path::Path, sync::Arc, time::Duration};
+
+use serde::{Deserialize, Serialize};
+use tracing::warn;
+
+use super::{
+    alert::{Alert, Labels},
+    rules::Findings,
+};
+use crate::model::{ServiceName, clock::Timestamp};
+
+/// For how long the end of an alert is repeated, for an Alertmanager that has missed it.
+const RESOLVED_FOR: Duration = Duration::from_secs(15 * 60);
+
+#[derive(Debug, Default)]
+pub(super) struct Ledger {
+    firing: BTreeMap<ServiceName, BTreeMap<Labels, Arc<Alert>>>,
+    resolved: BTreeMap<Labels, Arc<Alert>>,
+    /// How many fire, by severity.
+    counts: BTreeMap<String, usize>,
+}
+
+/// A firing alert in the file. Its annotations are made again from the state of its check.
+#[derive(Debug, Serialize, Deserialize)]
+struct Saved {
+    labels: Labels,
+    since_ms: i64,
+}
+
+impl Ledger {
+    /// The alerts that fired when the daemon stopped. Without the file they expire in Alertmanager
+    /// instead of being resolved, so a damaged one does not stop the daemon.
+    pub(super) async fn load(path: &Path) -> Self {
+        let read = tokio::fs::read(path).await;
+        let saved = read.and_then(|json| Ok(serde_json::from_slice::<Vec<Saved>>(&json)?));
+        let saved = saved.unwrap_or_else(|error| {
+            if error.kind() != io::ErrorKind::NotFound {
+                warn!(path = %path.display(), %error, "Cannot read the alerts that were firing");
+            }
+            Vec::new()
+        });
+        let mut ledger = Self::default();
+        for Saved { labels, since_ms } in saved {
+            let Some(Ok(service)) = labels.get("service_name").map(|name| name.parse()) else {
+                continue;
+            };
+            let (since, annotations) = (Timestamp::from_millis(since_ms), BTreeMap::new());
+            let alert = Alert { labels, annotations, link: None, since, ended: None };
+            *ledger.counts.entry(alert.severity().to_owned()).or_default() += 1;
+            ledger
+                .firing
+                .entry(service)
+                .or_default()
+                .insert(Arc::clone(&alert.labels), alert.into());
+        }
+        ledger
+    }
+
+    pub(super) fn to_json(&self) -> Vec<u8> {
+        let saved = |alert: &Arc<Alert>| Saved {
+            labels: Arc::clone(&alert.labels),
+            since_ms: alert.since.millis(),
+        };
+        let all: Vec<_> = self.firing.values().flat_map(BTreeMap::values).map(saved).collect();
+        serde_json::to_vec(&all).expect("maps of strings are JSON")
+    }
+
+    /// The services that have alerts.
+    pub(super) fn services(&self) -> impl Iterator<Item = ServiceName> {
+        self.firing.keys().cloned()
+    }
+
+    pub(super) fn firing(&self, severity: &str) -> usize {
+        self.counts.get(severity).copied().unwrap_or(0)
+    }
+
+    /// Takes over what the rules say about a service, and returns the alerts that have begun or
+    /// ended. Unless the list of instances `is_complete`, none ends because its target is absent.
+    pub(super) fn update(
+        &mut self,
+        service: &ServiceName,
+        findings: Findings,
+        is_complete: bool,
+        now: Timestamp,
+    ) -> Vec<Arc<Alert>> {
+        let Findings { firing, undecided, exists } = findings;
+        let mut before = self.firing.remove(service).unwrap_or_default();
+        let (mut after, mut changed) = (BTreeMap::new(), Vec::new());
+        for alert in firing {
+            let known = before.remove(&alert.labels);
+            let since = known.as_ref().map_or(alert.since, |known| known.since);
+            let alert = Arc::new(Alert { since, ..alert });
+            if known.is_none() {
+                self.resolved.remove(&alert.labels);
+                *self.counts.entry(alert.severity().to_owned()).or_default() += 1;
+            }
+            // One that was loaded has no annotations, and has not been sent by this process.
+            if known.is_none_or(|known| known.annotations.is_empty()) {
+                changed.push(Arc::clone(&alert));
+            }
+            after.insert(Arc::clone(&alert.labels), alert);
+        }
+        for (labels, alert) in before {
+            if undecided.contains(&labels) || !(exists || is_complete) {
+                after.insert(labels, alert);
+                continue;
+            }
+            *self.counts.entry(alert.severity().to_owned()).or_insert(1) -= 1;
+            let alert = Arc::new(Alert { ended: Some(now), ..Alert::clone(&alert) });
+            changed.push(Arc::clone(&alert));
+            self.resolved.insert(labels, alert);
+        }
+        if !after.is_empty() {
+            self.firing.insert(service.clone(), after);
+        }
+        changed
+    }
+
+    /// All that is to be sent again.
+    pub(super) fn due(&mut self, now: Timestamp) -> Vec<Arc<Alert>> {
+        self.resolved.retain(|_, alert| alert.ended.is_some_and(|at| now.since(at) < RESOLVED_FOR));
+        let firing = self.firing.values().flat_map(BTreeMap::values);
+        firing.chain(self.resolved.values()).cloned().collect()
+    }
+}

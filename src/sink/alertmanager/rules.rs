@@ -1,0 +1,192 @@
+//! Which alerts follow from the statuses of a service.
+//!
+//! They have the names, labels and severities of the two rules in `alerts/rollcall.alerts.yml` that
+//! need no history, so that the same routes and inhibitions apply.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use url::Url;
+
+use super::alert::{Alert, Labels};
+use crate::{
+    model::{Status, clock::Timestamp},
+    monitor::checks::{Check, InstanceView, discovered},
+    sink::Alerting,
+};
+
+const CHECK_DOWN: &str = "RollcallCheckDown";
+const TARGET_DOWN: &str = "RollcallTargetDown";
+
+pub(super) const SEVERITIES: [&str; 2] = ["critical", "warning"];
+
+/// The rules with their settings.
+#[derive(Debug)]
+pub(crate) struct Rules {
+    labels: BTreeMap<String, String>,
+    check_down: bool,
+    runbook_base: String,
+    external_url: Option<Url>,
+    /// A service that has an alert of its own.
+    exempt: &'static str,
+}
+
+/// What the rules say about one service.
+#[derive(Debug, Default)]
+pub(super) struct Findings {
+    pub(super) firing: Vec<Alert>,
+    /// Alerts that stay as they are, because their targets have no status yet.
+    pub(super) undecided: BTreeSet<Labels>,
+    /// Whether the service has any instance.
+    pub(super) exists: bool,
+}
+
+/// The checks of one id and protocol.
+#[derive(Default)]
+struct Tally<'a> {
+    critical: Vec<&'a Check>,
+    unknown: Vec<&'a Check>,
+    healthy: usize,
+}
+
+impl Rules {
+    /// `sees_all` says whether the daemon probes all instances of its services, unless the settings
+    /// do. No alert is raised for the service `exempt`.
+    pub(crate) fn new(config: &Alerting, sees_all: bool, exempt: &'static str) -> Self {
+        let mut labels = BTreeMap::from([("job".to_owned(), "rollcall".to_owned())]);
+        labels.extend(config.labels.clone());
+        Self {
+            labels,
+            check_down: config.check_down.unwrap_or(sees_all),
+            runbook_base: config.runbook_base.trim_end_matches('/').to_owned(),
+            external_url: config.external_url.as_ref().and_then(|url| url.parse().ok()),
+            exempt,
+        }
+    }
+
+    /// The names of the alerts that can fire.
+    pub(super) fn names(&self) -> &'static [&'static str] {
+        if self.check_down { &[CHECK_DOWN, TARGET_DOWN] } else { &[TARGET_DOWN] }
+    }
+
+    pub(super) fn evaluate(&self, instances: &[InstanceView], now: Timestamp) -> Findings {
+        let mut tallies = BTreeMap::<_, Tally<'_>>::new();
+        let checks = instances.iter().flat_map(|instance| &instance.checks);
+        for check in checks.filter(|check| check.service.as_str() != self.exempt) {
+            let key = (&check.definition.id, check.definition.probe.protocol().as_str());
+            let tally = tallies.entry(key).or_default();
+            match check.slot.status() {
+                Status::Critical => tally.critical.push(check),
+                Status::Unknown => tally.unknown.push(check),
+                Status::Passing | Status::Warning => tally.healthy += 1,
+                Status::Maintenance => {}
+            }
+        }
+        let mut findings = Findings { exists: !instances.is_empty(), ..Findings::default() };
+        for Tally { critical, unknown, healthy } in tallies.into_values() {
+            findings.firing.extend(critical.iter().map(|check| self.target_down(check, now)));
+            findings.undecided.extend(unknown.iter().map(|check| self.labels(TARGET_DOWN, check)));
+            // Failures show sooner than successes, so targets without a status count for neither
+            // side: the alert begins and ends only if they could not change that.
+            match critical.first().or(unknown.first()).filter(|_| self.check_down) {
+                Some(_) if critical.len() > healthy + unknown.len() => {
+                    let total = critical.len() + healthy + unknown.len();
+                    findings.firing.push(self.check_down(&critical, total, now));
+                }
+                Some(check) if critical.len() + unknown.len() > healthy => {
+                    findings.undecided.insert(self.labels(CHECK_DOWN, check));
+                }
+                Some(_) | None => {}
+            }
+        }
+        findings
+    }
+
+    fn labels(&self, name: &str, check: &Check) -> Labels {
+        let mut labels = self.labels.clone();
+        let mut set = |name: &str, value: &str| labels.insert(name.to_owned(), value.to_owned());
+        let meta = |key| discovered::source(&check.meta).and(check.meta.get(key));
+        set("alertname", name);
+        set("severity", SEVERITIES[usize::from(name == TARGET_DOWN)]);
+        set("service_name", check.service.as_str());
+        set("check", check.definition.id.as_str());
+        set("protocol", check.definition.probe.protocol().as_str());
+        if let Some(namespace) = meta(discovered::NAMESPACE) {
+            set(discovered::NAMESPACE, namespace);
+            set("namespace", namespace);
+        }
+        if name == TARGET_DOWN {
+            set("target", check.instance.as_str());
+            if let Some(node) = meta(discovered::NODE) {
+                set(discovered::NODE, node);
+                set("node", node);
+            }
+        }
+        Arc::new(labels)
+    }
+
+    fn target_down(&self, check: &Check, now: Timestamp) -> Alert {
+        let description = format!(
+            "Target {} of service {} is failing its {} check {}.",
+            check.instance,
+            check.service,
+            check.definition.probe.protocol().as_str(),
+            check.definition.id,
+        );
+        let mut alert = self.alert(TARGET_DOWN, check, now);
+        alert.annotations.insert("summary", "A target is failing its health check.".to_owned());
+        alert.annotations.insert("description", description);
+        alert.since = check.slot.read_numbers().changed.unwrap_or(now);
+        alert
+    }
+
+    fn check_down(&self, critical: &[&Check], total: usize, now: Timestamp) -> Alert {
+        let check = critical[0];
+        let description = format!(
+            "{} of {total} targets of {} check {} of service {} are critical, such as {}.",
+            critical.len(),
+            check.definition.probe.protocol().as_str(),
+            check.definition.id,
+            check.service,
+            check.instance,
+        );
+        let summary = "Fewer than half of the targets of a check are healthy.".to_owned();
+        let mut alert = self.alert(CHECK_DOWN, check, now);
+        alert.annotations.extend([("summary", summary), ("description", description)]);
+        alert
+    }
+
+    /// An alert with the evidence of a check's last result.
+    fn alert(&self, name: &str, check: &Check, now: Timestamp) -> Alert {
+        let stats = check.slot.read();
+        let reason = stats.last_outcome.and_then(|outcome| outcome.reason());
+        let address = check.target.destination().unwrap_or(check.target.endpoint());
+        let annotations = [
+            ("runbook_url", Some(format!("{}/{name}.md", self.runbook_base))),
+            (
+                "address",
+                check.definition.probe.protocol().uses_network().then(|| address.to_string()),
+            ),
+            ("reason", reason.map(|reason| reason.as_str().to_owned())),
+            ("detail", stats.detail.map(String::from)),
+            ("last_success", stats.last_success.map(|at| at.to_string())),
+        ];
+        Alert {
+            labels: self.labels(name, check),
+            annotations: annotations.into_iter().filter_map(|(k, v)| Some((k, v?))).collect(),
+            link: self.link(check),
+            since: now,
+            ended: None,
+        }
+    }
+
+    /// The page of the check's service.
+    fn link(&self, check: &Check) -> Option<String> {
+        let mut url = self.external_url.clone()?;
+        let page = ["ui", "services", check.service.as_str()];
+        url.path_segments_mut().ok()?.pop_if_empty().extend(page);
+        Some(url.into())
+    }
+}

@@ -1,0 +1,104 @@
+//! Reads a list from its files or its URL.
+
+use std::{fs, io::Read as _, path::Path, time::Duration};
+
+use bytes::Bytes;
+use http::{HeaderMap, HeaderName, HeaderValue, Method, header};
+use tokio::task::spawn_blocking;
+
+use super::{Contents, List, Origin, group::Group};
+use crate::runtime::{metrics::outbound::Outbound, outbound::Client};
+
+/// Maximum size of a file.
+const MAX_FILE: u64 = 64 << 20;
+
+#[derive(Debug)]
+pub(super) enum Reader {
+    Files(Vec<String>),
+    Url(Box<Client>, Duration),
+}
+
+impl Reader {
+    pub(super) fn new(list: &List, metrics: &Outbound) -> Self {
+        match &list.origin {
+            Origin::Files(patterns) => Self::Files(patterns.clone()),
+            Origin::Url(to) => Self::Url(Client::new(*to.clone(), metrics).into(), list.refresh),
+        }
+    }
+
+    /// The present contents and the first problem. What cannot be read is taken from `last`.
+    pub(super) async fn read(&self, last: &Contents) -> (Contents, Option<String>) {
+        let parts = match self {
+            Self::Url(client, refresh) => vec![(String::new(), fetch(client, *refresh).await)],
+            Self::Files(patterns) => {
+                let patterns = patterns.clone();
+                match spawn_blocking(move || read_files(&patterns)).await {
+                    Ok(Ok(parts)) => parts,
+                    Ok(Err(problem)) => return (last.clone(), Some(problem)),
+                    Err(error) => return (last.clone(), Some(error.to_string())),
+                }
+            }
+        };
+        let (mut contents, mut first) = (Contents::new(), None);
+        for (name, part) in parts {
+            let groups = part.map_err(|problem| drop(first.get_or_insert(problem))).ok();
+            if let Some(groups) = groups.or_else(|| last.get(&name).cloned()) {
+                contents.insert(name, groups);
+            }
+        }
+        (contents, first)
+    }
+}
+
+/// The groups in a file or response, or why there are none.
+type Part = Result<Vec<Group>, String>;
+
+async fn fetch(client: &Client, refresh: Duration) -> Part {
+    let interval = HeaderName::from_static("x-prometheus-refresh-interval-seconds");
+    let headers = HeaderMap::from_iter([
+        (header::ACCEPT, HeaderValue::from_static("application/json")),
+        (interval, refresh.as_secs().into()),
+    ]);
+    let response = client.send(Method::GET, headers, Bytes::new()).await;
+    let response = response.map_err(|error| format!("{}: {error}", client.name()))?;
+    serde_json::from_slice(response.body())
+        .map_err(|error| format!("{}: not a list of target groups: {error}", client.name()))
+}
+
+/// A file that a wildcard no longer matches is gone, with its targets. A file that is named in full
+/// and missing is a failure.
+fn read_files(patterns: &[String]) -> Result<Vec<(String, Part)>, String> {
+    let options = glob::MatchOptions { require_literal_leading_dot: true, ..Default::default() };
+    let mut parts = Vec::new();
+    for pattern in patterns {
+        if glob::Pattern::escape(pattern) == *pattern {
+            parts.push((pattern.clone(), read_file(Path::new(pattern))));
+            continue;
+        }
+        for path in glob::glob_with(pattern, options).map_err(|error| error.to_string())? {
+            let path = path.map_err(|error| error.to_string())?;
+            parts.push((path.display().to_string(), read_file(&path)));
+        }
+    }
+    Ok(parts)
+}
+
+fn read_file(path: &Path) -> Part {
+    let mut text = String::new();
+    let read =
+        fs::File::open(path).and_then(|file| file.take(MAX_FILE + 1).read_to_string(&mut text));
+    let text = text.trim_start_matches('\u{feff}');
+    let groups = match read {
+        Err(error) => Err(error.to_string()),
+        Ok(size) if size as u64 > MAX_FILE => Err(format!("larger than {} MiB", MAX_FILE >> 20)),
+        // As it is while another program rewrites it.
+        Ok(_) if text.trim().is_empty() => {
+            Err("it is empty; a list without targets is `[]`".into())
+        }
+        Ok(_) if path.extension().is_some_and(|it| it.eq_ignore_ascii_case("json")) => {
+            serde_json::from_str(text).map_err(|error| error.to_string())
+        }
+        Ok(_) => serde_saphyr::from_str(text).map_err(|error| error.to_string()),
+    };
+    groups.map_err(|problem| format!("{}: {problem}", path.display()))
+}
