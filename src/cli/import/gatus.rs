@@ -187,7 +187,7 @@ fn top_level(key: &str) -> Option<String> {
     ];
     let why = match key {
         _ if NEEDLESS.contains(&key) || key.starts_with("x-") => return None,
-        "alerting" => "notifications go through Alertmanager",
+        "alerting" => "see `alertmanagers` and `webhooks`",
         "storage" => "data is kept in `data_dir`, and history is not carried over",
         "web" => "see `listen`",
         "security" => "see `auth`",

@@ -197,7 +197,7 @@ impl Converter<'_> {
         set(&mut settings, "failures_before_critical", least(|alert| alert.failure_threshold));
         set(&mut settings, "success_before_passing", least(|alert| alert.success_threshold));
         if alerts().next().is_some() {
-            self.notes.push("`alerts`: notifications go through Alertmanager".to_owned());
+            self.notes.push("`alerts`: see `alertmanagers` and `webhooks`".to_owned());
         }
         (settings, interval)
     }

@@ -103,7 +103,7 @@ fn a_request_keeps_its_settings() {
         ],
     });
     assert_eq!(service, expected);
-    assert_eq!(notes, ["`alerts`: notifications go through Alertmanager"]);
+    assert_eq!(notes, ["`alerts`: see `alertmanagers` and `webhooks`"]);
 }
 
 #[test]
