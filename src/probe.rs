@@ -66,7 +66,7 @@ pub use self::{
     url::{HttpUrl, UrlError},
 };
 use self::{egress::Origin, fault::Fault, target_cache::TargetCache, trace::Trace};
-pub(crate) use self::{hold::Holding, resolve::ephemeral_ports};
+pub(crate) use self::{hold::Holding, pattern::PatternBudget, resolve::ephemeral_ports};
 use crate::model::Observation;
 
 #[doc(hidden)]

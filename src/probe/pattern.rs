@@ -1,10 +1,13 @@
 //! What is expected of a text: a regular expression, compiled when the configuration is read and
 //! limited in size; for binary responses also a substring.
 
+mod budget;
+
 use std::{fmt, str::FromStr};
 
 use regex::bytes::{Regex, RegexBuilder};
 
+pub(crate) use self::budget::PatternBudget;
 use super::tcp::Bytes;
 
 /// Maximum memory for one compiled expression, and again for its cache, in bytes.
@@ -12,8 +15,7 @@ const SIZE_LIMIT: usize = 1 << 20;
 
 /// A regular expression in the syntax of Rust's `regex` crate (RE2's, without backtracking),
 /// matched anywhere in the text.
-#[derive(Clone, serde::Deserialize, schemars::JsonSchema)]
-#[serde(try_from = "String")]
+#[derive(Clone, schemars::JsonSchema)]
 #[schemars(with = "String", inline)]
 pub struct Pattern(Regex);
 
@@ -43,14 +45,10 @@ impl Pattern {
     fn end_in(&self, text: &[u8]) -> Option<usize> {
         self.0.find(text).map(|found| found.end())
     }
-}
 
-impl FromStr for Pattern {
-    type Err = PatternError;
-
-    fn from_str(text: &str) -> Result<Self, PatternError> {
-        let compiled =
-            RegexBuilder::new(text).size_limit(SIZE_LIMIT).dfa_size_limit(SIZE_LIMIT).build();
+    /// Compiles an expression to at most `size` bytes.
+    fn within(text: &str, size: usize) -> Result<Self, PatternError> {
+        let compiled = RegexBuilder::new(text).size_limit(size).dfa_size_limit(SIZE_LIMIT).build();
         match compiled {
             Ok(regex) => Ok(Self(regex)),
             Err(regex::Error::CompiledTooBig(_)) => Err(PatternError::TooLarge),
@@ -62,6 +60,20 @@ impl FromStr for Pattern {
                 Err(PatternError::Syntax(line.to_owned()))
             }
         }
+    }
+}
+
+impl FromStr for Pattern {
+    type Err = PatternError;
+
+    fn from_str(text: &str) -> Result<Self, PatternError> {
+        Self::within(text, SIZE_LIMIT)
+    }
+}
+
+impl<'de> serde::Deserialize<'de> for Pattern {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        budget::compile(&String::deserialize(deserializer)?).map_err(serde::de::Error::custom)
     }
 }
 
