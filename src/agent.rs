@@ -22,6 +22,7 @@ use tracing::warn;
 
 mod alias;
 mod configured;
+mod files;
 mod history;
 pub mod maintain;
 mod notes;
@@ -44,6 +45,7 @@ mod tests;
 mod ttl_clock;
 mod validate;
 
+pub use files::FileDefinitions;
 #[doc(hidden)]
 pub use passive as pushed;
 pub use publish::holds::{Hold, Standing};
@@ -123,6 +125,8 @@ pub struct Agent {
     dropped: std::sync::Mutex<HashMap<ArcStr, Index>>,
     /// The configured instances whose rows could not be written.
     owed: std::sync::Mutex<Option<Vec<Registration>>>,
+    /// What service files define beyond the configured instances.
+    files: std::sync::Mutex<Arc<FileDefinitions>>,
     /// The sources of instances besides the configuration and the API.
     sources: OnceLock<Vec<SourceId>>,
     /// Whether the configured instances have been scheduled since the start.
@@ -168,6 +172,7 @@ impl Agent {
                 latest: std::sync::Mutex::default(),
                 dropped: std::sync::Mutex::default(),
                 owed: std::sync::Mutex::default(),
+                files: std::sync::Mutex::default(),
                 sources: OnceLock::new(),
                 configured,
                 history,

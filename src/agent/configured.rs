@@ -120,7 +120,9 @@ impl Agent {
         &self,
         registrations: &[Registration],
     ) -> Result<BTreeSet<ArcStr>, WriteError> {
-        self.keep_within(self.configuration(), registrations).await
+        let mut losers = self.keep_within(self.configuration(), registrations).await?;
+        losers.extend(self.keep_node_checks().await?);
+        Ok(losers)
     }
 
     /// The same for the instances in a scope.
@@ -218,10 +220,11 @@ impl Agent {
         Registration { instance, checks }: &Registration,
         losers: &mut BTreeSet<ArcStr>,
     ) {
-        tx.put(rows::service(&self.node, instance));
+        let files = self.files();
+        tx.put(files.service_row(&self.node, instance));
         let mut taken = HashSet::new();
         for assigned in checks {
-            let row = rows::check(&self.node, instance, assigned, tx.now());
+            let row = files.check_row(&self.node, instance, assigned, tx.now());
             taken.insert(row.run.clone());
             let held = tx.check(&self.node, &row.id);
             let before = held.as_ref().map(|held| held.service.clone());
@@ -275,7 +278,7 @@ impl Agent {
         let services = services.filter(|row| row.origin == Origin::Config && contains(&row.id));
         let services = services.map(|row| Key::Service(self.node.clone(), row.id.clone()));
         let checks = tables.each_check_on(&self.node).filter(|row| row.origin == Origin::Config);
-        let checks = checks.filter(|row| contains(row.service()));
+        let checks = checks.filter(|row| !row.service().is_empty() && contains(row.service()));
         let checks = checks.map(|row| Key::Check(self.node.clone(), row.id().into()));
         services.chain(checks).collect()
     }

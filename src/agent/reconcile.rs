@@ -139,7 +139,10 @@ impl Agent {
         let existing = LazyCell::new(|| self.check_table.instance(instance.id.as_str()));
         let checks: Vec<CheckSpec> = run_for(tables, &self.node, service)
             .into_iter()
-            .filter_map(|row| again(row, self.programs()).or_else(|| from(existing.as_ref()?, row)))
+            .filter_map(|row| {
+                let known = again(row, self.programs()).or_else(|| self.node_check(row));
+                known.or_else(|| from(existing.as_ref()?, row))
+            })
             .collect();
         drop(existing);
         if service.is_empty() && checks.is_empty() {

@@ -8,7 +8,7 @@ use crate::{
 };
 
 /// The range from which Consul assigns their ports.
-const PORTS: std::ops::RangeInclusive<u16> = 21_000..=21_255;
+pub(super) const PORTS: std::ops::RangeInclusive<u16> = 21_000..=21_255;
 
 /// The port of a proxy: its current one, or the first in Consul's range that no instance uses. Call
 /// it in the transaction that registers the proxy, or another one may get the same port.

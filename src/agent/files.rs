@@ -1,0 +1,230 @@
+//! What service files define beyond instances and their checks: weights and other fields that are
+//! only shown, and checks of the node.
+//!
+//! With these, a definition in a file has the same rows as one that is sent to the API, except that
+//! they belong to the configuration.
+
+use std::{
+    collections::{BTreeSet, HashMap, HashSet},
+    ops::RangeInclusive,
+    sync::{Arc, PoisonError},
+    time::Duration,
+};
+
+use arcstr::ArcStr;
+
+use super::{Agent, register::free, rows, sidecar, validate};
+use crate::{
+    model::{CheckKey, InstanceId, clock::Timestamp},
+    monitor::checks::{CheckSpec, Instance},
+    probe::Passive,
+    source::consul::{CheckDefinition, Programs, ServiceDefinition, Time},
+    store::{
+        CheckRef, Tx, WriteError,
+        row::{Check, Origin, Service},
+    },
+};
+
+/// The definitions in service files, as far as registrations do not contain them.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct FileDefinitions {
+    services: HashMap<InstanceId, FileService>,
+    checks: HashMap<CheckKey, Written>,
+    /// The checks of the node, by their ids in Consul's API.
+    node_checks: HashMap<ArcStr, (CheckSpec, Written)>,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+struct FileService {
+    /// Tells it from an instance with the same id that a source has found.
+    instance: Instance,
+    definition: ServiceDefinition,
+    is_sidecar: bool,
+}
+
+/// What the row of a check shows as it was written, rather than as it takes effect.
+#[derive(Debug, Clone, PartialEq)]
+struct Written {
+    kind: &'static str,
+    interval: Option<Time>,
+    timeout: Option<Time>,
+    output_max_size: i64,
+    /// Whether the check stands outside its service.
+    is_loose: bool,
+}
+
+impl Written {
+    fn of(definition: &CheckDefinition, is_loose: bool) -> Self {
+        let CheckDefinition { interval, timeout, output_max_size, .. } = *definition;
+        Self { kind: definition.type_word(), interval, timeout, output_max_size, is_loose }
+    }
+
+    fn apply(&self, mut row: Check) -> Check {
+        let unset = if self.is_loose { "0s" } else { "" };
+        let shown = |time: Option<Time>| -> ArcStr {
+            let given = time.filter(|time| !time.is_zero());
+            given.map_or_else(|| unset.into(), |time| time.to_string().into())
+        };
+        let shape = Arc::make_mut(&mut row.shape);
+        shape.kind = self.kind.into();
+        (shape.interval, shape.timeout) = (shown(self.interval), shown(self.timeout));
+        row.output = ArcStr::new();
+        if self.output_max_size != 0 {
+            // Nothing else is stored: a whole definition would be run as one from the API.
+            row.definition = format!(r#"{{"output_max_size":{}}}"#, self.output_max_size).into();
+        }
+        row
+    }
+}
+
+impl FileDefinitions {
+    /// The range from which sidecar proxies get their ports.
+    pub(crate) const SIDECAR_PORTS: RangeInclusive<u16> = sidecar::PORTS;
+
+    /// Why the API would refuse a service.
+    pub(crate) fn objection_to_service(definition: &ServiceDefinition) -> Option<String> {
+        validate::service(definition).err().map(|refused| refused.to_string())
+    }
+
+    /// Why a check cannot have this id.
+    pub(crate) fn objection_to_check_id(id: &str) -> Option<String> {
+        let valid =
+            CheckDefinition { ttl: Some(Time(Duration::from_secs(1))), ..Default::default() };
+        validate::check(&valid, id, Programs::Allowed).err().map(|refused| refused.to_string())
+    }
+
+    /// Adds the definition of an instance, which has no checks.
+    pub(crate) fn add_service(
+        &mut self,
+        instance: Instance,
+        mut definition: ServiceDefinition,
+        is_sidecar: bool,
+    ) {
+        // The instance has them, and shares them with others.
+        definition.tags = Vec::new();
+        definition.meta.clear();
+        self.services.insert(instance.id.clone(), FileService { instance, definition, is_sidecar });
+    }
+
+    /// Adds the definition of an instance's check, which `is_loose` if it stands outside the service.
+    pub(crate) fn add_check(
+        &mut self,
+        instance: &InstanceId,
+        spec: &CheckSpec,
+        definition: &CheckDefinition,
+        is_loose: bool,
+    ) {
+        let key = CheckKey { instance: instance.clone(), check: spec.definition.id.clone() };
+        self.checks.insert(key, Written::of(definition, is_loose));
+    }
+
+    /// Adds a check of the node.
+    pub(crate) fn add_node_check(&mut self, spec: &CheckSpec, definition: &CheckDefinition) {
+        let id = spec.consul_id.clone().unwrap_or_default();
+        self.node_checks.insert(id, (spec.clone(), Written::of(definition, true)));
+    }
+
+    /// The checks of the node, ordered by id.
+    pub(crate) fn node_checks(&self) -> Vec<&CheckSpec> {
+        let mut all: Vec<_> = self.node_checks.values().map(|(spec, _)| spec).collect();
+        all.sort_unstable_by_key(|spec| &spec.definition.id);
+        all
+    }
+
+    /// The row of a configured instance.
+    pub(super) fn service_row(&self, node: &ArcStr, instance: &Instance) -> Service {
+        let file = self.services.get(&instance.id).filter(|file| file.instance == *instance);
+        let row = file.and_then(|file| rows::registered(node, &file.definition, 0));
+        let Some((file, mut row)) = file.zip(row) else { return rows::service(node, instance) };
+        row.meta = Arc::clone(&instance.meta);
+        let shape = Arc::make_mut(&mut row.shape);
+        (shape.origin, shape.tags) = (Origin::Config, Arc::clone(&instance.tags));
+        if file.is_sidecar {
+            shape.extras.get_or_insert_default().is_sidecar = true;
+        }
+        row
+    }
+
+    /// The row of a configured check, before its first result.
+    pub(super) fn check_row(
+        &self,
+        node: &ArcStr,
+        instance: &Instance,
+        spec: &CheckSpec,
+        now: Timestamp,
+    ) -> Check {
+        let row = rows::check(node, instance, spec, now);
+        if spec.consul_id.is_none() {
+            return row;
+        }
+        let key = CheckKey { instance: instance.id.clone(), check: spec.definition.id.clone() };
+        match self.checks.get(&key) {
+            Some(written) => written.apply(row),
+            None => row,
+        }
+    }
+}
+
+impl Agent {
+    /// Sets what service files define. The next [`Agent::configure`] applies it.
+    pub(crate) fn define(&self, definitions: FileDefinitions) {
+        *self.files.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(definitions);
+    }
+
+    pub(super) fn files(&self) -> Arc<FileDefinitions> {
+        Arc::clone(&self.files.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// The check that a row stands for, if it is a check of the node from a service file.
+    pub(super) fn node_check(&self, row: CheckRef<'_>) -> Option<CheckSpec> {
+        if row.origin != Origin::Config || !row.service().is_empty() {
+            return None;
+        }
+        let spec = self.files().node_checks.get(&*row.id())?.0.clone();
+        (*spec.definition.id.as_str() == *row.run).then_some(spec)
+    }
+
+    /// Makes the rows of the node's configured checks match the service files. Returns the instances
+    /// to schedule anew, among them the node as the empty id.
+    pub(super) async fn keep_node_checks(&self) -> Result<BTreeSet<ArcStr>, WriteError> {
+        let files = self.files();
+        let had_some =
+            self.store.read().node_checks(&self.node).any(|row| row.origin == Origin::Config);
+        if !had_some && files.node_checks.is_empty() {
+            return Ok(BTreeSet::new());
+        }
+        self.store.write(|tx| Ok(self.put_node_checks(tx, &files))).await
+    }
+
+    fn put_node_checks(&self, tx: &mut Tx<'_>, files: &FileDefinitions) -> BTreeSet<ArcStr> {
+        let mut changed = BTreeSet::from([ArcStr::new()]);
+        let Some(node) = tx.node(&self.node).and_then(|node| rows::node_instance(node)) else {
+            return changed;
+        };
+        let mut taken = HashSet::new();
+        for (id, (spec, written)) in &files.node_checks {
+            let row = written.apply(rows::check(&self.node, &node, spec, tx.now()));
+            taken.insert(row.run.clone());
+            let held = tx.check(&self.node, id);
+            changed.extend(held.as_ref().map(|held| held.service.clone()));
+            if held.is_none()
+                && let Some(Passive::Ttl(ttl)) = spec.definition.probe.pushed()
+            {
+                self.store_heard(tx, id, ttl);
+            }
+            tx.put(rows::going_on(Check { service: ArcStr::new(), ..row }, held.as_ref()));
+        }
+        let others = tx.node_checks(&self.node).filter(|row| !row.run.is_empty());
+        let others = others.filter(|row| !files.node_checks.contains_key(&*row.id()));
+        for row in others.map(CheckRef::unpack).collect::<Vec<_>>() {
+            if row.origin == Origin::Config {
+                self.drop_check(tx, &row.id);
+            } else {
+                let run = free(&row.run, &taken);
+                taken.insert(run.clone());
+                tx.put(row.run_as(run));
+            }
+        }
+        changed
+    }
+}
