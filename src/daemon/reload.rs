@@ -21,7 +21,7 @@ use tracing::{error, info, warn};
 use crate::{
     agent::Agent,
     api::ReloadRequests,
-    daemon::config::{self, Config, Loaded, Overrides, Rejected, files::Files},
+    daemon::config::{Config, Inputs, Loaded, Overrides, Rejected, files::Files},
     model::clock,
     monitor::checks::{CheckTable, Difference, Registration},
     runtime::{log, metrics},
@@ -40,8 +40,7 @@ const WATCH_EVERY: Duration = Duration::from_secs(5);
 /// Reloads the configuration.
 #[derive(Debug)]
 pub struct Reloader {
-    path: Option<PathBuf>,
-    overrides: Overrides,
+    inputs: Inputs,
     log: Option<log::Handle>,
     /// The active configuration, without its registrations.
     current: Option<Config>,
@@ -70,7 +69,12 @@ impl Reloader {
     /// Creates a reloader for a file with command line overrides, and the log to reconfigure with
     /// it.
     pub fn new(path: Option<PathBuf>, overrides: Overrides, log: Option<log::Handle>) -> Self {
-        Self { path, overrides, log, current: None, files: None, shared: None }
+        Self::of(Inputs { path, overrides, ..Inputs::default() }, log)
+    }
+
+    /// The same for everything that the command line can say about a configuration.
+    pub(crate) fn of(inputs: Inputs, log: Option<log::Handle>) -> Self {
+        Self { inputs, log, current: None, files: None, shared: None }
     }
 
     /// Has the daemon probe only its share of the configured instances, if there is a sharding.
@@ -97,8 +101,8 @@ impl Reloader {
 
     /// Notes the state of the files, so that later changes are noticed.
     async fn note_files(&mut self) {
-        let Some(path) = self.path.clone() else { return };
-        self.files = spawn_blocking(move || Arc::new(Files::of(&path))).await.ok();
+        let inputs = self.inputs.clone();
+        self.files = spawn_blocking(move || Arc::new(Files::of(&inputs))).await.ok();
     }
 
     /// Reloads if a file has changed.
@@ -131,6 +135,7 @@ impl Reloader {
             self.note_files().await;
         }
         let registrations = self.own(&mut config);
+        agent.define(std::mem::take(&mut config.file_definitions));
         let configured = registrations.len();
         let difference = agent.configure(registrations).await;
         if check_table.services().is_empty() && !config.kubernetes.enabled {
@@ -192,8 +197,8 @@ impl Reloader {
         if self.files.is_some() {
             self.note_files().await;
         }
-        let (path, overrides) = (self.path.clone(), self.overrides.clone());
-        let reading = spawn_blocking(move || config::load(path.as_deref(), &overrides));
+        let inputs = self.inputs.clone();
+        let reading = spawn_blocking(move || inputs.load());
         let loaded = match reading.await {
             Ok(loaded) => loaded,
             Err(panicked) => std::panic::resume_unwind(panicked.into_panic()),
@@ -212,6 +217,7 @@ impl Reloader {
     ) -> String {
         warnings.log();
         let registrations = self.own(&mut config);
+        agent.define(std::mem::take(&mut config.file_definitions));
         agent.allow_programs(config.checks.exec.allows_api());
         agent.configure_holds(config.guard.clone(), config.damping.clone());
         let difference = agent.configure(registrations).await;
@@ -324,7 +330,7 @@ mod tests {
 
     #[test]
     fn where_probes_may_go_is_read_at_the_start_only() {
-        let old = config::load(None, &Overrides::default()).unwrap().config;
+        let old = Inputs::default().load().unwrap().config;
         let mut new = old.clone();
         new.egress.deny.push("10.0.0.0/8".parse().unwrap());
         assert_eq!(fixed_settings(&old, &new), ["egress"]);

@@ -96,8 +96,9 @@ impl Visitor<'_> for Spelling {
     fn visit_str<E: Error>(self, text: &str) -> Result<f64, E> {
         text.strip_suffix('%')
             .and_then(|number| number.trim_end().parse::<f64>().ok())
-            .filter(|number| number.is_finite())
             .map(|percent| percent / 100.0)
+            .or_else(|| text.parse().ok())
+            .filter(|number| number.is_finite())
             .ok_or_else(|| E::custom("expected a share such as 5% or 0.05"))
     }
 }
