@@ -1,23 +1,22 @@
 //! `rollcall register`, `deregister` and `undo`: adds, removes and restores instances.
 
-use std::{
-    io::{Read as _, Write},
-    path::PathBuf,
-};
+use std::{io::Write, path::PathBuf};
 
 use anyhow::{Context as _, bail};
 use http::StatusCode;
 use serde_json::{Map, Value, json};
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::model::duration::Period;
+use crate::{daemon::config::Requests, model::duration::Period};
 
 use super::{
     Exit,
     client::{self, Call, Client, Lost, escape},
+    show,
 };
 
 const REGISTER: &str = "/v1/rollcall/register";
+const REGISTER_CHECK: &str = "/v1/agent/check/register";
 const UNDO: &str = "/v1/rollcall/undo";
 
 /// The metadata key that names an instance's owner.
@@ -32,8 +31,9 @@ const OWNER: &str = "owner";
 pub(super) struct Args {
     #[command(flatten)]
     client: Client,
-    /// A file with Consul service definitions in JSON, or `-` for standard input. It contains a
-    /// single definition, or one or several under `service` or `services`.
+    /// A file with Consul service definitions in JSON or HCL, a directory of such files, or `-` for
+    /// standard input. A file contains a single service, or any number of services and checks under
+    /// `service`, `services`, `check` and `checks`.
     #[arg(value_name = "FILE")]
     file: Option<PathBuf>,
     /// The name of the service, to register it without a file.
@@ -104,20 +104,32 @@ pub(super) struct Undo {
 
 /// Registers one instance after the other; a rejected one does not stop the others.
 pub(super) async fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit> {
-    let definitions = match args.definitions() {
-        Ok(definitions) => definitions,
+    let Requests { services, checks } = match args.requests() {
+        Ok(Some(requests)) => requests,
+        Ok(None) => return Ok(Exit::Usage),
         Err(error) => {
             eprintln!("rollcall: {error:#}");
             return Ok(Exit::Usage);
         }
     };
     let mut exit = Exit::Ok;
-    for definition in definitions {
+    for definition in services {
         let id = id_of(&definition).to_owned();
         match register(&args.client, &definition).await {
             Ok(()) => writeln!(out, "{id} is registered")?,
             Err(error) => {
                 eprintln!("rollcall: cannot register {id:?}: {error:#}");
+                exit = Exit::Failure;
+            }
+        }
+    }
+    for definition in checks {
+        let id = id_of(&definition);
+        let answer = args.client.call(&Call::put(REGISTER_CHECK, definition.to_string())).await;
+        match answer.and_then(|answer| answer.success().map(drop)) {
+            Ok(()) => writeln!(out, "the check {id} is registered")?,
+            Err(error) => {
+                eprintln!("rollcall: cannot register the check {id:?}: {error:#}");
                 exit = Exit::Failure;
             }
         }
@@ -208,23 +220,26 @@ async fn register(client: &Client, definition: &Value) -> anyhow::Result<()> {
 }
 
 impl Args {
-    /// The definitions to register, in the format of the API.
-    fn definitions(&self) -> anyhow::Result<Vec<Value>> {
-        let mut definitions = match (&self.file, &self.name) {
+    /// What to register; `None` if a file has errors. Shows the problems of files.
+    fn requests(&self) -> anyhow::Result<Option<Requests>> {
+        let mut requests = match (&self.file, &self.name) {
             (Some(path), _) => {
-                let shown = path.display();
-                let text = read(path).with_context(|| format!("cannot read {shown}"))?;
-                parse(&text).with_context(|| format!("{shown} is not a service definition"))?
+                let (requests, problems) = Requests::read(path);
+                show(&problems)?;
+                let Some(requests) = requests else { return Ok(None) };
+                requests
             }
-            (None, Some(name)) => vec![self.definition(name)],
+            (None, Some(name)) => {
+                Requests { services: vec![self.definition(name)], checks: vec![] }
+            }
             (None, None) => bail!("either FILE or --name is required"),
         };
         if let Some(owner) = &self.owner {
-            for definition in &mut definitions {
+            for definition in &mut requests.services {
                 set_owner(definition, owner)?;
             }
         }
-        Ok(definitions)
+        Ok(Some(requests))
     }
 
     fn definition(&self, name: &str) -> Value {
@@ -259,38 +274,6 @@ impl Args {
         }
         Some(check)
     }
-}
-
-fn read(path: &std::path::Path) -> std::io::Result<String> {
-    if path.as_os_str() == "-" {
-        let mut text = String::new();
-        std::io::stdin().read_to_string(&mut text)?;
-        return Ok(text);
-    }
-    std::fs::read_to_string(path)
-}
-
-/// The definitions in a file: under `services`, under `service`, or the top-level object itself.
-fn parse(text: &str) -> anyhow::Result<Vec<Value>> {
-    let value: Value = serde_json::from_str(text).context("it is not JSON")?;
-    let definitions = match (field(&value, "services"), field(&value, "service")) {
-        (Some(Value::Array(several)), _) => several.clone(),
-        (Some(_), _) => bail!("`services` must be a list"),
-        (None, Some(one @ Value::Object(_))) => vec![one.clone()],
-        (None, _) => vec![value],
-    };
-    if definitions.is_empty() {
-        bail!("it contains no services");
-    }
-    for (index, definition) in definitions.iter().enumerate() {
-        if !definition.is_object() {
-            bail!("service {}: expected an object such as {{\"name\": \"web\"}}", index + 1);
-        }
-        if id_of(definition).is_empty() {
-            bail!("service {} has no `name`", index + 1);
-        }
-    }
-    Ok(definitions)
 }
 
 /// Looks up a field of an object, ignoring the case of its name.

@@ -1,8 +1,9 @@
 //! `rollcall run`: the daemon.
 
-use std::{io, io::IsTerminal as _, net::SocketAddr, path::PathBuf};
+use std::{io, io::IsTerminal as _, net::SocketAddr, path::PathBuf, str::FromStr};
 
 use anyhow::Context as _;
+use clap::builder::BoolishValueParser;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::signal::unix::Signal;
 use tracing::{error, warn};
@@ -11,7 +12,7 @@ use crate::{
     api::Binding,
     daemon::{
         self, BindError, Daemon, Reloader, Stopped,
-        config::{self, Config, Loaded, Overrides},
+        config::{Config, Inputs, Loaded, Overrides, scalar::numeric_localhost},
     },
     runtime::log,
 };
@@ -25,12 +26,43 @@ const API_THREADS: usize = 2;
 /// New requests would only queue behind the others, and every look costs a system call.
 const TASKS_AT_ONCE: u32 = 128;
 
-/// Arguments of `rollcall run`. Each overrides a setting of the configuration file.
-#[derive(Debug, clap::Args)]
-pub(super) struct Args {
+/// The arguments that say which files are read, and how.
+#[derive(Debug, Clone, clap::Args)]
+pub(super) struct FileArgs {
     /// The configuration file; without one, all settings have their defaults.
     #[arg(long, short, value_name = "FILE", env = "ROLLCALL_CONFIG")]
     config: Option<PathBuf>,
+    /// A directory of Consul service definitions (JSON, HCL), or one such file; can be repeated.
+    #[arg(long, value_name = "DIR")]
+    config_dir: Vec<PathBuf>,
+    /// Replace `${NAME}` in the values of all files by that environment variable.
+    #[arg(long, env = "ROLLCALL_EXPAND_ENV", value_parser = BoolishValueParser::new())]
+    expand_env: bool,
+    /// Treat warnings as errors.
+    #[arg(long)]
+    strict: bool,
+}
+
+impl From<FileArgs> for Inputs {
+    fn from(FileArgs { config, config_dir, expand_env, strict }: FileArgs) -> Self {
+        Self { path: config, service_paths: config_dir, expand_env, strict, ..Self::default() }
+    }
+}
+
+/// Parses an address to listen on, which may be `localhost`.
+fn address<T: FromStr>(text: &str) -> Result<T, T::Err> {
+    numeric_localhost(text).parse()
+}
+
+/// Arguments of `rollcall run`. Each option overrides a setting of the configuration file.
+#[derive(Debug, clap::Args)]
+pub(super) struct Args {
+    /// Targets to watch, such as `https://example.org` or `tcp://db:5432`, in the forms that
+    /// `rollcall probe` takes.
+    #[arg(value_name = "URL")]
+    urls: Vec<String>,
+    #[command(flatten)]
+    files: FileArgs,
     /// The name of this node [default: the host name].
     #[arg(long, value_name = "NAME")]
     node_name: Option<String>,
@@ -38,13 +70,13 @@ pub(super) struct Args {
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
     /// Address and port of the HTTP API [default: 127.0.0.1:8500].
-    #[arg(long, value_name = "ADDR:PORT")]
+    #[arg(long, value_name = "ADDR:PORT", value_parser = address::<SocketAddr>)]
     http: Option<SocketAddr>,
     /// Address and port of the gRPC health service [default: 127.0.0.1:8502].
-    #[arg(long, value_name = "ADDR:PORT")]
+    #[arg(long, value_name = "ADDR:PORT", value_parser = address::<SocketAddr>)]
     grpc: Option<SocketAddr>,
     /// Address and port of the DNS server, over UDP and TCP, or `off` [default: 127.0.0.1:8600].
-    #[arg(long, value_name = "ADDR:PORT")]
+    #[arg(long, value_name = "ADDR:PORT", value_parser = address::<Binding>)]
     dns: Option<Binding>,
     /// Allow listening on addresses other than loopback, open to anyone who can reach them.
     #[arg(long)]
@@ -58,7 +90,7 @@ pub(super) struct Args {
 }
 
 impl Args {
-    fn into_parts(self) -> (Option<PathBuf>, Overrides) {
+    fn into_inputs(self) -> Inputs {
         let overrides = Overrides {
             node_name: self.node_name,
             data_dir: self.data_dir,
@@ -69,7 +101,7 @@ impl Args {
             log_format: self.log_format,
             log_filter: self.log_filter,
         };
-        (self.config, overrides)
+        Inputs { overrides, urls: self.urls, ..self.files.into() }
     }
 }
 
@@ -85,8 +117,8 @@ pub(super) fn run(args: Args) -> anyhow::Result<Exit> {
         .context("cannot start the runtime")?;
     // Before the configuration and the registry are read, which can take seconds.
     let hang_up = runtime.block_on(async { daemon::hang_up() }).map_err(BindError::Signals)?;
-    let (path, overrides) = args.into_parts();
-    let Loaded { config, warnings } = match config::load(path.as_deref(), &overrides) {
+    let inputs = args.into_inputs();
+    let Loaded { config, warnings } = match inputs.load() {
         Ok(loaded) => loaded,
         Err(rejected) => {
             show(&rejected.problems)?;
@@ -102,7 +134,7 @@ pub(super) fn run(args: Args) -> anyhow::Result<Exit> {
     // They hold the text of the configuration.
     drop(warnings);
     raise_open_files_limit();
-    let reloader = Reloader::new(path, overrides, Some(log));
+    let reloader = Reloader::of(inputs, Some(log));
     let stopped = runtime.block_on(serve(config, reloader, hang_up));
     // Tasks still running at this point were told to stop but did not.
     runtime.shutdown_background();

@@ -1,15 +1,15 @@
-//! `rollcall validate FILE`: shows the problems of a configuration, or what it would run, what that
-//! needs from this host, and how fast it detects failures.
+//! `rollcall validate`: shows the problems of a configuration or of service files, or what they would
+//! run, what that needs from this host, and how fast it detects failures.
 
 use std::{io::Write, path::PathBuf, sync::Arc, time::Duration};
 
 use comfy_table::{CellAlignment, Table, presets};
 use serde::Serialize;
 
-use super::{Exit, many, show};
+use super::{Exit, many, run::FileArgs, show};
 use crate::{
     daemon::config::{
-        self, Config, Loaded, Overrides,
+        Config, Inputs, Loaded,
         budget::{Budget, Busiest, Means},
         detection_time::{self, Manner},
         diagnostic::{Location, Problem, Report, Severity},
@@ -21,18 +21,23 @@ use crate::{
 /// Maximum number of rows in the table; the totals below it count all checks.
 const MAX_ROWS: usize = 50;
 
+/// What stands in place of a service for the checks of the node.
+const NODE: &str = "_node";
+
 /// The share of probes assumed to fail by chance when estimating false alarms.
 const BY_CHANCE: f64 = 0.01;
 
 /// Arguments of `rollcall validate`.
 #[derive(Debug, Clone, clap::Args)]
+#[command(group = clap::ArgGroup::new("what").required(true).multiple(true).args([
+    "file", "config", "config_dir",
+]))]
 pub(super) struct Args {
-    /// The configuration file.
-    #[arg(value_name = "FILE")]
-    file: PathBuf,
-    /// Treat warnings as errors.
-    #[arg(long)]
-    strict: bool,
+    /// A configuration file, a file with Consul service definitions, or a directory of those.
+    #[arg(value_name = "PATH")]
+    file: Option<PathBuf>,
+    #[command(flatten)]
+    files: FileArgs,
     /// Print JSON with the problems, checks and resource budget.
     #[arg(long)]
     json: bool,
@@ -41,7 +46,15 @@ pub(super) struct Args {
 /// Prints the problems, and what would run if the file is valid. With `strict`, a file with
 /// warnings is not.
 pub(super) fn run(args: &Args, out: &mut impl Write) -> anyhow::Result<Exit> {
-    let (config, problems) = match config::load(Some(&args.file), &Overrides::default()) {
+    let mut inputs = Inputs::from(args.files.clone());
+    match args.file.clone() {
+        Some(path) if Inputs::is_service_path(&path) => inputs.service_paths.push(path),
+        Some(path) => inputs.path = Some(path),
+        None => {}
+    }
+    // There are more warnings here than at a start.
+    let strict = std::mem::take(&mut inputs.strict);
+    let (config, problems) = match inputs.load() {
         Ok(Loaded { config, warnings }) => {
             let lacking = lacking(&config, |definition| definition.probe.obstacle());
             let problems = Report::new([warnings.problems(), lacking.as_slice()].concat());
@@ -49,7 +62,7 @@ pub(super) fn run(args: &Args, out: &mut impl Write) -> anyhow::Result<Exit> {
         }
         Err(rejected) => (None, rejected.problems),
     };
-    let usable = config.filter(|_| !args.strict || problems.is_empty());
+    let usable = config.filter(|_| !strict || problems.is_empty());
     let plan = usable.as_ref().map(Plan::of);
     if args.json {
         serde_json::to_writer_pretty(&mut *out, &Answer::new(plan.as_ref(), &problems))?;
@@ -115,12 +128,11 @@ impl<'a> Plan<'a> {
             "FAILURES",
             "DETECTION P50",
             "P99",
-            "FALSE/YEAR",
         ]);
         for row in self.rows.iter().take(MAX_ROWS) {
             table.add_row(row.cells());
         }
-        for column in 3..10 {
+        for column in 3..9 {
             if let Some(column) = table.column_mut(column) {
                 column.set_cell_alignment(CellAlignment::Right);
             }
@@ -188,19 +200,25 @@ fn rows(config: &Config) -> Vec<Row<'_>> {
             rows[index].instances += 1;
         }
     }
+    let of_node = config.file_definitions.node_checks().into_iter();
+    rows.extend(of_node.map(|one| Row {
+        service: NODE,
+        definition: &one.definition,
+        instances: 1,
+    }));
     rows
 }
 
 impl Row<'_> {
-    fn cells(&self) -> [String; 10] {
+    fn cells(&self) -> [String; 9] {
         let Definition { id, probe, schedule, thresholds, .. } = &**self.definition;
         let shown = |duration: Duration| Period::from(duration).to_string();
-        let [p50, p99, alarms] = if probe.pushed().is_some() {
+        let [p50, p99] = if probe.pushed().is_some() {
             // Pushed results are not probed.
-            [const { String::new() }; 3]
+            [const { String::new() }; 2]
         } else {
             let noticed = |percent| coarse(self.noticed(Manner::Silent, percent));
-            [shown(noticed(50)), shown(noticed(99)), format!("{:.1}", self.false_alarms())]
+            [shown(noticed(50)), shown(noticed(99))]
         };
         [
             self.service.to_owned(),
@@ -212,7 +230,6 @@ impl Row<'_> {
             thresholds.failures_before_critical().to_string(),
             p50,
             p99,
-            alarms,
         ]
     }
 
@@ -352,7 +369,8 @@ mod tests {
         let yaml = "services:\n- name: web\n  checks:\n  - { id: a, icmp: {} }\n  \
                     - { id: b, icmp: {} }\n  instances: [{ address: 10.0.0.1, port: 80 }]\n";
         std::fs::write(&file, yaml).unwrap();
-        let Loaded { config, .. } = config::load(Some(&file), &Overrides::default()).unwrap();
+        let Loaded { config, .. } =
+            Inputs { path: Some(file), ..Inputs::default() }.load().unwrap();
         let refused = |_: &Definition| Some("no right".to_owned());
         let told = Report::new(lacking(&config, refused).into_iter().collect()).to_string();
         assert!(told.contains("`a` of `web` cannot run on this host: no right"), "{told}");

@@ -17,19 +17,23 @@ mod consul;
 mod crowd;
 mod destination;
 pub mod detection_time;
+mod expand;
 pub(crate) mod files;
 mod holds;
+mod ids;
+mod inputs;
 mod program;
 mod read;
 mod self_health;
 mod series;
 pub mod service;
 mod setting;
+mod text;
+mod urls;
 mod validate;
 
 use std::{
-    fmt, fs,
-    io::Read,
+    fmt,
     net::SocketAddr,
     net::{IpAddr, Ipv4Addr},
     path::{Path, PathBuf},
@@ -44,12 +48,14 @@ use serde::Deserialize;
 pub use self::detection_time as noticed;
 use self::{
     check::{Check, CheckDefaults, Common},
-    diagnostic::{Location, Problem, Report, Severity, Source},
+    diagnostic::{Problem, Report, Severity, Source},
     read::{Dialect, May, Reader},
     service::{Roll, Service},
     tree::{Node, Value},
 };
+pub(crate) use self::{consul::Requests, inputs::Inputs};
 use crate::{
+    agent::FileDefinitions,
     api::{self, dns},
     judge::policy,
     model::duration::Period,
@@ -66,9 +72,6 @@ use crate::{
 /// Hash collections for the contents of the file, which may have a hundred thousand entries.
 type HashMap<K, V> = std::collections::HashMap<K, V, foldhash::fast::RandomState>;
 type HashSet<T> = std::collections::HashSet<T, foldhash::fast::RandomState>;
-
-/// Maximum size of the file in bytes: a hundred times what 10,000 services need.
-const MAX_FILE: u64 = 256 << 20;
 
 /// The configuration file. Every key has a default.
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
@@ -119,11 +122,12 @@ pub struct File {
     /// file that a check names (a token, a certificate) has changed. Default: true if
     /// `kubernetes.enabled` is, otherwise false.
     pub watch_files: Option<bool>,
-    /// Files with Consul service definitions (JSON) to read in addition to this file. Paths are
-    /// relative to this file's folder and may contain the wildcards `*`, `?`, `[]` and `**`.
+    /// Files with Consul service definitions (JSON or HCL), or directories of them, to read in
+    /// addition to this file. Paths are relative to this file's folder. Those of files may contain
+    /// the wildcards `*`, `?`, `[]` and `**`, which do not match hidden names.
     pub service_files: Vec<String>,
-    /// Settings that all checks below share: any key of a check except `id`, `name`, `notes` and
-    /// the protocol. Does not apply to checks from `service_files`. Default: none.
+    /// Settings that all checks below share: any key of a check except `id`, `name`, `notes`,
+    /// `address`, `port` and the protocol. Does not apply to checks from `service_files`. Default: none.
     #[schemars(with = "CheckDefaults")]
     pub check_defaults: Option<Check>,
     /// The services, their instances and their checks.
@@ -206,16 +210,15 @@ pub struct Config {
     pub watch_files: bool,
     /// The instances and their checks, in file order, with unique ids.
     pub registrations: Vec<Registration>,
+    /// What service files define beyond that, such as weights and checks of the node.
+    pub file_definitions: FileDefinitions,
 }
 
 impl Config {
     /// The address that represents this node: that of the HTTP API, or loopback if the API listens
     /// on all addresses.
     pub fn node_address(&self) -> IpAddr {
-        match self.listen.http.ip() {
-            ip if ip.is_unspecified() => IpAddr::V4(Ipv4Addr::LOCALHOST),
-            ip => ip,
-        }
+        node_address(self.listen.http)
     }
 
     /// Where checks registered through the API may go.
@@ -275,66 +278,13 @@ impl std::error::Error for Rejected {}
 /// Reads the file, if given, and everything it refers to. Without a file, all settings have their
 /// defaults. Blocks while reading files and the host name; opens no socket and writes nothing.
 pub fn load(path: Option<&Path>, overrides: &Overrides) -> Result<Loaded, Rejected> {
-    let mut problems = Vec::new();
-    let config = path
-        .map_or_else(|| Some(Source::new("", "")), |path| open(path, &mut problems))
-        .and_then(|source| {
-            let folder = path.and_then(Path::parent).unwrap_or(Path::new(""));
-            assemble(&source, folder, overrides, &mut problems)
-        });
-    let report = Report::new(problems);
-    match config {
-        Some(config) if report.count(Severity::Error) == 0 => {
-            Ok(Loaded { config, warnings: report })
-        }
-        Some(_) | None => Err(Rejected { problems: report }),
-    }
+    let (path, overrides) = (path.map(Path::to_owned), overrides.clone());
+    Inputs { path, overrides, ..Inputs::default() }.load()
 }
 
-/// Reads a file. If that fails, adds the reason to `problems`.
-fn open(path: &Path, problems: &mut Vec<Problem>) -> Option<Arc<Source>> {
-    let name = path.display().to_string();
-    // The size is limited while reading, because a pipe has no size in advance.
-    let mut bytes = Vec::new();
-    let read = fs::File::open(path)
-        .and_then(|file| file.take(MAX_FILE + 1).read_to_end(&mut bytes))
-        .map_err(|error| error.to_string())
-        .and_then(|size| match u64::try_from(size) {
-            Ok(size) if size <= MAX_FILE => Ok(()),
-            Ok(_) | Err(_) => Err(format!("the file is larger than {} MiB", MAX_FILE >> 20)),
-        });
-    if let Err(reason) = read {
-        problems.push(Problem::error(format!("cannot read `{name}`: {reason}")));
-        return None;
-    }
-    match String::from_utf8(bytes) {
-        // A byte order mark, which some editors add, is not part of the text.
-        Ok(text) => {
-            Some(Source::new(name, text.strip_prefix('\u{feff}').map(String::from).unwrap_or(text)))
-        }
-        Err(error) => {
-            let valid = error.utf8_error().valid_up_to();
-            let text = String::from_utf8_lossy(&error.as_bytes()[..valid]).into_owned();
-            let location = Location::new(&Source::new(name, text), valid..valid);
-            problems.push(
-                Problem::error("the file is not valid UTF-8")
-                    .at(location, "first invalid byte")
-                    .help("save the file as UTF-8"),
-            );
-            None
-        }
-    }
-}
-
-fn assemble(
-    source: &Arc<Source>,
-    folder: &Path,
-    overrides: &Overrides,
-    problems: &mut Vec<Problem>,
-) -> Option<Config> {
-    let (root, faults) = tree::parse(source);
-    problems.extend(faults);
-    let mut root = root?;
+fn assemble(source: &Arc<Source>, inputs: &Inputs, problems: &mut Vec<Problem>) -> Option<Config> {
+    let overrides = &inputs.overrides;
+    let mut root = inputs.tree(source, problems)?;
     // Everything is allowed until the settings that restrict checks have been read.
     let open = Policy::unrestricted();
     let may = May { egress: &open, exec: exec::Allowed::Api };
@@ -353,9 +303,13 @@ fn assemble(
     for node in services {
         service::service(&mut reader, &mut roll, node, common);
     }
+    urls::read(&mut reader, &mut roll, &inputs.urls, common);
     if let Some(file) = &file {
         validate::file(&mut reader, &root, file, overrides);
-        consul::read_all(&mut reader, &mut roll, &Globs { folder, patterns: patterns.as_ref() });
+        let paths = consul::paths::of(&mut reader, inputs, patterns.as_ref());
+        let node_address = node_address(overrides.http.unwrap_or(file.listen.http));
+        let context = consul::Context { expand_env: inputs.expand_env, node_address };
+        consul::read_all(&mut reader, &mut roll, &paths, context);
         let means = budget::Means::read();
         crowd::warn(&mut reader, &roll, file.scheduler.per_host_limit_of(means.files));
         budget::judge(&mut reader, &root, &roll, (&file.scheduler, &means));
@@ -365,17 +319,19 @@ fn assemble(
         }
         destination::warn(&mut reader, &root);
     }
-    file.map(|file| mean(file, overrides, roll.registrations))
+    file.map(|file| mean(file, overrides, roll))
 }
 
-/// The patterns of `service_files`, with the folder that they are relative to.
-struct Globs<'a> {
-    folder: &'a Path,
-    patterns: Option<&'a Node>,
+/// The address that represents a node whose HTTP API listens at `http`.
+fn node_address(http: SocketAddr) -> IpAddr {
+    match http.ip() {
+        ip if ip.is_unspecified() => IpAddr::V4(Ipv4Addr::LOCALHOST),
+        ip => ip,
+    }
 }
 
 /// Applies the command line's settings to the file's.
-fn mean(mut file: File, overrides: &Overrides, registrations: Vec<Registration>) -> Config {
+fn mean(mut file: File, overrides: &Overrides, roll: Roll) -> Config {
     let over = overrides.clone();
     if file.kubernetes.enabled {
         // Nobody consumes their status, and a node that is cut off must not hold back a pod's.
@@ -409,7 +365,8 @@ fn mean(mut file: File, overrides: &Overrides, registrations: Vec<Registration>)
         explain_attempts: file.explain_attempts,
         watch_files: file.watch_files.unwrap_or(file.kubernetes.enabled),
         kubernetes: file.kubernetes,
-        registrations,
+        registrations: roll.registrations,
+        file_definitions: roll.definitions,
     }
 }
 

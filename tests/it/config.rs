@@ -5,11 +5,14 @@
 mod bad;
 mod consul;
 mod dial;
+mod directory;
 mod egress;
 mod good;
 mod program;
+mod running;
 mod schema;
 mod self_health;
+mod spelling;
 mod validate;
 mod warned;
 

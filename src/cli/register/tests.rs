@@ -99,12 +99,49 @@ async fn a_file_holds_one_or_several() {
 
 #[test]
 fn a_file_that_is_none_says_what_is_wrong() {
-    let said = |text: &str| format!("{:#}", parse(text).unwrap_err());
-    assert_eq!(said("name: web"), "it is not JSON: expected ident at line 1 column 2");
-    assert_eq!(said(r#"{"port": 1}"#), "service 1 has no `name`");
-    assert_eq!(said(r#"{"services": [{"name": "a"}, {}]}"#), "service 2 has no `name`");
-    assert_eq!(said(r#"{"services": []}"#), "it contains no services");
-    assert_eq!(said("[]"), "service 1: expected an object such as {\"name\": \"web\"}");
+    for (text, error) in [
+        (r#"{"name": "web" "port": 1}"#, "invalid JSON"),
+        ("service {\n  name = web\n}", "variables, functions and operators are not supported"),
+        (r#"{"port": 1}"#, "contains no services"),
+        (r#"{"services": [{"name": "a"}, {}]}"#, "a service needs a name"),
+        (r#"{"services": []}"#, "contains no services"),
+        ("[]", "a service file must contain an object"),
+    ] {
+        let (requests, problems) = Requests::read(&file(text));
+        assert!(requests.is_none(), "{text}");
+        assert!(problems.to_string().contains(error), "{problems}");
+    }
+}
+
+#[tokio::test]
+async fn a_file_is_read_as_a_service_file_is() {
+    let two = json!({"name": "web", "checks": [{"ttl": "5s"}, {"ttl": "9s"}]});
+    for (text, expected) in [
+        ("\u{feff}{\"name\": \"web\"}", json!({"name": "web"})),
+        ("// ours\n{\"name\": \"web\", /* why */ \"port\": 1}", json!({"name": "web", "port": 1})),
+        (r#"{"Name": "web", "Port": "80"}"#, json!({"name": "web", "port": 80})),
+        (r#"{"name": "old", "name": "web"}"#, json!({"name": "web"})),
+        ("service {\n name = \"web\"\n check { ttl = \"5s\" }\n check { ttl = \"9s\" }\n}", two),
+    ] {
+        let file = file(text);
+        assert_eq!(sent(&[file.to_str().unwrap()], 1).await, [expected], "{text}");
+    }
+}
+
+#[tokio::test]
+async fn the_checks_of_a_directory_are_registered_after_its_services() {
+    let folder = tempfile::tempdir().unwrap();
+    let check = r#"{"check": {"name": "beat", "service_id": "web", "ttl": "5s"}}"#;
+    std::fs::write(folder.path().join("a.json"), check).unwrap();
+    std::fs::write(folder.path().join("b.hcl"), "service { name = \"web\" }").unwrap();
+    let line = ["register", folder.path().to_str().unwrap()];
+    let (exit, _, asked) = run(&line, &[(200, ""); 2]).await;
+    assert_eq!(exit, Ok(Exit::Ok));
+    assert_eq!(asked[0], r#"PUT /v1/rollcall/register {"name":"web"}"#);
+    assert_eq!(
+        asked[1],
+        r#"PUT /v1/agent/check/register {"name":"beat","service_id":"web","ttl":"5s"}"#
+    );
 }
 
 #[tokio::test]

@@ -1,20 +1,26 @@
 //! A check in the configuration file, and its conversion to a [`Definition`].
 
 mod dial;
+pub(super) mod target;
 pub(super) mod warn;
 
-use std::{borrow::Cow, num::NonZeroU32, sync::Arc, time::Duration};
+use std::{
+    borrow::Cow,
+    num::{NonZeroU16, NonZeroU32},
+    sync::Arc,
+    time::Duration,
+};
 
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::Deserialize;
 use serde_json::json;
 
+use self::target::Target;
 use super::{
-    destination,
     diagnostic::{Location, Problem},
     program,
     read::{Fidelity, Reader, Reading},
-    scalar::{Id, Jitter, Objective},
+    scalar::{Address, Id, Jitter, Objective},
     tree::Node,
 };
 use crate::{
@@ -35,7 +41,8 @@ const LONGEST_DEFAULT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How to check an instance: how to probe it, how often, and how many results in a row decide.
 /// Exactly one of `http`, `tcp`, `grpc`, `udp`, `h2ping`, `certificate`, `dns`, `etcd`, `icmp` and
-/// `exec` must be given.
+/// `exec` must be given. Except for `exec`, its value can be a string, the
+/// [short form](#short-forms).
 #[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schemars(transform = by_one_protocol)]
@@ -47,6 +54,10 @@ pub struct Check {
     pub name: Option<String>,
     /// Notes for people, shown by the API. Results never change them. Default: none.
     pub notes: Option<String>,
+    /// The host to probe, if not the instance's. Default: the instance's address.
+    pub address: Option<Address>,
+    /// The port to probe, if not the instance's. Default: the instance's port.
+    pub port: Option<NonZeroU16>,
     /// Probe with an HTTP request. Default: none.
     pub http: Option<probe::http::Spec>,
     /// Probe by opening a TCP connection. Default: none.
@@ -127,10 +138,12 @@ pub struct Check {
 }
 
 /// Keys that cannot be shared through `check_defaults`.
-const OWN_KEYS: [&str; 13] = [
+const OWN_KEYS: [&str; 15] = [
     "id",
     "name",
     "notes",
+    "address",
+    "port",
     "http",
     "tcp",
     "grpc",
@@ -175,6 +188,14 @@ impl JsonSchema for CheckDefaults {
 pub(super) struct Defined {
     pub definition: Arc<Definition>,
     pub place: Location,
+    pub target: Target,
+    /// Whether its id is written, rather than the protocol's name.
+    pub is_named: bool,
+}
+
+/// Whether probes of a protocol go to a port.
+fn uses_port(protocol: probe::Protocol) -> bool {
+    protocol.uses_network() && protocol != probe::Protocol::Icmp
 }
 
 /// What the checks of a service share.
@@ -188,7 +209,8 @@ pub(super) struct Common<'a> {
 
 /// Reads a `check_defaults` section.
 pub(super) fn defaults(reader: &mut Reader<'_>, parent: &mut Node) -> Check {
-    let Some(entry) = parent.take("check_defaults") else { return Check::default() };
+    let Some(mut entry) = parent.take("check_defaults") else { return Check::default() };
+    target::normalize(&mut entry.value);
     for key in OWN_KEYS {
         if let Some(found) = entry.value.entry(key) {
             let location = reader.place(&found.key_span);
@@ -203,10 +225,15 @@ pub(super) fn defaults(reader: &mut Reader<'_>, parent: &mut Node) -> Check {
 
 /// Reads one check.
 pub(super) fn check(reader: &mut Reader<'_>, node: &Node, common: Common<'_>) -> Option<Defined> {
-    let Reading { value, fidelity } = reader.read::<Check>(node.clone())?;
+    let mut node = node.clone();
+    target::normalize(&mut node);
+    let (node, mut rest) = (&node, node.clone());
+    let short = target::take_short_forms(reader, &mut rest);
+    let Reading { value, fidelity } = reader.read::<Check>(rest)?;
+    let (specs, endpoint) = short?;
     let merged = value.over(common.defaults);
     let written = Written { check: &merged, node };
-    let spec = written.spec(reader, fidelity)?;
+    let spec = written.spec(reader, specs, fidelity)?;
     let allowed = validate_program(reader, node, spec.protocol());
     if fidelity == Fidelity::Lossy {
         return None;
@@ -219,11 +246,7 @@ pub(super) fn check(reader: &mut Reader<'_>, node: &Node, common: Common<'_>) ->
     warn::settings(reader, node, &spec, &schedule, &thresholds);
     dial::validate(reader, node, merged.dial.as_ref(), spec.protocol())?;
     let probe = prepare(reader, node, &spec)?.dialing(&merged.dial.clone().unwrap_or_default());
-    if let Some(elsewhere) = probe.url_endpoint() {
-        let url = node.get(probe.protocol().as_str()).and_then(|node| node.get("url"));
-        let place = reader.place(&url.map_or_else(|| head(node), |node| node.span.clone()));
-        destination::validate(reader, &elsewhere.host, place);
-    }
+    let target = Target::of(reader, &written, &probe, endpoint)?;
     let id = match &merged.id {
         Some(id) => id.get().clone(),
         None => probe.protocol().as_str().parse().ok()?,
@@ -239,7 +262,8 @@ pub(super) fn check(reader: &mut Reader<'_>, node: &Node, common: Common<'_>) ->
         slo_objective: merged.slo_objective.map_or(Definition::DEFAULT_OBJECTIVE, Objective::get),
     };
     let span = node.entry("id").map_or_else(|| head(node), |entry| entry.value.span.clone());
-    Some(Defined { definition: Arc::new(definition), place: reader.place(&span) })
+    let (place, is_named) = (reader.place(&span), merged.id.is_some());
+    Some(Defined { definition: Arc::new(definition), place, target, is_named })
 }
 
 fn validate_program(reader: &mut Reader<'_>, node: &Node, protocol: probe::Protocol) -> Option<()> {
@@ -337,9 +361,14 @@ impl Written<'_> {
         reader.place(&span)
     }
 
-    fn spec(&self, reader: &mut Reader<'_>, fidelity: Fidelity) -> Option<probe::Spec> {
+    /// The one protocol among those in short form, `specs`, and the others.
+    fn spec(
+        &self,
+        reader: &mut Reader<'_>,
+        mut specs: Vec<probe::Spec>,
+        fidelity: Fidelity,
+    ) -> Option<probe::Spec> {
         let check = self.check;
-        let mut specs = Vec::new();
         specs.extend(check.http.clone().map(probe::Spec::Http));
         specs.extend(check.tcp.clone().map(probe::Spec::Tcp));
         specs.extend(check.grpc.clone().map(probe::Spec::Grpc));

@@ -1,190 +1,275 @@
 //! Reads Consul's service definition files.
 //!
-//! They contain `{"service": {…}}` or `{"services": […]}`, with `check` or `checks` inside a
-//! service or next to it. Keys may be in snake case or camel case. Unknown keys are ignored, since
-//! Consul's format keeps growing, and `null` counts as absent. Defaults are Consul's. Unsupported
-//! kinds of checks cause a warning, and the service is loaded without them.
+//! A definition means the same as if it were sent to the API. Keys may be in snake case or camel
+//! case, and `null` counts as absent. Defaults are Consul's. Unknown keys only cause a warning, since
+//! Consul's format keeps growing, and so does a check that Consul would run and rollcall cannot.
 
 mod check;
+mod contents;
+pub(super) mod paths;
+mod requests;
 
-use std::path::Path;
+use std::{
+    net::IpAddr,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
-use self::check::check;
+use arcstr::ArcStr;
+
+pub(super) use self::contents::is_service_file;
+pub(crate) use self::requests::Requests;
+use self::{check::check, contents::Contents};
 use super::{
-    Globs,
+    HashMap, HashSet,
     check::head,
-    diagnostic::{Location, Problem},
-    open,
-    read::{Dialect, Reader, Reading},
+    diagnostic::{Location, Problem, Source},
+    expand,
+    ids::Ids,
+    read::{Dialect, Fidelity, Reader, Reading},
+    scalar::address_error,
     service::Roll,
-    tree::{self, Entry, Node, Value},
+    text,
+    tree::{self, Node, Value},
 };
 use crate::{
+    agent::FileDefinitions,
     model::{InstanceId, compact::Pairs},
     monitor::checks::{CheckSpec, Instance, Registration},
-    probe::Host,
-    source::consul::{Naming, ServiceDefinition, add},
+    probe::{Endpoint, Host},
+    source::consul::{CheckDefinition, Naming, ServiceDefinition},
 };
 
-/// A check outside the services, whose service may come from a file that is read later.
-struct Loose {
-    service: InstanceId,
-    assigned: CheckSpec,
+/// What the meaning of a service file depends on.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Context {
+    pub expand_env: bool,
+    /// The address of services that have none.
+    pub node_address: IpAddr,
+}
+
+/// A check that has been read.
+struct Assigned {
+    definition: CheckDefinition,
+    spec: CheckSpec,
     place: Location,
 }
 
-/// Reads all files that match the patterns, in the order of the patterns and then of the names.
-pub(super) fn read_all(reader: &mut Reader<'_>, roll: &mut Roll, globs: &Globs<'_>) {
-    let mut loose = Vec::new();
-    for node in globs.patterns.map(Node::items).unwrap_or_default() {
-        let Some(pattern) = node.as_str() else { continue };
-        let full = globs.folder.join(pattern);
-        let paths = match glob::glob(&full.to_string_lossy()) {
-            Ok(paths) => paths,
-            Err(error) => {
-                let problem = Problem::error(format!("invalid file pattern: {}", error.msg));
-                reader.report(problem.at(reader.place(&node.span), ""));
-                continue;
-            }
-        };
-        let mut found = 0;
-        for path in paths {
-            match path {
-                Ok(path) if path.is_dir() => continue,
-                Ok(path) => read_file(&path, reader, roll, &mut loose),
-                Err(error) => reader.report(Problem::error(error.to_string())),
-            }
-            found += 1;
-        }
-        if found == 0 {
-            let location = reader.place(&node.span);
-            reader.report(
-                Problem::warning("no file matches this pattern")
-                    .at(location, format!("looked for `{}`", full.display())),
-            );
-        }
-    }
-    attach(reader, roll, loose);
+/// The state of reading all service files.
+struct Files<'a> {
+    roll: &'a mut Roll,
+    context: Context,
+    /// The checks outside the services, whose service may come from a file that is read later.
+    loose: Vec<Assigned>,
+    /// The services with a sidecar proxy, whose port must differ from those in all files.
+    with_sidecar: Vec<(ServiceDefinition, Location)>,
+    /// Where each id of a check in Consul's API was first used.
+    check_ids: HashMap<ArcStr, Location>,
 }
 
-fn read_file(path: &Path, outer: &mut Reader<'_>, roll: &mut Roll, loose: &mut Vec<Loose>) {
-    let (may, problems) = (outer.may, &mut *outer.problems);
-    if path.extension().is_some_and(|extension| extension == "hcl") {
-        problems.push(
-            Problem::error(format!("`{}` is HCL, which is not supported", path.display()))
-                .help("convert it to JSON, or restrict the pattern to `*.json`"),
-        );
-        return;
+/// Reads the files in order.
+pub(super) fn read_all(
+    reader: &mut Reader<'_>,
+    roll: &mut Roll,
+    paths: &[PathBuf],
+    context: Context,
+) {
+    let check_ids = HashMap::default();
+    let mut files = Files { roll, context, loose: Vec::new(), with_sidecar: Vec::new(), check_ids };
+    for path in paths {
+        files.read(reader, path);
     }
-    let Some(source) = open(path, problems) else { return };
-    let (root, faults) = tree::parse(&source);
-    problems.extend(faults);
-    let Some(mut root) = root else { return };
-    let mut reader = Reader { source: &source, dialect: Dialect::Consul, may, problems };
-    if !super::is_mapping(&root) {
-        let location = reader.place(&root.span);
-        reader.report(
-            Problem::error("a service file must contain an object").at(location, "not an object"),
-        );
-        return;
-    }
-    for node in reader.take_items(&mut root, &["service", "services"]) {
-        service(&mut reader, roll, node);
-    }
-    for node in reader.take_items(&mut root, &["check", "checks"]) {
-        loose.extend(loose_check(&mut reader, &node));
-    }
+    files.add_sidecars(reader);
+    files.attach_loose(reader);
 }
 
 impl Reader<'_> {
-    /// Removes keys from a mapping that hold either one item or a list of items.
-    fn take_items(&mut self, node: &mut Node, keys: &[&str]) -> Vec<Node> {
-        let mut all = Vec::new();
-        for key in keys {
-            match self.take(node, key) {
-                Some(Entry { value: Node { value: Value::Seq(items), .. }, .. }) => {
-                    all.extend(items);
-                }
-                Some(Entry { value: Node { value: Value::Null, .. }, .. }) | None => {}
-                Some(entry) => all.push(entry.value),
-            }
-        }
-        all
+    /// A reader for a service file, which adds to the same problems.
+    fn of_service_file<'a>(&'a mut self, source: &'a Arc<Source>) -> Reader<'a> {
+        Reader { source, dialect: Dialect::Consul, may: self.may, problems: self.problems }
     }
 }
 
-fn service(reader: &mut Reader<'_>, roll: &mut Roll, mut node: Node) {
-    let checks = reader.take_items(&mut node, &["check", "checks"]);
-    let place_of = |node: &Node| {
-        let entry = reader.find(node, "id").or_else(|| reader.find(node, "name"));
-        reader.place(&entry.map_or_else(|| head(node), |entry| entry.value.span.clone()))
-    };
-    let location = place_of(&node);
-    let Some(Reading { value, .. }) = reader.read::<ServiceDefinition>(node) else { return };
-    let (Some(name), Some(id)) = (value.name.clone(), value.instance_id()) else {
-        let problem = Problem::error("a service needs a name").at(location, "has no `name`");
-        reader.report(problem);
-        return;
-    };
-    if let Some(Host::Name(text)) = &value.address
+impl Files<'_> {
+    fn read(&mut self, outer: &mut Reader<'_>, path: &Path) -> Option<()> {
+        let source = text::open(path, outer.problems)?;
+        let reader = &mut outer.of_service_file(&source);
+        let (root, faults) = tree::parse_service_file(&source);
+        reader.problems.extend(faults);
+        let mut root = root?;
+        expand::variables(&mut root, &source, self.context.expand_env, reader.problems)?;
+        let Contents { services, checks, is_request } = Contents::of(reader, root)?;
+        for node in services {
+            if is_request {
+                // Any JSON with a `name` looks like this.
+                let note = "the file is read as the body of a registration, without this part";
+                reader.leniently(note, |reader| self.service(reader, node, false));
+            } else {
+                self.service(reader, node, false);
+            }
+        }
+        for node in checks {
+            let name = reader.find(&node, "name").and_then(|entry| entry.value.as_str());
+            let name = name.unwrap_or_default().to_owned();
+            self.loose.extend(assigned(reader, &node, &Naming { id: name.clone(), name }));
+        }
+        Some(())
+    }
+
+    fn service(&mut self, reader: &mut Reader<'_>, mut node: Node, is_sidecar: bool) -> Option<()> {
+        let checks = reader.take_items(&mut node, &["check", "checks"]);
+        let key = reader.find(&node, "id").or_else(|| reader.find(&node, "name"));
+        let location = reader.place(&key.map_or_else(|| head(&node), |key| key.value.span.clone()));
+        let connect = reader.find(&node, "connect");
+        let sidecar = connect.and_then(|connect| reader.find(&connect.value, "sidecar_service"));
+        let sidecar = sidecar.map(|entry| (reader.place(&entry.key_span), entry.value.clone()));
+        let Reading { mut value, fidelity } = reader.read::<ServiceDefinition>(node)?;
+        let (Some(service), Some(id)) = (value.name.clone(), value.instance_id()) else {
+            reader.report(Problem::error("a service needs a name").at(location, "has no `name`"));
+            return None;
+        };
+        validate(reader, &mut value, &location);
+        let host = value.address.clone().unwrap_or(Host::Ip(self.context.node_address));
+        let instance = Instance {
+            id,
+            service,
+            endpoint: Endpoint { host, port: value.port },
+            tags: self.roll.interner.tags(&value.tags).into(),
+            meta: Pairs::from(self.roll.interner.meta(&value.meta)).into(),
+        };
+        let mut all = checks_of(reader, &instance, &checks);
+        let mut ids = Ids::default();
+        for one in &mut all {
+            ids.assign(&mut one.spec.definition, |_| false);
+        }
+        let checks = all.iter().map(|one| one.spec.clone()).collect();
+        let registration = Registration { instance: instance.clone(), checks };
+        if fidelity == Fidelity::Lossy || !self.roll.add(reader, registration, location) {
+            return None;
+        }
+        for one in &all {
+            self.claim(reader, one);
+            self.roll.definitions.add_check(&instance.id, &one.spec, &one.definition, false);
+        }
+        if let Some((place, node)) = sidecar {
+            contents::warn_of_unknown_keys(reader, node);
+            self.with_sidecar.push((value.clone(), place));
+        }
+        self.roll.definitions.add_service(instance, value, is_sidecar);
+        Some(())
+    }
+
+    /// Warns if another check has the same id in Consul's API, where only one of them can be shown.
+    fn claim(&mut self, reader: &mut Reader<'_>, check: &Assigned) {
+        let Some(id) = &check.spec.consul_id else { return };
+        if let Some(first) = self.check_ids.insert(id.clone(), check.place.clone()) {
+            reader.report(
+                Problem::warning(format!("the check id `{id}` is used twice"))
+                    .at(check.place.clone(), "only one of the two is published")
+                    .related(first, "also used here")
+                    .help("the ids of checks must be unique across all service files"),
+            );
+        }
+    }
+
+    /// Adds the sidecar proxies that services ask for, as the API does.
+    fn add_sidecars(&mut self, outer: &mut Reader<'_>) {
+        let services = std::mem::take(&mut self.with_sidecar);
+        if services.is_empty() {
+            return;
+        }
+        let instances = self.roll.registrations.iter().map(|one| one.instance.endpoint.port);
+        let given = services.iter().filter_map(|(one, _)| Some(one.sidecar(|_| 0).ok()??.port));
+        let taken: HashSet<u16> = instances.chain(given).collect();
+        let mut free = FileDefinitions::SIDECAR_PORTS.filter(|port| !taken.contains(port));
+        for (service, place) in services {
+            let sidecar = service.sidecar(|_| free.next().unwrap_or(0));
+            let reader = &mut outer.of_service_file(place.source());
+            reader.leniently("the sidecar proxy is loaded without this, or not at all", |reader| {
+                match sidecar.map(|sidecar| serde_json::to_value(sidecar?).ok()) {
+                    Ok(Some(json)) => {
+                        self.service(reader, Node::from_json(&json, &place.span()), true);
+                    }
+                    Ok(None) => {}
+                    Err(error) => {
+                        let problem = Problem::error(format!("invalid `{}`", error.field()));
+                        reader.report(problem.at(place.clone(), "in this sidecar proxy"));
+                    }
+                }
+            });
+        }
+    }
+
+    /// Adds the checks outside the services to the instances that they name, or else to the node.
+    fn attach_loose(&mut self, reader: &mut Reader<'_>) {
+        let mut ids: HashMap<Option<InstanceId>, Ids> = HashMap::default();
+        for mut one in std::mem::take(&mut self.loose) {
+            let service = one.definition.service_id.clone();
+            let checks = service.as_ref().and_then(|service| self.roll.checks_of(service));
+            let id = one.spec.consul_id.as_deref().unwrap_or_default();
+            let objection = match (&service, &checks) {
+                (Some(service), None) => Some(format!("no instance has the id `{service}`")),
+                (None, _) if id.is_empty() => Some("a check of the node needs a `name`".to_owned()),
+                _ => FileDefinitions::objection_to_check_id(id),
+            };
+            if let Some(objection) = objection {
+                reader.report(Problem::warning(objection).at(one.place, "this check is ignored"));
+                continue;
+            }
+            let ids = ids.entry(service.clone()).or_insert_with(|| {
+                let mut ids = Ids::default();
+                for check in checks.as_deref().into_iter().flatten() {
+                    ids.insert(&check.definition.id);
+                }
+                ids
+            });
+            ids.assign(&mut one.spec.definition, |_| false);
+            if let Some((service, checks)) = service.zip(checks) {
+                checks.push(one.spec.clone());
+                self.roll.definitions.add_check(&service, &one.spec, &one.definition, true);
+            } else {
+                self.roll.definitions.add_node_check(&one.spec, &one.definition);
+            }
+            self.claim(reader, &one);
+        }
+    }
+}
+
+/// Warns about what the API would refuse, and about an address that is none.
+fn validate(reader: &mut Reader<'_>, service: &mut ServiceDefinition, location: &Location) {
+    if let Some(Host::Name(text)) = &service.address
         && let Err(error) = text.parse::<Host>()
     {
+        let error = address_error(text, &error);
         let problem = Problem::warning(format!("this address cannot be probed: {error}"));
         reader.report(problem.at(location.clone(), "its address is only displayed"));
     }
-    let instance = Instance {
-        id,
-        service: name,
-        endpoint: value.endpoint(),
-        tags: roll.interner.tags(&value.tags).into(),
-        meta: Pairs::from(roll.interner.meta(&value.meta)).into(),
-    };
-    let checks = checks_of(reader, &instance, &checks);
-    roll.add(reader, Registration { instance, checks }, location);
+    let name = "weights".parse().ok();
+    let weighted = ServiceDefinition { name, weights: service.weights, ..Default::default() };
+    if let Some(objection) = FileDefinitions::objection_to_service(&weighted) {
+        service.weights = None;
+        reader.report(Problem::warning(objection).at(location.clone(), "its weights are ignored"));
+    }
+    if let Some(objection) = FileDefinitions::objection_to_service(service) {
+        let label = "loaded, although the API would refuse it";
+        reader.report(Problem::warning(objection).at(location.clone(), label));
+    }
 }
 
-fn checks_of(reader: &mut Reader<'_>, instance: &Instance, nodes: &[Node]) -> Vec<CheckSpec> {
+fn checks_of(reader: &mut Reader<'_>, instance: &Instance, nodes: &[Node]) -> Vec<Assigned> {
     let nodes: Vec<&Node> = nodes.iter().filter(|node| !is_empty(node)).collect();
-    let mut all: Vec<CheckSpec> = Vec::new();
-    for (index, node) in nodes.iter().enumerate() {
-        let naming = Naming::within(&instance.id, &instance.service, index, nodes.len());
-        if let Some((_, check_spec)) = check(reader, node, &naming) {
-            add(&mut all, check_spec);
-        }
-    }
-    all
+    let read = |(index, node): (usize, &&Node)| {
+        assigned(reader, node, &Naming::within(&instance.id, &instance.service, index, nodes.len()))
+    };
+    nodes.iter().enumerate().filter_map(read).collect()
+}
+
+fn assigned(reader: &mut Reader<'_>, node: &Node, naming: &Naming) -> Option<Assigned> {
+    let (definition, spec) = check(reader, node, naming)?;
+    Some(Assigned { definition, spec, place: reader.place(&head(node)) })
 }
 
 /// Consul treats `"check": {}` as no check.
 fn is_empty(node: &Node) -> bool {
     matches!(&node.value, Value::Map(entries) if entries.is_empty())
-}
-
-fn loose_check(reader: &mut Reader<'_>, node: &Node) -> Option<Loose> {
-    let place = reader.place(&head(node));
-    let name = reader.find(node, "name").and_then(|entry| entry.value.as_str()).unwrap_or_default();
-    let naming = Naming { id: name.to_owned(), name: name.to_owned() };
-    let (check, assigned) = check(reader, node, &naming)?;
-    let Some(service) = check.service_id else {
-        reader.report(
-            Problem::warning("checks of the node itself are not supported")
-                .at(place, "has no `service_id`")
-                .help("move it into the service it belongs to, or set `service_id`"),
-        );
-        return None;
-    };
-    Some(Loose { service, assigned, place })
-}
-
-/// Adds loose checks to the instances that they refer to.
-fn attach(reader: &mut Reader<'_>, roll: &mut Roll, loose: Vec<Loose>) {
-    for Loose { service, assigned, place } in loose {
-        match roll.checks_of(&service) {
-            Some(checks) => add(checks, assigned),
-            None => reader.report(
-                Problem::warning(format!("no instance has the id `{service}`"))
-                    .at(place, "this check is ignored"),
-            ),
-        }
-    }
 }

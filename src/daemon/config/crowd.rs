@@ -65,7 +65,7 @@ pub(super) fn warn_unasked(reader: &mut Reader<'_>, roll: &Roll) {
         reader.report(
             Problem::warning(format!("the service `{service}` has no instances"))
                 .at(location.clone(), "nothing to probe")
-                .help("add `instances`, or remove the service"),
+                .help("add `instances`, or give its checks a URL or an `address`"),
         );
     }
     let mut unasked: HashMap<&ServiceName, (usize, usize)> = HashMap::default();

@@ -4,7 +4,11 @@
 //! position, and its help what to do. Problems are collected instead of returned early, so that one
 //! run reports them all.
 
-use std::{fmt, ops::Range, sync::Arc};
+use std::{
+    fmt,
+    ops::Range,
+    sync::{Arc, OnceLock},
+};
 
 use annotate_snippets::{AnnotationKind, Group, Level, Origin, Renderer, Snippet};
 use tracing::{error, warn};
@@ -20,17 +24,40 @@ const MAX_SHOWN: usize = 100;
 /// Maximum length of a quoted line in bytes. A minified file can be a single line of megabytes.
 const MAX_QUOTED_LINE: usize = 4096;
 
+/// The distance in bytes between the positions that a [`Source`] remembers.
+const STRIDE: usize = 1024;
+
 /// An input file with the name that the user gave it.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub struct Source {
     name: String,
     text: String,
+    /// The line and column of every [`STRIDE`]th byte, so that many problems in a long file do not
+    /// each cost its length.
+    positions: OnceLock<Vec<(usize, usize)>>,
+}
+
+impl PartialEq for Source {
+    fn eq(&self, other: &Self) -> bool {
+        self.name == other.name && self.text == other.text
+    }
+}
+
+impl Eq for Source {}
+
+/// The line and column after some bytes of UTF-8.
+fn advance(from: (usize, usize), bytes: &[u8]) -> (usize, usize) {
+    bytes.iter().fold(from, |(line, column), byte| match byte {
+        b'\n' => (line + 1, 1),
+        0x80..=0xbf => (line, column),
+        _ => (line, column + 1),
+    })
 }
 
 impl Source {
     /// Creates a source from a file's name and text.
     pub fn new(name: impl Into<String>, text: impl Into<String>) -> Arc<Self> {
-        Arc::new(Self { name: name.into(), text: text.into() })
+        Arc::new(Self { name: name.into(), text: text.into(), positions: OnceLock::new() })
     }
 
     /// The name that the user gave the file.
@@ -71,10 +98,21 @@ impl Location {
 
     /// The line and the column, counted from 1. Columns are in characters.
     pub fn position(&self) -> (usize, usize) {
-        let before = &self.source.text[..self.span.start];
-        let line_start = before.rfind('\n').map_or(0, |at| at + 1);
-        let line = before.bytes().filter(|&b| b == b'\n').count() + 1;
-        (line, before[line_start..].chars().count() + 1)
+        let bytes = self.source.text.as_bytes();
+        let positions = self.source.positions.get_or_init(|| {
+            let mut all = vec![(1, 1)];
+            for chunk in bytes.chunks(STRIDE) {
+                all.push(advance(all[all.len() - 1], chunk));
+            }
+            all
+        });
+        let index = self.span.start / STRIDE;
+        advance(positions[index], &bytes[index * STRIDE..self.span.start])
+    }
+
+    /// The text of the place.
+    pub(super) fn text(&self) -> &str {
+        &self.source.text[self.span.clone()]
     }
 
     /// The first line of the place, and the part of the place within that line. A report that

@@ -11,7 +11,7 @@ metrics: { per_target: full, metadata_labels: [team] }
 grace_period: 10s
 
 # Consul service definitions, as they are.
-service_files: []           # ["/etc/rollcall/services.d/*.json"]
+service_files: []           # ["/etc/consul.d"]
 
 # What all checks below have in common.
 check_defaults:

@@ -9,12 +9,12 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::{open, tree};
+use super::{Inputs, consul::paths, text, tree};
 
 /// The files of a configuration, as they were at one moment.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Files {
-    path: PathBuf,
+    inputs: Inputs,
     /// The patterns of `service_files`.
     patterns: Vec<String>,
     /// The values of all keys that end in `_file`.
@@ -27,22 +27,22 @@ type Version = (u64, u64, i64, i64);
 
 impl Files {
     /// Finds the files of a configuration, even of an invalid one. Blocks.
-    pub(crate) fn of(path: &Path) -> Self {
-        let own = version(path);
+    pub(crate) fn of(inputs: &Inputs) -> Self {
+        let path = inputs.path.as_deref();
+        let own = path.and_then(version);
         let mut files = Self {
-            path: path.to_owned(),
+            inputs: inputs.clone(),
             patterns: Vec::new(),
             named: Vec::new(),
             versions: Vec::new(),
         };
+        let problems = &mut Vec::new();
         // A pipe cannot be read twice.
-        let source = path.is_file().then(|| open(path, &mut Vec::new())).flatten();
-        if let Some(root) = source.and_then(|source| tree::parse(&source).0) {
-            let folder = path.parent().unwrap_or(Path::new(""));
+        let source = path.filter(|path| path.is_file()).and_then(|path| text::open(path, problems));
+        if let Some(root) = source.and_then(|source| inputs.tree(&source, problems)) {
             let patterns = root.get("service_files").map(tree::Node::items).unwrap_or_default();
-            let patterns =
-                patterns.iter().filter_map(|pattern| Some(folder.join(pattern.as_str()?)));
-            files.patterns = patterns.map(|full| full.to_string_lossy().into_owned()).collect();
+            files.patterns =
+                patterns.iter().filter_map(tree::Node::as_str).map(Into::into).collect();
             collect_named(&root, &mut files.named);
             files.named.sort_unstable();
             files.named.dedup();
@@ -59,10 +59,12 @@ impl Files {
     }
 
     fn versions(&self) -> Vec<Option<Version>> {
-        let matched =
-            self.patterns.iter().flat_map(|pattern| glob::glob(pattern)).flatten().flatten();
-        let named = std::iter::once(&self.path).chain(&self.named).cloned();
-        named.chain(matched).map(|path| version(&path)).collect()
+        let Inputs { path, service_paths, .. } = &self.inputs;
+        let matched = self.patterns.iter().map(|one| paths::matching(self.inputs.folder(), one));
+        let found = matched.chain(service_paths.iter().map(|path| paths::at(path)));
+        let others = self.named.iter().cloned().chain(found.flatten().flat_map(|one| one.files));
+        let own = path.as_deref().and_then(version);
+        std::iter::once(own).chain(others.map(|path| version(&path))).collect()
     }
 }
 
@@ -92,7 +94,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let at = |name: &str| folder.path().join(name);
         let text = format!(
-            "service_files: ['*.json']\nservices: [{{checks: [{{http: {{auth: {{bearer_file: {:?}}}}}}}]}}]",
+            "service_files: ['*.json', services.d]\nservices: [{{checks: [{{http: {{auth: {{bearer_file: {:?}}}}}}}]}}]",
             at("data/token")
         );
         fs::write(at("rollcall.yml"), &text).unwrap();
@@ -100,7 +102,10 @@ mod tests {
             fs::create_dir(at(revision)).unwrap();
             fs::write(at(revision).join("token"), revision).unwrap();
         }
-        let changes: [&dyn Fn(); 5] = [
+        fs::create_dir(at("services.d")).unwrap();
+        let inputs = Inputs { path: Some(at("rollcall.yml")), ..Inputs::default() };
+        let changes: [&dyn Fn(); 6] = [
+            &|| fs::write(at("services.d/db.hcl"), "").unwrap(),
             &|| symlink("1", at("data")).unwrap(),
             &|| {
                 symlink("2", at("next")).unwrap();
@@ -111,7 +116,7 @@ mod tests {
             &|| fs::write(at("rollcall.yml"), format!("{text}\n")).unwrap(),
         ];
         for (index, change) in changes.iter().enumerate() {
-            let files = Files::of(&at("rollcall.yml"));
+            let files = Files::of(&inputs);
             fs::write(at("unrelated"), index.to_string()).unwrap();
             assert!(!files.have_changed(), "{index}");
             change();

@@ -8,7 +8,7 @@
 //!
 //! There are two dialects. Ours is strict: unknown keys are errors, and a key without a value
 //! differs from an absent key. Consul's accepts keys in any case, with or without underscores,
-//! ignores unknown keys, and treats `null` as absent.
+//! warns about unknown keys, and treats `null` as absent.
 //!
 //! `flatten` and untagged enums make serde buffer values, which loses their positions. The
 //! configuration's structs avoid the former, and an error within the latter is reported for the
@@ -16,14 +16,16 @@
 
 mod de;
 mod fault;
+mod ignored;
 
-use std::sync::Arc;
+use std::{cell::RefCell, sync::Arc};
 
 use serde::Deserialize;
 
+pub(super) use self::ignored::Ignored;
 use self::{de::De, fault::Kind};
 use super::{
-    diagnostic::{Location, Problem, Source},
+    diagnostic::{Location, Problem, Severity, Source},
     tree::{Entry, Node, Span, Value},
 };
 use crate::{
@@ -96,6 +98,20 @@ impl Reader<'_> {
         self.problems.push(problem);
     }
 
+    /// Reads something that the rest does not depend on: its errors become warnings, with a note
+    /// on what follows from them.
+    pub(super) fn leniently<T>(&mut self, note: &str, read: impl FnOnce(&mut Self) -> T) -> T {
+        let before = self.problems.len();
+        let value = read(self);
+        for problem in &mut self.problems[before..] {
+            if problem.severity == Severity::Error {
+                problem.severity = Severity::Warning;
+                problem.help.push(note.to_owned());
+            }
+        }
+        value
+    }
+
     /// Deserializes a value; returns `None` if that fails even with defaults for the invalid parts.
     pub(super) fn read<T: for<'de> Deserialize<'de>>(
         &mut self,
@@ -104,8 +120,16 @@ impl Reader<'_> {
         let whole = node.span.clone();
         let mut removed: Vec<Span> = Vec::new();
         let mut fidelity = Fidelity::Whole;
+        let mut warned = 0;
         while removed.len() < MAX_FAULTS {
-            let fault = match T::deserialize(De { node: &node, dialect: self.dialect }) {
+            let ignored = RefCell::default();
+            let read = T::deserialize(De { node: &node, dialect: self.dialect, ignored: &ignored });
+            // Each attempt gets further than the one before.
+            for key in ignored.into_inner().into_iter().skip(warned) {
+                warned += 1;
+                self.report(key.into_problem(self.source));
+            }
+            let fault = match read {
                 Ok(value) => return Some(Reading { value, fidelity }),
                 Err(fault) => *fault.0,
             };

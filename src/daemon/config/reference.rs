@@ -14,11 +14,63 @@ const INTRODUCTION: &str = "\
 file can be empty. Command-line flags take precedence. `rollcall validate FILE` lists every problem
 in a file, or shows what would run. `rollcall schema` prints the JSON Schema for editors.
 
-- Unknown and duplicate keys are errors.
+- Unknown and duplicate keys are errors. Keys that start with `x-` are ignored at the top level and
+  in services, instances and checks; use them to hold anchors.
 - Durations are numbers with a unit: `250ms`, `5s`, `1m30s`, `1h`, `1d`.
-- The syntax is YAML 1.2: only `true` and `false` are booleans.
-- Anchors and aliases are supported. Merge keys (`<<`) are not; use `check_defaults`.
+- The syntax is YAML 1.2: only `true` and `false` are booleans. Numbers and booleans may be quoted.
+- Anchors, aliases and merge keys (`<<`) work, within [limits](limits.md). A file is one document, in
+  UTF-8. JSON may have `//` and `/* */` comments.
+- In `listen` and `dial.resolver`, `localhost` stands for 127.0.0.1.
 - A list or mapping without a value is empty: `tcp:` means `tcp: {}`.
+
+## Short forms
+
+A check that names its own host needs no instance:
+
+```yaml
+services:
+  - name: site
+    checks:
+      - http: https://example.org/healthz
+      - certificate: {}                            # names no host: applies to every instance
+  - name: db
+    checks:
+      - { tcp: { expect: mysql }, address: db, port: 3306 }
+```
+
+In a service without `instances`, each host and port that its checks name becomes an instance with
+the checks that go there. Its id is `<service>-<host>-<port>`, or `<host>-<port>` if the service is
+named after the host. Checks without an `id` are numbered: `http`, `http-2`.
+
+| in a check | on the command line | means |
+|---|---|---|
+| `http: https://host/path` | `https://host/path` | `http: { url: … }` |
+| `http: /path` | | `http: { path: /path }`, at the instance |
+| `tcp: host:port` | `tcp://host:port` | `tcp: {}` with `address` and `port`; `tls://` adds TLS |
+| `udp: host:port` | `udp://host:port` | the same for `udp` |
+| `grpc: host:port/service` | `grpc://host:port/service` | the service is optional; `grpcs://` adds TLS |
+| `h2ping: host:port` | `h2://host:port` | with TLS; `h2c://` is without |
+| `certificate: host` | `certificate://host` | port 443, unless one is given |
+| `dns: server/name?type=MX` | `dns://server/name?type=MX` | port 53 and type `A`, unless given |
+| `etcd: host` | `etcd://host` | port 2379, unless one is given; `etcds://` adds TLS |
+| `icmp: host` | `icmp://host` | `icmp: {}` with `address` |
+
+A check also takes the URL of the second column as its value.
+
+## Environment variables
+
+With `--expand-env`, variables are replaced in the values of this file and of service files, at the
+start and at every reload. Without the flag they cause a warning, except in the `args` of a program.
+So does a path that starts with `~`, which is never expanded.
+
+| written | means |
+|---|---|
+| `${NAME}` | the variable; an error if it is not set |
+| `${NAME:-default}` | the default if the variable is empty or not set |
+| `$${` | a literal `${` |
+
+A variable cannot add keys or items. Within `{ }` and `[ ]`, YAML needs quotes around it:
+`{ port: '${PORT}' }`.
 
 ## Example
 
@@ -32,13 +84,22 @@ pub const EXAMPLE: &str = include_str!("example.yaml");
 const CONSUL: &str = "
 ## Consul service definitions
 
-The files matched by `service_files` are read like Consul reads them, in JSON only: `service` or
-`services`, with `check` or `checks` inside a service or next to it (with a `service_id`). Keys can
-be in snake case or camel case. Unknown keys are ignored, and empty strings count as absent.
+`service_files` and `--config-dir` take files and directories. Of a directory, `*.json` and `*.hcl`
+are read in the order of their names, without hidden files and subdirectories. A definition gives
+the same instances and checks as if it were sent to the API, including weights, tagged addresses and
+a sidecar proxy.
 
+- A file has `service`, `services`, `check` and `checks`, or is a single service as the API takes it.
+  A check outside a service belongs to the instance in its `service_id`, or else to the node.
+- Keys can be in snake case or camel case, and empty strings count as absent. Unknown keys and the
+  settings of Consul's agent cause a warning, unless they start with `x-`, `_`, `$`, `#` or `//`.
+- JSON may have comments. HCL may have only literal values: no variables or functions.
+- What Consul refuses, such as a check without an interval, is an error. A check that Consul accepts
+  and rollcall cannot run causes a warning, and never passes: one with a malformed address, with an
+  address that `egress` denies, or with a program that `checks.exec` does not allow.
 - The defaults are Consul's: a timeout of 10s, up to 10 redirects, and a single result decides.
   Intervals below 1s are raised to 1s.
-- A service without an address is at 127.0.0.1. An address that is neither an IP address nor a DNS
+- A service without an address has the node's. An address that is neither an IP address nor a DNS
   name is only displayed, with a warning.
 - Each run starts one interval after the end of the last, as in Consul, and thresholds count these
   runs. The first result of all takes effect immediately, whatever the thresholds. Two keys that
@@ -49,8 +110,7 @@ be in snake case or camel case. Unknown keys are ignored, and empty strings coun
 |---|---|
 | `http`, `tcp`, `grpc`, `h2ping` | probed |
 | `udp` | probed; silence until the timeout is a success |
-| `args` (`script_args`) | run if `checks.exec` allows it, otherwise an error; the default timeout \
-is 30s |
+| `args` (`script_args`) | run if `checks.exec` allows it; the default timeout is 30s |
 | `ttl` | a client must report a result at least that often |
 | `alias_service`, `alias_node` | follows other checks |
 | `script` (a shell command), `docker_container_id`, `os_service` | not supported: the service is \

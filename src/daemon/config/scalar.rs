@@ -5,6 +5,7 @@ use std::{borrow::Cow, str::FromStr};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, de::Error};
 
+use super::tree::{Node, Value};
 use crate::{
     model::{CheckId, IdError, InstanceId, MAX_ID_LEN, ServiceName, share},
     probe::{Host, HostError},
@@ -73,7 +74,40 @@ impl FromStr for Address {
 impl<'de> Deserialize<'de> for Address {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
-        text.parse().map_err(D::Error::custom)
+        text.parse().map_err(|error| D::Error::custom(address_error(&text, &error)))
+    }
+}
+
+/// Says what is wrong with an address, which is often more than a host.
+pub(super) fn address_error(text: &str, error: &HostError) -> String {
+    let has_port = text.rsplit_once(':').is_some_and(|(host, port)| {
+        let is_bare_ipv6 = host.contains(':') && !host.starts_with('[');
+        !is_bare_ipv6 && host.parse::<Host>().is_ok() && port.parse::<u16>().is_ok()
+    });
+    if has_port {
+        format!("`{text}` is a host with a port; put the port in `port`")
+    } else if text.contains("://") {
+        "an address is a host, not a URL; put the URL in a check, as in `http: URL`".to_owned()
+    } else {
+        error.to_string()
+    }
+}
+
+/// Replaces `localhost` in `localhost:8500` by its address, for settings that take no names.
+pub(crate) fn numeric_localhost(text: &str) -> Cow<'_, str> {
+    match text.split_once(':') {
+        Some((host, port)) if host.eq_ignore_ascii_case("localhost") => {
+            format!("127.0.0.1:{port}").into()
+        }
+        Some(_) | None => text.into(),
+    }
+}
+
+/// Applies [`numeric_localhost`] to a node that is a string.
+pub(super) fn resolve_localhost(node: &mut Node) {
+    if let Value::String(text) = &mut node.value {
+        let resolved = numeric_localhost(text).into_owned();
+        *text = resolved.into();
     }
 }
 

@@ -6,9 +6,10 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use super::File;
+use crate::probe::Protocol;
 
 const DEFS: &str = "#/$defs/";
 
@@ -24,7 +25,23 @@ pub fn schema() -> Value {
             .map(|(name, def)| (names.get(&name).cloned().unwrap_or(name), def))
             .collect();
     }
+    add_what_is_rewritten(&mut root);
     root
+}
+
+/// Adds what is removed or rewritten before the structs are read: `x-` keys and short forms.
+fn add_what_is_rewritten(root: &mut Value) {
+    let extensions = json!({ "^x-": {} });
+    root["patternProperties"] = extensions.clone();
+    for name in ["Service", "Instance", "Check", "CheckDefaults"] {
+        root["$defs"][name]["patternProperties"] = extensions.clone();
+    }
+    for protocol in Protocol::probed().filter(|protocol| protocol.uses_network()) {
+        let property = &mut root["$defs"]["Check"]["properties"][protocol.as_str()];
+        if let Some(long) = property.as_object_mut().and_then(|keys| keys.remove("$ref")) {
+            property["anyOf"] = json!([{ "$ref": long }, { "type": "string" }]);
+        }
+    }
 }
 
 /// Removes `null`, Rust's integer formats, and the line breaks of doc comments.

@@ -1,5 +1,7 @@
 //! Services in our own format, and their conversion to registrations.
 
+mod implied;
+
 use std::{collections::BTreeMap, iter, num::NonZeroU16, sync::Arc};
 
 use arcstr::ArcStr;
@@ -11,15 +13,20 @@ use super::{
     check::{self, Check, CheckDefaults, Common, Defined, head},
     destination,
     diagnostic::{Location, Problem},
-    read::{Reader, Reading},
+    read::{Fidelity, Reader, Reading},
     scalar::{Address, InstanceIdText, ServiceNameText},
     tree::Node,
 };
 use crate::{
+    agent::FileDefinitions,
     model::{CheckId, InstanceId, ServiceName, compact::Pairs},
     monitor::checks::{CheckSpec, Instance, Registration},
     probe::Endpoint,
 };
+
+/// Maximum number of checks over all instances. A short file can define very many: every check of a
+/// service applies to each of its instances.
+const MAX_CHECKS: usize = 5_000_000;
 
 /// A service with its instances and checks.
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
@@ -33,8 +40,9 @@ pub struct Service {
     /// Metadata of all instances. An instance's own values take precedence.
     #[serde(default)]
     pub meta: BTreeMap<String, String>,
-    /// The instances of the service.
+    /// The instances of the service. Default: one for each host and port that its checks name.
     #[serde(default)]
+    #[schemars(with = "Vec<WrittenInstance>")]
     pub instances: Vec<Endpointed>,
     /// The checks that apply to every instance.
     #[serde(default)]
@@ -46,18 +54,15 @@ pub struct Service {
     pub check_defaults: Option<Check>,
 }
 
-/// An instance of a service.
+/// An instance that has a port. The file also allows instances without one.
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[schemars(rename = "Instance")]
 pub struct Endpointed {
-    /// The id of the instance; unique on this node across all services and files. Default:
-    /// `<service>-<address>-<port>`.
+    /// The id of the instance.
     pub id: Option<InstanceIdText>,
-    /// An IP address, or a DNS name that is resolved for every new connection. A connection kept
-    /// between probes is replaced after ten minutes at most. Required.
+    /// An IP address or a DNS name.
     pub address: Address,
-    /// The port, 1 to 65535. Required.
+    /// The port.
     pub port: NonZeroU16,
     /// Tags, listed after those of the service.
     #[serde(default)]
@@ -65,9 +70,35 @@ pub struct Endpointed {
     /// Metadata. Takes precedence over that of the service.
     #[serde(default)]
     pub meta: BTreeMap<String, String>,
-    /// Checks of this instance only, in addition to those of the service.
+    /// Checks of this instance only.
     #[serde(default)]
     pub checks: Vec<Check>,
+}
+
+/// An instance of a service.
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(rename = "Instance")]
+struct WrittenInstance {
+    /// The id of the instance; unique on this node across all services and files. Default:
+    /// `<service>-<address>-<port>`.
+    id: Option<InstanceIdText>,
+    /// An IP address, or a DNS name that is resolved for every new connection. A connection kept
+    /// between probes is replaced after ten minutes at most. Required.
+    address: Address,
+    /// The port, 1 to 65535. Needed unless every check has a port of its own or uses none, as `icmp`
+    /// and `exec` do. Default: none.
+    port: Option<NonZeroU16>,
+    /// Tags, listed after those of the service.
+    #[serde(default)]
+    tags: Vec<String>,
+    /// Metadata. Takes precedence over that of the service.
+    #[serde(default)]
+    meta: BTreeMap<String, String>,
+    /// Checks of this instance only, in addition to those of the service.
+    #[serde(default)]
+    #[expect(dead_code, reason = "checks are read one by one; this describes them")]
+    checks: Vec<Check>,
 }
 
 /// Stores repeated strings only once.
@@ -99,6 +130,7 @@ type Meta = BTreeMap<ArcStr, ArcStr>;
 #[derive(Debug, Default)]
 pub(super) struct Roll {
     pub registrations: Vec<Registration>,
+    pub definitions: FileDefinitions,
     pub interner: Interner,
     /// The position of each instance, with the same indices as [`Roll::registrations`].
     pub places: Vec<Location>,
@@ -106,16 +138,18 @@ pub(super) struct Roll {
     pub empty: Vec<(ServiceName, Location)>,
     instances: HashMap<InstanceId, usize>,
     services: HashMap<ServiceName, Location>,
+    /// The number of checks that services have given to their instances.
+    checks: usize,
 }
 
 impl Roll {
-    /// Adds an instance, unless its id is already taken.
+    /// Adds an instance, unless its id is already taken. Returns whether it has.
     pub(super) fn add(
         &mut self,
         reader: &mut Reader<'_>,
         registration: Registration,
         location: Location,
-    ) {
+    ) -> bool {
         let id = registration.instance.id.clone();
         if let Some(&first) = self.instances.get(&id) {
             let first = self.places[first].clone();
@@ -125,11 +159,26 @@ impl Roll {
                     .related(first, "first used here")
                     .help("ids must be unique across all services and files; set a different `id`"),
             );
-            return;
+            return false;
         }
         self.instances.insert(id, self.registrations.len());
         self.registrations.push(registration);
         self.places.push(location);
+        true
+    }
+
+    /// Counts the checks that a service gives to its instances; fails if there are too many.
+    fn reserve(&mut self, reader: &mut Reader<'_>, checks: usize, place: &Location) -> bool {
+        let total = self.checks.saturating_add(checks);
+        if total > MAX_CHECKS {
+            reader.report(
+                Problem::error(format!("a configuration can have at most {MAX_CHECKS} checks"))
+                    .at(place.clone(), format!("its instances have {checks} together")),
+            );
+            return false;
+        }
+        self.checks = total;
+        true
     }
 
     /// The checks of an instance, for adding to them.
@@ -160,6 +209,7 @@ pub(super) fn service(
     mut node: Node,
     common: Common<'_>,
 ) {
+    node.remove_extensions();
     let instances = reader.take_list(&mut node, "instances");
     let checks = reader.take_list(&mut node, "checks");
     let own = check::defaults(reader, &mut node);
@@ -168,14 +218,21 @@ pub(super) fn service(
     let name_place =
         reader.place(&node.get("name").map_or_else(|| head(&node), |n| n.span.clone()));
     let service = reader.read::<Service>(node);
-    let shared = define(reader, &Checks::default(), &checks, common);
+    let mut checks = read_checks(reader, &checks, common);
+    let has_target = |defined: &mut Defined| instances.is_empty() && defined.target.host.is_some();
+    let aimed: Vec<_> = checks.extract_if(.., has_target).collect();
+    let shared = define(reader, &Checks::default(), checks);
     let service = service.map(|reading| reading.value);
     let name = service.as_ref().map(|service| service.name.get().clone());
     if let Some(name) = &name {
-        if instances.is_empty() {
+        if instances.is_empty() && aimed.is_empty() {
             roll.empty.push((name.clone(), name_place.clone()));
         }
-        roll.claim(reader, name, name_place);
+        roll.claim(reader, name, name_place.clone());
+    }
+    let count = shared.all.len().saturating_mul(instances.len() + aimed.len());
+    if !roll.reserve(reader, count, &name_place) {
+        return;
     }
     let template = Template {
         name,
@@ -190,6 +247,7 @@ pub(super) fn service(
     for node in instances {
         template.instance(reader, roll, node);
     }
+    implied::instances(reader, roll, &template, aimed);
 }
 
 /// Checks with unique ids.
@@ -210,11 +268,14 @@ impl Checks {
     }
 }
 
-/// Reads a list of checks. Their ids must differ from each other and from those in `known`.
-fn define(reader: &mut Reader<'_>, known: &Checks, nodes: &[Node], common: Common<'_>) -> Checks {
+fn read_checks(reader: &mut Reader<'_>, nodes: &[Node], common: Common<'_>) -> Vec<Defined> {
+    nodes.iter().filter_map(|node| check::check(reader, node, common)).collect()
+}
+
+/// Collects checks. Their ids must differ from each other and from those in `known`.
+fn define(reader: &mut Reader<'_>, known: &Checks, all: Vec<Defined>) -> Checks {
     let mut checks = Checks::default();
-    for node in nodes {
-        let Some(defined) = check::check(reader, node, common) else { continue };
+    for defined in all {
         let id = &defined.definition.id;
         match known.get(id).or_else(|| checks.get(id)) {
             None => checks.push(defined),
@@ -242,56 +303,89 @@ struct Template<'a> {
 
 impl Template<'_> {
     fn instance(&self, reader: &mut Reader<'_>, roll: &mut Roll, mut node: Node) {
+        node.remove_extensions();
         let checks = reader.take_list(&mut node, "checks");
-        let own = define(reader, &self.checks, &checks, self.common);
+        let checks = read_checks(reader, &checks, self.common);
+        let own = define(reader, &self.checks, checks);
         let address = reader.place(&node.get("address").unwrap_or(&node).span);
         let key = ["id", "address"].into_iter().find_map(|key| node.get(key));
         let span = key.map_or_else(|| head(&node), |node| node.span.clone());
-        let Some(Reading { value, .. }) = reader.read::<Endpointed>(node) else { return };
+        let Some(Reading { value, fidelity }) = reader.read::<WrittenInstance>(node) else {
+            return;
+        };
+        // The port may be the part that could not be read.
+        if value.port.is_none() && fidelity != Fidelity::Whole {
+            return;
+        }
         let Some(service) = &self.name else { return };
         let location = reader.place(&span);
-        let Some(id) = id_of(reader, service, &value, &location) else { return };
+        let port = value.port.map_or(0, NonZeroU16::get);
+        let endpoint = Endpoint { host: value.address.get().clone(), port };
+        let id = match &value.id {
+            Some(id) => Some(id.get().clone()),
+            None => derived_id(reader, &format!("{service}-"), &endpoint, &location),
+        };
+        let Some(id) = id else { return };
         let mut tags = Arc::clone(&self.tags);
-        for tag in roll.interner.tags(&value.tags) {
-            if !tags.contains(&tag) {
-                tags = tags.iter().cloned().chain([tag]).collect();
-            }
+        if !value.tags.is_empty() {
+            let mut known: HashSet<_> = tags.iter().cloned().collect();
+            let added = roll.interner.tags(&value.tags).into_iter();
+            let added = added.filter(|tag| known.insert(tag.clone()));
+            tags = tags.iter().cloned().chain(added).collect();
         }
         let mut meta = Arc::clone(&self.meta);
         if !value.meta.is_empty() {
             let held = meta.iter().map(|(key, value)| (key.clone(), value.clone()));
             meta = Arc::new(held.chain(roll.interner.meta(&value.meta)).collect());
         }
-        let endpoint = Endpoint { host: value.address.get().clone(), port: value.port.get() };
-        let instance = Instance { id, service: service.clone(), endpoint, tags, meta };
-        let checks: Vec<_> = self.checks.all.iter().chain(&own.all).map(check_spec).collect();
-        let asked = |check: &CheckSpec| {
-            let probe = &check.definition.probe;
-            probe.protocol().uses_network() && probe.url_endpoint().is_none()
-        };
+        let all = || self.checks.all.iter().chain(&own.all);
         // If no check connects to the instance's own address, any address is allowed.
-        if checks.iter().any(asked) {
-            destination::validate(reader, &instance.endpoint.host, address);
+        if all().any(|defined| defined.target.uses_instance_host()) {
+            destination::validate(reader, &endpoint.host, address);
         }
+        let Some(checks) = aim(reader, all(), &endpoint, &location) else { return };
+        let instance = Instance { id, service: service.clone(), endpoint, tags, meta };
         roll.add(reader, Registration { instance, checks }, location);
     }
 }
 
-fn check_spec(defined: &Defined) -> CheckSpec {
-    CheckSpec { definition: Arc::clone(&defined.definition), endpoint: None, consul_id: None }
+/// Applies checks to the instance at an endpoint, whose port is 0 if it has none.
+fn aim<'a>(
+    reader: &mut Reader<'_>,
+    all: impl Iterator<Item = &'a Defined>,
+    instance: &Endpoint,
+    location: &Location,
+) -> Option<Vec<CheckSpec>> {
+    let mut checks = Vec::with_capacity(all.size_hint().0);
+    for Defined { definition, place, target, .. } in all {
+        if instance.port == 0 && target.uses_instance_port() {
+            reader.report(
+                Problem::error("the key `port` is missing")
+                    .at(location.clone(), "has no `port`")
+                    .related(place.clone(), format!("the check `{}` needs one", definition.id))
+                    .help("give the instance or the check a `port`"),
+            );
+            return None;
+        }
+        let endpoint = Some(target.at(instance)).filter(|own| own != instance);
+        // A URL is a part of its probe.
+        let endpoint = endpoint.filter(|_| definition.probe.url_endpoint().is_none());
+        checks.push(CheckSpec { definition: Arc::clone(definition), endpoint, consul_id: None });
+    }
+    Some(checks)
 }
 
-/// The given id, or one derived from the service, address and port.
-fn id_of(
+/// The id of an instance that has none: a prefix, its address and its port, if it has one.
+fn derived_id(
     reader: &mut Reader<'_>,
-    service: &ServiceName,
-    instance: &Endpointed,
+    prefix: &str,
+    endpoint: &Endpoint,
     location: &Location,
 ) -> Option<InstanceId> {
-    if let Some(id) = &instance.id {
-        return Some(id.get().clone());
-    }
-    let text = format!("{service}-{}-{}", instance.address.get(), instance.port);
+    let text = match endpoint.port {
+        0 => format!("{prefix}{}", endpoint.host),
+        port => format!("{prefix}{}-{port}", endpoint.host),
+    };
     match text.parse() {
         Ok(id) => Some(id),
         Err(error) => {

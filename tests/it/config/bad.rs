@@ -57,7 +57,7 @@ fn all_problems_of_a_file_are_said_at_once() {
         "\
 node_name: 7
 listen:
-  http: localhost:8500
+  http: myserver:8500
   grcp: 127.0.0.1:1
 log: { format: xml }
 grace_period: 10

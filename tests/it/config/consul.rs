@@ -205,7 +205,7 @@ fn wrong_types_and_values_are_errors_with_their_place() {
     check(
         r#"{"service": {
   "name": "a",
-  "port": "80",
+  "port": "8o",
   "tags": ["x", 1],
   "check": {
     "http": "ftp://x/",
@@ -300,7 +300,7 @@ fn an_id_in_two_files_is_shown_in_both() {
             "service_files: [\"*.json\", \"*.hcl\"]\nservices:\n- name: web\n  instances: [{ id: w, address: ::1, port: 1 }]\n",
         ),
         ("a.json", r#"{"service": {"id": "w", "name": "web", "port": 2}}"#),
-        ("b.hcl", "service {}"),
+        ("b.hcl", "service { name = \"w\" }"),
     ]);
     let rejected = folder.load().unwrap_err();
     expect![[r#"
@@ -396,7 +396,7 @@ fn a_udp_check_has_consuls_default_timeout() {
 }
 
 #[test]
-fn what_cannot_be_sent_is_an_error_at_its_key() {
+fn what_cannot_be_sent_is_reported_at_its_key() {
     check(
         r#"{"service": {"name": "web", "checks": [
   {"http": "http://10.0.0.1:0/", "interval": "5s"},

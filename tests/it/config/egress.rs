@@ -73,7 +73,7 @@ fn what_the_file_denies_is_refused_whatever_it_allows() {
 }
 
 #[test]
-fn a_check_of_a_consul_file_is_refused_alike() {
+fn a_denied_check_of_a_consul_file_is_a_warning() {
     let json = r#"{ "service": { "name": "web", "address": "169.254.1.1", "port": 80, "checks": [
   { "tcp": "100.100.100.200:80", "interval": "10s", "timeout": "1s" },
   { "http": "http://[::]:8080/", "interval": "10s", "timeout": "1s" } ] } }"#;

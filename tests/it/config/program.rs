@@ -56,7 +56,7 @@ fn a_program_is_refused_unless_it_is_allowed() {
 }
 
 #[test]
-fn a_program_of_a_consul_file_is_refused_alike() {
+fn a_program_of_a_consul_file_does_not_run_but_refuses_nothing_else() {
     let config = "checks: { exec: off }\nservice_files: [a.json]\n";
     check_loaded(
         &[("rollcall.yaml", config), ("a.json", CONSUL)],

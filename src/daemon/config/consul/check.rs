@@ -6,16 +6,21 @@ use crate::{
         destination,
         diagnostic::{Location, Problem},
         program,
-        read::{Fidelity, Reader, Reading},
+        read::{Fidelity, Ignored, Reader, Reading},
         tree::{Entry, Node},
     },
     model::duration::Period,
     monitor::checks::CheckSpec,
+    probe::egress::Origin,
     source::consul::{CheckDefinition, Kind, Naming, Programs},
 };
 
 /// The key and the kind of a check that is a shell script, which Consul supported before 1.1.
 const SHELL: &str = "script";
+
+/// What follows if a check is valid for Consul but cannot run here. Without the check, its service
+/// would pass unchecked.
+const NEVER_PASSES: &str = "the check is loaded, but cannot pass";
 
 /// Reads one check; returns `None` if it is invalid or of an unsupported kind.
 pub(super) fn check(
@@ -23,7 +28,15 @@ pub(super) fn check(
     node: &Node,
     naming: &Naming,
 ) -> Option<(CheckDefinition, CheckSpec)> {
-    let Reading { value: check, fidelity } = reader.read::<CheckDefinition>(node.clone())?;
+    let mut known = node.clone();
+    // Without another kind, it is no unknown key but an unsupported kind.
+    let shell = reader.take(&mut known, SHELL);
+    let Reading { value: check, fidelity } = reader.read::<CheckDefinition>(known)?;
+    if let Some(ignored) = shell.and_then(|entry| Ignored::of(&entry, &[]))
+        && check.kind().is_some()
+    {
+        reader.report(ignored.into_problem(reader.source));
+    }
     if fidelity == Fidelity::Lossy {
         return None;
     }
@@ -38,15 +51,31 @@ pub(super) fn check(
         });
         return None;
     }
+    let mut programs = Programs::Allowed;
     if let Some(kind) = check.kind() {
         validate_kind(reader, node, &check, kind)?;
+        warn_of_other_kinds(reader, node, kind);
+        let location = key_place(reader, node, kind);
+        if kind == Kind::Script
+            && reader
+                .leniently(NEVER_PASSES, |reader| program::validate(reader, location))
+                .is_none()
+        {
+            programs = Programs::Stopped;
+        }
     }
-    let check_spec = match check.assigned(naming, Programs::Allowed) {
+    let check_spec = match check.assigned(naming, programs) {
         Ok(check_spec) => check_spec,
         Err(invalid) => {
             let place = place(reader, node, invalid.field);
-            reader.report(Problem::error(invalid.message).at(place, invalid.note));
-            return None;
+            let problem = Problem::error(invalid.message).at(place, invalid.note);
+            // What the API accepts as a check that always fails does not refuse a file either.
+            let Ok(failing) = check.assigned_by(Origin::Api, naming, programs) else {
+                reader.report(problem);
+                return None;
+            };
+            reader.leniently(NEVER_PASSES, |reader| reader.report(problem));
+            failing
         }
     };
     validate(reader, node, &check, &check_spec);
@@ -84,10 +113,6 @@ fn validate_kind(
     check: &CheckDefinition,
     kind: Kind,
 ) -> Option<()> {
-    if kind == Kind::Script {
-        let location = key_place(reader, node, kind);
-        program::validate(reader, location)?;
-    }
     if !kind.is_pushed() {
         warn_of_interval(reader, node, check);
     } else if let Err(invalid) = check.validate() {
@@ -96,6 +121,22 @@ fn validate_kind(
         return None;
     }
     Some(())
+}
+
+/// Warns if a check has the keys of several kinds, of which Consul runs only one.
+fn warn_of_other_kinds(reader: &mut Reader<'_>, node: &Node, kind: Kind) {
+    let others = [Kind::Http, Kind::Tcp, Kind::Udp, Kind::Grpc, Kind::Script, Kind::H2ping];
+    for key in others.into_iter().filter(|other| *other != kind).flat_map(Kind::fields) {
+        let Some(Entry { key, key_span, value }) = reader.find(node, key) else { continue };
+        if value.as_str().is_some_and(|text| !text.is_empty()) || !value.items().is_empty() {
+            let label = format!("this is a check of the kind `{}`", kind.as_str());
+            reader.report(
+                Problem::warning(format!("`{key}` has no effect"))
+                    .at(reader.place(key_span), label)
+                    .help("split it into two checks"),
+            );
+        }
+    }
 }
 
 /// The position of the key that determines the check's kind.
@@ -122,12 +163,13 @@ fn warn_of_interval(reader: &mut Reader<'_>, node: &Node, check: &CheckDefinitio
     }
 }
 
-/// Rejects denied destinations, and warns about settings that are ignored or rarely intended.
+/// Warns about denied destinations, and about settings that are ignored or rarely intended.
 fn validate(reader: &mut Reader<'_>, node: &Node, check: &CheckDefinition, check_spec: &CheckSpec) {
     let definition = &check_spec.definition;
     if let Some(endpoint) = &check_spec.endpoint {
         let place = place(reader, node, definition.probe.protocol().as_str());
-        destination::validate(reader, &endpoint.host, place);
+        reader
+            .leniently(NEVER_PASSES, |reader| destination::validate(reader, &endpoint.host, place));
     }
     if check.deregister_after().is_some() {
         let place = place(reader, node, "deregister_critical_service_after");

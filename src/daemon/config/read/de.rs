@@ -1,5 +1,7 @@
 //! A serde deserializer for trees that attaches the innermost node's position to each error.
 
+use std::cell::RefCell;
+
 use serde::{
     de::{
         self, DeserializeSeed, EnumAccess, IntoDeserializer, MapAccess, SeqAccess, Unexpected,
@@ -8,9 +10,9 @@ use serde::{
     forward_to_deserialize_any,
 };
 
-use super::{Dialect, fault::Error};
+use super::{Dialect, fault::Error, ignored::Ignored};
 use crate::{
-    daemon::config::tree::{Entry, Node, Value},
+    daemon::config::tree::{self, Entry, Node, Value},
     source::consul::same_key,
 };
 
@@ -19,11 +21,39 @@ use crate::{
 pub(super) struct De<'t> {
     pub(super) node: &'t Node,
     pub(super) dialect: Dialect,
+    /// The unknown keys that Consul's dialect has passed over.
+    pub(super) ignored: &'t RefCell<Vec<Ignored>>,
+}
+
+/// Methods for types that may also be written in quotes, or come from the environment.
+macro_rules! unquoted {
+    ($($method:ident)*) => {$(
+        fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+            self.unquoted(visitor)
+        }
+    )*};
 }
 
 impl<'t> De<'t> {
     fn child(self, node: &'t Node) -> Self {
         Self { node, ..self }
+    }
+
+    /// Visits a number or a boolean: a string as if it had no quotes, and `80.0` as an integer.
+    fn unquoted<'de, V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        let read = self.node.as_str().map(tree::plain);
+        let value = read.as_ref().unwrap_or(&self.node.value);
+        let whole = |number: f64| number.to_string().parse().ok().map(Value::Int);
+        let value = match value {
+            Value::Float(number) => whole(*number).unwrap_or(Value::Float(*number)),
+            Value::Int(_) | Value::Bool(_) => value.clone(),
+            Value::Null | Value::String(_) | Value::Seq(_) | Value::Map(_) => {
+                return de::Deserializer::deserialize_any(self, visitor);
+            }
+        };
+        let node = Node { value, span: self.node.span.clone() };
+        let plain = De { node: &node, dialect: self.dialect, ignored: self.ignored };
+        de::Deserializer::deserialize_any(plain, visitor)
     }
 
     fn map<'de, V: Visitor<'de>>(
@@ -117,9 +147,14 @@ impl<'de> de::Deserializer<'de> for De<'_> {
         visitor.visit_unit()
     }
 
+    unquoted! {
+        deserialize_bool deserialize_f32 deserialize_f64
+        deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64
+        deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64
+    }
+
     forward_to_deserialize_any! {
-        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string
-        bytes byte_buf unit unit_struct tuple tuple_struct identifier
+        i128 u128 char str string bytes byte_buf unit unit_struct tuple tuple_struct identifier
     }
 }
 
@@ -182,7 +217,12 @@ impl<'de> MapAccess<'de> for Entries<'_> {
             }
         }
         let Some(entry) = self.all.get(self.next) else { return Ok(None) };
-        let key: StrDeserializer<'_, Error> = self.spelling(&entry.key).into_deserializer();
+        let spelling = self.spelling(&entry.key);
+        let is_unknown = !self.fields.is_empty() && !self.fields.contains(&spelling);
+        if is_unknown && self.de.dialect == Dialect::Consul {
+            self.de.ignored.borrow_mut().extend(Ignored::of(entry, self.fields));
+        }
+        let key: StrDeserializer<'_, Error> = spelling.into_deserializer();
         seed.deserialize(key).map(Some).map_err(|mut error| {
             error.0.span.get_or_insert_with(|| entry.key_span.clone());
             error.within(self.next)

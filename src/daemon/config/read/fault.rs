@@ -15,7 +15,7 @@ pub(super) fn describe(node: &Node) -> String {
         Value::Null => "nothing".to_owned(),
         Value::Bool(value) => format!("`{value}`"),
         Value::Int(value) => format!("the number {value}"),
-        Value::Float(value) => format!("the number {value}"),
+        Value::Float(value) => format!("the number {value:?}"),
         Value::String(text) if text.is_empty() => "an empty string".to_owned(),
         Value::String(text) => format!("the string `{}`", shortened(text)),
         Value::Seq(items) => format!("a list of {}", counted(items.len(), "item")),
@@ -105,7 +105,6 @@ fn advise(fault: &mut Fault, node: &Node) {
         Some(_) if fault.message != "expected `true` or `false`" => return,
         Some("yes" | "on" | "y") => "write `true`",
         Some("no" | "off" | "n") => "write `false`",
-        Some("true" | "false") => "remove the quotes",
         None | Some(_) => return,
     };
     fault.help.push(advice.to_owned());

@@ -1,0 +1,55 @@
+//! The instances of a service that lists none: the hosts and ports that its checks name.
+
+use std::sync::Arc;
+
+use super::{Roll, Template, aim, define, derived_id};
+use crate::{
+    daemon::config::{HashMap, check::Defined, ids::Ids, read::Reader},
+    monitor::checks::{Instance, Registration},
+    probe::Endpoint,
+};
+
+/// Adds an instance for each destination of these checks. It gets the checks that go there, and
+/// those of the service that name no host.
+pub(super) fn instances(
+    reader: &mut Reader<'_>,
+    roll: &mut Roll,
+    template: &Template<'_>,
+    aimed: Vec<Defined>,
+) {
+    let Some(service) = &template.name else { return };
+    let named = aimed.iter().filter(|defined| defined.is_named).cloned().collect();
+    let named = define(reader, &template.checks, named);
+    for (endpoint, mut own) in by_destination(aimed) {
+        let mut ids = Ids::default();
+        for defined in own.iter_mut().filter(|defined| !defined.is_named) {
+            let is_reserved = |id: &_| named.get(id).or(template.checks.get(id)).is_some();
+            ids.assign(&mut defined.definition, is_reserved);
+        }
+        let location = own[0].place.clone();
+        let is_named_after_host = service.as_str() == endpoint.host.to_string();
+        let prefix = if is_named_after_host { String::new() } else { format!("{service}-") };
+        let Some(id) = derived_id(reader, &prefix, &endpoint, &location) else { continue };
+        let all = own.iter().chain(&template.checks.all);
+        let Some(checks) = aim(reader, all, &endpoint, &location) else { continue };
+        let (tags, meta) = (Arc::clone(&template.tags), Arc::clone(&template.meta));
+        let instance = Instance { id, service: service.clone(), endpoint, tags, meta };
+        roll.add(reader, Registration { instance, checks }, location);
+    }
+}
+
+/// Groups checks by host and port, in the order of the file.
+fn by_destination(aimed: Vec<Defined>) -> Vec<(Endpoint, Vec<Defined>)> {
+    let mut groups: Vec<(Endpoint, Vec<Defined>)> = Vec::new();
+    let mut known = HashMap::default();
+    for defined in aimed {
+        let Some(host) = defined.target.host.clone() else { continue };
+        let endpoint = Endpoint { host, port: defined.target.port.unwrap_or(0) };
+        let index = *known.entry(endpoint.clone()).or_insert_with(|| {
+            groups.push((endpoint, Vec::new()));
+            groups.len() - 1
+        });
+        groups[index].1.push(defined);
+    }
+    groups
+}

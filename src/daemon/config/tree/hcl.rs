@@ -1,0 +1,191 @@
+//! Converts HCL to the tree that the same file would have in JSON.
+
+mod upgrade;
+
+use std::{path::Path, sync::Arc};
+
+use hcl_edit::{
+    Span as _,
+    expr::{Expression, ObjectKey},
+    structure::{Body, Structure},
+};
+
+use self::upgrade::Upgraded;
+use super::{Entry, Node, Span, Value, hints, next_char};
+use crate::{
+    daemon::config::{
+        HashMap, HashSet,
+        diagnostic::{Location, Problem, Source},
+    },
+    source::consul::same_key,
+};
+
+/// Maximum size of a file. The parser keeps every space and comment, in many times their size.
+const MAX_FILE: usize = 16 << 20;
+
+/// Maximum number of labels of a block, each of which is a level of the tree.
+const MAX_LABELS: usize = 2;
+
+/// Blocks that are items of a list, even if there is only one.
+const LISTS: [&str; 5] = ["services", "checks", "upstreams", "paths", "envoy_extensions"];
+
+/// Blocks that are items of a list if there are several.
+const ITEMS: [&str; 2] = ["service", "check"];
+
+type Converted<T> = Result<T, Box<Problem>>;
+
+/// Whether a file is HCL, by its name or by how its first definition starts.
+pub(in crate::daemon::config) fn is_hcl(source: &Source) -> bool {
+    let is_remark =
+        |line: &&str| line.is_empty() || line.starts_with('#') || line.starts_with("//");
+    let first = source.text().lines().map(str::trim).find(|line| !is_remark(line));
+    let rest = ITEMS.iter().find_map(|word| first?.strip_prefix(word));
+    Path::new(source.name()).extension().is_some_and(|extension| extension == "hcl")
+        || rest.is_some_and(|rest| rest.trim_start_matches(['s', ' ']).starts_with(['{', '=']))
+}
+
+/// Parses a file to a mapping.
+pub(super) fn parse(source: &Arc<Source>) -> Converted<Node> {
+    if source.text().len() > MAX_FILE {
+        let (name, most) = (source.name(), MAX_FILE >> 20);
+        let problem = Problem::error(format!("`{name}` is HCL and larger than {most} MiB"));
+        return Err(problem.help("split it into several files").into());
+    }
+    let upgraded = Upgraded::of(source.text()).map_err(|span| {
+        let rule = format!("a block or object can have at most {} keys", upgrade::MAX_KEYS);
+        Problem::error(rule).at(Location::new(source, span), "one too many")
+    })?;
+    let body = hcl_edit::parser::parse_body(&upgraded.text).map_err(|error| {
+        let at = upgraded.original(error.location().offset());
+        let place = Location::new(source, at..next_char(source.text(), at));
+        hints::explain(Problem::error("invalid HCL").at(place, error.message()))
+    })?;
+    let value = Converter { source, upgraded: &upgraded }.body(&body)?;
+    Ok(Node { value, span: 0..source.text().len() })
+}
+
+struct Converter<'a> {
+    source: &'a Arc<Source>,
+    upgraded: &'a Upgraded,
+}
+
+impl Converter<'_> {
+    fn span(&self, span: Option<Span>) -> Span {
+        let span = span.unwrap_or_default();
+        self.upgraded.original(span.start)..self.upgraded.original(span.end)
+    }
+
+    fn error(&self, span: Span, rule: &str, label: &str) -> Box<Problem> {
+        Problem::error(rule).at(Location::new(self.source, span), label).into()
+    }
+
+    fn body(&self, body: &Body) -> Converted<Value> {
+        let mut groups: Vec<Vec<Entry>> = Vec::new();
+        let mut known = HashMap::default();
+        for structure in body {
+            let entry = self.entry(structure)?;
+            let index = *known.entry(entry.key.clone()).or_insert(groups.len());
+            match groups.get_mut(index) {
+                Some(group) => group.push(entry),
+                None => groups.push(vec![entry]),
+            }
+        }
+        Ok(Value::Map(groups.into_iter().filter_map(join).collect()))
+    }
+
+    fn entry(&self, structure: &Structure) -> Converted<Entry> {
+        let (key, value) = match structure {
+            Structure::Attribute(attribute) => (&attribute.key, self.node(&attribute.value)?),
+            Structure::Block(block) => {
+                let span = self.span(block.span());
+                if let Some(label) = block.labels.get(MAX_LABELS) {
+                    let rule = format!("a block can have at most {MAX_LABELS} labels");
+                    return Err(self.error(self.span(label.span()), &rule, "one too many"));
+                }
+                let mut node = Node { value: self.body(&block.body)?, span: span.clone() };
+                for label in block.labels.iter().rev() {
+                    let key_span = self.span(label.span());
+                    let entry = Entry { key: label.as_str().into(), key_span, value: node };
+                    node = Node { value: Value::Map(vec![entry]), span: span.clone() };
+                }
+                if LISTS.iter().any(|list| same_key(list, block.ident.as_str())) {
+                    node = Node { value: Value::Seq(vec![node]), span };
+                }
+                (&block.ident, node)
+            }
+        };
+        Ok(Entry { key: key.as_str().into(), key_span: self.span(key.span()), value })
+    }
+
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others are all computed")]
+    fn node(&self, expression: &Expression) -> Converted<Node> {
+        let span = self.span(expression.span());
+        let value = match expression {
+            Expression::Null(_) => Value::Null,
+            Expression::Bool(value) => Value::Bool(*value.value()),
+            Expression::Number(number) => number
+                .as_i64()
+                .map_or_else(|| Value::Float(number.as_f64().unwrap_or(f64::NAN)), Value::Int),
+            Expression::String(text) => Value::String(text.as_str().into()),
+            Expression::HeredocTemplate(heredoc) => {
+                let parts = heredoc.template.iter().filter_map(|part| part.as_literal());
+                Value::String(parts.map(|part| part.as_str()).collect::<String>().into())
+            }
+            Expression::Array(items) => {
+                Value::Seq(items.iter().map(|item| self.node(item)).collect::<Converted<_>>()?)
+            }
+            Expression::Object(members) => {
+                let entries = members.iter().map(|(key, value)| self.member(key, value.expr()));
+                Value::Map(entries.collect::<Converted<_>>()?)
+            }
+            _ => {
+                let rule = "variables, functions and operators are not supported";
+                let problem = self.error(span, rule, "not a literal value");
+                return Err(problem.help("if it is a string, put it in double quotes").into());
+            }
+        };
+        Ok(Node { value, span })
+    }
+
+    fn member(&self, key: &ObjectKey, value: &Expression) -> Converted<Entry> {
+        let key_span = self.span(key.span());
+        let text = match key {
+            ObjectKey::Ident(name) => Some(name.as_str()),
+            ObjectKey::Expression(expression) => expression.as_str(),
+        };
+        let Some(text) = text else {
+            return Err(self.error(key_span, "a key must be a string", "put it in double quotes"));
+        };
+        Ok(Entry { key: text.into(), key_span, value: self.node(value)? })
+    }
+}
+
+/// Joins the entries with one key: to one mapping if they are parts of it, otherwise to a list.
+fn join(mut group: Vec<Entry>) -> Option<Entry> {
+    if group.len() == 1 {
+        return group.pop();
+    }
+    let Entry { key, key_span, .. } = group.first()?;
+    let (key, key_span) = (key.clone(), key_span.clone());
+    let mut keys = HashSet::default();
+    let are_parts = !ITEMS.iter().any(|item| same_key(item, &key))
+        && group.iter().all(|entry| {
+            matches!(entry.value.value, Value::Map(_))
+                && entry.value.entries().iter().all(|inner| keys.insert(inner.key.clone()))
+        });
+    let (mut entries, mut items) = (Vec::new(), Vec::new());
+    for Entry { value: Node { value, span }, .. } in group {
+        match value {
+            Value::Map(part) if are_parts => entries.extend(part),
+            Value::Seq(part) => items.extend(part),
+            value @ (Value::Null
+            | Value::Bool(_)
+            | Value::Int(_)
+            | Value::Float(_)
+            | Value::String(_)
+            | Value::Map(_)) => items.push(Node { value, span }),
+        }
+    }
+    let value = if are_parts { Value::Map(entries) } else { Value::Seq(items) };
+    Some(Entry { key, value: Node { value, span: key_span.clone() }, key_span })
+}
