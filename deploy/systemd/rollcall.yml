@@ -18,7 +18,7 @@ listen:
 log: { format: json, filter: info }
 
 # Consul service definitions are read as they are.
-# service_files: ["/etc/rollcall/services.d/*.json"]
+# service_files: ["/etc/rollcall/services.d"]
 
 check_defaults:
   interval: 10s
