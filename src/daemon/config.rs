@@ -17,6 +17,7 @@ mod consul;
 mod crowd;
 mod destination;
 pub mod detection_time;
+pub mod discovery;
 mod expand;
 pub(crate) mod files;
 mod holds;
@@ -28,6 +29,7 @@ mod self_health;
 mod series;
 pub mod service;
 mod setting;
+mod sinks;
 mod text;
 mod urls;
 mod validate;
@@ -66,7 +68,8 @@ use crate::{
     },
     runtime::{log, metrics},
     scheduler::{self, canary as own},
-    source::kubernetes,
+    sink,
+    source::{kubernetes, sd},
 };
 
 /// Hash collections for the contents of the file, which may have a hundred thousand entries.
@@ -132,9 +135,15 @@ pub struct File {
     pub check_defaults: Option<Check>,
     /// The services, their instances and their checks.
     pub services: Vec<Service>,
-    /// Alertmanagers to send alerts to. Not supported yet, so the list must be empty. Use the
-    /// Prometheus rules in `alerts/` instead.
+    /// Lists of targets in files or at URLs, and their checks.
+    pub discovery: Vec<discovery::Discovery>,
+    /// The URLs of all Alertmanagers that the daemon itself sends alerts to, such as
+    /// `http://alertmanager:9093`; not that of a load balancer.
     pub alertmanagers: Vec<String>,
+    /// How alerts are sent to `alertmanagers`.
+    pub alerting: sink::Alerting,
+    /// URLs that every change of status is posted to.
+    pub webhooks: Vec<sink::Webhook>,
 }
 
 impl Default for File {
@@ -162,7 +171,10 @@ impl Default for File {
             service_files: Vec::new(),
             check_defaults: None,
             services: Vec::new(),
+            discovery: Vec::new(),
             alertmanagers: Vec::new(),
+            alerting: sink::Alerting::default(),
+            webhooks: Vec::new(),
         }
     }
 }
@@ -208,6 +220,14 @@ pub struct Config {
     pub kubernetes: kubernetes::Config,
     /// Whether to reload when a file of the configuration has changed.
     pub watch_files: bool,
+    /// Lists of targets to follow.
+    pub discovery: Vec<sd::List>,
+    /// The URLs of Alertmanagers.
+    pub alertmanagers: Vec<String>,
+    /// How alerts are sent to them.
+    pub alerting: sink::Alerting,
+    /// Where changes of status are posted.
+    pub webhooks: Vec<sink::Webhook>,
     /// The instances and their checks, in file order, with unique ids.
     pub registrations: Vec<Registration>,
     /// What service files define beyond that, such as weights and checks of the node.
@@ -291,6 +311,7 @@ fn assemble(source: &Arc<Source>, inputs: &Inputs, problems: &mut Vec<Problem>) 
     let mut reader = Reader { source, dialect: Dialect::Strict, may, problems };
     let mut roll = Roll::default();
     let services = reader.take_list(&mut root, "services");
+    let lists = reader.take_list(&mut root, "discovery");
     let defaults = check::defaults(&mut reader, &mut root);
     let patterns = root.get("service_files").cloned();
     let file = reader.read::<File>(root.clone()).map(|reading| reading.value);
@@ -303,6 +324,7 @@ fn assemble(source: &Arc<Source>, inputs: &Inputs, problems: &mut Vec<Problem>) 
     for node in services {
         service::service(&mut reader, &mut roll, node, common);
     }
+    let discovery = discovery::read_all(&mut reader, lists, common, inputs.folder());
     urls::read(&mut reader, &mut roll, &inputs.urls, common);
     if let Some(file) = &file {
         validate::file(&mut reader, &root, file, overrides);
@@ -319,7 +341,7 @@ fn assemble(source: &Arc<Source>, inputs: &Inputs, problems: &mut Vec<Problem>) 
         }
         destination::warn(&mut reader, &root);
     }
-    file.map(|file| mean(file, overrides, roll))
+    file.map(|file| Config { discovery, ..mean(file, overrides, roll) })
 }
 
 /// The address that represents a node whose HTTP API listens at `http`.
@@ -365,6 +387,10 @@ fn mean(mut file: File, overrides: &Overrides, roll: Roll) -> Config {
         explain_attempts: file.explain_attempts,
         watch_files: file.watch_files.unwrap_or(file.kubernetes.enabled),
         kubernetes: file.kubernetes,
+        discovery: Vec::new(),
+        alertmanagers: file.alertmanagers,
+        alerting: file.alerting,
+        webhooks: file.webhooks,
         registrations: roll.registrations,
         file_definitions: roll.definitions,
     }

@@ -291,6 +291,27 @@ fn define(reader: &mut Reader<'_>, known: &Checks, all: Vec<Defined>) -> Checks 
     checks
 }
 
+/// Reads the checks of instances that are discovered later.
+pub(super) fn check_specs(
+    reader: &mut Reader<'_>,
+    nodes: &[Node],
+    common: Common<'_>,
+) -> Vec<CheckSpec> {
+    let all = read_checks(reader, nodes, common);
+    let mut specs = Vec::new();
+    for Defined { definition, place, target, .. } in define(reader, &Checks::default(), all).all {
+        let is_elsewhere = target.host.is_some() || target.port.is_some();
+        if is_elsewhere && definition.probe.url_endpoint().is_none() {
+            reader.report(
+                Problem::error("a check of discovered targets goes to their address and port")
+                    .at(place, "names its own"),
+            );
+        }
+        specs.push(CheckSpec { definition, endpoint: None, consul_id: None });
+    }
+    specs
+}
+
 /// What all instances of a service share.
 struct Template<'a> {
     /// `None` if the service is invalid. Its instances are then only read to report their problems.

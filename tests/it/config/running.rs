@@ -171,11 +171,7 @@ fn a_check_that_cannot_run_is_critical_and_the_rest_runs() {
     wait_for("the good check passes", || status(&daemon, "good") == "passing");
     for check in ["odd", "denied", "program"] {
         let path = format!("/v1/rollcall/explain/{check}");
-        wait_for("it has been tried", || {
-            let explained = daemon.json(&path).to_string();
-            explained.contains(r#""outcome":"failure""#)
-                || explained.contains(r#""outcome":"inconclusive""#)
-        });
+        wait_for("it has been tried", || daemon.json(&path)[0]["observed"]["probes"] != 0);
         assert_eq!(status(&daemon, check), "critical");
     }
     assert!(listener.accept().is_err());
