@@ -1,0 +1,109 @@
+//! `availability.json` in the data directory.
+
+use std::{
+    collections::BTreeMap,
+    fs,
+    io::{self, Write as _},
+    path::Path,
+};
+
+use arcstr::ArcStr;
+use serde::{Deserialize, Serialize, Serializer};
+use tracing::error;
+
+use super::{Availability, Condition, History, Ledger, Uptime, history::Point};
+use crate::model::clock;
+
+pub(super) const NAME: &str = "availability.json";
+
+const VERSION: u32 = 1;
+
+#[derive(Deserialize)]
+struct Head {
+    version: u32,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Saved<Services> {
+    version: u32,
+    /// The daemon's running time in seconds.
+    uptime: u32,
+    /// Hours since the Unix epoch, each with the running time at its start.
+    hours: Vec<(i64, u32)>,
+    services: Services,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Service {
+    /// Whether it is up or down since the last point; `null` for neither.
+    up: Option<bool>,
+    /// The running time, and the seconds up and down until then.
+    points: Vec<[u32; 3]>,
+}
+
+/// Writes one service after the other, without a copy of all.
+struct Services<'a>(&'a Ledger);
+
+impl Serialize for Services<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map(self.0.services.iter().map(|(name, history)| {
+            let points = history.points().map(|Point { at, up, down }| [at, up, down]).collect();
+            (name.as_str(), Service { up: history.condition().is_available(), points })
+        }))
+    }
+}
+
+/// Replaces the file, so that a crash leaves the old one or the new one.
+pub(super) fn save(availability: &Availability, directory: &Path) -> io::Result<()> {
+    // No reader waits for the disk.
+    let bytes = {
+        let ledger = availability.ledger();
+        let (uptime, hours) = (ledger.uptime.seconds(), ledger.uptime.hours().to_vec());
+        serde_json::to_vec(&Saved { version: VERSION, uptime, hours, services: Services(&ledger) })?
+    };
+    let path = directory.join(NAME);
+    let new = path.with_extension("json.new");
+    let mut file = fs::File::create(&new)?;
+    file.write_all(&bytes)?;
+    file.sync_all()?;
+    fs::rename(new, path)
+}
+
+/// Reads the file. One that cannot be used is set aside and reported, and the history starts anew.
+pub(super) fn load(directory: &Path) -> Ledger {
+    let path = directory.join(NAME);
+    match fs::read(&path).and_then(|bytes| parse(&bytes)) {
+        Ok(ledger) => ledger,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ledger::default(),
+        Err(error) => {
+            let aside = path.with_extension(format!("json.damaged-{}", clock::now().millis()));
+            let moved_to = fs::rename(&path, &aside).ok().map(|()| aside.display().to_string());
+            error!(path = %path.display(), %error, moved_to, "Starting without the saved availability");
+            Ledger::default()
+        }
+    }
+}
+
+fn parse(bytes: &[u8]) -> io::Result<Ledger> {
+    let Head { version } = serde_json::from_slice(bytes)?;
+    if version != VERSION {
+        let text = format!("it has version {version}; this release reads version {VERSION}");
+        return Err(io::Error::other(text));
+    }
+    restore(serde_json::from_slice(bytes)?)
+        .ok_or_else(|| io::Error::other("it has an invalid name, or times that are out of order"))
+}
+
+fn restore(saved: Saved<BTreeMap<ArcStr, Service>>) -> Option<Ledger> {
+    let uptime = Uptime::restore(saved.uptime, saved.hours)?;
+    let services = saved.services.into_iter().map(|(name, Service { up, points })| {
+        let condition = match up {
+            Some(true) => Condition::Up,
+            Some(false) => Condition::Down,
+            None => Condition::Unknown,
+        };
+        let points = points.into_iter().map(|[at, up, down]| Point { at, up, down }).collect();
+        Some((name.try_into().ok()?, History::restore(points, condition, saved.uptime)?))
+    });
+    Some(Ledger { uptime, services: services.collect::<Option<_>>()? })
+}
