@@ -1,0 +1,268 @@
+//! The web page, without a browser; `tests/browser` has one.
+
+use axum::{
+    extract::RawQuery,
+    response::{IntoResponse, Response},
+};
+use regex::Regex;
+
+use super::*;
+use crate::{
+    api::{
+        state::App,
+        web::{Directory, action, badge, instance, overview, service},
+    },
+    model::clock,
+    monitor::availability::{Condition, Window, sampler},
+};
+
+/// `api` is up, `shop` degraded and `zoo` down.
+async fn outage() -> Rig {
+    let rig = Rig::new(&[
+        "api api-1 http http://10.0.0.1/",
+        "shop shop-1 http http://10.0.1.1/",
+        "shop shop-2 http http://10.0.1.2/",
+        "zoo zoo-1 http http://10.0.2.1/",
+    ])
+    .await;
+    for (passing, critical) in [("api-1", "shop-2"), ("shop-1", "zoo-1")] {
+        rig.pass(passing);
+        rig.fail(critical);
+    }
+    sampler::sample(&rig.view.registry).await;
+    rig
+}
+
+/// The names in the rows of a page's lists, in order.
+fn rows(page: &str) -> Vec<String> {
+    let row = Regex::new(r#"<li[^>]* data-key="([a-z][^"]*)""#).unwrap();
+    row.captures_iter(page).map(|found| found[1].to_owned()).collect()
+}
+
+fn show_publicly(rig: &Rig, services: &[&str]) {
+    let services = services.iter().map(ToString::to_string).collect();
+    rig.view.reload.status_page.store(Arc::new(StatusPage { services, ..StatusPage::default() }));
+}
+
+async fn send(
+    rig: &Rig,
+    request: http::request::Builder,
+    headers: &[(&str, &str)],
+    body: &str,
+) -> Answered {
+    let request =
+        headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
+    answered(rig.router(), request.body(Body::from(body.to_owned())).unwrap()).await
+}
+
+#[tokio::test]
+async fn only_browsers_are_sent_to_the_page() {
+    let rig = Rig::new(&[]).await;
+    for (accept, agent, status, location) in [
+        ("text/html,*/*;q=0.8", "Mozilla/5.0 (X11; Linux x86_64)", 303, "ui/"),
+        ("text/html, image/gif, */*; q=.2", "Java/17.0.2", 200, ""),
+        ("*/*", "Mozilla/5.0 (Windows NT 10.0) PowerShell/7.4", 200, ""),
+    ] {
+        let headers = [("accept", accept), ("user-agent", agent)];
+        let answer = send(&rig, Request::get("/"), &headers, "").await;
+        assert_eq!((answer.status.as_u16(), answer.header("location")), (status, location));
+    }
+}
+
+#[tokio::test]
+async fn what_is_wrong_comes_first_and_filters_narrow_both_lists() {
+    let rig = outage().await;
+    let page = rig.get("/ui/").await;
+    assert!(page.body.contains("<title>1 service is down"), "{}", page.body);
+    assert!(page.header("content-security-policy").starts_with("default-src 'none';"));
+    for (uri, wanted) in [
+        ("/ui/", &["shop-2", "zoo-1", "zoo", "shop", "api"][..]),
+        ("/ui/?status=passing", &["api-1", "shop-1", "shop", "api"]),
+        ("/ui/?q=+SHOP+", &["shop-2", "shop-1", "shop"]),
+        ("/ui/?q=10.0.2.&tag=blue", &["zoo-1", "zoo"]),
+        ("/ui/?tag=blu", &[]),
+        ("/ui/?namespace=shop", &[]),
+        ("/ui/service?name=shop", &["shop-2", "shop-1"]),
+        ("/ui/service?name=shop&status=passing", &["shop-1"]),
+    ] {
+        assert_eq!(rows(&rig.get(uri).await.body), wanted, "{uri}");
+    }
+}
+
+#[tokio::test]
+async fn long_lists_have_pages() {
+    let instances: Vec<_> =
+        (0..1030).map(|n| format!("s{:04} i{n:04} http http://10.0.0.1/", n / 10)).collect();
+    let rig = Rig::new(&instances.iter().map(String::as_str).collect::<Vec<_>>()).await;
+    let second = rig.get("/ui/?page=2&window=7d").await.body;
+    assert!(second.contains("103 services, 1,030 instances") && second.contains("51–100 of 103"));
+    assert!(second.contains(r#"rel="next" href="?window=7d&#38;page=3""#), "{second}");
+    assert_eq!((rows(&second).len(), &*rows(&second)[0]), (50, "s0050"));
+    assert_eq!(rows(&rig.get("/ui/?page=99").await.body), ["s0100", "s0101", "s0102"]);
+}
+
+#[tokio::test]
+async fn a_wrong_address_says_what_is_wrong() {
+    let rig = outage().await;
+    for (uri, status, text) in [
+        ("/ui/?status=red", 400, "“red” is not one of the statuses"),
+        ("/ui/?window=1y", 400, "“1y” is not one of the windows"),
+        ("/ui/?page=-1", 400, "must be a number"),
+        ("/ui/service?name=%3Cb%3E", 404, "no service “&#60;b&#62;”"),
+        ("/ui/instance", 404, "no instance “”"),
+        ("/ui/badge.svg?service=nothing", 404, "no service “nothing”"),
+        ("/ui/status", 404, "status_page.services is empty"),
+        ("/ui/assets/nothing.js", 404, "no such file"),
+    ] {
+        let answer = rig.get(uri).await;
+        assert_eq!(answer.status, status, "{uri}");
+        assert!(answer.body.contains(text), "{uri}: {}", answer.body);
+    }
+}
+
+#[tokio::test]
+async fn an_instance_shows_its_evidence() {
+    let rig = outage().await;
+    rig.view.agent.maintain("api-1", Some("new disk".into())).await.unwrap();
+    let page = rig.get("/ui/instance?id=zoo-1").await.body;
+    for text in [
+        "GET it: connection_refused",
+        "critical: 1 failure in a row",
+        "passing after 1 more success",
+        "connection_refused · took 12.0 ms · 10.0.0.1:80 · connect 2.00 ms",
+        r#"<rect x="0.0%" width="16.7%""#,
+    ] {
+        assert!(page.contains(text), "{text} in {page}");
+    }
+    let page = rig.get("/ui/instance?id=api-1").await.body;
+    assert!(page.contains("an operator put the instance into maintenance (new disk)"), "{page}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn buttons_work_only_from_our_own_pages() {
+    let rig = outage().await;
+    let host = ("host", "rollcall.test:8500");
+    let own = ("origin", "http://rollcall.test:8500");
+    let post = async |path, headers: &[_]| {
+        send(&rig, Request::post(path), headers, "id=api-1&enable=true&reason=new+disk").await
+    };
+    for headers in [
+        &[host][..],
+        &[host, ("origin", "null")],
+        &[host, ("origin", "http://rollcall.test:8501")],
+        &[host, own, ("sec-fetch-site", "same-site")],
+        &[host, own, ("sec-fetch-site", "cross-site")],
+    ] {
+        for path in ["/ui/maintenance", "/ui/recheck"] {
+            assert_eq!(post(path, headers).await.status, 403, "{path} {headers:?}");
+        }
+    }
+    assert_eq!(rig.get("/ui/maintenance?id=api-1&enable=true").await.status, 405);
+    let reason = || rig.view.registry.maintenance(&"api-1".parse().unwrap());
+    assert_eq!(reason(), None);
+    let answer = post("/ui/maintenance", &[host, own]).await;
+    assert_eq!(answer.header("location"), "instance?id=api-1&done=maintenance");
+    assert_eq!(reason().unwrap(), "new disk");
+}
+
+async fn read(response: impl IntoResponse) -> (u16, String) {
+    let response: Response = response.into_response();
+    let status = response.status().as_u16();
+    let body = response.into_body().collect().await.unwrap().to_bytes();
+    (status, String::from_utf8(body.to_vec()).unwrap())
+}
+
+#[tokio::test]
+async fn a_service_that_is_not_visible_leaves_no_trace() {
+    let rig = outage().await;
+    let app = Arc::new(App::new(rig.view.clone(), &rig.limits, rig.stop.clone()));
+    let reader = || Directory::new(Arc::clone(&app), |service| service == "api", |_| false);
+    let query = |text: &str| RawQuery(Some(text.to_owned()));
+    let (_, page) = read(overview::show(reader(), query("")).await).await;
+    assert!(page.contains("1 service, 1 instance") && page.contains("1 service is up"), "{page}");
+    assert!(!page.contains("shop") && !page.contains("zoo"), "{page}");
+    assert_eq!(read(service::show(reader(), query("name=zoo")).await).await.0, 404);
+    assert_eq!(read(instance::show(reader(), query("id=zoo-1")).await).await.0, 404);
+    assert_eq!(read(badge::of_visible(reader(), query("service=zoo")).await).await.0, 404);
+    let (status, page) = read(instance::show(reader(), query("id=api-1")).await).await;
+    assert!(status == 200 && !page.contains("<button"), "{page}");
+    let headers = http::HeaderMap::from_iter([(
+        http::HeaderName::from_static("sec-fetch-site"),
+        http::HeaderValue::from_static("same-origin"),
+    )]);
+    for (id, status) in [("zoo-1", 404), ("api-1", 403)] {
+        let answer = action::maintain(reader(), headers.clone(), format!("id={id}&enable=true"));
+        assert_eq!(read(answer.await).await.0, status);
+    }
+}
+
+#[tokio::test]
+async fn the_public_port_shows_the_chosen_services_and_nothing_about_them() {
+    let rig = outage().await;
+    show_publicly(&rig, &["zoo", "sh*", "shop", "later"]);
+    let public = async |uri: &str| {
+        let router = router::monitoring_router(rig.view.clone(), &rig.limits, rig.stop.clone());
+        answered(router, Request::get(uri).body(Body::empty()).unwrap()).await
+    };
+    let page = public("/ui/status").await.body;
+    assert_eq!(rows(&page), ["zoo", "shop", "later"]);
+    for private in ["api", "zoo-1", "10.0.", "refused", "Blue", "node-1", "<form"] {
+        assert!(!page.contains(private), "{private} in {page}");
+    }
+    let badge = public("/ui/status.svg?service=shop").await;
+    assert_eq!(badge.header("content-type"), "image/svg+xml");
+    assert!(badge.body.contains("<title>shop: degraded</title>"), "{}", badge.body);
+    for uri in ["/ui/", "/ui/status.svg?service=api", "/ui/badge.svg?service=zoo", "/ui/changes"] {
+        assert_eq!(public(uri).await.status, 404, "{uri}");
+    }
+    let tag = public("/ui/assets/style.css").await.header("etag").to_owned();
+    for (file, status) in [("style.css", 304), ("live.js", 200)] {
+        let request = Request::get(format!("/ui/assets/{file}"));
+        assert_eq!(send(&rig, request, &[("if-none-match", &tag)], "").await.status, status);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_open_page_is_told_of_a_transition_at_once() {
+    let rig = outage().await;
+    let (uri, began) =
+        (format!("/ui/changes?after={}", rig.view.events.last()), tokio::time::Instant::now());
+    tokio::join!(rig.get(&uri), async {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        rig.fail("api-1");
+    });
+    assert_eq!(began.elapsed(), Duration::from_secs(1));
+    assert_eq!(rig.get(&uri).await.status, 200);
+    assert_eq!(began.elapsed(), Duration::from_secs(1), "it has missed one");
+}
+
+#[tokio::test(start_paused = true)]
+async fn availability_follows_the_checks_and_survives_a_restart() {
+    let _clock = clock::played::begin(Timestamp::from_seconds(1_795_183_200));
+    let folder = tempfile::tempdir().unwrap();
+    let pass = |seconds: u64| tokio::time::sleep(Duration::from_millis(seconds * 1000 + 1));
+    let run = |rig: &Rig| {
+        sampler::run(Arc::clone(&rig.view.registry), folder.path().into(), rig.stop.clone())
+    };
+    let api = "api".parse().unwrap();
+    let rig = outage().await;
+    tokio::join!(run(&rig), async {
+        pass(89).await;
+        rig.fail("api-1");
+        pass(11).await;
+        rig.stop.cancel();
+    });
+    pass(500).await;
+    let rig = outage().await;
+    rig.check("api-1").slot.grow_stale();
+    tokio::join!(run(&rig), async {
+        pass(20).await;
+        rig.stop.cancel();
+    });
+    let availability = rig.view.registry.availability();
+    assert_eq!(availability.condition(&api), Some(Condition::Unknown));
+    let last = availability.buckets(&api, Window::Day, clock::now())[23];
+    assert_eq!((last.up, last.down, last.unknown), (90, 10, 520));
+    let badge = rig.get("/ui/badge.svg?service=api&window=30d").await.body;
+    assert!(badge.contains("<title>api: unknown, 90.00% in 30d</title>"), "{badge}");
+}

@@ -1,0 +1,86 @@
+//! The web page: HTML that is rendered here, and that a script keeps up to date by fetching it again.
+//!
+//! Handlers of [`routes`] learn of services and instances only through a [`Directory`], which hides
+//! those that the caller may not see. Those of [`public_routes`] show only what the
+//! [`StatusPage`] names. All links are relative and names are in the query, so the page works behind
+//! a path prefix and with any name.
+
+use std::{sync::Arc, time::Duration};
+
+use axum::{
+    Router,
+    extract::{RawQuery, State},
+    response::Redirect,
+    routing,
+};
+use http::{HeaderMap, header};
+use tokio::time::timeout;
+
+use super::{
+    error::ApiError,
+    params::Params,
+    route::{get, only},
+    state::App,
+};
+
+pub(super) mod action;
+mod asset;
+pub(super) mod badge;
+mod chart;
+mod directory;
+mod evidence;
+mod filter;
+mod format;
+pub(super) mod instance;
+pub(super) mod overview;
+mod page;
+mod row;
+pub(super) mod service;
+mod status;
+
+pub(super) use directory::Directory;
+pub use status::StatusPage;
+
+/// The longest wait for a change. Latencies and ages change without one.
+const REFRESH: Duration = Duration::from_secs(4);
+
+/// The routes for operators.
+pub(super) fn routes() -> Router<Arc<App>> {
+    Router::new()
+        .route("/ui", get(async || Redirect::to("ui/")))
+        .route("/ui/", get(overview::show))
+        .route("/ui/service", get(service::show))
+        .route("/ui/instance", get(instance::show))
+        .route("/ui/badge.svg", get(badge::of_visible))
+        .route("/ui/changes", get(changes))
+        .route("/ui/recheck", only("OPTIONS,POST", routing::post(action::recheck)))
+        .route("/ui/maintenance", only("OPTIONS,POST", routing::post(action::maintain)))
+}
+
+/// The routes for everybody.
+pub(super) fn public_routes() -> Router<Arc<App>> {
+    Router::new()
+        .route("/ui/status", get(status::show))
+        .route("/ui/status.svg", get(badge::of_public))
+        .route("/ui/assets/{name}", get(asset::show))
+}
+
+/// Where to send a request for `/`, if it comes from a browser. Some HTTP libraries accept
+/// `text/html` too.
+pub(super) fn for_browser(headers: &HeaderMap) -> Option<Redirect> {
+    let text = |name| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    let is_browser = text(header::ACCEPT).contains("text/html")
+        && text(header::USER_AGENT).starts_with("Mozilla/");
+    is_browser.then(|| Redirect::to("ui/"))
+}
+
+/// Answers, without a body, once a page that was rendered after the event `?after=` should be fetched
+/// again.
+async fn changes(State(app): State<Arc<App>>, RawQuery(query): RawQuery) -> Result<(), ApiError> {
+    let after = Params::parse(query.as_deref()).number("after")?;
+    let mut changes = app.view.registry.changes();
+    if app.view.events.last() == after {
+        app.stop.run_until_cancelled(timeout(REFRESH, changes.wait())).await;
+    }
+    Ok(())
+}

@@ -1,0 +1,125 @@
+//! The buttons. Each is a form that is answered with a redirect to the page it was on.
+
+use std::time::Duration;
+
+use axum::response::Redirect;
+use http::{HeaderMap, StatusCode, header};
+use tokio::time::{Instant, sleep};
+use url::form_urlencoded;
+
+use super::{Directory, filter::Filter, page::Problem};
+use crate::{
+    agent::maintain::{NO_SERVICE_REASON, Unmaintained},
+    api::{consul::maintenance_reason, error::ApiError, params::Params},
+    model::Status,
+    monitor::checks::InstanceView,
+};
+
+/// How long a button waits for its effect, so that the next page shows it, and how often it looks.
+const PATIENCE: Duration = Duration::from_secs(1);
+const LOOK_EVERY: Duration = Duration::from_millis(10);
+
+/// What the page after a button says.
+pub(super) fn notice(query: &Filter) -> Option<&'static str> {
+    match query.get("done") {
+        "rechecked" => Some("Probed again."),
+        "rechecking" => Some("The probe is under way."),
+        "maintenance" => Some("Maintenance has begun."),
+        "in-service" => Some("Maintenance has ended."),
+        _ => None,
+    }
+}
+
+/// Probes all checks of an instance now.
+pub(super) async fn recheck(
+    directory: Directory,
+    headers: HeaderMap,
+    body: String,
+) -> Result<Redirect, Problem> {
+    let (form, listed) = submitted(&directory, &headers, &body)?;
+    let mut asked = Vec::new();
+    for check in &listed.checks {
+        let before = check.slot.read_numbers().probes;
+        if directory.view().registry.recheck(&check.key()).await {
+            asked.push((check, before));
+        }
+    }
+    if asked.is_empty() {
+        return Err(Problem::bad(format!("“{}” has no check that is probed.", listed.instance.id)));
+    }
+    let is_done = || asked.iter().all(|(check, before)| check.slot.read_numbers().probes > *before);
+    let done = if soon(is_done).await { "rechecked" } else { "rechecking" };
+    Ok(back(&form, &listed, done))
+}
+
+/// Starts or ends the maintenance of an instance.
+pub(in crate::api) async fn maintain(
+    directory: Directory,
+    headers: HeaderMap,
+    body: String,
+) -> Result<Redirect, Problem> {
+    let (form, listed) = submitted(&directory, &headers, &body)?;
+    let reason = maintenance_reason(&form, NO_SERVICE_REASON);
+    let reason = reason.map_err(|error| Problem::bad(error.text()))?;
+    let (view, begins) = (directory.view(), reason.is_some());
+    let changed = view.agent.maintain(listed.instance.id.as_str(), reason).await;
+    changed.map_err(|error| match error {
+        Unmaintained::Unknown(error) => Problem::not_found(error.to_string()),
+        Unmaintained::Unwritten(error) => {
+            Problem::new(StatusCode::INTERNAL_SERVER_ERROR, ApiError::from(error).text())
+        }
+    })?;
+    let is_out = begins || view.registry.node_maintenance().is_some();
+    let checks = &listed.checks;
+    soon(|| checks.iter().all(|check| (check.slot.status() == Status::Maintenance) == is_out))
+        .await;
+    Ok(back(&form, &listed, if begins { "maintenance" } else { "in-service" }))
+}
+
+/// The fields of a form, and the instance that it names, if the caller may act on that.
+fn submitted(
+    directory: &Directory,
+    headers: &HeaderMap,
+    body: &str,
+) -> Result<(Params, InstanceView), Problem> {
+    if !is_same_origin(headers) {
+        let text = "The buttons work only from rollcall's own pages.";
+        return Err(Problem::new(StatusCode::FORBIDDEN, text));
+    }
+    let form = Params::parse(Some(body));
+    let listed = directory.instance_to_operate(form.get("id").unwrap_or_default())?;
+    Ok((form, listed))
+}
+
+/// Whether the browser says that the form is one of ours. It sends `Sec-Fetch-Site` only over HTTPS
+/// and to loopback, and `Origin` with every POST.
+fn is_same_origin(headers: &HeaderMap) -> bool {
+    if let Some(site) = headers.get("sec-fetch-site") {
+        return site == "same-origin";
+    }
+    let text = |name| headers.get(name).and_then(|value| value.to_str().ok());
+    let origin = text(header::ORIGIN).and_then(|origin| origin.split_once("://"));
+    origin.zip(text(header::HOST)).is_some_and(|((_, from), host)| from.eq_ignore_ascii_case(host))
+}
+
+/// Whether something comes true within [`PATIENCE`].
+async fn soon(is_true: impl Fn() -> bool) -> bool {
+    let end = Instant::now() + PATIENCE;
+    while !is_true() && Instant::now() < end {
+        sleep(LOOK_EVERY).await;
+    }
+    is_true()
+}
+
+/// To the instance, or to its service if the form has the query of that page in `list`.
+fn back(form: &Params, listed: &InstanceView, done: &str) -> Redirect {
+    let mut query = form_urlencoded::Serializer::new(String::new());
+    let page = if let Some(list) = form.get("list") {
+        query.extend_pairs(Params::parse(list.strip_prefix('?')).iter());
+        "service"
+    } else {
+        query.append_pair("id", listed.instance.id.as_str());
+        "instance"
+    };
+    Redirect::to(&format!("{page}?{}", query.append_pair("done", done).finish()))
+}

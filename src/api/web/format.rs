@@ -1,0 +1,135 @@
+//! Numbers, times and statuses in words.
+
+use std::fmt::Display;
+
+use crate::model::{Status, clock::Timestamp};
+
+/// Statuses, most urgent first.
+pub(super) const BY_URGENCY: [Status; Status::COUNT] =
+    [Status::Critical, Status::Warning, Status::Unknown, Status::Maintenance, Status::Passing];
+
+/// The position of a status in [`BY_URGENCY`].
+pub(super) fn urgency(status: Status) -> usize {
+    BY_URGENCY.iter().take_while(|other| **other != status).count()
+}
+
+/// The icon and colour of a status, a service's condition or a probe's outcome.
+pub(super) fn tone(word: impl Display) -> &'static str {
+    match word.to_string().as_str() {
+        "passing" | "up" | "success" => "good",
+        "warning" | "degraded" => "warn",
+        "critical" | "down" | "failure" => "bad",
+        "maintenance" => "paused",
+        _ => "none",
+    }
+}
+
+/// `100,000`.
+pub(super) fn number(n: impl Display) -> String {
+    let mut text = n.to_string();
+    for at in (1..text.len()).rev().skip(2).step_by(3) {
+        text.insert(at, ',');
+    }
+    text
+}
+
+/// `1 service`, `2 services`.
+pub(super) fn many(n: impl Display, noun: &str) -> String {
+    let n = number(n);
+    let ending = match (n.as_str(), noun.ends_with('s')) {
+        ("1", _) => "",
+        (_, true) => "es",
+        (_, false) => "s",
+    };
+    format!("{n} {noun}{ending}")
+}
+
+/// A time span in its two largest units.
+pub(super) fn span(seconds: u64) -> String {
+    let (large, unit, small, part) = match seconds {
+        0..60 => (seconds, "s", 0, ""),
+        60..3600 => (seconds / 60, "m", seconds % 60, "s"),
+        3600..86_400 => (seconds / 3600, "h", seconds / 60 % 60, "m"),
+        86_400.. => (seconds / 86_400, "d", seconds / 3600 % 24, "h"),
+    };
+    if small == 0 { format!("{large}{unit}") } else { format!("{large}{unit} {small}{part}") }
+}
+
+/// A latency with about three digits.
+pub(super) fn latency(seconds: f64) -> String {
+    match seconds * 1000.0 {
+        millis @ ..9.995 => format!("{millis:.2} ms"),
+        millis @ ..99.95 => format!("{millis:.1} ms"),
+        millis @ ..999.5 => format!("{millis:.0} ms"),
+        _ => format!("{seconds:.2} s"),
+    }
+}
+
+/// The share of the known time that was up, rounded down: only no downtime at all is 100 %.
+pub(super) fn percent(up: u64, down: u64) -> Option<String> {
+    Some(match (up * 10_000).checked_div(up + down)? {
+        10_000 => "100%".to_owned(),
+        share => format!("{}.{:02}%", share / 100, share % 100),
+    })
+}
+
+/// At most so many characters of a text.
+pub(super) fn cut(text: &str, most: usize) -> String {
+    match text.char_indices().nth(most) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text.to_owned(),
+    }
+}
+
+/// `2026-11-20 14:00:00 UTC`.
+pub(super) fn utc(at: Timestamp) -> String {
+    let at = jiff::Timestamp::from_millisecond(at.millis()).unwrap_or_default();
+    at.strftime("%Y-%m-%d %H:%M:%S UTC").to_string()
+}
+
+/// Reads a time of the native API.
+pub(super) fn timestamp(text: &str) -> Option<Timestamp> {
+    Some(Timestamp::from_millis(text.parse::<jiff::Timestamp>().ok()?.as_millisecond()))
+}
+
+/// A moment, as seen from now.
+#[derive(Debug, Clone)]
+pub(super) struct Moment {
+    pub(super) at: Timestamp,
+    pub(super) utc: String,
+    /// How far it is from now, in either direction.
+    pub(super) distance: String,
+}
+
+impl Moment {
+    pub(super) fn new(at: Timestamp, now: Timestamp) -> Self {
+        Self { at, utc: utc(at), distance: span(now.since(at).max(at.since(now)).as_secs()) }
+    }
+
+    /// From a time of the native API.
+    pub(super) fn parse(text: &str, now: Timestamp) -> Self {
+        Self::new(timestamp(text).unwrap_or_default(), now)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_and_times_are_short() {
+        assert_eq!([0, 999, 1000, 1_234_567].map(number), ["0", "999", "1,000", "1,234,567"]);
+        assert_eq!([many(1, "probe"), many(2, "success")], ["1 probe", "2 successes"]);
+        assert_eq!([0, 60, 192, 7384, 187_259].map(span), ["0s", "1m", "3m 12s", "2h 3m", "2d 4h"]);
+        assert_eq!([0.000_512, 0.0123, 1.5].map(latency), ["0.51 ms", "12.3 ms", "1.50 s"]);
+        assert_eq!([cut("äöü", 2), cut("äö", 2)], ["äö…", "äö"]);
+    }
+
+    #[test]
+    fn a_second_of_downtime_is_not_rounded_away() {
+        assert_eq!(percent(2_591_999, 1).unwrap(), "99.99%");
+        assert_eq!(percent(1, 0).unwrap(), "100%");
+        assert_eq!(percent(0, 5).unwrap(), "0.00%");
+        assert_eq!(percent(0, 0), None);
+    }
+}

@@ -1,0 +1,188 @@
+//! The page of an instance: all that `explain` knows of each of its checks, and the buttons.
+
+use askama::Template;
+use axum::{extract::RawQuery, response::Response};
+
+use super::{
+    Directory, action,
+    chart::{self, Plot, Step},
+    evidence::{self, Transition},
+    filter::Filter,
+    format::{self, Moment},
+    page::{self, Frame, Problem},
+    row::{self, Expiry},
+};
+use crate::{
+    api::{
+        View,
+        native::{Attempt, Certificate, Explanation},
+    },
+    model::{
+        Status,
+        clock::{self, Timestamp},
+        duration::Period,
+    },
+    monitor::checks::{Check, Instance},
+};
+
+#[derive(Template)]
+#[template(path = "instance.html", config = "src/api/web/askama.toml")]
+struct InstancePage<'a> {
+    frame: Frame,
+    instance: &'a Instance,
+    status: Status,
+    maintenance: Option<&'a str>,
+    /// Whether the instance itself is in maintenance, and not only its node.
+    is_out: bool,
+    can_recheck: bool,
+    can_maintain: bool,
+    checks: Vec<CheckCard>,
+}
+
+/// An explanation, with what the template cannot compute.
+struct CheckCard {
+    explained: Explanation,
+    name: Option<String>,
+    notes: Option<String>,
+    is_probed: bool,
+    since: Option<Moment>,
+    published_since: Option<Moment>,
+    /// The published output, if it says something else than the last result.
+    published_output: Option<String>,
+    facts: Vec<(&'static str, String)>,
+    expiry: Option<Expiry>,
+    certificate: Option<String>,
+    plot: Plot,
+    waterfall: Vec<Step>,
+    /// Newest first, as are the transitions.
+    attempts: Vec<AttemptRow>,
+    transitions: Vec<Transition>,
+}
+
+struct AttemptRow {
+    at: Moment,
+    took: String,
+    facts: String,
+    attempt: Attempt,
+}
+
+pub(in crate::api) async fn show(
+    directory: Directory,
+    RawQuery(query): RawQuery,
+) -> Result<Response, Problem> {
+    let (view, filter) = (directory.view(), Filter::parse(query.as_deref())?);
+    let id = filter.get("id");
+    let frame = Frame { notice: action::notice(&filter), ..Frame::new(view, id) };
+    let mut listed = directory.instance(id)?;
+    listed.checks.sort_by_cached_key(|check| format::urgency(check.slot.status()));
+    let (instance, now) = (&listed.instance, clock::now());
+    // The checks of the node are listed as an instance, which the registry does not have.
+    let is_registered = view.store.read().instance(view.agent.node(), id).is_some();
+    let response = page::html(&InstancePage {
+        frame,
+        instance,
+        status: listed.current_status(),
+        maintenance: listed.maintenance.as_deref(),
+        is_out: view.registry.maintenance(&instance.id).is_some(),
+        can_recheck: row::can_recheck(&directory, &listed),
+        can_maintain: is_registered && directory.may_operate(&instance.service),
+        checks: listed.checks.iter().map(|check| CheckCard::new(view, check, now)).collect(),
+    });
+    view.agent.flushed().await;
+    Ok(response)
+}
+
+impl CheckCard {
+    fn new(view: &View, check: &Check, now: Timestamp) -> Self {
+        let explained = Explanation::of(view, check, now);
+        let Explanation { observed, published, attempts, transitions, .. } = &explained;
+        let (definition, protocol) = (&check.definition, check.definition.probe.protocol());
+        let attempt_row = |attempt: &Attempt| {
+            let mut facts = Vec::from_iter(attempt.reason.clone());
+            facts.extend(evidence::facts(&attempt.probe, Some(protocol)));
+            facts.extend(attempt.ask_again_seconds.map(|wait| format!("retry after {wait:.0}s")));
+            AttemptRow {
+                at: Moment::parse(&attempt.probe.started, now),
+                took: format::latency(attempt.probe.duration_seconds),
+                facts: facts.join(" · "),
+                attempt: attempt.clone(),
+            }
+        };
+        // The id may have belonged to another service, which the caller may not see.
+        let own = transitions.iter().rev().filter(|event| event.service == explained.service);
+        let output = published.as_ref().map(|published| &published.output);
+        let mut certificates = attempts.iter().rev().map(|attempt| &attempt.probe.certificate);
+        let expiry = observed.certificate_expiry.as_deref().and_then(format::timestamp);
+        let last = attempts.last().map(|last| chart::waterfall(&last.probe, Some(protocol)));
+        Self {
+            name: definition.name.as_ref().map(ToString::to_string),
+            notes: definition.notes.as_ref().map(ToString::to_string),
+            is_probed: protocol.is_probed(),
+            since: observed.since.as_deref().map(|at| Moment::parse(at, now)),
+            published_since: published.as_ref().map(|told| Moment::parse(&told.since, now)),
+            published_output: output
+                .filter(|output| !output.is_empty() && Some(*output) != observed.detail.as_ref())
+                .cloned(),
+            facts: facts(check, &explained),
+            expiry: expiry.map(|at| Expiry::new(at, now)),
+            certificate: certificates.find_map(Option::as_ref).map(describe),
+            plot: Plot::new(&check.slot.attempts()),
+            waterfall: last.unwrap_or_default(),
+            attempts: attempts.iter().rev().map(attempt_row).collect(),
+            transitions: own
+                .map(|event| Transition::new(event.clone(), Some(protocol), now))
+                .collect(),
+            explained,
+        }
+    }
+}
+
+/// Where the judge stands, and the settings that it goes by.
+fn facts(check: &Check, explained: &Explanation) -> Vec<(&'static str, String)> {
+    let Explanation { observed, thresholds, .. } = explained;
+    let streak = match (observed.consecutive_failures, observed.consecutive_successes) {
+        (0, 0) => "no result in a row yet".to_owned(),
+        (0, n) => format!("{} in a row", format::many(n, "success")),
+        (n, _) => format!("{} in a row", format::many(n, "failure")),
+    };
+    let ahead = explained.ahead.iter().map(|ahead| {
+        let more = format::many(ahead.more, &format!("more {}", ahead.result));
+        format!("{} after {more}", ahead.status)
+    });
+    let schedule = &check.definition.schedule;
+    let schedule = check.definition.probe.protocol().is_probed().then(|| {
+        let [interval, timeout] = [schedule.interval, schedule.timeout].map(Period::from);
+        let next = explained.next_probe_seconds.zip(explained.next_probe_reason.as_deref());
+        let next = next.map(|(seconds, why)| format!("; next in {seconds:.1}s ({why})"));
+        format!("every {interval}, timeout {timeout}{}", next.unwrap_or_default())
+    });
+    let thresholds = format!(
+        "passing after {}, warning after {}, critical after {}",
+        format::many(thresholds.success_before_passing, "success"),
+        format::many(thresholds.failures_before_warning, "failure"),
+        thresholds.failures_before_critical,
+    );
+    let totals = format!(
+        "{}, {} failed, {} inconclusive; {}",
+        format::many(observed.probes, "result"),
+        format::number(observed.failures),
+        format::number(observed.inconclusive),
+        format::many(observed.changes, "status change"),
+    );
+    let facts = [
+        ("Verdict", format!("{}: {streak}", observed.verdict)),
+        ("Turns", ahead.collect::<Vec<_>>().join(", ")),
+        ("Schedule", schedule.unwrap_or_default()),
+        ("Thresholds", thresholds),
+        ("Totals", totals),
+        ("Consul id", explained.consul_id.clone().unwrap_or_default()),
+    ];
+    facts.into_iter().filter(|(_, text)| !text.is_empty()).collect()
+}
+
+fn describe(certificate: &Certificate) -> String {
+    let Certificate { subject, issuer, is_for_name, start, chain_expiry } = certificate;
+    let [start, end] = [start, chain_expiry].map(|at| at.split('T').next().unwrap_or_default());
+    let name = if *is_for_name { "" } else { "; not for the requested name" };
+    format!("{subject}, issued by {issuer}; valid from {start}, its chain until {end}{name}")
+}

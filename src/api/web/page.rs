@@ -1,0 +1,102 @@
+//! What all pages share: the frame around them, their headers, and the page for errors.
+
+use askama::Template;
+use axum::response::{Html, IntoResponse, Response};
+use http::{StatusCode, header};
+
+use super::format;
+use crate::{
+    api::{View, error::ApiError},
+    model::clock,
+    runtime::build,
+};
+
+/// Nothing inline, nothing from elsewhere, and no frame around the buttons.
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
+    connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
+
+/// What surrounds the content of a page.
+#[derive(Debug, Default)]
+pub(super) struct Frame {
+    pub(super) title: String,
+    /// When it was rendered.
+    pub(super) now: String,
+    /// Absent from public pages.
+    pub(super) daemon: Option<Daemon>,
+    /// What a button has just done.
+    pub(super) notice: Option<&'static str>,
+}
+
+/// What operators are told of the daemon.
+#[derive(Debug)]
+pub(super) struct Daemon {
+    pub(super) node: String,
+    pub(super) version: &'static str,
+    /// The sequence number of the last event that the page is certain to show.
+    pub(super) sequence: u64,
+    pub(super) has_status_page: bool,
+}
+
+impl Frame {
+    pub(super) fn public(title: impl Into<String>) -> Self {
+        Self { title: title.into(), now: format::utc(clock::now()), ..Self::default() }
+    }
+
+    /// Call it before reading what the page shows.
+    pub(super) fn new(view: &View, title: &str) -> Self {
+        let daemon = Daemon {
+            node: view.node_name.to_string(),
+            version: build::VERSION,
+            sequence: view.events.last(),
+            has_status_page: view.reload.status_page.load().is_enabled(),
+        };
+        Self { daemon: Some(daemon), ..Self::public(format!("{title} · rollcall")) }
+    }
+}
+
+/// Renders a page.
+pub(super) fn html(page: &impl Template) -> Response {
+    let headers = [
+        (header::CONTENT_SECURITY_POLICY, POLICY),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        // With `no-referrer`, forms would be sent without their origin.
+        (header::REFERRER_POLICY, "same-origin"),
+        (header::CACHE_CONTROL, "no-store"),
+    ];
+    (headers, page.render().map(Html).map_err(|error| ApiError::failed(&error))).into_response()
+}
+
+/// Why a page cannot be shown, or a button does not work.
+#[derive(Debug)]
+pub(in crate::api) struct Problem {
+    status: StatusCode,
+    text: String,
+}
+
+#[derive(Template)]
+#[template(path = "problem.html", config = "src/api/web/askama.toml")]
+struct ProblemPage {
+    frame: Frame,
+    text: String,
+}
+
+impl Problem {
+    pub(super) fn new(status: StatusCode, text: impl Into<String>) -> Self {
+        Self { status, text: text.into() }
+    }
+
+    pub(super) fn bad(text: impl Into<String>) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, text)
+    }
+
+    pub(super) fn not_found(text: impl Into<String>) -> Self {
+        Self::new(StatusCode::NOT_FOUND, text)
+    }
+}
+
+impl IntoResponse for Problem {
+    fn into_response(self) -> Response {
+        let frame = Frame::public(self.status.canonical_reason().unwrap_or_default());
+        (self.status, html(&ProblemPage { frame, text: self.text })).into_response()
+    }
+}

@@ -1,0 +1,132 @@
+//! An instance with its checks, as a row of a list.
+
+use std::time::Duration;
+
+use super::{
+    Directory,
+    chart::Plot,
+    format::{self, Moment},
+};
+use crate::{
+    api::View,
+    model::{InstanceId, Outcome, Status, clock::Timestamp},
+    monitor::checks::{Check, Instance, InstanceView},
+};
+
+/// Most checks in a row, and most characters of what each has found. The instance's page has all.
+const MAX_CHECKS: usize = 8;
+const MAX_FINDING: usize = 200;
+
+/// From when the expiry of a certificate is pointed out.
+const SOON: Duration = Duration::from_secs(14 * 86_400);
+
+#[derive(Debug)]
+pub(super) struct InstanceRow {
+    pub(super) instance: Instance,
+    pub(super) status: Status,
+    pub(super) maintenance: Option<String>,
+    /// The most urgent first.
+    pub(super) checks: Vec<CheckRow>,
+    pub(super) more_checks: usize,
+    pub(super) can_recheck: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct CheckRow {
+    pub(super) id: String,
+    pub(super) status: Status,
+    pub(super) since: Option<Moment>,
+    pub(super) latency: Option<String>,
+    /// Why the last probe did not succeed.
+    pub(super) finding: Option<String>,
+    /// Such as `stale` and `flapping`.
+    pub(super) marks: Vec<String>,
+    pub(super) certificate: Option<Expiry>,
+    pub(super) plot: Plot,
+}
+
+/// When a certificate expires.
+#[derive(Debug)]
+pub(super) struct Expiry {
+    pub(super) utc: String,
+    /// `expires in 3d 4h`.
+    pub(super) text: String,
+    pub(super) tone: &'static str,
+}
+
+impl Expiry {
+    pub(super) fn new(at: Timestamp, now: Timestamp) -> Self {
+        let Moment { utc, distance, .. } = Moment::new(at, now);
+        if at <= now {
+            return Self { utc, text: format!("expired {distance} ago"), tone: "bad" };
+        }
+        let tone = if at.since(now) < SOON { "warn" } else { "none" };
+        Self { utc, text: format!("expires in {distance}"), tone }
+    }
+}
+
+/// Whether the caller may have an instance probed now, and it has a check that can be.
+pub(super) fn can_recheck(directory: &Directory, listed: &InstanceView) -> bool {
+    directory.may_operate(&listed.instance.service)
+        && listed.checks.iter().any(|check| check.definition.probe.protocol().is_probed())
+}
+
+impl InstanceRow {
+    /// The rows of those of the instances that still exist.
+    pub(super) fn all(
+        directory: &Directory,
+        ids: &[(usize, InstanceId)],
+        now: Timestamp,
+    ) -> Vec<Self> {
+        let listed = ids.iter().filter_map(|(_, id)| directory.instance(id.as_str()).ok());
+        listed.map(|listed| Self::new(directory, listed, now)).collect()
+    }
+
+    fn new(directory: &Directory, mut listed: InstanceView, now: Timestamp) -> Self {
+        listed.checks.sort_by_cached_key(|check| {
+            format::urgency(check.slot.current_status().unwrap_or_default())
+        });
+        let shown = listed.checks.iter().take(MAX_CHECKS);
+        Self {
+            status: listed.current_status(),
+            maintenance: listed.maintenance.as_ref().map(ToString::to_string),
+            checks: shown.map(|check| CheckRow::new(directory.view(), check, now)).collect(),
+            more_checks: listed.checks.len().saturating_sub(MAX_CHECKS),
+            can_recheck: can_recheck(directory, &listed),
+            instance: listed.instance,
+        }
+    }
+}
+
+impl CheckRow {
+    fn new(view: &View, check: &Check, now: Timestamp) -> Self {
+        let stats = check.slot.read();
+        let standing = view.agent.standing(&check.key());
+        let held = standing.as_ref().filter(|standing| standing.held.is_some());
+        let marks = [
+            stats.stale.then(|| "stale".to_owned()),
+            held.map(|standing| format!("published as {}", standing.published)),
+            standing.filter(|standing| standing.is_flapping).map(|_| "flapping".to_owned()),
+        ];
+        let reason = stats.last_outcome.and_then(Outcome::reason);
+        let finding = match (stats.detail.as_deref().filter(|detail| !detail.is_empty()), reason) {
+            (Some(detail), _) if reason.is_some() || stats.status != Status::Passing => {
+                Some(detail)
+            }
+            (_, reason) => reason.map(|reason| reason.as_str()),
+        };
+        let is_probed = check.definition.probe.protocol().is_probed();
+        let attempts = if is_probed { check.slot.attempts() } else { Vec::new() };
+        let latency = stats.last_started.filter(|_| is_probed).map(|_| stats.last_duration);
+        Self {
+            id: check.definition.id.to_string(),
+            status: stats.status,
+            since: stats.changed.map(|at| Moment::new(at, now)),
+            latency: latency.map(|latency| format::latency(latency.as_secs_f64())),
+            finding: finding.map(|finding| format::cut(finding, MAX_FINDING)),
+            marks: marks.into_iter().flatten().collect(),
+            certificate: stats.certificate_expiry.map(|at| Expiry::new(at, now)),
+            plot: Plot::new(&attempts),
+        }
+    }
+}

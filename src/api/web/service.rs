@@ -1,0 +1,93 @@
+//! The page of a service: its availability, its instances and its last transitions.
+
+use askama::Template;
+use axum::{extract::RawQuery, response::Response};
+
+use super::{
+    Directory, action, badge,
+    chart::Bar,
+    evidence::Transition,
+    filter::{Choice, Filter, Pager},
+    format,
+    page::{self, Frame, Problem},
+    row::InstanceRow,
+};
+use crate::{
+    api::{View, native::Event},
+    model::{
+        ServiceName, Status,
+        clock::{self, Timestamp},
+    },
+    monitor::{
+        availability::{Counts, Window},
+        events::LOOK_BACK,
+    },
+};
+
+/// How many transitions are shown.
+const MAX_TRANSITIONS: usize = 15;
+
+#[derive(Template)]
+#[template(path = "service.html", config = "src/api/web/askama.toml")]
+struct ServicePage<'a> {
+    frame: Frame,
+    filter: &'a Filter,
+    name: &'a ServiceName,
+    condition: &'static str,
+    summary: String,
+    bars: [Bar; 3],
+    statuses: Vec<(Choice, usize)>,
+    instances: Vec<InstanceRow>,
+    pager: Option<Pager>,
+    transitions: Vec<Transition>,
+    /// The address of its badge.
+    badge: String,
+}
+
+pub(in crate::api) async fn show(
+    directory: Directory,
+    RawQuery(query): RawQuery,
+) -> Result<Response, Problem> {
+    let filter = Filter::parse(query.as_deref())?;
+    let name = directory.service(filter.get("name"))?;
+    let response = directory.offload(|| render(&directory, &name, &filter)).await;
+    directory.view().agent.flushed().await;
+    Ok(response)
+}
+
+fn render(directory: &Directory, name: &ServiceName, filter: &Filter) -> Response {
+    let view = directory.view();
+    let frame = Frame { notice: action::notice(filter), ..Frame::new(view, name.as_str()) };
+    let (mut counts, mut admitted) = (Counts::default(), Vec::new());
+    directory.each_instance_of(name, |found| {
+        let status = found.current_status();
+        counts.add(status);
+        if !filter.is_active() || filter.admits(&found.to_instance(), status) {
+            admitted.push((format::urgency(status), found.id().clone()));
+        }
+    });
+    admitted.sort_by_key(|(urgency, _)| *urgency);
+    let (shown, pager) = filter.page(&admitted);
+    let now = clock::now();
+    let passing = format::number(counts[Status::Passing]);
+    page::html(&ServicePage {
+        frame,
+        filter,
+        name,
+        condition: counts.condition().as_str(),
+        summary: format!("{passing} of {} passing", format::many(counts.total(), "instance")),
+        bars: Window::ALL.map(|window| Bar::new(view, name, window, now)),
+        statuses: filter.statuses(&counts),
+        instances: InstanceRow::all(directory, shown, now),
+        pager,
+        transitions: transitions(view, name, now),
+        badge: badge::address(view, name),
+    })
+}
+
+/// The last transitions of a service, newest first.
+fn transitions(view: &View, service: &ServiceName, now: Timestamp) -> Vec<Transition> {
+    let recent = view.events.after(view.events.last().saturating_sub(LOOK_BACK as u64));
+    let own = recent.iter().rev().filter(|event| event.transition.service == *service);
+    own.take(MAX_TRANSITIONS).map(|event| Transition::new(Event::of(event), None, now)).collect()
+}

@@ -1,0 +1,101 @@
+//! The public status page. It reads only the sampled availability, which has no instance, address or
+//! output, and costs the same however many instances there are.
+
+use std::{collections::HashSet, sync::Arc};
+
+use askama::Template;
+use axum::{
+    extract::{RawQuery, State},
+    response::Response,
+};
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use super::{
+    chart::Bar,
+    filter::{Choice, Filter, Pager},
+    overview::Headline,
+    page::{self, Frame, Problem},
+};
+use crate::{
+    api::state::App,
+    model::{ServiceName, clock},
+    monitor::availability::{Availability, Window},
+};
+
+/// The public status page at `/ui/status`.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+#[non_exhaustive]
+pub struct StatusPage {
+    /// The heading of the page.
+    pub title: String,
+    /// The services that it shows, in this order; `shop-*` stands for all whose names begin with
+    /// `shop-`. Whoever can reach `listen.http` or `listen.metrics` sees their names, statuses and
+    /// availability. Without any, there is no status page.
+    pub services: Vec<String>,
+}
+
+impl Default for StatusPage {
+    fn default() -> Self {
+        Self { title: "Service status".to_owned(), services: Vec::new() }
+    }
+}
+
+impl StatusPage {
+    pub(super) const fn is_enabled(&self) -> bool {
+        !self.services.is_empty()
+    }
+
+    pub(super) fn shows(&self, service: &str) -> bool {
+        self.services.iter().any(|chosen| {
+            chosen.strip_suffix('*').map_or(chosen == service, |prefix| service.starts_with(prefix))
+        })
+    }
+
+    /// One that is named in full is listed even if it has no instance.
+    fn list(&self, availability: &Availability) -> Vec<ServiceName> {
+        let expand = |chosen: &String| match chosen.strip_suffix('*') {
+            Some(prefix) => availability.services(prefix),
+            None => chosen.parse().into_iter().collect(),
+        };
+        let mut seen = HashSet::new();
+        self.services.iter().flat_map(expand).filter(|name| seen.insert(name.clone())).collect()
+    }
+}
+
+#[derive(Template)]
+#[template(path = "status.html", config = "src/api/web/askama.toml")]
+struct Page {
+    frame: Frame,
+    headline: Option<Headline>,
+    windows: Vec<Choice>,
+    services: Vec<(ServiceName, &'static str, Bar)>,
+    pager: Option<Pager>,
+}
+
+pub(super) async fn show(
+    State(app): State<Arc<App>>,
+    RawQuery(query): RawQuery,
+) -> Result<Response, Problem> {
+    let (view, config) = (&app.view, app.view.reload.status_page.load());
+    if !config.is_enabled() {
+        return Err(Problem::not_found("There is no status page: status_page.services is empty."));
+    }
+    let filter = Filter::parse(query.as_deref())?;
+    let (window, now) = (filter.window()?.unwrap_or(Window::Month), clock::now());
+    let availability = view.registry.availability();
+    let names = config.list(availability);
+    let condition = |name: &ServiceName| availability.condition(name).unwrap_or_default();
+    let (shown, pager) = filter.page(&names);
+    let row = |name: &ServiceName| {
+        (name.clone(), condition(name).as_str(), Bar::new(view, name, window, now))
+    };
+    Ok(page::html(&Page {
+        frame: Frame::public(&config.title),
+        headline: Headline::new(&names.iter().map(condition).collect::<Vec<_>>()),
+        windows: filter.windows(window),
+        services: shown.iter().map(row).collect(),
+        pager,
+    }))
+}
