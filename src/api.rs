@@ -9,6 +9,7 @@
 
 use std::{net::IpAddr, num::NonZeroU32, sync::Arc};
 
+use arc_swap::ArcSwap;
 use arcstr::ArcStr;
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -46,9 +47,11 @@ mod socket;
 mod state;
 #[cfg(test)]
 mod tests;
+mod web;
 
 pub use listen::{Binding, Listen};
 pub use on_demand::{OnDemand, PendingProbe};
+pub use web::StatusPage;
 
 #[doc(hidden)]
 pub use self::{OnDemand as Asking, PendingProbe as Asked};
@@ -179,6 +182,8 @@ const RELOAD_DEPTH: usize = 4;
 #[derive(Debug, Clone)]
 pub struct ReloadHandle {
     requests: mpsc::Sender<ReloadRequest>,
+    /// The settings of the status page, as of the last reload.
+    pub(crate) status_page: Arc<ArcSwap<StatusPage>>,
 }
 
 /// The daemon's end of the reload channel.
@@ -196,7 +201,10 @@ pub struct ReloadRequest {
 /// Creates the reload channel.
 pub fn reload_channel() -> (ReloadHandle, ReloadRequests) {
     let (sender, receiver) = mpsc::channel(RELOAD_DEPTH);
-    (ReloadHandle { requests: sender }, ReloadRequests { requests: receiver })
+    (
+        ReloadHandle { requests: sender, status_page: Arc::default() },
+        ReloadRequests { requests: receiver },
+    )
 }
 
 impl ReloadHandle {

@@ -35,7 +35,10 @@ use self::core::{Core, Receivers};
 use crate::{
     api::{self, Binding, Readiness},
     daemon::config::Config,
-    monitor::checks::checkpoint::{self, Checkpoint, Saver},
+    monitor::{
+        availability::sampler,
+        checks::checkpoint::{self, Checkpoint, Saver},
+    },
     runtime::tasks::{Ended, How, Tasks},
     store::{self, Store, WriteError, Writer},
 };
@@ -185,6 +188,7 @@ impl Daemon {
         core.start_canary(&config, stops.listening.clone(), &mut tasks)?;
         core.start_agent(&config, (pushed, heard), &mut store_writer, (&stops, &mut tasks)).await?;
         let (reload, requests) = api::reload_channel();
+        reloader.supply_status_page(&reload, &config);
         let (view, limits) =
             (core.view(&config, reloader.streams(), reload), config.limits.clone());
         let end = || stops.listening.clone();
@@ -207,7 +211,9 @@ impl Daemon {
         let grace = config.grace_period;
         let mut sources = Sources::start(&core, &config, metrics_port, &end(), &mut tasks).await?;
         reloader.share_by(sources.sharding.take(), core.leave.clone());
+        let sampling = sampler::run(Arc::clone(&core.check_table), config.data_dir.clone(), end());
         reloader.begin((&core.agent, &core.check_table), &core.metrics, config).await;
+        tasks.spawn("availability", sampling);
         let (agent, metrics) = (Arc::clone(&core.agent), core.metrics.clone());
         tasks.spawn("reloader", reloader.run((agent, metrics), requests, hang_up, end()));
         sources.await_lists(&core, end(), &mut tasks);

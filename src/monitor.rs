@@ -27,6 +27,7 @@ use crate::{
     runtime::metrics::Daemon,
 };
 
+pub(crate) mod availability;
 pub mod checks;
 pub mod events;
 pub mod state;

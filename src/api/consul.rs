@@ -38,6 +38,7 @@ mod stub;
 mod txn;
 mod wire;
 
+pub(super) use agent::reason as maintenance_reason;
 use filter::{Filter, field::Fields};
 
 /// The only datacenter.

@@ -17,6 +17,7 @@ use super::{
     exposition, middleware, native,
     route::{get, only},
     state::App,
+    web,
 };
 use crate::runtime::build;
 
@@ -28,6 +29,7 @@ pub(super) fn router(view: View, limits: &Limits, stop: CancellationToken) -> Ro
         .route("/-/reload", only("OPTIONS,PUT,POST", routing::put(reload).post(reload)))
         .merge(native::routes())
         .merge(consul::routes())
+        .merge(web::routes())
         .fallback(unknown);
     middleware::around(routes, &app).with_state(app)
 }
@@ -41,12 +43,13 @@ pub(super) fn monitoring_router(view: View, limits: &Limits, stop: CancellationT
     middleware::around(routes, &app).with_state(app)
 }
 
-/// The routes that change nothing and show nothing but metrics.
+/// The routes that change nothing and show nothing but metrics and the status page.
 fn monitoring_routes() -> Router<Arc<App>> {
     Router::new()
         .route("/metrics", get(metrics))
         .route("/-/healthy", get(async || "rollcall is alive\n"))
         .route("/-/ready", get(ready))
+        .merge(web::public_routes())
 }
 
 /// Redirects to the path without repeated slashes and dot segments, as Consul does: some clients add
@@ -74,7 +77,7 @@ fn cleaned(path: &str) -> String {
     format!("/{}{end}", parts.join("/"))
 }
 
-async fn index(State(app): State<Arc<App>>) -> String {
+async fn index(State(app): State<Arc<App>>, headers: HeaderMap) -> Response {
     const PATHS: &[(&str, &str)] = &[
         ("/metrics", "metrics in Prometheus format"),
         ("/-/healthy", "liveness: 200 while the daemon is running"),
@@ -114,10 +117,13 @@ async fn index(State(app): State<Arc<App>>) -> String {
         ("/v1/agent/leave", "PUT: stop the daemon"),
         ("/v1/status/leader", "address of the leader, which is this node"),
     ];
+    if let Some(page) = web::for_browser(&headers) {
+        return page.into_response();
+    }
     let View { node_name, started, .. } = &app.view;
     let head = format!("rollcall {} on {node_name}, up since {started}\n\n", build::VERSION);
     let lines = PATHS.iter().map(|(path, meaning)| format!("{path:<32} {meaning}\n"));
-    head + &lines.collect::<String>()
+    (head + &lines.collect::<String>()).into_response()
 }
 
 async fn ready(State(app): State<Arc<App>>) -> Response {

@@ -55,6 +55,7 @@ mod serve;
 mod session;
 mod strange;
 mod txn;
+mod web;
 
 /// A view whose other ends the test holds.
 struct Rig {

@@ -104,6 +104,8 @@ pub struct File {
     pub damping: policy::damping::Config,
     /// What `/metrics` exports.
     pub metrics: metrics::Config,
+    /// The public status page.
+    pub status_page: api::StatusPage,
     /// How long the daemon may take to shut down. It uses the time to finish pending requests and
     /// to save its state. At most 1h.
     pub grace_period: Period,
@@ -150,6 +152,7 @@ impl Default for File {
             guard: policy::guard::Config::default(),
             damping: policy::damping::Config::default(),
             metrics: metrics::Config::default(),
+            status_page: api::StatusPage::default(),
             grace_period: Period::from_secs(10),
             event_history: 1000,
             explain_attempts: crate::monitor::state::Kept::default(),
@@ -194,6 +197,8 @@ pub struct Config {
     pub damping: policy::damping::Config,
     /// What `/metrics` exports.
     pub metrics: metrics::Config,
+    /// The public status page.
+    pub status_page: api::StatusPage,
     /// How long the daemon may take to shut down.
     pub grace_period: Duration,
     /// How many status changes are kept.
@@ -404,6 +409,7 @@ fn mean(mut file: File, overrides: &Overrides, registrations: Vec<Registration>)
         guard: file.guard,
         damping: file.damping,
         metrics: file.metrics,
+        status_page: file.status_page,
         grace_period: file.grace_period.get(),
         event_history: file.event_history,
         explain_attempts: file.explain_attempts,

@@ -9,6 +9,7 @@
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
+use arc_swap::ArcSwap;
 use tokio::{
     signal::unix::Signal,
     sync::watch,
@@ -20,7 +21,7 @@ use tracing::{error, info, warn};
 
 use crate::{
     agent::Agent,
-    api::ReloadRequests,
+    api::{ReloadHandle, ReloadRequests, StatusPage},
     daemon::config::{self, Config, Loaded, Overrides, Rejected, files::Files},
     model::clock,
     monitor::checks::{CheckTable, Difference, Registration},
@@ -48,6 +49,7 @@ pub struct Reloader {
     /// The files as they were when they were last read, if they are watched.
     files: Option<Arc<Files>>,
     shared: Option<Shared>,
+    status_page: Arc<ArcSwap<StatusPage>>,
 }
 
 /// The configured instances of a daemon that shares them with others.
@@ -70,7 +72,15 @@ impl Reloader {
     /// Creates a reloader for a file with command line overrides, and the log to reconfigure with
     /// it.
     pub fn new(path: Option<PathBuf>, overrides: Overrides, log: Option<log::Handle>) -> Self {
-        Self { path, overrides, log, current: None, files: None, shared: None }
+        Self {
+            path,
+            overrides,
+            log,
+            current: None,
+            files: None,
+            shared: None,
+            status_page: Arc::default(),
+        }
     }
 
     /// Has the daemon probe only its share of the configured instances, if there is a sharding.
@@ -113,6 +123,12 @@ impl Reloader {
             info!("Stopping, to start again with settings that are only read at startup");
             shared.restart.cancel();
         }
+    }
+
+    /// Gives the API the settings of the status page, now and with every reload.
+    pub(super) fn supply_status_page(&mut self, api: &ReloadHandle, config: &Config) {
+        self.status_page = Arc::clone(&api.status_page);
+        self.status_page.store(Arc::new(config.status_page.clone()));
     }
 
     /// Lets clients subscribe to the log.
@@ -214,6 +230,7 @@ impl Reloader {
         let registrations = self.own(&mut config);
         agent.allow_programs(config.checks.exec.allows_api());
         agent.configure_holds(config.guard.clone(), config.damping.clone());
+        self.status_page.store(Arc::new(config.status_page.clone()));
         let difference = agent.configure(registrations).await;
         if let Some(log) = &self.log
             && let Err(error) = log.set_filter(&config.log.filter)

@@ -22,12 +22,13 @@ mod merge;
 mod output;
 #[cfg(test)]
 mod tests;
+mod visit;
 mod walk;
 
 use crate::{
     judge::{self, Thresholds, Verdict},
     model::{CheckId, CheckKey, InstanceId, Schedule, ServiceName, Status, compact::Pairs},
-    monitor::{checks::checkpoint::log::Recent, state::ClassState},
+    monitor::{availability::Availability, checks::checkpoint::log::Recent, state::ClassState},
     probe::{Endpoint, Probe},
 };
 use arcstr::ArcStr;
@@ -41,6 +42,7 @@ pub use dirty::DirtySet;
 use grace::Graces;
 use instances::Held;
 use merge::State;
+pub(crate) use visit::InstanceRef;
 pub use walk::Walk;
 
 /// One registered endpoint of a service.
@@ -178,6 +180,7 @@ pub struct CheckTable {
     recent: Recent,
     graces: Graces,
     outbox: Outbox,
+    availability: Availability,
 }
 
 impl CheckTable {
@@ -193,6 +196,7 @@ impl CheckTable {
             recent: Recent::default(),
             graces: Graces::default(),
             outbox: Outbox::new(commands),
+            availability: Availability::default(),
         }
     }
 
@@ -298,6 +302,11 @@ impl CheckTable {
     /// The results that have not been written to the logs yet.
     pub const fn recent(&self) -> &Recent {
         &self.recent
+    }
+
+    /// How long each service has been up and down.
+    pub(crate) const fn availability(&self) -> &Availability {
+        &self.availability
     }
 
     /// The checks whose failures do not count yet.

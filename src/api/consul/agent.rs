@@ -170,7 +170,7 @@ async fn maintain_node(
 }
 
 /// The reason for maintenance; `None` if maintenance is to end.
-fn reason(params: &Params, default: &str) -> Result<Option<ArcStr>, ApiError> {
+pub(in crate::api) fn reason(params: &Params, default: &str) -> Result<Option<ArcStr>, ApiError> {
     if !params.enable()? {
         return Ok(None);
     }

@@ -271,7 +271,7 @@ impl Reader {
 }
 
 impl Event {
-    pub(super) fn of(event: &events::Event) -> Self {
+    pub(in crate::api) fn of(event: &events::Event) -> Self {
         let transition = &event.transition;
         let (consecutive, probe) = match &transition.cause {
             Cause::Probe { observation, consecutive } => {

@@ -187,7 +187,7 @@ impl Case<'_> {
 }
 
 impl Explanation {
-    fn of(view: &View, check: &checks::Check, now: Timestamp) -> Self {
+    pub(in crate::api) fn of(view: &View, check: &checks::Check, now: Timestamp) -> Self {
         let stats = check.slot.read();
         let row = view.store.read().check(view.agent.node(), &check.public_id());
         let case = Case { view, check, stats, row, now };
