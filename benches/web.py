@@ -1,0 +1,168 @@
+#!/usr/bin/env python3
+"""What the web page costs: the overview beside `rollcall ls`, and the memory for availability.
+
+    benches/web.py BINARY [--instances N] [--rounds N]
+
+Takes about a minute, and fails if a goal is missed. Every check is a TCP check of a closed port on
+loopback that is not due during the run.
+"""
+
+import argparse
+import http.client
+import json
+import socket
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+
+MEMORY_GOAL = 0.1
+
+# A daemon keeps the history of at most so many services that it does not have.
+HISTORIES = 10_000
+
+# Points in the history of a service: one, and two for each outage. A daemon keeps at most 96.
+CASES = {"no outage": 1, "an outage a week": 9, "the most that is kept": 95}
+
+
+@dataclass
+class Daemon:
+    pid: int
+    port: int
+
+    def get(self, path: str) -> bytes:
+        connection = http.client.HTTPConnection("127.0.0.1", self.port)
+        try:
+            connection.request("GET", path)
+            answer = connection.getresponse()
+            if answer.status != 200:
+                raise ConnectionError(f"{path}: {answer.status}")
+            return answer.read()
+        finally:
+            connection.close()
+
+    def cpu_seconds(self) -> float:
+        """Reads the CPU clock of the process, whose id is that of clock_getcpuclockid(3)."""
+        return time.clock_gettime(~self.pid << 3 | 2)
+
+    def memory(self) -> int:
+        """Anonymous resident bytes, once the allocator has returned what is free."""
+        for _ in range(6):
+            time.sleep(0.5)
+            self.get("/-/ready")
+        status = Path(f"/proc/{self.pid}/status").read_text()
+        return int(status.split("RssAnon:")[1].split()[0]) * 1024
+
+
+def free_port() -> int:
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        return int(listener.getsockname()[1])
+
+
+def fleet(services: int, each: int) -> list[object]:
+    port = free_port()
+    check = {"id": "tcp", "tcp": {}, "interval": "1h", "initial_delay": "1h"}
+    return [
+        {
+            "name": f"service-{service}",
+            "instances": [
+                {"id": f"service-{service}-{n}", "address": "127.0.0.1", "port": port}
+                for n in range(each)
+            ],
+            "checks": [check],
+        }
+        for service in range(services)
+    ]
+
+
+def history(points: int) -> str:
+    totals = [[60 * n + 1, 60 * ((n + 1) // 2), 60 * (n // 2)] for n in range(points)]
+    services = {f"service-{n}": {"up": None, "points": totals} for n in range(HISTORIES)}
+    hours = [[int(time.time()) // 3600 - 2, 0]]
+    return json.dumps({"version": 1, "uptime": 7200, "hours": hours, "services": services})
+
+
+@contextmanager
+def running(binary: str, services: list[object], saved: str | None = None) -> Iterator[Daemon]:
+    with tempfile.TemporaryDirectory() as folder:
+        port, config = free_port(), Path(folder, "rollcall.yml")
+        listen = {"http": f"127.0.0.1:{port}", "grpc": "127.0.0.1:0", "dns": "off"}
+        settings = {"data_dir": folder, "listen": listen, "log": {"filter": "error"}}
+        config.write_text(json.dumps(settings | {"services": services}))
+        if saved:
+            Path(folder, "availability.json").write_text(saved)
+        with subprocess.Popen([binary, "run", "--config", config]) as process:
+            try:
+                daemon = Daemon(process.pid, port)
+                while process.poll() is None:
+                    try:
+                        daemon.get("/-/ready")
+                        break
+                    except ConnectionError:
+                        time.sleep(0.1)
+                yield daemon
+            finally:
+                process.kill()
+
+
+def cost(daemon: Daemon, work: Callable[[], object]) -> tuple[float, float]:
+    """The daemon's CPU time and the elapsed time, in milliseconds."""
+    cpu, began = daemon.cpu_seconds(), time.monotonic()
+    work()
+    return (daemon.cpu_seconds() - cpu) * 1000, (time.monotonic() - began) * 1000
+
+
+def compare(binary: str, daemon: Daemon, rounds: int) -> bool:
+    ls = [binary, "ls", "--http-addr", f"127.0.0.1:{daemon.port}"]
+    arms: dict[str, Callable[[], object]] = {
+        "`rollcall ls`": lambda: subprocess.run(ls, check=True, stdout=subprocess.DEVNULL),
+        "overview": lambda: daemon.get("/ui/"),
+        "overview, searching": lambda: daemon.get("/ui/?q=service-77-"),
+    }
+    runs = [[cost(daemon, work) for work in arms.values()] for _ in range(rounds)]
+    cpu, elapsed = (
+        [statistics.median(run[arm][part] for run in runs) for arm in range(len(arms))]
+        for part in range(2)
+    )
+    print("| | daemon's CPU time | to `ls` | elapsed | to `ls` |\n|---|---|---|---|---|")
+    for name, own, took in zip(arms, cpu, elapsed, strict=True):
+        print(f"| {name} | {own:.0f} ms | {own / cpu[0]:.2f} | {took:.0f} ms | {took / elapsed[0]:.2f} |")
+    return max(cpu[1:]) <= cpu[0] and max(elapsed[1:]) <= elapsed[0]
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("binary")
+    parser.add_argument("--instances", type=int, default=100_000)
+    parser.add_argument("--rounds", type=int, default=5)
+    args = parser.parse_args()
+    services = args.instances // 10
+
+    with running(args.binary, []) as daemon:
+        empty = daemon.memory()
+    with running(args.binary, fleet(services, 1)) as daemon:
+        per_service = {1: (daemon.memory() - empty) / services}
+    with running(args.binary, fleet(services, 10)) as daemon:
+        per_service[10] = (daemon.memory() - empty) / services
+        print(f"{args.instances} instances in {services} services, median of {args.rounds}:\n")
+        is_met = compare(args.binary, daemon, args.rounds)
+
+    # Availability cannot be turned off, so it is measured in a daemon that has nothing else.
+    heads = [f"of {size / each:.0f} B per check, {each} per service" for each, size in per_service.items()]
+    print(f"\n| availability with | per service | {' | '.join(heads)} |\n|---|---|---|---|")
+    for case, points in CASES.items():
+        with running(args.binary, [], history(points)) as daemon:
+            own = (daemon.memory() - empty) / HISTORIES
+        shares = [own / (size - own if points == 1 else size) for size in per_service.values()]
+        print(f"| {case} | {own:.0f} B | {' | '.join(f'{share:.1%}' for share in shares)} |")
+        is_met &= points == max(CASES.values()) or max(shares) <= MEMORY_GOAL
+    return 0 if is_met else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())
