@@ -4,9 +4,10 @@
 //! It is small because it leaves all work to the server: no cache, no search domains, no walk from
 //! the root. Each query has its own socket, on a port chosen by the kernel, and its own ID;
 //! responses to anything else are ignored, so that nobody can forge a response without seeing the
-//! query. A response that does not fit into a datagram is requested again over TCP. Aliases (CNAME)
-//! are followed within the response, because the server must already have done so (RFC 1034,
-//! 5.3.1).
+//! query. A response that does not fit into a datagram is requested again over TCP, and a server
+//! that does not understand EDNS is asked again without. Aliases (CNAME) are followed within the
+//! response, because the server must already have done so (RFC 1034, 5.3.1). A referral to other
+//! servers says nothing about the name.
 
 use std::{
     io,
@@ -17,8 +18,9 @@ use std::{
 
 use futures_util::future::{self, Either};
 use hickory_proto::{
-    op::{Edns, Message, MessageType, Query, ResponseCode},
+    op::{Edns, Header, Message, MessageType, Query, ResponseCode},
     rr::{Name, RData, RecordType},
+    serialize::binary::{BinDecodable as _, BinDecoder},
 };
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
@@ -81,6 +83,8 @@ enum Wrong {
     Absent(&'static str),
     /// The server could not answer.
     Code(ResponseCode),
+    /// The server leaves it to us to ask others.
+    Referral,
 }
 
 impl Wrong {
@@ -89,6 +93,10 @@ impl Wrong {
             Self::Absent(why) => {
                 Miss::Absent(format!("`{name}` {why}, according to the resolver {at}"))
             }
+            Self::Referral => Miss::Unknown(format!(
+                "cannot resolve `{name}`: the resolver {at} refers to other servers; use one that \
+                 offers recursion"
+            )),
             Self::Code(code) => {
                 let text = u16::from(*code);
                 Miss::Unknown(format!(
@@ -158,17 +166,34 @@ fn alternate(first: Vec<IpAddr>, second: Vec<IpAddr>) -> Vec<IpAddr> {
     }
 }
 
-/// Sends a query and returns the response: over UDP, then over TCP if it was truncated.
+/// Sends a query and returns the response; without EDNS if the server does not understand that
+/// (RFC 6891, 7).
 async fn exchange(at: SocketAddr, query: Query) -> io::Result<Message> {
-    let mut question = Message::query();
-    question.metadata.recursion_desired = true;
-    question.add_query(query);
-    let mut edns = Edns::new();
+    let question = || {
+        let mut question = Message::query();
+        question.metadata.recursion_desired = true;
+        question.add_query(query.clone());
+        question
+    };
+    let (mut extended, mut edns) = (question(), Edns::new());
     edns.set_max_payload(MAX_DATAGRAM);
-    question.set_edns(edns);
+    extended.set_edns(edns);
+    let answer = send(at, &extended).await?;
+    if is_not_understood(answer.metadata.response_code) && answer.edns.is_none() {
+        return send(at, &question()).await;
+    }
+    Ok(answer)
+}
+
+fn is_not_understood(code: ResponseCode) -> bool {
+    [ResponseCode::FormErr, ResponseCode::NotImp].contains(&code)
+}
+
+/// Sends a message over UDP, then over TCP if the response was truncated.
+async fn send(at: SocketAddr, question: &Message) -> io::Result<Message> {
     let bytes = question.to_vec().map_err(io::Error::other)?;
-    let answer = by_udp(at, &question, &bytes).await?;
-    if answer.metadata.truncation { by_tcp(at, &question, &bytes).await } else { Ok(answer) }
+    let answer = by_udp(at, question, &bytes).await?;
+    if answer.metadata.truncation { by_tcp(at, question, &bytes).await } else { Ok(answer) }
 }
 
 async fn by_udp(at: SocketAddr, question: &Message, bytes: &[u8]) -> io::Result<Message> {
@@ -201,20 +226,47 @@ async fn by_tcp(at: SocketAddr, question: &Message, bytes: &[u8]) -> io::Result<
         stream.read_exact(&mut length).await?;
         let mut answer = vec![0; u16::from_be_bytes(length).into()];
         stream.read_exact(&mut answer).await?;
-        answer_to(question, &answer)
-            .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "not a DNS response"))
+        answer_to(question, &answer).filter(|answer| !answer.metadata.truncation).ok_or_else(|| {
+            io::Error::new(io::ErrorKind::InvalidData, "not a complete DNS response")
+        })
     };
     timeout_at(until, exchange).await.unwrap_or_else(|elapsed| Err(elapsed.into()))
 }
 
-/// The message, if it is a response to this query.
+/// The message, if it is a response to this query. If its records cannot be read, because the server
+/// or our buffer cut it off anywhere (RFC 2181, 9), it has none and is marked as truncated.
 fn answer_to(question: &Message, bytes: &[u8]) -> Option<Message> {
-    let answer = Message::from_vec(bytes).ok()?;
-    let answers = answer.metadata.id == question.metadata.id
-        && answer.metadata.message_type == MessageType::Response
-        && answer.metadata.op_code == question.metadata.op_code
-        && answer.queries == question.queries;
-    answers.then_some(answer)
+    let mut decoder = BinDecoder::new(bytes);
+    let Header { metadata, counts } = Header::read(&mut decoder).ok()?;
+    let is_about_it = match counts.queries {
+        // A server cannot repeat what it has not understood, or has no room for.
+        0 => metadata.truncation || is_not_understood(metadata.response_code),
+        1 => question.queries == [Query::read(&mut decoder).ok()?],
+        _ => false,
+    };
+    let answers = is_about_it
+        && metadata.id == question.metadata.id
+        && metadata.message_type == MessageType::Response
+        && metadata.op_code == question.metadata.op_code;
+    if !answers {
+        return None;
+    }
+    // The library reserves room for as many records as the header claims.
+    let records = [counts.answers, counts.authorities, counts.additionals].map(usize::from);
+    let may_be_whole = records.iter().sum::<usize>() <= bytes.len();
+    may_be_whole.then(|| Message::from_vec(bytes).ok()).flatten().or_else(|| {
+        let mut cut = Message::response(metadata.id, metadata.op_code);
+        cut.metadata.truncation = true;
+        Some(cut)
+    })
+}
+
+/// Whether a response without an address leaves open that there is one (RFC 2308, 2.2.1).
+fn is_referral(answer: &Message, is_alias: bool) -> bool {
+    let has = |kind| answer.authorities.iter().any(|record| record.record_type() == kind);
+    // The flag is about the first name only (RFC 1035, 4.1.1).
+    let knows = has(RecordType::SOA) || (answer.metadata.authoritative && !is_alias);
+    !knows && (has(RecordType::NS) || !answer.metadata.recursion_available)
 }
 
 /// The addresses in a response, of the queried name or of the name that it is an alias for.
@@ -227,7 +279,7 @@ fn addresses(query: &Query, answer: &Message) -> Result<Vec<IpAddr>, Wrong> {
         return Err(Wrong::Code(code));
     }
     let mut name = query.name();
-    for _ in 0..=MAX_ALIASES {
+    for aliases in 0..=MAX_ALIASES {
         let of_name = || answer.answers.iter().filter(|record| record.name == *name);
         let found: Vec<_> = of_name()
             .filter(|record| record.record_type() == query.query_type())
@@ -241,8 +293,19 @@ fn addresses(query: &Query, answer: &Message) -> Result<Vec<IpAddr>, Wrong> {
         });
         match alias {
             Some(alias) => name = alias,
+            None if is_referral(answer, aliases > 0) => return Err(Wrong::Referral),
             None => return Err(Wrong::Absent("has no address")),
         }
     }
     Err(Wrong::Absent("is an alias without a target"))
+}
+
+/// Reads a response to a query with the ID 0 for the IPv4 addresses of `shop.example`.
+#[cfg(any(test, fuzzing))]
+pub(in crate::probe) fn read_response(bytes: &[u8]) {
+    let query = Query::query(Name::from_ascii("shop.example.").expect("a name"), RecordType::A);
+    let mut question = Message::query();
+    question.metadata.id = 0;
+    question.add_query(query.clone());
+    drop(answer_to(&question, bytes).map(|answer| addresses(&query, &answer)));
 }

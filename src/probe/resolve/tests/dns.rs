@@ -4,7 +4,10 @@ use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
 
 use hickory_proto::{
     op::{Message, ResponseCode},
-    rr::RecordType,
+    rr::{
+        RData, Record, RecordType,
+        rdata::{NS, SOA},
+    },
 };
 use serde_json::json;
 
@@ -165,6 +168,80 @@ async fn an_answer_that_was_cut_off_is_asked_for_by_tcp() {
     .await;
     assert_eq!(verdict(&seventeenth), "failure connection_refused", "{seventeenth:?}");
     assert!(detail(&seventeenth).contains("none of 16 addresses responded"), "{seventeenth:?}");
+}
+
+#[tokio::test]
+async fn an_answer_that_ends_inside_a_record_is_asked_for_by_tcp() {
+    // With the flag at 512 bytes; without it, too long for our buffer; and without the question.
+    for (is_flagged, length) in [(true, 512), (false, 4000), (true, 12)] {
+        let seen = asked(move |question, way, _| {
+            let mut answer = addresses(question, std::iter::repeat_n("127.0.0.1", 200));
+            if way == Way::Tcp {
+                return vec![answer.to_vec().unwrap()];
+            }
+            if length == 12 {
+                answer.queries.clear();
+            }
+            answer.metadata.truncation = is_flagged;
+            vec![answer.to_vec().unwrap().into_iter().take(length).collect()]
+        })
+        .await;
+        assert_eq!(verdict(&seen), "success 200", "{length}: {seen:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_server_without_edns_is_asked_without() {
+    for (reply, repeats) in [
+        (ResponseCode::FormErr, true),
+        (ResponseCode::FormErr, false),
+        (ResponseCode::NotImp, true),
+    ] {
+        let seen = asked(move |question, _, _| {
+            let mut answer = addresses(question, ["127.0.0.1"].into_iter());
+            if question.edns.is_some() {
+                answer = code(question, reply);
+                answer.queries.truncate(repeats.into());
+            }
+            vec![answer.to_vec().unwrap()]
+        })
+        .await;
+        assert_eq!(verdict(&seen), "success 200", "{reply}: {seen:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_referral_is_not_held_against_the_target() {
+    const OPEN: &str = "inconclusive dns";
+    const ABSENT: &str = "failure dns";
+    for (has, expected) in [
+        ("ns", OPEN),
+        ("ns recursive", OPEN),
+        ("", OPEN),
+        ("alias authoritative", OPEN),
+        ("ns soa recursive", ABSENT),
+        ("ns authoritative", ABSENT),
+        ("alias recursive", ABSENT),
+        ("alias soa authoritative", ABSENT),
+    ] {
+        let seen = asked(move |question, _, _| {
+            let link = has.contains("alias").then(|| (name("shop.example."), alias("else.test.")));
+            let mut answer = with(question, link.into_iter());
+            answer.metadata.recursion_available = has.contains("recursive");
+            answer.metadata.authoritative = has.contains("authoritative");
+            let zone = name("example.");
+            let soa = RData::SOA(SOA::new(zone.clone(), zone.clone(), 1, 1, 1, 1, 1));
+            for (word, data) in [("ns", RData::NS(NS(name("ns.test.")))), ("soa", soa)] {
+                if has.contains(word) {
+                    answer.authorities.push(Record::from_rdata(zone.clone(), 0, data));
+                }
+            }
+            vec![answer.to_vec().unwrap()]
+        })
+        .await;
+        assert_eq!(verdict(&seen), expected, "{has}: {seen:?}");
+        assert_eq!(detail(&seen).contains("refers to other servers"), expected == OPEN);
+    }
 }
 
 #[tokio::test]
