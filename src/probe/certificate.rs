@@ -10,7 +10,8 @@
 //!
 //! The certificate that expires first in the presented chain is the one that counts: a server with
 //! an expired intermediate certificate is as unreachable as one whose own has expired. Nothing is
-//! requested from the target beyond the handshake.
+//! requested from the target beyond the handshake, and it may refuse to finish that without a client
+//! certificate.
 
 #[cfg(test)]
 mod tests;
@@ -127,7 +128,7 @@ pub(super) async fn probe(
     if let Some(starttls) = probe.spec.starttls {
         starttls.prepare(&mut stream, trace).await?;
     }
-    probe.tls.connect(&endpoint.host, stream, trace).await?;
+    probe.tls.examine(&endpoint.host, stream, trace).await?;
     match trace.certificate() {
         Some(certificate) => judge(&probe.spec, &certificate, clock::now()),
         None => Err(Fault::new(Reason::TlsOther, "the presented certificate cannot be parsed")),

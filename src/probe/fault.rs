@@ -11,6 +11,9 @@ use crate::model::{Outcome, Reason};
 /// Maximum length of an observation's `detail`, in bytes.
 pub(super) const DETAIL_LEN: usize = 256;
 
+/// How every failure begins in which a target that must speak HTTP/2 does not.
+pub(super) const NO_HTTP2: &str = "the target does not speak HTTP/2";
+
 /// Why a probe is not a success.
 #[derive(Debug)]
 pub(super) struct Fault {
@@ -169,6 +172,17 @@ pub(super) fn is_shortage(error: &io::Error) -> bool {
         .any(|errno| error.raw_os_error() == Some(errno.raw_os_error()))
 }
 
+/// Checks that what a target has sent so far may begin HTTP/2, which is with a `SETTINGS` frame.
+pub(super) fn expect_http2(first: &[u8]) -> Result<(), Fault> {
+    let cause = match first {
+        [b'H', b'T', b'T', b'P', ..] => "it answers in HTTP/1",
+        [21 | 22, 3, _, _, ..] => "it answers in TLS, which this check does not use",
+        [] | [_] | [_, _] | [_, _, _] | [_, _, _, 4, ..] => return Ok(()),
+        _ => "its first frame is not SETTINGS",
+    };
+    Err(Fault::new(Reason::Protocol, format!("{NO_HTTP2}: {cause}")))
+}
+
 /// The first error of type `T` in a chain of causes.
 pub(super) fn find_cause<'a, T: Error + 'static>(
     error: &'a (dyn Error + 'static),
@@ -298,6 +312,19 @@ mod tests {
             // No address is involved when a socket is created.
             assert_eq!(Fault::local(&error).outcome, Outcome::Inconclusive(Reason::Internal));
         }
+    }
+
+    #[test]
+    fn what_is_not_http2_is_named() {
+        for (first, cause) in [
+            (&b"HTTP/1.1 400"[..], "it answers in HTTP/1"),
+            (&[21, 3, 3, 0, 2, 2, 50], "it answers in TLS, which this check does not use"),
+            (b"SSH-2.0-OpenSSH", "its first frame is not SETTINGS"),
+        ] {
+            assert_eq!(expect_http2(first).unwrap_err().detail, format!("{NO_HTTP2}: {cause}"));
+        }
+        let settings = [0, 0, 0, 4, 0, 0, 0, 0, 0];
+        assert!((0..=9).all(|length| expect_http2(&settings[..length]).is_ok()));
     }
 
     #[test]

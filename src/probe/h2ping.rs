@@ -17,7 +17,7 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use super::{
     PrepareError,
     endpoint::Endpoint,
-    fault::Fault,
+    fault::{Fault, NO_HTTP2, expect_http2},
     http2::{
         self, ACK, GOAWAY, HEAD_LEN, Head, Meaning, Opaque, PING, PREFACE, SETTINGS, protocol,
     },
@@ -145,7 +145,7 @@ where
         read_to(stream, start, end, trace).await?;
         let meaning = head.meaning(&trace.buffer[payload_start..end])?;
         if number == 0 && !matches!(meaning, Meaning::Settings(_)) {
-            return Err(protocol("the target's first frame is not SETTINGS"));
+            return Err(protocol(format!("{NO_HTTP2}: its first frame is not SETTINGS")));
         }
         match meaning {
             Meaning::Nothing | Meaning::Credit(_) => {}
@@ -188,6 +188,7 @@ where
                 Fault::new(Reason::ConnectionReset, detail)
             });
         }
+        expect_http2(&trace.buffer)?;
     }
     Ok(())
 }

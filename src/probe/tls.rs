@@ -7,13 +7,24 @@
 //! The contents of the presented certificates are recorded before they are judged. So they are
 //! known even if the certificates are rejected, or if the handshake fails or times out after that:
 //! each handshake has a verifier (`verify`) that records them.
+//!
+//! Handshakes are made by rustls. A target that has none of its ciphers gets one by a second library
+//! (`fallback`, `legacy`), with the same verifier. Each handshake uses the authorities and the client
+//! certificate that the files hold at that time (`files`).
 
+mod algorithms;
 mod defaults;
+mod explain;
 mod facts;
+mod fallback;
+mod files;
 mod identity;
+pub(super) mod legacy;
 mod one_shot;
+mod roots;
 mod session;
 mod starttls;
+mod stream;
 mod verify;
 #[cfg(target_arch = "x86_64")]
 mod x25519;
@@ -26,31 +37,39 @@ mod tests;
 use std::{
     fmt,
     io::{self, Write as _},
+    net::SocketAddr,
     path::{Path, PathBuf},
     str::FromStr,
     sync::Arc,
 };
 
 use rustls::{
-    CertificateError, ClientConfig, ClientConnection, RootCertStore,
-    client::{Resumption, WebPkiServerVerifier},
-    crypto::CryptoProvider,
-    pki_types::ServerName,
+    ClientConfig, ClientConnection, HandshakeKind, client::Resumption, pki_types::ServerName,
 };
 use tokio::net::TcpStream;
-use tokio_rustls::{TlsConnector, client::TlsStream};
+use tokio_rustls::TlsConnector;
 
 pub use self::starttls::Starttls;
 use self::{
-    defaults::{default_provider, default_roots},
+    defaults::default_provider,
+    fallback::{Libraries, Library, Peer},
+    files::Files,
     identity::Identity,
-    verify::{Presented, Verifier, is_ca_as_leaf},
+    roots::Roots,
+    verify::{Material, Presented, Verifier},
 };
 pub(super) use self::{
+    explain::alert,
+    fallback::Refusal,
     one_shot::OneShot,
     session::{FULL_EVERY, Session},
+    stream::Stream,
 };
-use super::{endpoint::Host, fault::Fault, trace::Trace};
+use super::{
+    endpoint::Host,
+    fault::{Fault, NO_HTTP2},
+    trace::Trace,
+};
 use crate::model::{Phase, Reason};
 
 /// How the target's certificate is checked, and which certificate is presented to the target.
@@ -58,8 +77,8 @@ use crate::model::{Phase, Reason};
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "Tls")]
 pub struct Spec {
-    /// PEM file with the certificates of the authorities to trust instead of the system's; read at
-    /// startup and on reload. Default: the system's authorities, or Mozilla's if the system has
+    /// PEM file with the certificates of the authorities to trust instead of the system's; read again
+    /// when it changes. Default: the system's authorities, or Mozilla's if the system has
     /// none.
     #[schemars(with = "Option<String>")]
     pub ca_file: Option<PathBuf>,
@@ -67,7 +86,7 @@ pub struct Spec {
     /// measured. Default: false.
     pub insecure_skip_verify: bool,
     /// PEM file with the client certificate, followed by its intermediate certificates, to present
-    /// if the target asks for one; read at startup and on reload. Requires `key_file`. Not
+    /// if the target asks for one; read again when it changes. Requires `key_file`. Not
     /// presented to another origin after a redirect. Default: none.
     #[schemars(with = "Option<String>")]
     pub cert_file: Option<PathBuf>,
@@ -80,8 +99,9 @@ pub struct Spec {
     /// Resume the TLS session of the previous probe, which halves the cost of the handshake, but
     /// the target does not present its certificate. A full handshake, which checks the certificate,
     /// is still made at least once an hour, after any failure, for another address of the target,
-    /// and if a certificate of the chain expires within the hour. With `false`, every handshake is
-    /// a full one. `certificate` checks never resume. Default: true.
+    /// after a change of the files, and if a certificate of the chain expires within the hour. With
+    /// `false`, every handshake is a full one.
+    /// `certificate` checks never resume. Default: true.
     pub resume: bool,
 }
 
@@ -205,15 +225,14 @@ impl From<TcpStream> for Opening {
 
 /// A prepared TLS client.
 pub(super) struct Client {
-    config: Arc<ClientConfig>,
-    /// The same without our certificate, for targets that it is not meant for.
-    anonymous: Arc<ClientConfig>,
-    verifier: Verifier,
+    /// Each handshake adds its verifier to a copy.
+    config: Box<ClientConfig>,
     server_name: Option<ServerName<'static>>,
-    /// The contents of [`Spec::ca_file`], so that a changed file makes a different client.
-    ca: Option<Vec<u8>>,
-    identity: Option<Identity>,
+    roots: Files<Roots>,
+    identity: Option<Files<Identity>>,
+    verifies: bool,
     resumes: bool,
+    libraries: Libraries,
 }
 
 impl fmt::Debug for Client {
@@ -226,61 +245,58 @@ impl fmt::Debug for Client {
 impl PartialEq for Client {
     fn eq(&self, other: &Self) -> bool {
         self.server_name == other.server_name
-            && self.ca == other.ca
+            && self.roots == other.roots
             && self.identity == other.identity
     }
+}
+
+/// What a handshake is for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Role {
+    /// The configured target, with our certificate and its session.
+    Own,
+    /// Another one, with neither.
+    Foreign,
 }
 
 impl Client {
     /// Reads the files and builds the configuration; `alpn` is the protocol to negotiate.
     pub(super) fn prepare(spec: &Spec, alpn: Option<&[u8]>) -> Result<Self, PrepareError> {
-        let provider = default_provider();
-        let (roots, ca) = match &spec.ca_file {
-            Some(path) => {
-                let pem = read_file(path)?;
-                (Arc::new(read_roots(path, &pem)?), Some(pem))
-            }
-            None => (default_roots(), None),
-        };
-        let verifier = if spec.insecure_skip_verify {
-            Verifier::accept_all(Arc::clone(&provider))
-        } else {
-            let builder = WebPkiServerVerifier::builder_with_provider(
-                Arc::clone(&roots),
-                Arc::clone(&provider),
-            );
-            let inner = builder.build().map_err(PrepareError::Verifier)?;
-            Verifier::checking(inner, roots, Arc::clone(&provider))
-        };
-        let build = |identity: Option<&Identity>| {
-            let mut config = client_config(&provider, &verifier, identity)?;
-            config.resumption = Resumption::disabled();
-            config.alpn_protocols = alpn.map(<[u8]>::to_vec).into_iter().collect();
-            Ok(Arc::new(config))
-        };
-        let identity = Identity::read(spec)?;
-        let anonymous = build(None)?;
-        let config = match &identity {
-            Some(identity) => build(Some(identity))?,
-            None => Arc::clone(&anonymous),
-        };
-        let server_name = spec.server_name.as_ref().map(|name| name.0.clone());
-        let resumes = spec.resume;
-        Ok(Self { config, anonymous, verifier, server_name, ca, identity, resumes })
+        let roots =
+            spec.ca_file.as_deref().map_or_else(|| Ok(Roots::of_system()), Roots::of_file)?;
+        let mut config = ClientConfig::builder_with_provider(default_provider())
+            .with_safe_default_protocol_versions()
+            .map_err(PrepareError::Setup)?
+            .with_root_certificates(rustls::RootCertStore::empty())
+            .with_no_client_auth();
+        config.resumption = Resumption::disabled();
+        config.alpn_protocols = alpn.map(<[u8]>::to_vec).into_iter().collect();
+        Ok(Self {
+            config: Box::new(config),
+            server_name: spec.server_name.as_ref().map(|name| name.0.clone()),
+            roots,
+            identity: Identity::of(spec)?,
+            verifies: !spec.insecure_skip_verify,
+            resumes: spec.resume,
+            libraries: Libraries::default(),
+        })
     }
 
     /// Offers these protocols instead (ALPN), in order of preference.
     pub(super) fn offering(mut self, protocols: &[&[u8]]) -> Self {
-        for config in [&mut self.config, &mut self.anonymous] {
-            let protocols = protocols.iter().map(|protocol| protocol.to_vec());
-            Arc::make_mut(config).alpn_protocols = protocols.collect();
-        }
+        self.config.alpn_protocols = protocols.iter().map(|protocol| protocol.to_vec()).collect();
         self
     }
 
     /// Whether sessions may be resumed.
     pub(super) fn resumes(&self) -> bool {
         self.resumes
+    }
+
+    /// Whether the target at this address is known to need more than a [`OneShot`] can do.
+    pub(super) fn is_legacy(&self, address: SocketAddr) -> bool {
+        let peer = Peer { host: Host::Ip(address.ip()), address: Some(address) };
+        self.libraries.known(&peer) == Library::Legacy
     }
 
     /// Performs the handshake, with the configured server name or else `host`. Presents our
@@ -290,12 +306,9 @@ impl Client {
         host: &Host,
         stream: impl Into<Opening>,
         trace: &mut Trace,
-    ) -> Result<TlsStream<TcpStream>, Fault> {
-        let name = self.name(host)?;
-        let (config, pending) = self.begin(trace);
-        let stream = shake_hands(config, name, stream.into()).await?;
-        pending.succeeded(stream.get_ref().1, trace);
-        Ok(stream)
+    ) -> Result<Stream, Fault> {
+        let result = self.shake_hands(host, Role::Own, stream.into(), trace).await;
+        result.map_err(|failure| failure.fault)
     }
 
     /// Performs the handshake with `host` as the server name, whatever is configured, and without
@@ -305,9 +318,62 @@ impl Client {
         host: &Host,
         stream: impl Into<Opening>,
         trace: &mut Trace,
-    ) -> Result<TlsStream<TcpStream>, Fault> {
-        let name = server_name(host)?;
-        shake_hands(self.begin_full(&self.anonymous, trace), name, stream.into()).await
+    ) -> Result<Stream, Fault> {
+        let result = self.shake_hands(host, Role::Foreign, stream.into(), trace).await;
+        result.map_err(|failure| failure.fault)
+    }
+
+    /// Performs a handshake for the sake of the target's certificate. Succeeds once the target has
+    /// proved that an acceptable one is its own, even if it then insists on one of ours.
+    pub(super) async fn examine(
+        &self,
+        host: &Host,
+        stream: impl Into<Opening>,
+        trace: &mut Trace,
+    ) -> Result<(), Fault> {
+        match self.shake_hands(host, Role::Own, stream.into(), trace).await {
+            Ok(_) | Err(Failure { is_only_about_us: true, .. }) => Ok(()),
+            Err(failure) => Err(failure.fault),
+        }
+    }
+
+    async fn shake_hands(
+        &self,
+        host: &Host,
+        role: Role,
+        opening: Opening,
+        trace: &mut Trace,
+    ) -> Result<Stream, Failure> {
+        let name = if role == Role::Own { self.name(host) } else { server_name(host) };
+        let name = name.map_err(|fault| Failure { fault, is_only_about_us: false })?;
+        let library =
+            self.libraries.choose(&Peer { host: host.clone(), address: trace.peer }, trace);
+        let pending = self.begin(host, library, role, trace);
+        let result = match library {
+            Library::Modern => {
+                let Opening { stream, request } = opening;
+                let connector = TlsConnector::from(self.config(&pending));
+                let stream = connector.connect_with(name, stream, |it| queue(it, &request)).await;
+                stream.map(|stream| {
+                    pending.succeeded(stream.get_ref().1.handshake_kind(), trace);
+                    Stream::modern(stream)
+                })
+            }
+            Library::Legacy => {
+                let verifier = Arc::clone(&pending.verifier);
+                let protocols = self.config.alpn_protocols.clone();
+                let terms = legacy::Terms { name, verifier, protocols };
+                Box::pin(legacy::connect(terms, opening)).await.map(Stream::legacy)
+            }
+        };
+        if pending.presented.get().is_some() {
+            self.libraries.accepted(&pending.peer, library, trace);
+        }
+        result.map_err(|error| Failure {
+            is_only_about_us: pending.verifier.has_proof()
+                && explain::is_about_us(&error, &pending.verifier),
+            fault: pending.failed(&error, trace),
+        })
     }
 
     /// The configured server name, or else `host`.
@@ -315,53 +381,71 @@ impl Client {
         self.server_name.clone().map_or_else(|| server_name(host), Ok)
     }
 
-    /// The configuration for a handshake that begins now, and resumes the target's session if it may.
-    fn begin(&self, trace: &mut Trace) -> (ClientConfig, Pending) {
-        let Some(session) = trace.session.clone().filter(|_| self.resumes) else {
-            return (self.begin_full(&self.config, trace), Pending(None));
-        };
+    /// Begins a handshake, which resumes the target's session if it may.
+    fn begin(&self, host: &Host, library: Library, role: Role, trace: &mut Trace) -> Pending {
         trace.enter(Phase::Tls);
         let presented = trace.expect_certificate();
-        let mut config = (*self.config).clone();
-        let verifier = session.begin(&self.verifier, trace.peer, Arc::clone(&presented));
-        config.dangerous().set_certificate_verifier(verifier);
-        config.resumption = Resumption::store(Arc::<Session>::clone(&session));
-        (config, Pending(Some((session, presented))))
+        let is_own = role == Role::Own;
+        let material = Material {
+            roots: self.verifies.then(|| self.roots.current()),
+            identity: self.identity.as_ref().filter(|_| is_own).map(Files::current),
+        };
+        let may_resume = self.resumes && is_own && library == Library::Modern;
+        let session = trace.session.clone().filter(|_| may_resume);
+        let verifier = match &session {
+            Some(session) => session.begin(material, trace.peer, Arc::clone(&presented)),
+            None => Arc::new(Verifier::new(material, Arc::clone(&presented))),
+        };
+        let peer = Peer { host: host.clone(), address: trace.peer };
+        Pending { peer, library, verifier, session, presented }
     }
 
-    /// The configuration for a full handshake that begins now.
-    fn begin_full(&self, config: &ClientConfig, trace: &mut Trace) -> ClientConfig {
-        trace.enter(Phase::Tls);
+    /// The configuration of rustls for a handshake.
+    fn config(&self, pending: &Pending) -> Arc<ClientConfig> {
         // Cloning costs less than a thousandth of the handshake.
-        let mut config = config.clone();
-        let verifier = self.verifier.recording(trace.expect_certificate());
-        config.dangerous().set_certificate_verifier(Arc::new(verifier));
-        config
+        let mut config = (*self.config).clone();
+        config.dangerous().set_certificate_verifier(Arc::<Verifier>::clone(&pending.verifier));
+        config.client_auth_cert_resolver = Arc::<Verifier>::clone(&pending.verifier);
+        if let Some(session) = &pending.session {
+            config.resumption = Resumption::store(Arc::<Session>::clone(session));
+        }
+        Arc::new(config)
     }
 }
 
-/// The session that waits for the outcome of a handshake, if there is one.
+/// A handshake that has failed.
+struct Failure {
+    fault: Fault,
+    /// Whether nothing was wrong but our own certificate, or its absence.
+    is_only_about_us: bool,
+}
+
+/// A handshake that has begun.
 #[derive(Debug)]
-struct Pending(Option<(Arc<Session>, Presented)>);
+struct Pending {
+    peer: Peer,
+    library: Library,
+    verifier: Arc<Verifier>,
+    /// The session that waits for the outcome, if there is one.
+    session: Option<Arc<Session>>,
+    presented: Presented,
+}
 
 impl Pending {
-    fn succeeded(self, connection: &ClientConnection, trace: &Trace) {
-        let Some((session, presented)) = self.0 else { return };
-        let kind = connection.handshake_kind();
-        if let Some(known) = session.succeeded(kind, trace.peer, presented.get().cloned()) {
-            presented.get_or_init(|| known);
+    fn succeeded(&self, kind: Option<HandshakeKind>, trace: &Trace) {
+        let Some(session) = &self.session else { return };
+        if let Some(known) = session.succeeded(kind, trace.peer, self.presented.get().cloned()) {
+            self.presented.get_or_init(|| known);
         }
     }
-}
 
-async fn shake_hands(
-    config: ClientConfig,
-    name: ServerName<'static>,
-    Opening { stream, request }: Opening,
-) -> Result<TlsStream<TcpStream>, Fault> {
-    let connector = TlsConnector::from(Arc::new(config));
-    let connecting = connector.connect_with(name, stream, |connection| queue(connection, &request));
-    connecting.await.map_err(|error| refused(&error))
+    fn failed(&self, error: &io::Error, trace: &mut Trace) -> Fault {
+        let fault = explain::handshake(error, &self.verifier);
+        if self.presented.get().is_none() && fallback::is_refusal(error) {
+            return fallback::refused(&self.peer, self.library, fault, trace);
+        }
+        fault
+    }
 }
 
 /// Gives a new connection a request, which it keeps back until the target is verified.
@@ -371,79 +455,12 @@ fn queue(connection: &mut ClientConnection, request: &[u8]) {
     drop(connection.writer().write_all(request));
 }
 
-/// The fault for a TLS error inside an I/O error, if there is one. In TLS 1.3 a server may reject
-/// us (for lack of a client certificate) only after the handshake.
-pub(super) fn alert(error: &io::Error) -> Option<Fault> {
-    error
-        .get_ref()
-        .and_then(|inner| inner.downcast_ref::<rustls::Error>())
-        .map(|error| Fault::new(Reason::TlsOther, error.to_string()))
-}
-
 /// Checks that HTTP/2 was negotiated, for probes that speak nothing else.
-pub(super) fn agrees_on_h2(stream: &TlsStream<TcpStream>) -> Result<(), Fault> {
+pub(super) fn agrees_on_h2(stream: &Stream) -> Result<(), Fault> {
     if stream.get_ref().1.alpn_protocol() == Some(b"h2") {
         return Ok(());
     }
-    Err(Fault::new(Reason::TlsOther, "the target's TLS does not offer HTTP/2 (ALPN h2)"))
-}
-
-fn refused(error: &io::Error) -> Fault {
-    let tls = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>());
-    match tls {
-        Some(error) => certificate_fault(error),
-        None if error.kind() == io::ErrorKind::UnexpectedEof => Fault::new(
-            Reason::ConnectionReset,
-            "the target closed the connection during the TLS handshake",
-        ),
-        None => Fault::exchange(error),
-    }
-}
-
-fn certificate_fault(error: &rustls::Error) -> Fault {
-    let rustls::Error::InvalidCertificate(certificate) = error else {
-        return Fault::new(Reason::TlsOther, error.to_string());
-    };
-    let reason = certificate_reason(certificate);
-    let advice = if is_ca_as_leaf(certificate) {
-        "it is a CA certificate (CA:TRUE), which a server cannot use; issue one without that flag, \
-         or set tls.insecure_skip_verify"
-            .to_owned()
-    } else if *certificate == CertificateError::UnknownIssuer {
-        "its issuer is unknown; add the CA to tls.ca_file".to_owned()
-    } else {
-        certificate.to_string()
-    };
-    Fault::new(reason, format!("certificate rejected: {advice}"))
-}
-
-fn certificate_reason(error: &CertificateError) -> Reason {
-    if matches!(
-        error,
-        CertificateError::Expired
-            | CertificateError::ExpiredContext { .. }
-            | CertificateError::NotValidYet
-            | CertificateError::NotValidYetContext { .. }
-    ) {
-        Reason::TlsExpired
-    } else if matches!(
-        error,
-        CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. }
-    ) {
-        Reason::TlsName
-    } else if matches!(
-        error,
-        CertificateError::UnknownIssuer
-            | CertificateError::BadSignature
-            | CertificateError::Revoked
-            | CertificateError::InvalidPurpose
-            | CertificateError::InvalidPurposeContext { .. }
-    ) || is_ca_as_leaf(error)
-    {
-        Reason::TlsUntrusted
-    } else {
-        Reason::TlsOther
-    }
+    Err(Fault::new(Reason::TlsOther, format!("{NO_HTTP2}: its TLS does not offer it (ALPN h2)")))
 }
 
 fn server_name(host: &Host) -> Result<ServerName<'static>, Fault> {
@@ -458,34 +475,6 @@ fn server_name(host: &Host) -> Result<ServerName<'static>, Fault> {
     }
 }
 
-fn client_config(
-    provider: &Arc<CryptoProvider>,
-    verifier: &Verifier,
-    identity: Option<&Identity>,
-) -> Result<ClientConfig, PrepareError> {
-    let builder = ClientConfig::builder_with_provider(Arc::clone(provider))
-        .with_safe_default_protocol_versions()
-        .map_err(PrepareError::Setup)?
-        .dangerous()
-        .with_custom_certificate_verifier(Arc::new(verifier.clone()));
-    match identity {
-        None => Ok(builder.with_no_client_auth()),
-        Some(identity) => builder
-            .with_client_auth_cert(identity.certificates(), identity.key())
-            .map_err(|error| identity.refused(error)),
-    }
-}
-
 fn read_file(path: &Path) -> Result<Vec<u8>, PrepareError> {
     std::fs::read(path).map_err(|source| PrepareError::Read { path: path.to_owned(), source })
-}
-
-fn read_roots(path: &Path, pem: &[u8]) -> Result<RootCertStore, PrepareError> {
-    let mut roots = RootCertStore::empty();
-    for certificate in identity::certificates(path, pem)? {
-        roots
-            .add(certificate)
-            .map_err(|source| PrepareError::Authority { path: path.to_owned(), source })?;
-    }
-    Ok(roots)
 }

@@ -52,6 +52,8 @@ pub(super) struct Trace {
     presented: Option<Arc<OnceLock<Arc<Certificate>>>>,
     /// The TLS session of the target, if it may be resumed.
     pub(super) session: Option<Arc<tls::Session>>,
+    /// The TLS handshake that the target has refused, if any.
+    pub(super) refusal: Option<Box<tls::Refusal>>,
     /// How long the target asks to be left alone after this probe.
     pub(super) ask_again: Option<Duration>,
     /// The trace IDs that were sent to the target.
@@ -83,6 +85,7 @@ impl Trace {
             certificate: None,
             presented: None,
             session: None,
+            refusal: None,
             ask_again: None,
             ids: None,
             buffer: Vec::new(),
@@ -207,6 +210,17 @@ impl Trace {
         self.answer = Answer::None;
         self.buffer.clear();
         self.received = false;
+    }
+
+    /// Whether a probe that has failed is to begin again, because the target may accept a handshake
+    /// with other ciphers. If so, discards the results so far.
+    pub(super) fn falls_back(&mut self) -> bool {
+        let is_due = self.refusal.as_mut().is_some_and(|refusal| refusal.take_retry());
+        if is_due {
+            self.begin_again();
+            self.enter(Phase::Resolve);
+        }
+        is_due
     }
 
     /// Records that the response has begun to arrive.

@@ -18,7 +18,6 @@ use tokio::{
     net::TcpStream,
     time::Instant,
 };
-use tokio_rustls::client::TlsStream;
 use tokio_util::either::Either;
 
 use super::{
@@ -30,7 +29,7 @@ use crate::{
     model::{Certificate, Phase, Reason},
     probe::{
         endpoint::Endpoint,
-        fault::Fault,
+        fault::{Fault, NO_HTTP2, expect_http2},
         http2::{
             self, ACK, HEAD_LEN, HEADER_TABLE_SIZE, Head, INITIAL_WINDOW_SIZE, Meaning, PING,
             SETTINGS, WINDOW_UPDATE, hpack::Decoder, protocol,
@@ -58,7 +57,7 @@ const GIVE_BACK: u32 = 16 * 1024;
 /// The last stream of a connection; far below the highest possible number.
 const LAST_STREAM: u32 = 1 << 30;
 
-type Stream = Either<TcpStream, Box<TlsStream<TcpStream>>>;
+type Stream = Either<TcpStream, Box<tls::Stream>>;
 
 /// An open connection.
 #[derive(Debug)]
@@ -357,6 +356,9 @@ impl State {
         answer: &mut Answer,
         frames: &mut usize,
     ) -> Result<(usize, Option<Reply>), Fault> {
+        if !self.has_settings {
+            expect_http2(bytes)?;
+        }
         let mut used = 0;
         while let Some((head, payload)) = http2::first(&bytes[used..])? {
             used += HEAD_LEN + payload.len();
@@ -381,7 +383,7 @@ impl State {
     ) -> Result<Option<Reply>, Fault> {
         let meaning = head.meaning(payload)?;
         if !self.has_settings && !matches!(meaning, Meaning::Settings(_)) {
-            return Err(protocol("the target's first frame is not SETTINGS"));
+            return Err(protocol(format!("{NO_HTTP2}: its first frame is not SETTINGS")));
         }
         if answer.is_amid_headers() && meaning != Meaning::OfStream {
             return Err(head.misplaced());

@@ -295,6 +295,14 @@ fn connection_fault(error: &(dyn std::error::Error + 'static)) -> Fault {
         }
         return Fault::exchange(io);
     }
+    // What is not a frame seems to be a long one.
+    let is_no_frame = |error: &h2::Error| {
+        error.is_library() && error.reason() == Some(h2::Reason::FRAME_SIZE_ERROR)
+    };
+    if fault::find_cause(error).is_some_and(is_no_frame) {
+        let detail = format!("{}: its response is not a valid frame", fault::NO_HTTP2);
+        return Fault::new(Reason::Protocol, detail);
+    }
     let is_cut = fault::find_cause::<hyper::Error>(error).is_some_and(|error| {
         error.is_canceled() || error.is_closed() || error.is_incomplete_message()
     });

@@ -390,6 +390,11 @@ async fn a_target_that_is_no_grpc_server_has_its_reason() {
     let http1 = Server::answering("HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\n").await;
     let observation = ask_both(json!({}), http1.endpoint(), PATIENCE).await;
     assert_eq!(verdict(&observation), "failure protocol", "{observation:?}");
+    for spec in [json!({}), json!({ "watch": true })] {
+        let grpc = AnySpec::Grpc(testing::spec(spec));
+        let detail = ask(&target(&grpc, http1.endpoint())).await.detail.unwrap();
+        assert!(detail.contains("does not speak HTTP/2"), "{detail}");
+    }
     let closing = Server::start(|mut stream| async move { say_and_close(&mut stream, b"").await });
     let observation = ask_both(json!({}), closing.await.endpoint(), PATIENCE).await;
     assert_eq!(verdict(&observation), "failure connection_reset", "{observation:?}");

@@ -235,7 +235,10 @@ async fn an_http1_server_is_told_so() {
     .await;
     let observation = ask(&plaintext(server.endpoint())).await;
     assert_eq!(verdict(&observation), "failure protocol");
-    let expected = format!("HTTP/2 ping {}: the target speaks HTTP/1, not HTTP/2", server.address);
+    let expected = format!(
+        "HTTP/2 ping {}: the target does not speak HTTP/2: it answers in HTTP/1",
+        server.address
+    );
     assert_eq!(*observation.detail.unwrap(), *expected);
 }
 
@@ -259,8 +262,11 @@ fn frames_that_may_come_are_passed_over() {
 
 #[test]
 fn frames_that_cannot_come_break_the_protocol() {
-    check(&[pong()], "protocol: the target's first frame is not SETTINGS");
-    check(&[frame(SETTINGS, ACK, &[])], "protocol: the target's first frame is not SETTINGS");
+    check(&[pong()], "protocol: the target does not speak HTTP/2: its first frame is not SETTINGS");
+    check(
+        &[frame(SETTINGS, ACK, &[])],
+        "protocol: the target does not speak HTTP/2: its first frame is not SETTINGS",
+    );
     let other = frame(PING, ACK, b"another!");
     check(&[settings(), other], "protocol: the target acknowledged a different ping");
     check(&[settings(), frame(PING, ACK, b"short")], "protocol: a PING that is not 8 bytes long");

@@ -1,9 +1,9 @@
-//! What all clients share: the cryptography, and the authorities that are trusted by default.
+//! The cryptography that all clients share.
 
 use std::sync::{Arc, OnceLock};
 
 use rustls::{
-    CipherSuite, RootCertStore,
+    CipherSuite,
     crypto::{CryptoProvider, GetRandomFailed, SecureRandom},
 };
 
@@ -14,6 +14,7 @@ pub(super) fn default_provider() -> Arc<CryptoProvider> {
         let mut provider = rustls::crypto::ring::default_provider();
         provider.cipher_suites.sort_by_key(|suite| !is_quick(suite.suite()));
         provider.secure_random = &ThreadRandom;
+        super::algorithms::complete(&mut provider);
         #[cfg(target_arch = "x86_64")]
         super::x25519::speed_up(&mut provider);
         Arc::new(provider)
@@ -42,20 +43,6 @@ const fn is_quick(suite: CipherSuite) -> bool {
             | CipherSuite::TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256
             | CipherSuite::TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256
     )
-}
-
-/// The system's authorities, or Mozilla's if the system has none; loaded once.
-pub(super) fn default_roots() -> Arc<RootCertStore> {
-    static ROOTS: OnceLock<Arc<RootCertStore>> = OnceLock::new();
-    let roots = ROOTS.get_or_init(|| {
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        if roots.is_empty() {
-            roots.extend(webpki_roots::TLS_SERVER_ROOTS.iter().cloned());
-        }
-        Arc::new(roots)
-    });
-    Arc::clone(roots)
 }
 
 #[cfg(test)]

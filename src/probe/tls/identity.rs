@@ -1,45 +1,65 @@
 //! The client certificate that we present and its key, from PEM files.
 
-use std::path::{Path, PathBuf};
+use std::{fmt, path::Path, sync::Arc};
 
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
+use rustls::{
+    Error, InconsistentKeys,
+    pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
+    sign::CertifiedKey,
+};
 
-use super::{PrepareError, Spec};
+use super::{
+    PrepareError, Spec,
+    defaults::default_provider,
+    facts,
+    files::{Files, Shared},
+};
 
-/// The contents of the two files.
-#[derive(PartialEq)]
+/// A certificate and its key.
 pub(super) struct Identity {
-    path: PathBuf,
-    certificates: Vec<CertificateDer<'static>>,
-    key: PrivateKeyDer<'static>,
+    /// With the chain, our own certificate first.
+    pub(super) signer: Arc<CertifiedKey>,
+    pub(super) key: PrivateKeyDer<'static>,
+}
+
+impl fmt::Debug for Identity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Identity").finish_non_exhaustive()
+    }
+}
+
+/// The key is that of the certificate.
+impl PartialEq for Identity {
+    fn eq(&self, other: &Self) -> bool {
+        self.signer.cert == other.signer.cert
+    }
 }
 
 impl Identity {
     /// Reads the files, if they are configured.
-    pub(super) fn read(spec: &Spec) -> Result<Option<Self>, PrepareError> {
-        let (path, key_path) = match (&spec.cert_file, &spec.key_file) {
-            (Some(cert), Some(key)) => (cert, key),
+    pub(super) fn of(spec: &Spec) -> Result<Option<Files<Self>>, PrepareError> {
+        static SHARED: Shared<Identity> = Shared::new();
+        let (cert, key) = match (&spec.cert_file, &spec.key_file) {
+            (Some(cert), Some(key)) => (cert.clone(), key.clone()),
             (None, None) => return Ok(None),
             (Some(_), None) | (None, Some(_)) => return Err(PrepareError::Pair),
         };
-        let certificates = certificates(path, &super::read_file(path)?)?;
+        SHARED.read(vec![cert.clone(), key.clone()], move || Self::read(&cert, &key)).map(Some)
+    }
+
+    fn read(path: &Path, key_path: &Path) -> Result<Self, PrepareError> {
+        let chain = certificates(path, &super::read_file(path)?)?;
         let key = PrivateKeyDer::from_pem_slice(&super::read_file(key_path)?)
-            .map_err(|_| PrepareError::Key { path: key_path.clone() })?;
-        Ok(Some(Self { path: path.clone(), certificates, key }))
-    }
-
-    /// The chain, our own certificate first.
-    pub(super) fn certificates(&self) -> Vec<CertificateDer<'static>> {
-        self.certificates.clone()
-    }
-
-    pub(super) fn key(&self) -> PrivateKeyDer<'static> {
-        self.key.clone_key()
-    }
-
-    /// The error for a certificate and a key that cannot be used together.
-    pub(super) fn refused(&self, source: rustls::Error) -> PrepareError {
-        PrepareError::Identity { path: self.path.clone(), source }
+            .map_err(|_| PrepareError::Key { path: key_path.to_owned() })?;
+        let refused = |source| PrepareError::Identity { path: path.to_owned(), source };
+        let signer = default_provider().key_provider.load_private_key(key.clone_key());
+        let signer = signer.map_err(refused)?;
+        // The library's own comparison refuses certificates of version 1, which servers accept.
+        let certified = facts::key(&chain[0]).map_err(refused)?;
+        if signer.public_key().is_some_and(|own| own != certified.info) {
+            return Err(refused(Error::InconsistentKeys(InconsistentKeys::KeyMismatch)));
+        }
+        Ok(Self { signer: Arc::new(CertifiedKey::new(chain, signer)), key })
     }
 }
 

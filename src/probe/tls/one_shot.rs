@@ -4,7 +4,7 @@ use std::io::{self, BufRead as _, ErrorKind, Read, Write};
 
 use rustls::ClientConnection;
 
-use super::{Client, Host, Pending, queue, refused};
+use super::{Client, Host, Library, Pending, Role, explain, queue};
 use crate::{
     model::{Phase, Reason},
     probe::{fault::Fault, trace::Trace},
@@ -34,14 +34,21 @@ impl OneShot {
         trace: &mut Trace,
     ) -> Result<Self, Fault> {
         let name = client.name(host)?;
-        let (config, pending) = client.begin(trace);
-        let mut connection = ClientConnection::new(config.into(), name)
-            .map_err(|error| refused(&io::Error::other(error)))?;
+        let pending = client.begin(host, Library::Modern, Role::Own, trace);
+        let mut connection = ClientConnection::new(client.config(&pending), name)
+            .map_err(|error| explain::handshake(&io::Error::other(error), &pending.verifier))?;
         queue(&mut connection, &trace.buffer);
         trace.buffer.clear();
         let mut one_shot = Self { connection, pending: Some(pending), overhead: 0 };
-        one_shot.send(socket).map_err(|error| refused(&error))?;
+        one_shot.send(socket).map_err(|error| one_shot.failed(&error, trace))?;
         Ok(one_shot)
+    }
+
+    fn failed(&self, error: &io::Error, trace: &mut Trace) -> Fault {
+        match &self.pending {
+            Some(pending) => pending.failed(error, trace),
+            None => Fault::exchange(error),
+        }
     }
 
     /// Goes on until more of the response is in the trace's buffer. Returns how many bytes, which is
@@ -56,7 +63,7 @@ impl OneShot {
                 Ok(None) => continue,
                 Ok(read) => Ok(read),
                 Err(error) if error.kind() == ErrorKind::WouldBlock => Ok(None),
-                Err(error) if self.pending.is_some() => Err(refused(&error)),
+                Err(error) if self.pending.is_some() => Err(self.failed(&error, trace)),
                 // Closed without `close_notify`, as many do.
                 Err(error) if error.kind() == ErrorKind::UnexpectedEof => Ok(Some(0)),
                 Err(error) => Err(Fault::exchange(&error)),
@@ -93,7 +100,7 @@ impl OneShot {
             return Err(io::Error::new(ErrorKind::InvalidData, error));
         }
         if let Some(pending) = self.pending.take_if(|_| !self.connection.is_handshaking()) {
-            pending.succeeded(&self.connection, trace);
+            pending.succeeded(self.connection.handshake_kind(), trace);
             trace.enter(Phase::Exchange);
         }
         Ok(None)

@@ -6,7 +6,8 @@
 //!
 //! - that handshake was less than an hour ago, with the same address of the target;
 //! - since then, no probe of the target has failed, and no kept connection broke during a call;
-//! - no certificate of the chain expires within the hour.
+//! - no certificate of the chain expires within the hour;
+//! - neither the trusted authorities nor our own certificate have changed since.
 //!
 //! The certificate that a resumed probe reports is the one that the full handshake saw. A check
 //! that is changed starts without a session. A handshake that fails after offering a ticket may
@@ -17,7 +18,7 @@
 
 use std::{
     net::SocketAddr,
-    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
@@ -28,7 +29,7 @@ use rustls::{
 };
 use tokio::time::Instant;
 
-use super::verify::{Presented, Verifier};
+use super::verify::{Material, Presented, Verifier};
 use crate::{
     model::{Certificate, clock},
     probe::grpc::{Permit, Permits},
@@ -42,14 +43,14 @@ pub(in crate::probe) const FULL_EVERY: Duration = Duration::from_secs(3600);
 /// The session of one target. Ignores the server name, because a check has only one.
 #[derive(Debug, Default)]
 pub(in crate::probe) struct Session {
-    /// The library resumes a session only with the same verifier that checked the certificate.
-    verifier: OnceLock<Arc<Verifier>>,
     state: Mutex<State>,
 }
 
 #[derive(Debug, Default)]
 struct State {
     place: Option<Permit>,
+    /// The library resumes a session only with the same verifier that checked the certificate.
+    verifier: Option<Arc<Verifier>>,
     ticket: Option<Ticket>,
     group: Option<NamedGroup>,
     full: Option<Full>,
@@ -95,7 +96,7 @@ impl Session {
     /// Starts a handshake with this address; `presented` is where the certificate will be stored.
     pub(super) fn begin(
         &self,
-        base: &Verifier,
+        material: Material,
         peer: Option<SocketAddr>,
         presented: Presented,
     ) -> Arc<Verifier> {
@@ -103,11 +104,13 @@ impl Session {
         let state = &mut *self.state();
         let is_barred = state.barred_until.is_some_and(|until| now < until);
         let is_good = state.full.as_ref().is_some_and(|full| full.is_good(now, peer));
-        if is_barred || !is_good {
+        let is_changed = state.verifier.take_if(|verifier| !verifier.is_of(&material)).is_some();
+        if is_barred || is_changed || !is_good {
             state.ticket = None;
         }
         (state.began, state.has_offered) = (Some(now), false);
-        let verifier = self.verifier.get_or_init(|| Arc::new(base.recording(Arc::default())));
+        let verifier =
+            state.verifier.get_or_insert_with(|| Arc::new(Verifier::new(material, Arc::default())));
         verifier.record(presented);
         Arc::clone(verifier)
     }

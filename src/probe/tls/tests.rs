@@ -3,6 +3,8 @@
 mod facts;
 mod hostile;
 mod request;
+mod rotation;
+mod unusual;
 
 use std::time::Duration;
 
@@ -99,7 +101,7 @@ async fn a_handshake_that_is_none_fails() {
         say_and_close(&mut stream, b"HTTP/1.1 400 Bad Request\r\n\r\n").await;
     })
     .await;
-    check(&ask(&https(&tls, plain.endpoint())).await, "failure tls_other", None, "");
+    check(&ask(&https(&tls, plain.endpoint())).await, "failure tls_other", None, "is not TLS");
     let closing = Server::start(|stream| async move { drop(stream) }).await;
     check(&ask(&https(&tls, closing.endpoint())).await, "failure connection_reset", None, "");
     let endless = Server::start(|mut stream| async move {
@@ -145,7 +147,7 @@ async fn a_target_that_asks_for_our_certificate_has_its_reason() {
     let authority = Authority::new("ours");
     let server = authority.serve_asking("", &authority).await;
     let observation = ask(&https(&authority.trust(&json!({})), server.endpoint())).await;
-    check(&observation, "failure tls_other", Some(EXPIRY), "CertificateRequired");
+    check(&observation, "failure tls_other", Some(EXPIRY), "demands a client certificate");
 }
 
 #[tokio::test]
@@ -170,7 +172,7 @@ async fn our_certificate_is_shown_to_a_target_that_asks() {
         let grpc = AnySpec::Grpc(testing::spec(json!({ "tls": authority.trust(identity) })));
         let observation = ask(&target(&grpc, server.endpoint())).await;
         let detail = observation.detail.as_deref().unwrap_or_default();
-        (verdict(&observation), detail.contains("received fatal alert"))
+        (verdict(&observation), detail.contains("client certificate"))
     };
     assert_eq!(grpc(&ours).await, ("failure protocol".to_owned(), false));
     assert_eq!(grpc(&wrong).await, ("failure tls_other".to_owned(), true));
@@ -187,7 +189,7 @@ async fn our_certificate_is_not_shown_to_another_origin() {
     let json = json!({ "tls": authority.trust(&ours), "follow_redirects": 1 });
     let target = target(&AnySpec::Http(testing::spec(json)), server.endpoint());
     let observation = ask(&target).await;
-    check(&observation, "failure tls_other 307", Some(EXPIRY), "CertificateRequired");
+    check(&observation, "failure tls_other 307", Some(EXPIRY), "demands a client certificate");
     check(
         &ask(&https(&authority.trust(&ours), goal.endpoint())).await,
         "success 200",

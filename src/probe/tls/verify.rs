@@ -1,62 +1,153 @@
-//! Verifies certificates, and records their contents before judging them.
+//! Verifies certificates, and records their contents before judging them. Presents ours on request.
 
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{
+    Arc, Mutex, OnceLock, PoisonError,
+    atomic::{AtomicBool, Ordering::Relaxed},
+};
 
 use rustls::{
     CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
     client::{
-        WebPkiServerVerifier,
+        ResolvesClientCert,
         danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
+        verify_server_cert_signed_by_trust_anchor, verify_server_name,
     },
-    crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature},
+    crypto::{verify_tls12_signature, verify_tls13_signature},
     pki_types::{CertificateDer, ServerName, UnixTime},
+    server::ParsedCertificate,
+    sign::CertifiedKey,
 };
+use webpki::RawPublicKeyEntity;
 
-use super::facts;
+use super::{algorithms::SIGNATURES, facts, identity::Identity, roots::Roots};
 use crate::model::{Certificate, clock::Timestamp};
 
 /// Where the certificate presented in a handshake is stored.
 pub(super) type Presented = Arc<OnceLock<Arc<Certificate>>>;
 
-/// Verifies certificates, or accepts any; the signature of the handshake is verified either way.
+/// What the files of a client say at one time.
 #[derive(Debug, Clone)]
+pub(super) struct Material {
+    /// `None` if any certificate is accepted.
+    pub(super) roots: Option<Arc<Roots>>,
+    pub(super) identity: Option<Arc<Identity>>,
+}
+
+/// Verifies certificates, or accepts any; the signature of the handshake is verified either way.
+/// Serves the handshakes of one target, one after another.
+#[derive(Debug)]
 pub(super) struct Verifier {
-    inner: Option<(Arc<WebPkiServerVerifier>, Arc<RootCertStore>)>,
-    provider: Arc<CryptoProvider>,
-    /// For the current handshake.
-    presented: Arc<Mutex<Presented>>,
+    material: Material,
+    /// For the current handshake, like the rest.
+    presented: Mutex<Presented>,
+    /// Whether the target has asked for our certificate.
+    was_asked: AtomicBool,
+    /// Whether the target has proved that it has the key of an accepted certificate.
+    has_proof: AtomicBool,
 }
 
 impl Verifier {
-    pub(super) fn checking(
-        inner: Arc<WebPkiServerVerifier>,
-        roots: Arc<RootCertStore>,
-        provider: Arc<CryptoProvider>,
-    ) -> Self {
-        Self { inner: Some((inner, roots)), provider, presented: Arc::default() }
+    /// The certificate of its first handshake is stored in `presented`.
+    pub(super) fn new(material: Material, presented: Presented) -> Self {
+        let (was_asked, has_proof) = (AtomicBool::new(false), AtomicBool::new(false));
+        Self { material, presented: Mutex::new(presented), was_asked, has_proof }
     }
 
-    pub(super) fn accept_all(provider: Arc<CryptoProvider>) -> Self {
-        Self { inner: None, provider, presented: Arc::default() }
-    }
-
-    /// A copy for the handshakes of one target; the certificate of the first is stored in
-    /// `presented`.
-    pub(super) fn recording(&self, presented: Presented) -> Self {
-        Self { presented: Arc::new(Mutex::new(presented)), ..self.clone() }
-    }
-
-    /// Sets where the certificate of the next handshake is stored.
+    /// Begins another handshake, whose certificate is stored in `presented`.
     pub(super) fn record(&self, presented: Presented) {
         *self.presented.lock().unwrap_or_else(PoisonError::into_inner) = presented;
+        self.was_asked.store(false, Relaxed);
+        self.has_proof.store(false, Relaxed);
     }
+
+    /// Whether no file was read again between its making and that of `material`.
+    pub(super) fn is_of(&self, material: &Material) -> bool {
+        let addresses = |Material { roots, identity }: &Material| {
+            (roots.as_ref().map(Arc::as_ptr), identity.as_ref().map(Arc::as_ptr))
+        };
+        addresses(&self.material) == addresses(material)
+    }
+
+    pub(super) const fn is_checking(&self) -> bool {
+        self.material.roots.is_some()
+    }
+
+    pub(super) fn identity(&self) -> Option<&Identity> {
+        self.material.identity.as_deref()
+    }
+
+    /// Notes that the target asks for our certificate, and returns it.
+    pub(super) fn note_request(&self) -> Option<&Identity> {
+        self.was_asked.store(true, Relaxed);
+        self.identity()
+    }
+
+    pub(super) fn was_asked(&self) -> bool {
+        self.was_asked.load(Relaxed)
+    }
+
+    pub(super) fn note_proof(&self) {
+        self.has_proof.store(true, Relaxed);
+    }
+
+    pub(super) fn has_proof(&self) -> bool {
+        self.has_proof.load(Relaxed)
+    }
+
+    /// The verdict on the handshake's signature, given that of the library. The library refuses to
+    /// take the key from some certificates that must be accepted if none is verified.
+    fn conclude(
+        &self,
+        verdict: Result<HandshakeSignatureValid, Error>,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        let verdict = match verdict {
+            Err(Error::InvalidCertificate(_)) if !self.is_checking() => {
+                verify_by_key(message, certificate, signed)
+            }
+            verdict => verdict,
+        };
+        verdict.inspect(|_| self.note_proof())
+    }
+}
+
+/// Verifies a signature with the key of a certificate, whatever else that says.
+fn verify_by_key(
+    message: &[u8],
+    certificate: &CertificateDer<'_>,
+    signed: &DigitallySignedStruct,
+) -> Result<HandshakeSignatureValid, Error> {
+    let key = facts::key(certificate)?;
+    let entity =
+        RawPublicKeyEntity::try_from(&key.info).map_err(|_| CertificateError::BadEncoding)?;
+    let schemes = SIGNATURES.mapping.iter().filter(|(scheme, _)| *scheme == signed.scheme);
+    let mut algorithms = schemes.flat_map(|(_, algorithms)| *algorithms);
+    // Anybody may present a certificate that nobody verifies, so a signature that cannot be checked
+    // takes away no security.
+    let is_valid = key.is_unusable
+        || algorithms.any(|it| entity.verify_signature(*it, message, signed.signature()).is_ok());
+    if is_valid {
+        Ok(HandshakeSignatureValid::assertion())
+    } else {
+        Err(CertificateError::BadSignature.into())
+    }
+}
+
+/// The cause of an error that rustls has no name for.
+pub(super) fn cause_of(error: &CertificateError) -> Option<&webpki::Error> {
+    let CertificateError::Other(other) = error else { return None };
+    other.0.downcast_ref()
 }
 
 /// Whether the error is that of an authority's certificate presented by a server.
 pub(super) fn is_ca_as_leaf(error: &CertificateError) -> bool {
-    // The error's type belongs to an internal crate of rustls, so only its text can be compared.
-    let CertificateError::Other(other) = error else { return false };
-    other.to_string().contains("CaUsedAsEndEntity")
+    matches!(cause_of(error), Some(webpki::Error::CaUsedAsEndEntity))
+}
+
+pub(super) fn timestamp(time: UnixTime) -> Timestamp {
+    Timestamp::from_seconds(i64::try_from(time.as_secs()).unwrap_or(i64::MAX))
 }
 
 /// Whether a certificate is itself trusted as an authority, as self-signed ones are. The server then
@@ -69,7 +160,7 @@ fn is_one_of(roots: &RootCertStore, certificate: &CertificateDer<'_>) -> bool {
 
 /// Checks what remains to be checked of a certificate that is trusted itself: its name and dates.
 fn judge_itself(certificate: &Certificate, now: UnixTime) -> Result<(), Error> {
-    let now = Timestamp::from_seconds(i64::try_from(now.as_secs()).unwrap_or(i64::MAX));
+    let now = timestamp(now);
     let problem = if now < certificate.start {
         CertificateError::NotValidYet
     } else if now > certificate.expiry {
@@ -88,7 +179,7 @@ impl ServerCertVerifier for Verifier {
         end_entity: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         server_name: &ServerName<'_>,
-        ocsp_response: &[u8],
+        _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         let facts = facts::of(end_entity, intermediates, server_name).map(Arc::new);
@@ -96,9 +187,15 @@ impl ServerCertVerifier for Verifier {
             let presented = self.presented.lock().unwrap_or_else(PoisonError::into_inner);
             presented.get_or_init(|| Arc::clone(facts));
         }
-        let Some((inner, roots)) = &self.inner else { return Ok(ServerCertVerified::assertion()) };
+        let Some(Roots(roots)) = self.material.roots.as_deref() else {
+            return Ok(ServerCertVerified::assertion());
+        };
+        let parsed = ParsedCertificate::try_from(end_entity)?;
+        let all = SIGNATURES.all;
         let verified =
-            inner.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now);
+            verify_server_cert_signed_by_trust_anchor(&parsed, roots, intermediates, now, all)
+                .and_then(|()| verify_server_name(&parsed, server_name))
+                .map(|()| ServerCertVerified::assertion());
         match (&verified, facts) {
             (Err(Error::InvalidCertificate(error)), Some(facts))
                 if is_ca_as_leaf(error) && is_one_of(roots, end_entity) =>
@@ -115,8 +212,7 @@ impl ServerCertVerifier for Verifier {
         cert: &CertificateDer<'_>,
         dss: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let algorithms = &self.provider.signature_verification_algorithms;
-        verify_tls12_signature(message, cert, dss, algorithms)
+        self.conclude(verify_tls12_signature(message, cert, dss, &SIGNATURES), message, cert, dss)
     }
 
     fn verify_tls13_signature(
@@ -125,11 +221,20 @@ impl ServerCertVerifier for Verifier {
         cert: &CertificateDer<'_>,
         dss: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let algorithms = &self.provider.signature_verification_algorithms;
-        verify_tls13_signature(message, cert, dss, algorithms)
+        self.conclude(verify_tls13_signature(message, cert, dss, &SIGNATURES), message, cert, dss)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.provider.signature_verification_algorithms.supported_schemes()
+        SIGNATURES.supported_schemes()
+    }
+}
+
+impl ResolvesClientCert for Verifier {
+    fn resolve(&self, _: &[&[u8]], _: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
+        self.note_request().map(|identity| Arc::clone(&identity.signer))
+    }
+
+    fn has_certs(&self) -> bool {
+        self.identity().is_some()
     }
 }

@@ -154,7 +154,7 @@ fn frames_have_an_order_and_an_end() {
     check_fault(&[SETTINGS_FRAME, amid, &frame(PING, &[0; 8])], "unexpected frame");
     check_fault(&[SETTINGS_FRAME, b"\0\0\x04\x05\x04\0\0\0\x01\0\0\0\x02"], "type 0x5");
     check_fault(&[&SETTINGS_FRAME.repeat(129)], "in 128 frames");
-    check_fault(&[b"HTTP/1.1 400"], "speaks HTTP/1");
+    check_fault(&[b"HTTP/1.1 400"], "does not speak HTTP/2: it answers in HTTP/1");
     check_fault(&[SETTINGS_FRAME, b"\x01\0\0\0\0\0\0\0\x01"], "a frame of 65536 bytes");
 }
 

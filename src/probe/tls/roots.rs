@@ -1,0 +1,119 @@
+//! The authorities that are trusted: those in a file, or the system's.
+
+use std::{
+    env, io,
+    path::{Path, PathBuf},
+    sync::{
+        Arc, LazyLock,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+};
+
+use rustls::RootCertStore;
+
+use super::{
+    PrepareError,
+    files::{Files, Shared},
+    identity,
+};
+use crate::probe::watched::Watched;
+
+/// Where Linux distributions keep their authorities; `rustls_native_certs` does not tell which of
+/// them it reads.
+const SYSTEM: &[&str] = &[
+    "/etc/ssl/certs",
+    "/etc/ssl/certs/ca-certificates.crt",
+    "/etc/ssl/ca-bundle.pem",
+    "/etc/ssl/cert.pem",
+    "/etc/pki/tls/certs",
+    "/etc/pki/tls/certs/ca-bundle.crt",
+    "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
+];
+
+/// Trusted authorities.
+#[derive(Debug)]
+pub(super) struct Roots(pub(super) RootCertStore);
+
+impl PartialEq for Roots {
+    fn eq(&self, other: &Self) -> bool {
+        self.0.roots == other.0.roots
+    }
+}
+
+impl Roots {
+    /// Those in a PEM file.
+    pub(super) fn of_file(path: &Path) -> Result<Files<Self>, PrepareError> {
+        static SHARED: Shared<Roots> = Shared::new();
+        let path = path.to_owned();
+        SHARED.read(vec![path.clone()], move || {
+            let mut roots = RootCertStore::empty();
+            for certificate in identity::certificates(&path, &super::read_file(&path)?)? {
+                roots
+                    .add(certificate)
+                    .map_err(|source| PrepareError::Authority { path: path.clone(), source })?;
+            }
+            Ok(Self(roots))
+        })
+    }
+
+    /// The system's, or Mozilla's if the system has none.
+    pub(super) fn of_system() -> Files<Self> {
+        static FILES: LazyLock<Files<Roots>> = LazyLock::new(|| {
+            let load = || rustls_native_certs::load_native_certs().certs;
+            Files::from(watch_system(system_paths(), load))
+        });
+        FILES.clone()
+    }
+}
+
+fn system_paths() -> Vec<PathBuf> {
+    let mut paths = Vec::from_iter(env::var_os("SSL_CERT_FILE").map(PathBuf::from));
+    paths.extend(env::var_os("SSL_CERT_DIR").iter().flat_map(env::split_paths));
+    if paths.is_empty() { SYSTEM.iter().map(PathBuf::from).collect() } else { paths }
+}
+
+fn watch_system(
+    paths: Vec<PathBuf>,
+    load: impl Fn() -> Vec<rustls::pki_types::CertificateDer<'static>> + Send + Sync + 'static,
+) -> Arc<Watched<Roots>> {
+    let had_some = AtomicBool::new(false);
+    let watched = Watched::new(paths, move || {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(load());
+        if !roots.is_empty() {
+            had_some.store(true, Relaxed);
+        } else if had_some.load(Relaxed) {
+            // A bundle that is being rewritten must not make us trust others.
+            return Err(io::Error::other("the system has no authorities any more"));
+        } else {
+            roots.extend(webpki_roots::TLS_SERVER_ROOTS.iter().cloned());
+        }
+        Ok(Roots(roots))
+    });
+    Arc::new(watched.expect("the first load cannot fail"))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use rustls::pki_types::{CertificateDer, pem::PemObject as _};
+
+    use super::*;
+    use crate::probe::tls::testing::Authority;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_systems_authorities_are_followed_and_never_given_up_for_mozillas() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let path = file.path().to_owned();
+        let load = move || CertificateDer::pem_file_iter(&path).unwrap().flatten().collect();
+        let watched = watch_system(vec![file.path().to_owned()], load);
+        assert_eq!(watched.get().0.len(), webpki_roots::TLS_SERVER_ROOTS.len());
+        let [one, two] = ["one", "two"].map(|name| Authority::new(name).issuer.pem());
+        for (bundle, expected) in [(one.clone(), 1), (String::new(), 1), (one + &two, 2)] {
+            std::fs::write(file.path(), bundle).unwrap();
+            tokio::time::advance(Duration::from_secs(1)).await;
+            assert_eq!(watched.get().0.len(), expected);
+        }
+    }
+}
