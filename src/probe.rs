@@ -19,6 +19,8 @@ mod endpoint;
 pub mod etcd;
 pub mod exec;
 mod fault;
+#[cfg(any(test, fuzzing))]
+pub mod fuzz;
 pub mod grpc;
 pub mod h2ping;
 mod hold;
@@ -217,6 +219,20 @@ impl Target {
 
     /// Probes one address; for a name, the first address that accepts the connection.
     async fn ask_one(
+        &self,
+        memory: Option<&TargetCache>,
+        network: &Network,
+        trace: &mut Trace,
+    ) -> Result<(), Fault> {
+        loop {
+            let result = self.attempt(memory, network, trace).await;
+            if result.is_ok() || !trace.falls_back() {
+                return result;
+            }
+        }
+    }
+
+    async fn attempt(
         &self,
         memory: Option<&TargetCache>,
         network: &Network,

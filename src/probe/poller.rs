@@ -351,7 +351,12 @@ impl<T: Ticket> Poller<T> {
             Some(Ok(Progress::Waits)) => {}
             Some(Ok(Progress::Dismissed)) => self.try_again(index),
             Some(Err(_)) if flight.may_try_again() => self.try_again(index),
-            ended => self.land(index, ended.map(|ended| ended.map(drop))),
+            ended => {
+                if matches!(ended, Some(Err(_))) && flight.trace.falls_back() {
+                    flight.stage = Stage::Redirected(None);
+                }
+                self.land(index, ended.map(|ended| ended.map(drop)));
+            }
         }
     }
 

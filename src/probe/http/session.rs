@@ -24,7 +24,6 @@ use tokio::{
     net::TcpStream,
     time::Instant,
 };
-use tokio_rustls::client::TlsStream;
 use tokio_util::either::Either;
 
 use super::{
@@ -50,7 +49,7 @@ use crate::{
 };
 
 /// A TCP connection, with or without TLS.
-pub(super) type Stream = Either<TcpStream, Box<TlsStream<TcpStream>>>;
+pub(super) type Stream = Either<TcpStream, Box<crate::probe::tls::Stream>>;
 
 fn socket(stream: &Stream) -> &TcpStream {
     match stream {

@@ -1,4 +1,4 @@
-//! Probes that began as plain ones and were redirected.
+//! Probes that began as plain ones and were redirected, or whose TLS ciphers were refused.
 //!
 //! Checks in Consul's form follow redirects, but few targets answer with one. So only these few need
 //! a task, and the first request is not repeated.
@@ -20,7 +20,7 @@ pub struct Detour<T> {
     pub(super) ticket: T,
     pub(super) started: Timestamp,
     pub(super) trace: Trace,
-    pub(super) redirect: Box<http::Received>,
+    pub(super) redirect: Option<Box<http::Received>>,
 }
 
 impl<T: Ticket> Detour<T> {
@@ -29,7 +29,16 @@ impl<T: Ticket> Detour<T> {
         let Self { ticket, started, mut trace, redirect } = self;
         let (target, deadline) = (ticket.target(), trace.deadline());
         let following = async {
-            let rest = http::follow(target.over_http()?, target.endpoint(), *redirect, &mut trace);
+            let (probe, instance) = (target.over_http()?, target.endpoint());
+            let rest = async {
+                if let Some(redirect) = redirect {
+                    let result = http::follow(probe, instance, *redirect, &mut trace).await;
+                    if result.is_ok() || !trace.falls_back() {
+                        return result;
+                    }
+                }
+                Box::pin(http::probe(probe, instance, None, &mut trace)).await
+            };
             let result = timeout_at(deadline, rest).await;
             Some(result.unwrap_or_else(|_| Err(target.expired(&trace))))
         };

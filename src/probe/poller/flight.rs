@@ -52,8 +52,9 @@ pub(super) enum Stage {
     Asking(usize),
     /// Reading the response into the trace's buffer.
     Listening(Ear),
-    /// The response is a redirect, which a task has to follow.
-    Redirected(Box<http::Received>),
+    /// A task has to follow the redirect in the response or, if there is none, to begin again with
+    /// other TLS ciphers.
+    Redirected(Option<Box<http::Received>>),
 }
 
 /// Parses a response.
@@ -205,7 +206,7 @@ impl<T: Ticket> Flight<T> {
         let received = match hear(socket, ear, probe, trace) {
             Ok(None) => return Ok(Progress::Waits),
             Ok(Some(received)) if probe.follows(&received) => {
-                *stage = Stage::Redirected(Box::new(received));
+                *stage = Stage::Redirected(Some(Box::new(received)));
                 return Ok(Progress::Done);
             }
             Ok(Some(received)) => Ok(received),

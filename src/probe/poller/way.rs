@@ -31,7 +31,9 @@ impl Target {
         match endpoint.host {
             Host::Ip(ip) => {
                 let address = SocketAddr::new(ip, endpoint.port);
-                Some(Way { address, close, is_kept })
+                let tls = self.over_http().and_then(http::Probe::tls);
+                let is_legacy = tls.is_some_and(|tls| tls.is_legacy(address));
+                (!is_legacy).then_some(Way { address, close, is_kept })
             }
             Host::Name(_) => None,
         }
