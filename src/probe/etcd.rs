@@ -9,8 +9,11 @@
 //!
 //! The cluster has failed if fewer than a majority of the members are healthy and agree. Other
 //! problems of single members are reported with their names (`verdict`, which is pure).
+//!
+//! A learner does not list the members, so it is asked whether it can reach a majority instead.
 
 mod latency;
+mod login;
 mod member;
 mod roster;
 mod verdict;
@@ -26,7 +29,8 @@ use tokio::time::{Instant, sleep};
 
 use self::{
     latency::Histories,
-    member::{Member, Report},
+    login::{Cluster, Login, Refusal},
+    member::{Member, Report, Role, within},
     roster::Rosters,
 };
 use super::{
@@ -38,7 +42,7 @@ use super::{
     udp,
     url::{self, UrlError},
 };
-use crate::model::{Phase, Reason, duration::Period};
+use crate::model::{Answer, Outcome, Phase, Reason, duration::Period};
 
 /// The default client port (IANA).
 const PORT: u16 = 2379;
@@ -65,6 +69,9 @@ pub struct Spec {
     pub members: Vec<Address>,
     /// Use TLS for all members, with these settings. Default: no TLS.
     pub tls: Option<tls::Spec>,
+    /// The user to log in as if etcd demands authentication. The password is sent to any member that
+    /// demands it, and read again when its file changes. Default: none.
+    pub auth: Option<http::Basic>,
     /// The result if a member does not answer, knows no leader, disagrees with the others or raises
     /// an alarm while a majority is healthy: `warning` or `failure`. The alarms `NOSPACE` and
     /// `CORRUPT` are always a failure, because no member accepts writes then. Default: `warning`.
@@ -121,6 +128,7 @@ impl Default for Spec {
         Self {
             members: Vec::new(),
             tls: None,
+            auth: None,
             sick_member: SickMember::default(),
             db_quota: None,
             db_warning: 0.8,
@@ -135,7 +143,9 @@ impl Default for Spec {
 #[derive(Debug)]
 pub(super) struct Probe {
     spec: Spec,
+    /// Without a token.
     requests: Arc<Requests>,
+    login: Option<Arc<Login>>,
     /// Earlier latency readings of the members of all clusters.
     histories: Histories,
     rosters: Rosters,
@@ -147,6 +157,7 @@ struct Requests {
     list: http::Probe,
     status: http::Probe,
     metrics: http::Probe,
+    health: http::Probe,
 }
 
 /// Compares what is asked, not what was learned from the answers.
@@ -183,25 +194,43 @@ impl Spec {
     }
 
     /// A prepared request to a member.
-    fn request(&self, method: &str, path: &str, body: &str) -> Result<http::Probe, PrepareError> {
-        let conflict = PrepareError::Conflict("the etcd request is invalid");
-        let (Ok(method), Ok(path)) = (method.parse(), path.parse()) else { return Err(conflict) };
+    fn request(
+        &self,
+        method: &str,
+        path: &str,
+        body: &str,
+        token: Option<&http::HeaderValue>,
+    ) -> Result<http::Probe, PrepareError> {
+        let (Ok(method), Ok(path), Ok(name)) =
+            (method.parse(), path.parse(), "Authorization".parse())
+        else {
+            return Err(PrepareError::Conflict("the etcd request is invalid"));
+        };
         let (body, tls) = (body.to_owned(), self.tls.clone());
-        http::Probe::prepare(&http::Spec { method, path, body, tls, ..http::Spec::default() })
+        let mut spec = http::Spec { method, path, body, tls, ..http::Spec::default() };
+        if let Some(token) = token {
+            spec.headers.insert(name, token.clone().into());
+        }
+        http::Probe::prepare(&spec)
+    }
+
+    fn requests(&self, token: Option<&http::HeaderValue>) -> Result<Requests, PrepareError> {
+        Ok(Requests {
+            list: self.request("POST", "/v3/cluster/member/list", "{}", token)?,
+            status: self.request("POST", "/v3/maintenance/status", "{}", token)?,
+            metrics: self.request("GET", "/metrics", "", None)?,
+            health: self.request("GET", "/health", "", None)?,
+        })
     }
 }
 
 impl Probe {
     pub(super) fn prepare(spec: &Spec) -> Result<Self, PrepareError> {
         spec.validate()?;
-        let requests = Arc::new(Requests {
-            list: spec.request("POST", "/v3/cluster/member/list", "{}")?,
-            status: spec.request("POST", "/v3/maintenance/status", "{}")?,
-            metrics: spec.request("GET", "/metrics", "")?,
-        });
         Ok(Self {
             spec: spec.clone(),
-            requests,
+            requests: Arc::new(spec.requests(None)?),
+            login: spec.auth.as_ref().map(Login::prepare).transpose()?.map(Arc::new),
             histories: Histories::default(),
             rosters: Rosters::default(),
         })
@@ -215,7 +244,7 @@ impl Probe {
     pub(super) fn detached(&self) -> Self {
         let requests = Arc::clone(&self.requests);
         let (histories, rosters) = (self.histories.copy(), self.rosters.copy());
-        Self { spec: self.spec.clone(), requests, histories, rosters }
+        Self { spec: self.spec.clone(), requests, login: self.login.clone(), histories, rosters }
     }
 }
 
@@ -227,16 +256,56 @@ pub(super) async fn probe(
 ) -> Result<(), Fault> {
     trace.enter(Phase::Exchange);
     let end = udp::silent_after(Instant::now(), trace.deadline());
-    let members = members(probe, endpoint, end, trace).await?;
+    let cluster = Cluster { probe, instance: endpoint };
+    let Some(members) = members(cluster, end, trace).await? else {
+        return Box::pin(through_learner(cluster, end, trace)).await;
+    };
+    let before = cluster.requests();
     // Leaves the same time for a second round, if one is needed.
-    let reports = survey(probe, &members, part(end, 2), trace).await;
+    let reports = survey(cluster, &members, part(end, 2), trace).await;
     let judged = verdict::judge(&probe.spec, &reports);
-    if judged.is_settled() {
+    // A learner cannot log in, but accepts a token that another member has just issued.
+    let has_new_token = judged.result.is_err() && !Arc::ptr_eq(&before, &cluster.requests());
+    if judged.is_settled() && !has_new_token {
         return judged.result;
     }
     sleep(part(end, 4).min(MAX_PAUSE)).await;
-    let reports = survey(probe, &members, part(end, 1), trace).await;
+    let reports = survey(cluster, &members, part(end, 1), trace).await;
     verdict::judge(&probe.spec, &reports).result
+}
+
+/// Judges a cluster of which only a learner is known. Its status is not enough: a learner never
+/// stands for election, so it goes on naming a leader that is gone.
+async fn through_learner(
+    cluster: Cluster<'_>,
+    end: Instant,
+    trace: &mut Trace,
+) -> Result<(), Fault> {
+    let Cluster { probe, instance } = cluster;
+    let mut own = trace.apart(part(end, 2));
+    let mut report = Member::at(instance.clone()).ask(cluster, &mut own).await;
+    // If it demands a token, only a voter could issue that.
+    if !matches!(Refusal::of(&own), Some(Refusal::Learner | Refusal::NoValidToken)) {
+        report.role = Role::Voter;
+    }
+    let own_result = if report.role == Role::Voter {
+        verdict::judge(&probe.spec, &[report]).result
+    } else {
+        Ok(())
+    };
+    if own_result.as_ref().is_err_and(|fault| matches!(fault.outcome, Outcome::Failure(_))) {
+        return own_result;
+    }
+    let mut own = trace.apart(part(end, 1));
+    within(&probe.requests.health, instance, &mut own).await.map_err(|fault| {
+        let cause = match own.answer {
+            Answer::Http(503) => "it reaches no majority, or there is an alarm",
+            Answer::Http(_) | Answer::None | Answer::Grpc(_) => &fault.detail,
+        };
+        let detail = format!("the instance is a learner, and not healthy: {cause}");
+        Fault { detail, ..fault }
+    })?;
+    own_result
 }
 
 /// An equal part of the time left, in whole milliseconds because it appears in messages.
@@ -245,31 +314,34 @@ fn part(end: Instant, of: u32) -> Duration {
     Duration::from_millis(u64::try_from(left.as_millis()).unwrap_or(u64::MAX))
 }
 
-/// The members to query.
+/// The members to query; `None` if the instance is a learner, which does not tell.
 async fn members(
-    probe: &Probe,
-    endpoint: &Endpoint,
+    cluster: Cluster<'_>,
     end: Instant,
     trace: &mut Trace,
-) -> Result<Vec<Member>, Fault> {
+) -> Result<Option<Vec<Member>>, Fault> {
+    let probe = cluster.probe;
     if !probe.spec.members.is_empty() {
         let listed = probe.spec.members.iter();
-        return Ok(listed.map(|Address(endpoint)| Member::at(endpoint.clone())).collect());
+        return Ok(Some(listed.map(|Address(endpoint)| Member::at(endpoint.clone())).collect()));
     }
     let mut own = trace.apart(part(end, 3));
-    let members = roster::members(probe, endpoint, &mut own).await;
+    let members = roster::members(cluster, &mut own).await;
     take_over(&own, trace);
+    if Refusal::of(&own) == Some(Refusal::Learner) {
+        return Ok(None);
+    }
     let members = members?;
     if members.len() > MAX_MEMBERS {
         let detail = format!("{} members; at most {MAX_MEMBERS} are supported", members.len());
         return Err(Fault::new(Reason::Protocol, detail));
     }
-    Ok(members)
+    Ok(Some(members))
 }
 
 /// Queries all members at the same time.
 async fn survey(
-    probe: &Probe,
+    cluster: Cluster<'_>,
     members: &[Member],
     timeout: Duration,
     trace: &mut Trace,
@@ -277,7 +349,7 @@ async fn survey(
     let asked = members.iter().map(|member| {
         let mut own = trace.apart(timeout);
         async move {
-            let report = member.ask(probe, &mut own).await;
+            let report = member.ask(cluster, &mut own).await;
             (report, own)
         }
     });

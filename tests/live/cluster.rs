@@ -61,6 +61,28 @@ fn an_etcd_cluster_is_judged_as_a_whole() {
     proofs.conclude(&cluster.folder);
 }
 
+#[test]
+fn an_etcd_cluster_is_judged_through_a_learner() {
+    let _alone = clients::alone();
+    let folder = empty_folder("learner");
+    let [voter, voter_peer, learner, learner_peer] = free_ports();
+    let all = format!("voter=http://127.0.0.1:{voter_peer}");
+    let mut first = start(&folder, "voter", [voter, voter_peer], &all);
+    first.wait_ready(|| answers_ok(voter, "/health"));
+    let url = format!("http://127.0.0.1:{learner_peer}");
+    let added = json!({ "peerURLs": [url], "isLearner": true });
+    assert_eq!(post_json(voter, "/v3/cluster/member/add", &added).status, 200);
+    let mut joining =
+        command(&folder, "learner", [learner, learner_peer], &format!("{all},learner={url}"));
+    joining.args(["--initial-cluster-state", "existing"]);
+    let mut second = Process::start(&folder, "learner", &joining);
+    second.wait_ready(|| answers_ok(learner, "/health"));
+    is_judged(voter, 0, &["success"]);
+    is_judged(learner, 0, &["success"]);
+    first.kill();
+    is_judged(learner, 2, &["is a learner, and not healthy"]);
+}
+
 impl Cluster {
     fn start() -> Self {
         let folder = empty_folder("cluster");
@@ -84,28 +106,37 @@ impl Cluster {
     /// this.
     #[track_caller]
     fn is_judged(&self, code: i32, said: &[&str]) {
-        wait_for(&format!("the probe exits with {code}"), SOON, || {
-            let url = format!("etcd://127.0.0.1:{}", self.members[0].client);
-            let output = run(program().args(["probe", &url, "--timeout", "2s"]));
-            let words = words(&output);
-            let is_said = said.iter().all(|part| words.contains(part));
-            if output.status.code() == Some(code) && is_said {
-                println!("     {}", words.lines().last().unwrap_or_default().trim());
-                return Ok(());
-            }
-            Err(words)
-        });
+        is_judged(self.members[0].client, code, said);
     }
 }
 
-fn start(folder: &Path, name: &str, [client, peer]: [u16; 2], all: &str) -> Process {
+#[track_caller]
+fn is_judged(port: u16, code: i32, said: &[&str]) {
+    wait_for(&format!("the probe exits with {code}"), SOON, || {
+        let url = format!("etcd://127.0.0.1:{port}");
+        let output = run(program().args(["probe", &url, "--timeout", "2s"]));
+        let words = words(&output);
+        let is_said = said.iter().all(|part| words.contains(part));
+        if output.status.code() == Some(code) && is_said {
+            println!("     {}", words.lines().last().unwrap_or_default().trim());
+            return Ok(());
+        }
+        Err(words)
+    });
+}
+
+fn start(folder: &Path, name: &str, ports: [u16; 2], all: &str) -> Process {
+    Process::start(folder, name, &command(folder, name, ports, all))
+}
+
+fn command(folder: &Path, name: &str, [client, peer]: [u16; 2], all: &str) -> Command {
     let [client, peer] = [client, peer].map(|port| format!("http://127.0.0.1:{port}"));
     let mut etcd = Command::new("etcd");
     etcd.args(["--name", name, "--data-dir"]).arg(folder.join(name));
     etcd.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);
     etcd.args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);
     etcd.args(["--initial-cluster", all, "--quota-backend-bytes", &QUOTA.to_string()]);
-    Process::start(folder, name, &etcd)
+    etcd
 }
 
 fn all_is_well(cluster: &mut Cluster) {

@@ -3,9 +3,9 @@
 use serde::{Deserialize, de::DeserializeOwned};
 use tokio::time::{Instant, timeout_at};
 
-use super::{Probe, latency};
+use super::{Probe, latency, login::Cluster};
 use crate::{
-    model::Reason,
+    model::{Answer, Reason},
     probe::{
         endpoint::Endpoint,
         fault::{Fault, printable},
@@ -120,8 +120,14 @@ pub(super) async fn within(
     endpoint: &Endpoint,
     trace: &mut Trace,
 ) -> Result<(), Fault> {
-    let answer = timeout_at(trace.deadline(), http::fetch(request, endpoint, trace)).await;
-    answer.unwrap_or_else(|_elapsed| Err(trace.expired()))
+    loop {
+        trace.answer = Answer::None;
+        let answer = timeout_at(trace.deadline(), http::fetch(request, endpoint, trace)).await;
+        let result = answer.unwrap_or_else(|_elapsed| Err(trace.expired()));
+        if result.is_ok() || !trace.falls_back() {
+            return result;
+        }
+    }
 }
 
 pub(super) fn read<T: DeserializeOwned>(trace: &Trace) -> Result<T, Fault> {
@@ -152,7 +158,8 @@ impl Member {
     }
 
     /// Asks the member for its view and, if necessary, for its metrics.
-    pub(super) async fn ask(&self, probe: &Probe, trace: &mut Trace) -> Report {
+    pub(super) async fn ask(&self, cluster: Cluster<'_>, trace: &mut Trace) -> Report {
+        let probe = cluster.probe;
         let mut report = Report {
             name: self.name.clone(),
             place: self.place.clone(),
@@ -163,7 +170,7 @@ impl Member {
             latency: latency::Latency::default(),
         };
         let Some(endpoint) = &self.endpoint else { return report };
-        let body = within(&probe.requests.status, endpoint, trace).await;
+        let body = cluster.ask(|requests| &requests.status, endpoint, trace).await;
         let status = match body.and_then(|()| read::<StatusBody>(trace)) {
             Ok(body) => report.take(&body),
             Err(fault) => {

@@ -8,8 +8,9 @@ use std::{
 use serde::Deserialize;
 
 use super::{
-    PORT, Probe,
-    member::{Member, Number, Role, read, within},
+    PORT,
+    login::Cluster,
+    member::{Member, Number, Role, read},
 };
 use crate::{
     model::{Outcome, Reason},
@@ -22,7 +23,7 @@ use crate::{
 };
 
 /// Maximum number of clusters to remember for one check; beyond it, all are forgotten.
-const MAX_CLUSTERS: usize = 1024;
+pub(super) const MAX_CLUSTERS: usize = 1024;
 
 /// The last list received from each member that was asked for one, so that the others can still be
 /// queried when it is down.
@@ -79,13 +80,10 @@ impl Rosters {
     }
 }
 
-/// All members as listed by the one at `asked`; if it does not answer, those it listed last.
-pub(super) async fn members(
-    probe: &Probe,
-    asked: &Endpoint,
-    trace: &mut Trace,
-) -> Result<Vec<Member>, Fault> {
-    match list(probe, asked, trace).await {
+/// All members as listed by the instance; if it does not answer, those it listed last.
+pub(super) async fn members(cluster: Cluster<'_>, trace: &mut Trace) -> Result<Vec<Member>, Fault> {
+    let Cluster { probe, instance: asked } = cluster;
+    match list(cluster, trace).await {
         Ok(members) => {
             probe.rosters.remember(asked, &members);
             Ok(members)
@@ -101,9 +99,10 @@ const fn is_answer(outcome: Outcome) -> bool {
     matches!(outcome, Outcome::Failure(Reason::Status | Reason::Protocol))
 }
 
-async fn list(probe: &Probe, asked: &Endpoint, trace: &mut Trace) -> Result<Vec<Member>, Fault> {
+async fn list(cluster: Cluster<'_>, trace: &mut Trace) -> Result<Vec<Member>, Fault> {
+    let asked = cluster.instance;
     let body: ListBody =
-        within(&probe.requests.list, asked, trace).await.and_then(|()| read(trace))?;
+        cluster.ask(|requests| &requests.list, asked, trace).await.and_then(|()| read(trace))?;
     if body.members.is_empty() {
         return Err(Fault::new(Reason::Protocol, "the member reports an empty member list"));
     }

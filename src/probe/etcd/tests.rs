@@ -29,6 +29,47 @@ struct Says {
     status: Value,
     list: Value,
     metrics: String,
+    is_healthy: bool,
+    /// Shared by the members, if they demand authentication.
+    users: Option<Arc<Mutex<Users>>>,
+}
+
+#[derive(Debug, Default)]
+struct Users {
+    password: &'static str,
+    logins: u32,
+    token: Option<String>,
+}
+
+impl Says {
+    /// The status and body of a response that is an error or about authentication, as in etcd 3.6.
+    fn intercept(&self, path: &str, request: &str) -> Option<(u16, Value)> {
+        let error =
+            |status, text| Some((status, json!({ "message": format!("etcdserver: {text}") })));
+        let is_learner = self.status["isLearner"] == true;
+        match path {
+            "/metrics" => return None,
+            "/health" => return Some((if self.is_healthy { 200 } else { 503 }, json!({}))),
+            "/v3/maintenance/status" => {}
+            _ if is_learner => return error(503, "rpc not supported for learner"),
+            _ => {}
+        }
+        let users = &mut *self.users.as_ref()?.lock().unwrap();
+        if path == "/v3/auth/authenticate" {
+            let sent: Value = serde_json::from_str(request.split_once("\r\n\r\n")?.1).unwrap();
+            if sent != json!({ "name": "probe", "password": users.password }) {
+                return error(400, "authentication failed, invalid user ID or password");
+            }
+            users.logins += 1;
+            let token = users.token.get_or_insert(format!("token.{}", users.logins));
+            return Some((200, json!({ "token": token })));
+        }
+        match request.lines().find_map(|line| line.strip_prefix("Authorization: ")) {
+            None => error(400, "user name is empty"),
+            Some(token) if Some(token) == users.token.as_deref() => None,
+            Some(_) => error(401, "invalid auth token"),
+        }
+    }
 }
 
 /// A member of three that is well, as etcd 3.4 writes it.
@@ -53,6 +94,8 @@ impl Fake {
             status: status(n),
             list: json!({}),
             metrics: "etcd_server_quota_backend_bytes 2.147483648e+09\n".to_owned(),
+            is_healthy: true,
+            users: None,
         };
         let says = Arc::new(Mutex::new(says));
         let asked = Arc::new(AtomicU64::new(0));
@@ -68,9 +111,15 @@ impl Fake {
 
 async fn serve(mut stream: TcpStream, (says, asked): (Arc<Mutex<Says>>, Arc<AtomicU64>)) {
     let request = testing::read_request(&mut stream).await;
+    let path = request.split(' ').nth(1).unwrap();
+    let intercepted = says.lock().unwrap().intercept(path, &request);
+    if let Some((status, body)) = intercepted {
+        let response = format!("HTTP/1.1 {status} x\r\n\r\n{body}");
+        return testing::say_and_close(&mut stream, response.as_bytes()).await;
+    }
     let body = {
         let says = says.lock().unwrap();
-        match request.split(' ').nth(1).unwrap() {
+        match path {
             "/v3/cluster/member/list" => says.list.to_string(),
             "/metrics" => says.metrics.clone(),
             "/v3/maintenance/status" => {
@@ -317,6 +366,66 @@ async fn what_is_no_cluster_is_a_failure() {
     check(&ask(&testing::target(&spec, endpoint)).await, "failure tls_other", "");
     let (spec, endpoint) = parse_url(&format!("etcd://{}", closed_port())).unwrap();
     check(&ask(&testing::target(&spec, endpoint)).await, "failure connection_refused", "");
+}
+
+#[tokio::test]
+async fn a_learner_is_asked_whether_it_reaches_a_majority() {
+    let members = cluster().await;
+    members[2].change(|says| says.status["isLearner"] = json!(true));
+    let target = etcd(json!({}), &members[2]);
+    check(&ask(&target).await, "success", "");
+    members[2].change(|says| says.metrics = "etcd_server_quota_backend_bytes 25000\n".to_owned());
+    check(&ask(&target).await, "warning status", "uses 81% of its quota");
+    // It still names its leader.
+    members[2].change(|says| says.is_healthy = false);
+    check(&ask(&target).await, "failure status", "is a learner, and not healthy: it reaches no");
+    // It demands a token and issues none.
+    members[2].change(|says| says.users = Some(Arc::default()));
+    check(&ask(&target).await, "failure status", "it reaches no majority");
+    members[2].change(|says| says.is_healthy = true);
+    check(&ask(&target).await, "success", "");
+}
+
+#[tokio::test]
+async fn a_cluster_that_demands_it_is_logged_in_to_once() {
+    let members = cluster().await;
+    let users = Arc::new(Mutex::new(Users { password: "first \"one\"", ..Users::default() }));
+    for member in &members {
+        member.change(|says| says.users = Some(Arc::clone(&users)));
+    }
+    members[2].change(|says| says.status["isLearner"] = json!(true));
+    let found = ask(&etcd(json!({}), &members[0])).await;
+    check(&found, "failure status", "etcd demands authentication; set `auth`");
+
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(file.path(), "first \"one\"\n").unwrap();
+    let auth = json!({ "username": "probe", "password_file": file.path() });
+    let target = etcd(json!({ "auth": auth }), &members[0]);
+    for _ in 0..2 {
+        check(&ask(&target).await, "success", "");
+        assert_eq!(users.lock().unwrap().logins, 1);
+    }
+    let shown = format!("{target:?}");
+    assert!(!shown.contains("first") && !shown.contains("token.1"), "{shown}");
+    users.lock().unwrap().token = None;
+    check(&ask(&target).await, "success", "");
+    assert_eq!(users.lock().unwrap().logins, 2);
+
+    *users.lock().unwrap() = Users { password: "second", ..Users::default() };
+    check(&ask(&target).await, "failure status", "rejects the user name or the password");
+    std::fs::write(file.path(), "second").unwrap();
+    tokio::time::pause();
+    tokio::time::advance(Duration::from_secs(1)).await;
+    tokio::time::resume();
+    check(&ask(&target).await, "success", "");
+
+    // The learner is asked before any member has issued a token.
+    let addresses = members.each_ref().map(|member| member.server.address.to_string());
+    let target = etcd(json!({ "auth": auth, "members": addresses }), &members[0]);
+    check(&ask(&target).await, "success", "");
+    std::fs::write(file.path(), "\n").unwrap();
+    let refused = Probe::prepare(&testing::spec(json!({ "auth": auth }))).unwrap_err();
+    assert!(refused.to_string().contains("is empty"), "{refused}");
 }
 
 #[test]
