@@ -68,6 +68,7 @@ prometheus-blackbox-exporter prometheus-blackbox-exporter
 python3 python3
 dig bind9-dnsutils
 curl curl
+openssl openssl
 node nodejs
 npm npm
 go golang-go
@@ -157,6 +158,9 @@ python3 dashboards/check.py
 
 heading "live stage (nginx, Redis, etcd, gRPC, gunicorn, MariaDB, Prometheus, Alertmanager, blackbox exporter)"
 RUST_BACKTRACE=0 cargo test "${features[@]}" --test live the_daemon -- --nocapture
+
+heading "etcd (clusters that are probed, and the store beside it)"
+RUST_BACKTRACE=0 cargo test "${features[@]}" --test live etcd -- --nocapture
 
 heading "clients of Consul (py-consul, Node.js, Go, Prometheus' discovery, curl)"
 RUST_BACKTRACE=0 cargo test "${features[@]}" --test live clients_of_consul -- --nocapture
