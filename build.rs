@@ -8,6 +8,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     let line = String::from_utf8(output.stdout)?;
     let version = line.split_whitespace().nth(1).ok_or("rustc does not tell its version")?;
     println!("cargo::rustc-env=ROLLCALL_RUSTC_VERSION={version}");
+    // Set by `cargo fuzz`.
+    println!("cargo::rustc-check-cfg=cfg(fuzzing)");
     println!("cargo::rerun-if-changed=build.rs");
     Ok(())
 }

@@ -47,6 +47,9 @@ mod state;
 #[cfg(test)]
 mod tests;
 
+#[cfg(any(test, fuzzing))]
+pub use self::consul::fuzz;
+
 pub use listen::{Binding, Listen};
 pub use on_demand::{OnDemand, PendingProbe};
 

@@ -26,6 +26,8 @@ use tokio::sync::{broadcast, oneshot, watch};
 mod counts;
 mod delay;
 pub mod expiry;
+#[cfg(any(test, fuzzing))]
+pub mod fuzz;
 mod history;
 mod journal;
 pub mod kv;

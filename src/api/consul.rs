@@ -28,6 +28,8 @@ mod choice;
 mod coordinate;
 pub(super) mod event;
 mod filter;
+#[cfg(any(test, fuzzing))]
+pub mod fuzz;
 mod health;
 mod kv;
 pub(super) mod read;

@@ -18,6 +18,8 @@ mod crowd;
 mod destination;
 pub mod detection_time;
 pub(crate) mod files;
+#[cfg(any(test, fuzzing))]
+pub mod fuzz;
 mod holds;
 mod program;
 mod read;

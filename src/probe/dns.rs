@@ -382,6 +382,15 @@ fn protocol(detail: impl Into<String>) -> Fault {
     Fault::new(Reason::Protocol, detail)
 }
 
+/// Judges a response to a query with the ID 0.
+#[cfg(any(test, fuzzing))]
+pub(super) fn read_response(spec: &Spec, bytes: &[u8]) -> Result<(), Fault> {
+    match (Question { spec, id: 0 }).read(bytes)? {
+        Read::Whole(answer) => verdict::judge(spec, &answer),
+        Read::Stray | Read::Cut => Ok(()),
+    }
+}
+
 /// A query, with the ID that a response must repeat.
 #[derive(Debug)]
 struct Question<'a> {

@@ -35,6 +35,8 @@ use tokio::{
 };
 
 pub(super) use self::names::Names;
+#[cfg(any(test, fuzzing))]
+pub(super) use self::stub::read_response;
 use super::{
     dial,
     egress::Policy,
