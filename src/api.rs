@@ -25,6 +25,7 @@ use crate::{
     store::{Store, expiry::Renewer},
 };
 
+mod accept;
 mod clients;
 mod consul;
 pub mod dns;
@@ -48,6 +49,9 @@ mod state;
 #[cfg(test)]
 mod tests;
 mod web;
+
+#[cfg(any(test, fuzzing))]
+pub use self::consul::fuzz;
 
 pub use listen::{Binding, Listen};
 pub use on_demand::{OnDemand, PendingProbe};
