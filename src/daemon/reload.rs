@@ -9,6 +9,7 @@
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
+use arc_swap::ArcSwap;
 use tokio::{
     signal::unix::Signal,
     sync::watch,
@@ -20,7 +21,7 @@ use tracing::{error, info, warn};
 
 use crate::{
     agent::Agent,
-    api::ReloadRequests,
+    api::{ReloadHandle, ReloadRequests, StatusPage},
     daemon::config::{Config, Inputs, Loaded, Overrides, Rejected, files::Files},
     model::clock,
     monitor::checks::{CheckTable, Difference, Registration},
@@ -47,6 +48,7 @@ pub struct Reloader {
     /// The files as they were when they were last read, if they are watched.
     files: Option<Arc<Files>>,
     shared: Option<Shared>,
+    status_page: Arc<ArcSwap<StatusPage>>,
 }
 
 /// The configured instances of a daemon that shares them with others.
@@ -74,7 +76,7 @@ impl Reloader {
 
     /// The same for everything that the command line can say about a configuration.
     pub(crate) fn of(inputs: Inputs, log: Option<log::Handle>) -> Self {
-        Self { inputs, log, current: None, files: None, shared: None }
+        Self { inputs, log, current: None, files: None, shared: None, status_page: Arc::default() }
     }
 
     /// Has the daemon probe only its share of the configured instances, if there is a sharding.
@@ -117,6 +119,12 @@ impl Reloader {
             info!("Stopping, to start again with settings that are only read at startup");
             shared.restart.cancel();
         }
+    }
+
+    /// Gives the API the settings of the status page, now and with every reload.
+    pub(super) fn supply_status_page(&mut self, api: &ReloadHandle, config: &Config) {
+        self.status_page = Arc::clone(&api.status_page);
+        self.status_page.store(Arc::new(config.status_page.clone()));
     }
 
     /// Lets clients subscribe to the log.
@@ -223,6 +231,7 @@ impl Reloader {
         agent.define(std::mem::take(&mut config.file_definitions));
         agent.allow_programs(config.checks.exec.allows_api());
         agent.configure_holds(config.guard.clone(), config.damping.clone());
+        self.status_page.store(Arc::new(config.status_page.clone()));
         let difference = agent.configure(registrations).await;
         if let Some(log) = &self.log
             && let Err(error) = log.set_filter(&config.log.filter)
