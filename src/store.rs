@@ -27,6 +27,8 @@ pub(crate) mod backup;
 mod counts;
 mod delay;
 pub mod expiry;
+#[cfg(any(test, fuzzing))]
+pub mod fuzz;
 mod history;
 mod journal;
 pub mod kv;

@@ -3,10 +3,7 @@
 use std::io::Write;
 
 use super::{Exit, many, run, show};
-use crate::{
-    daemon::config::{self, Loaded},
-    runtime::printable,
-};
+use crate::{daemon::config::Loaded, runtime::printable};
 
 mod host;
 mod network;
@@ -66,8 +63,7 @@ impl Finding {
 
 /// Prints a line for each finding. Fails if one of them would stop the daemon.
 pub(super) async fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit> {
-    let (path, overrides) = args.run.into_parts();
-    let Loaded { config, warnings } = match config::load(path.as_deref(), &overrides) {
+    let Loaded { config, warnings } = match args.run.into_inputs().load() {
         Ok(loaded) => loaded,
         Err(rejected) => {
             show(&rejected.problems)?;

@@ -75,6 +75,12 @@ impl Destination {
         Ok(Self { url, auth, tls: tls.clone(), timeout: TIMEOUT })
     }
 
+    /// Its `host:port`.
+    pub(crate) fn address(&self) -> String {
+        let port = self.url.port_or_known_default().unwrap_or_default();
+        format!("{}:{port}", self.url.host_str().unwrap_or_default())
+    }
+
     /// The same with `suffix` at the end of the path, unless it is there already.
     pub(crate) fn ending_in(mut self, suffix: &str) -> Self {
         let path = self.url.path().trim_end_matches('/');

@@ -8,7 +8,8 @@ use super::{Finding, many};
 use crate::{
     api::native::Report,
     daemon::config::Config,
-    probe::{Host, Network, Prober as _, Target, egress::Policy},
+    probe::{Host, Network, Probe, Prober as _, Target, egress::Policy, parse_url},
+    source::sd::Origin,
 };
 
 /// Most targets that are probed, all at once, and most failures that are listed of each kind.
@@ -29,10 +30,15 @@ pub(super) async fn examine(config: &Config) -> Vec<Finding> {
     let (targets, all) = targets(config);
     let anchors = config.self_health.anchors.iter();
     let anchors = anchors.map(|anchor| (anchor.target(), config.self_health.timeout.get()));
-    let (targets, anchors) =
-        tokio::join!(probe(&network, targets), probe(&network, anchors.collect()));
+    let unrestricted = Network::new(Policy::unrestricted());
+    let (targets, anchors, back_ends) = tokio::join!(
+        probe(&network, targets),
+        probe(&network, anchors.collect()),
+        probe(&unrestricted, back_ends(config))
+    );
 
-    let named: Vec<_> = targets.iter().chain(&anchors).filter(|it| it.has_name).collect();
+    let named: Vec<_> =
+        targets.iter().chain(&anchors).chain(&back_ends).filter(|it| it.has_name).collect();
     let help = "correct the name, or the servers and search domains in /etc/resolv.conf";
     let unresolved =
         failures("resolver", named.iter().copied().filter(|it| it.is_unresolved()), help);
@@ -52,6 +58,11 @@ pub(super) async fn examine(config: &Config) -> Vec<Finding> {
         "while no anchor answers, failures of targets are ignored; see `self_health.anchors`";
     let silent = anchors.iter().filter(|it| it.report.attempt.outcome != "success");
     findings.extend(or_ok(failures("anchors", silent, help), "anchors", anchors.len(), "answered"));
+    let help = "start it, or correct the firewall or its URL in `alertmanagers`, `webhooks` or \
+                `discovery`";
+    let closed = back_ends.iter().filter(|it| it.report.attempt.outcome != "success");
+    let closed = failures("back ends", closed, help);
+    findings.extend(or_ok(closed, "back ends", back_ends.len(), "accept connections"));
     #[cfg(feature = "kubernetes")]
     if config.kubernetes.enabled {
         findings.push(Box::pin(kubernetes()).await);
@@ -74,6 +85,22 @@ fn targets(config: &Config) -> (Vec<(Target, Duration)>, usize) {
         }
     }
     (targets, seen.len())
+}
+
+/// The ports that the daemon sends to or reads from. They get no request, which would notify people.
+fn back_ends(config: &Config) -> Vec<(Target, Duration)> {
+    let alertmanagers = config.alertmanagers.iter().map(|url| config.alerting.destination(url));
+    let webhooks = config.webhooks.iter().map(crate::sink::Webhook::destination);
+    let lists = config.discovery.iter().filter_map(|list| match &list.origin {
+        Origin::Url(destination) => Some(destination.address()),
+        Origin::Files(_) => None,
+    });
+    let addresses = alertmanagers.chain(webhooks).flatten().map(|to| to.address()).chain(lists);
+    let target = |address: String| {
+        let (spec, endpoint) = parse_url(&format!("tcp://{address}")).ok()?;
+        Some((Target::new(Arc::new(Probe::prepare(&spec).ok()?), endpoint), PATIENCE))
+    };
+    addresses.filter_map(target).collect()
 }
 
 async fn probe(network: &Network, targets: Vec<(Target, Duration)>) -> Vec<Probed> {

@@ -62,6 +62,8 @@ fn targets_and_the_resolver_are_tried_unless_it_is_offline() {
 checks: {{ exec: files }}
 check_defaults: {{ timeout: 8s }}
 self_health: {{ anchors: ['tcp://{closed}'] }}
+alertmanagers: ['http://127.0.0.1:{up}']
+webhooks: [url: 'http://{closed}/secret']
 services:
   - {{ name: up, instances: [{{ address: 127.0.0.1, port: {up} }}], checks: [http: {{}}] }}
   - {{ name: down, instances: [{{ address: 127.0.0.1, port: {down} }}], checks: [tcp: {{}}] }}
@@ -74,11 +76,14 @@ services:
     let ran = run(folder.path(), &format!("{DOCTOR} -c c.yml"));
     ran.says(0, "1 healthy of 3 probed");
     let (closed, name) = (closed.to_string(), "none.service.consul".to_owned());
-    for (subject, target) in [("resolver", &name), ("targets", &closed), ("anchors", &closed)] {
+    for (subject, target) in
+        [("resolver", &name), ("targets", &closed), ("anchors", &closed), ("back ends", &closed)]
+    {
         let start = format!("warning  {subject}");
         let lines: Vec<_> = ran.out.lines().filter(|line| line.starts_with(&start)).collect();
         assert!(lines.len() == 1 && lines[0].contains(target), "{}", ran.out);
     }
+    assert!(!ran.out.contains("secret"), "{}", ran.out);
     assert!(!folder.path().join("ran").exists(), "programs are not run");
     let offline = run(folder.path(), &format!("{DOCTOR} -c c.yml --offline"));
     assert!(!offline.says(0, "can start").out.contains(&closed), "{}", offline.out);
