@@ -22,7 +22,9 @@ use tracing::warn;
 
 mod alias;
 mod configured;
+mod files;
 mod history;
+mod listeners;
 pub mod maintain;
 mod notes;
 mod output;
@@ -44,6 +46,7 @@ mod tests;
 mod ttl_clock;
 mod validate;
 
+pub use files::FileDefinitions;
 #[doc(hidden)]
 pub use passive as pushed;
 pub use publish::holds::{Hold, Standing};
@@ -71,6 +74,7 @@ use crate::{
     },
 };
 use history::History;
+pub(crate) use listeners::Listeners;
 use publish::{Publisher, holds::Holds};
 
 /// The only data centre.
@@ -123,11 +127,14 @@ pub struct Agent {
     dropped: std::sync::Mutex<HashMap<ArcStr, reconcile::Dropped>>,
     /// The configured instances whose rows could not be written.
     unwritten: std::sync::Mutex<Option<Vec<Registration>>>,
+    /// What service files define beyond the configured instances.
+    files: std::sync::Mutex<Arc<FileDefinitions>>,
     /// The sources of instances besides the configuration and the API.
     sources: OnceLock<Vec<SourceId>>,
     /// Whether the configured instances have been scheduled since the start.
     configured: watch::Sender<bool>,
     history: History,
+    listeners: OnceLock<Listeners>,
 }
 
 impl Agent {
@@ -168,9 +175,11 @@ impl Agent {
                 latest: std::sync::Mutex::default(),
                 dropped: std::sync::Mutex::default(),
                 unwritten: std::sync::Mutex::default(),
+                files: std::sync::Mutex::default(),
                 sources: OnceLock::new(),
                 configured,
                 history,
+                listeners: OnceLock::new(),
             },
             heartbeats,
         )

@@ -25,7 +25,9 @@ mod dns;
 #[cfg(feature = "kubernetes")]
 mod kubernetes;
 mod reload;
+pub(crate) mod restore;
 mod signal;
+mod sinks;
 mod sources;
 mod state;
 mod stops;
@@ -35,7 +37,10 @@ use self::core::{Core, Receivers};
 use crate::{
     api::{self, Binding, Readiness},
     daemon::config::Config,
-    monitor::checks::checkpoint::{self, Checkpoint, Saver},
+    monitor::{
+        availability::sampler,
+        checks::checkpoint::{self, Checkpoint, Saver},
+    },
     runtime::tasks::{Ended, How, Tasks},
     store::{self, Store, WriteError, Writer},
 };
@@ -174,17 +179,23 @@ impl Daemon {
     /// Runs until the daemon is told to stop or a part fails.
     pub async fn run(self) -> Result<Stopped, Fault> {
         self.announce();
+        let listeners = self.addresses();
         let metrics_port = self.metrics_address().map(|address| address.port());
         let Self { config, mut reloader, http, grpc, dns, metrics, data, mut stop, hang_up } = self;
         let DataDir { store, mut store_writer, _lock } = data;
         let stops = Stops::default();
         let mut tasks = Tasks::default();
         let (core, commands) = Core::new(&config, store).await?;
+        if let Ok((http, grpc, dns)) = listeners {
+            core.agent.set_listeners(crate::agent::Listeners { http, grpc, dns: dns.address() });
+        }
         let Receivers { probed, pushed, heard, sessions } = commands;
         let pulse = core.start_scheduler(&config, probed, &stops, &mut tasks)?;
         core.start_canary(&config, stops.listening.clone(), &mut tasks)?;
         core.start_agent(&config, (pushed, heard), &mut store_writer, (&stops, &mut tasks)).await?;
+        sinks::start(&core, &config, &stops.listening, &mut tasks)?;
         let (reload, requests) = api::reload_channel();
+        reloader.supply_status_page(&reload, &config);
         let (view, limits) =
             (core.view(&config, reloader.streams(), reload), config.limits.clone());
         let end = || stops.listening.clone();
@@ -207,7 +218,9 @@ impl Daemon {
         let grace = config.grace_period;
         let mut sources = Sources::start(&core, &config, metrics_port, &end(), &mut tasks).await?;
         reloader.share_by(sources.sharding.take(), core.leave.clone());
+        let sampling = sampler::run(Arc::clone(&core.check_table), config.data_dir.clone(), end());
         reloader.begin((&core.agent, &core.check_table), &core.metrics, config).await;
+        tasks.spawn("availability", sampling);
         let (agent, metrics) = (Arc::clone(&core.agent), core.metrics.clone());
         tasks.spawn("reloader", reloader.run((agent, metrics), requests, hang_up, end()));
         sources.await_lists(&core, end(), &mut tasks);

@@ -23,9 +23,12 @@ use std::{
 
 use tokio::sync::{broadcast, oneshot, watch};
 
+pub(crate) mod backup;
 mod counts;
 mod delay;
 pub mod expiry;
+#[cfg(any(test, fuzzing))]
+pub mod fuzz;
 mod history;
 mod journal;
 pub mod kv;

@@ -121,7 +121,9 @@ impl Agent {
         &self,
         registrations: &[Registration],
     ) -> Result<BTreeSet<ArcStr>, WriteError> {
-        self.keep_within(self.configuration(), registrations).await
+        let mut losers = self.keep_within(self.configuration(), registrations).await?;
+        losers.extend(self.keep_node_checks().await?);
+        Ok(losers)
     }
 
     /// The same for the instances in a scope.
@@ -219,18 +221,19 @@ impl Agent {
         Registration { instance, checks }: &Registration,
         losers: &mut BTreeSet<ArcStr>,
     ) {
-        tx.put(rows::service(&self.node, instance));
+        let files = self.files();
+        tx.put(files.service_row(&self.node, instance));
         for assigned in checks {
-            let row = rows::check(&self.node, instance, assigned, tx.now());
-            let held = tx.check(&self.node, &row.id);
-            let before = held.as_ref().map(|held| held.service.clone());
+            let row = files.check_row(&self.node, instance, assigned, tx.now());
+            let existing = tx.check(&self.node, &row.id);
+            let before = existing.as_ref().map(|existing| existing.service.clone());
             losers.extend(before.filter(|before| *before != row.service));
-            if held.is_none()
+            if existing.is_none()
                 && let Some(Passive::Ttl(ttl)) = assigned.definition.probe.pushed()
             {
                 self.store_heard(tx, &row.id, ttl);
             }
-            tx.put(rows::going_on(row, held.as_ref()));
+            tx.put(rows::going_on(row, existing.as_ref()));
         }
         let added = tx.instance_checks(&self.node, instance.id.as_str());
         let added: Vec<_> = added.filter(|row| is_added(row)).map(CheckRef::unpack).collect();
@@ -280,7 +283,8 @@ impl Agent {
         let all = only.is_none().then(|| tables.each_check_on(&self.node));
         let checks = all.into_iter().flatten();
         let checks = checks.chain(only.into_iter().flat_map(|id| tables.checks_of(&self.node, id)));
-        let checks = checks.filter(|row| row.origin == Origin::Config && contains(row.service()));
+        let checks = checks.filter(|row| row.origin == Origin::Config);
+        let checks = checks.filter(|row| !row.service().is_empty() && contains(row.service()));
         let checks = checks.map(|row| Key::Check(self.node.clone(), row.id().into()));
         services.chain(checks).collect()
     }

@@ -28,6 +28,8 @@ mod choice;
 mod coordinate;
 pub(super) mod event;
 mod filter;
+#[cfg(any(test, fuzzing))]
+pub mod fuzz;
 mod health;
 mod kv;
 pub(super) mod read;
@@ -38,6 +40,7 @@ mod stub;
 mod txn;
 mod wire;
 
+pub(super) use agent::reason as maintenance_reason;
 use filter::{Filter, field::Fields};
 
 /// The only datacenter.

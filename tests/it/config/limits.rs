@@ -28,6 +28,14 @@ fn checks_inside_and_beside_a_service_count_together() {
 }
 
 #[test]
+fn the_checks_of_the_node_are_limited() {
+    let checks: Vec<_> =
+        words("c", 1001).iter().map(|name| json!({"name": name, "ttl": "1h"})).collect();
+    let report = report(&[MAIN, ("a.json", &json!({"checks": checks}).to_string())]);
+    assert!(report.contains("too many checks of one node: 1001; the limit is 1000"), "{report}");
+}
+
+#[test]
 fn a_service_file_has_limits_on_tags_metadata_and_aliases() {
     let meta: Value = words("k", 1001).into_iter().map(|key| (key, json!(""))).collect();
     let aliases = vec![json!({"alias_service": "db"}); 129];
