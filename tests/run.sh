@@ -101,6 +101,7 @@ install_all() {
     tests/live/clients/install.sh "$clients" "$venv/bin/python"
     conda_install target/conda/grpcurl grpcurl || untested+=("grpcurl: it could not be installed")
     tests/lint.sh --install
+    tests/browser/run.sh --install
     for component in rustfmt clippy; do
         cargo "${component/rustfmt/fmt}" --version >/dev/null 2>&1 || rustup component add "$component"
     done
@@ -168,6 +169,9 @@ RUST_BACKTRACE=0 cargo test "${features[@]}" --test live etcd -- --nocapture
 
 heading "clients of Consul (py-consul, Node.js, Go, Prometheus' discovery, curl)"
 RUST_BACKTRACE=0 cargo test "${features[@]}" --test live clients_of_consul -- --nocapture
+
+heading "web page (Chromium)"
+tests/browser/run.sh target/debug/rollcall
 
 heading "demo"
 DEMO_BINARY=$PWD/target/debug/rollcall DEMO_HTTP_PORT=28500 DEMO_GRPC_PORT=28502 \
