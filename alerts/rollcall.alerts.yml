@@ -153,6 +153,8 @@ groups:
       # An agent that reaches none of several peers is cut off. It is believed about the pods of
       # its node (series with a `target_node`), but not about other targets.
       #
+      # A daemon that sends this alert or the next itself is left out for as long as that works.
+      #
       # keep_firing_for bridges the time without a verdict when a target moves to another agent.
       - alert: RollcallCheckDown
         expr: |
@@ -161,6 +163,7 @@ groups:
             and
             sum by (job, target_namespace, check, service_name, protocol) (
               rollcall_targets{state="critical"}
+              unless on (job, instance) rollcall_alerts_direct{alert="RollcallCheckDown"} == 1
               unless on (job, instance, target_node)
               (
                 count by (job, instance) (rollcall_target_healthy{service_name="rollcall-peers"} == 0) > 1
@@ -191,6 +194,7 @@ groups:
           label_replace(label_replace(
             min by (job, target_namespace, target_node, check, service_name, protocol, target) (
               rollcall_target_healthy{service_name!="rollcall-peers"}
+              unless on (job, instance) rollcall_alerts_direct{alert="RollcallTargetDown"} == 1
               unless on (job, instance, target_node)
               (
                 count by (job, instance) (rollcall_target_healthy{service_name="rollcall-peers"} == 0) > 1
@@ -492,6 +496,38 @@ groups:
             The rollcall daemon {{ $labels.instance }} last refreshed discovery source
             {{ $labels.source }} {{ $value | humanizeDuration }} ago; its targets may be out of date.
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallDiscoveryFailing.md'
+
+      - alert: RollcallNotificationErrors
+        expr: |
+          sum without (namespace, pod, container) (
+            rate(rollcall_notifications_errors_total[5m])
+            /
+            (rate(rollcall_notifications_errors_total[5m]) + rate(rollcall_notifications_sent_total[5m]))
+          ) > 0.01
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: Notifications to an Alertmanager or webhook are failing.
+          description: >-
+            {{ $value | humanizePercentage }} of the notifications of the rollcall daemon
+            {{ $labels.instance }} to {{ $labels.alertmanager }} fail.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallNotificationErrors.md'
+
+      # A receiver that fails nothing, because nothing is sent to it, counts as working.
+      - alert: RollcallNotificationErrorsEverywhere
+        expr: |
+          min without (namespace, pod, container, alertmanager) (
+            rate(rollcall_notifications_errors_total[5m]) > bool rate(rollcall_notifications_sent_total[5m])
+          ) == 1
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: A daemon reaches none of its Alertmanagers and webhooks.
+          description: >-
+            Most notifications of the rollcall daemon {{ $labels.instance }} fail, to every receiver.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallNotificationErrorsEverywhere.md'
 
       # A daemon with an empty registry has no checks either, and so no rollcall_targets at all:
       # the `or` finds it. In Kubernetes, a node without pods to probe is normal.
