@@ -5,4 +5,5 @@ pub(crate) mod files;
 pub mod log;
 pub mod metrics;
 pub(crate) mod outbound;
+pub(crate) mod printable;
 pub mod tasks;

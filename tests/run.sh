@@ -47,6 +47,7 @@ esac
 
 # --- Installing ---------------------------------------------------------------------------
 
+source tests/conda.sh
 source tests/debian.sh
 
 # Names the Debian packages whose programs are missing.
@@ -68,6 +69,9 @@ prometheus-blackbox-exporter prometheus-blackbox-exporter
 python3 python3
 dig bind9-dnsutils
 curl curl
+haproxy haproxy
+script bsdutils
+openssl openssl
 node nodejs
 npm npm
 go golang-go
@@ -95,6 +99,7 @@ install_all() {
         "$venv/bin/python" -m pip install -q 'grpcio>=1.60' 'grpcio-health-checking>=1.60'
     fi
     tests/live/clients/install.sh "$clients" "$venv/bin/python"
+    conda_install target/conda/grpcurl grpcurl || untested+=("grpcurl: it could not be installed")
     tests/lint.sh --install
     for component in rustfmt clippy; do
         cargo "${component/rustfmt/fmt}" --version >/dev/null 2>&1 || rustup component add "$component"
@@ -157,6 +162,9 @@ python3 dashboards/check.py
 
 heading "live stage (nginx, Redis, etcd, gRPC, gunicorn, MariaDB, Prometheus, Alertmanager, blackbox exporter)"
 RUST_BACKTRACE=0 cargo test "${features[@]}" --test live the_daemon -- --nocapture
+
+heading "etcd (clusters that are probed, and the store beside it)"
+RUST_BACKTRACE=0 cargo test "${features[@]}" --test live etcd -- --nocapture
 
 heading "clients of Consul (py-consul, Node.js, Go, Prometheus' discovery, curl)"
 RUST_BACKTRACE=0 cargo test "${features[@]}" --test live clients_of_consul -- --nocapture

@@ -13,11 +13,12 @@ use arcstr::ArcStr;
 use futures_util::{StreamExt as _, stream::FuturesOrdered};
 use tracing::error;
 
-use super::{Agent, notes, reconcile::again, register::free, rows, sources::Scope};
+use super::{Agent, notes, reconcile::again, rows, sources::Scope};
 use crate::{
-    model::compact::Pairs,
+    model::{InstanceId, compact::Pairs},
     monitor::checks::{self, Difference, Registration},
     probe::Passive,
+    source::consul::UniqueIds,
     store::{
         CheckRef, Key, Tables, Tx, WriteError,
         row::{CheckShape, Origin, Service},
@@ -40,7 +41,7 @@ impl Agent {
             self.remind_rest();
         }
         let begun = self.begin(&registrations).await;
-        let (losers, owed) = match self.keep(&registrations).await {
+        let (losers, unwritten) = match self.keep(&registrations).await {
             Ok(losers) => (losers, None),
             Err(write_error) => {
                 let error = &write_error as &dyn std::error::Error;
@@ -48,7 +49,7 @@ impl Agent {
                 (BTreeSet::new(), Some(registrations.clone()))
             }
         };
-        *self.owed() = owed;
+        *self.unwritten() = unwritten;
         let difference = if let Some(difference) = begun {
             difference
         } else {
@@ -61,7 +62,7 @@ impl Agent {
             self.reconcile(&instance);
         }
         self.check_table.flush().await;
-        self.say_what_is_known();
+        self.mark_all_unpublished();
         self.configured.send_replace(true);
         difference
     }
@@ -76,25 +77,25 @@ impl Agent {
     /// Whether rows of configured instances are still to be written. Until then consumers do not
     /// see new instances, and still see removed ones.
     pub fn owes(&self) -> bool {
-        self.owed().is_some()
+        self.unwritten().is_some()
     }
 
     /// Writes the rows that could not be written before, if there are any.
     pub async fn settle(&self) -> Result<(), WriteError> {
         let _turn = self.turn.write().await;
-        let Some(owed) = self.owed().clone() else { return Ok(()) };
-        let losers = self.keep(&owed).await?;
-        *self.owed() = None;
+        let Some(unwritten) = self.unwritten().clone() else { return Ok(()) };
+        let losers = self.keep(&unwritten).await?;
+        *self.unwritten() = None;
         for instance in losers {
             self.reconcile(&instance);
         }
         self.check_table.flush().await;
-        self.say_what_is_known();
+        self.mark_all_unpublished();
         Ok(())
     }
 
-    fn owed(&self) -> MutexGuard<'_, Option<Vec<Registration>>> {
-        self.owed.lock().unwrap_or_else(PoisonError::into_inner)
+    fn unwritten(&self) -> MutexGuard<'_, Option<Vec<Registration>>> {
+        self.unwritten.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Starts probing the configured instances before their rows are written, which takes longer
@@ -120,7 +121,9 @@ impl Agent {
         &self,
         registrations: &[Registration],
     ) -> Result<BTreeSet<ArcStr>, WriteError> {
-        self.keep_within(self.configuration(), registrations).await
+        let mut losers = self.keep_within(self.configuration(), registrations).await?;
+        losers.extend(self.keep_node_checks().await?);
+        Ok(losers)
     }
 
     /// The same for the instances in a scope.
@@ -171,8 +174,8 @@ impl Agent {
             Ok((losers, conflicts))
         });
         let (losers, conflicts) = written.await?;
-        for (row, places) in &conflicts {
-            self.report_conflict(row, places);
+        for (row, addresses) in &conflicts {
+            self.report_conflict(row, addresses);
         }
         Ok(losers)
     }
@@ -184,8 +187,8 @@ impl Agent {
             return None;
         }
         let (node, row) = (tx.node(&self.node)?, rows::service(&self.node, &one.instance));
-        let places = [rows::place(node, existing), rows::place(node, &row)];
-        (!rows::same_owner(node, existing, &row)).then_some((row, places))
+        let addresses = [rows::endpoint(node, existing), rows::endpoint(node, &row)];
+        (!rows::same_owner(node, existing, &row)).then_some((row, addresses))
     }
 
     /// Deletes a row that is no longer configured. Returns the instance that has lost a check, if a
@@ -218,26 +221,25 @@ impl Agent {
         Registration { instance, checks }: &Registration,
         losers: &mut BTreeSet<ArcStr>,
     ) {
-        tx.put(rows::service(&self.node, instance));
-        let mut taken = HashSet::new();
+        let files = self.files();
+        tx.put(files.service_row(&self.node, instance));
         for assigned in checks {
-            let row = rows::check(&self.node, instance, assigned, tx.now());
-            taken.insert(row.run.clone());
-            let held = tx.check(&self.node, &row.id);
-            let before = held.as_ref().map(|held| held.service.clone());
+            let row = files.check_row(&self.node, instance, assigned, tx.now());
+            let existing = tx.check(&self.node, &row.id);
+            let before = existing.as_ref().map(|existing| existing.service.clone());
             losers.extend(before.filter(|before| *before != row.service));
-            if held.is_none()
+            if existing.is_none()
                 && let Some(Passive::Ttl(ttl)) = assigned.definition.probe.pushed()
             {
                 self.store_heard(tx, &row.id, ttl);
             }
-            tx.put(rows::going_on(row, held.as_ref()));
+            tx.put(rows::going_on(row, existing.as_ref()));
         }
         let added = tx.instance_checks(&self.node, instance.id.as_str());
         let added: Vec<_> = added.filter(|row| is_added(row)).map(CheckRef::unpack).collect();
+        let mut taken = None;
         for row in added {
-            let run = free(&row.run, &taken);
-            taken.insert(run.clone());
+            let run = taken.get_or_insert_with(|| UniqueIds::of(checks)).take(row.run.clone());
             tx.put(row.run_as(run));
         }
         let maintenance = self.check_table.maintenance(&instance.id);
@@ -257,11 +259,12 @@ impl Agent {
         let added = tables.instance_checks(&self.node, instance.id.as_str());
         let added: Vec<_> = added.filter(|row| is_added(row)).collect();
         self.remind(tables, added.iter().copied());
-        for check_spec in added.into_iter().filter_map(|row| again(row, self.programs())) {
-            if checks.iter().all(|check| check.definition.id != check_spec.definition.id) {
-                checks.push(check_spec);
-            }
+        if added.is_empty() {
+            return;
         }
+        let mut ids: HashSet<_> = checks.iter().map(|check| check.definition.id.clone()).collect();
+        let added = added.into_iter().filter_map(|row| again(row, self.programs()));
+        checks.extend(added.filter(|check| ids.insert(check.definition.id.clone())));
     }
 
     /// The keys of all rows in a scope that come from the configuration or from a source.
@@ -271,18 +274,24 @@ impl Agent {
             scope.is_everything()
                 || tables.instance(&self.node, id).is_none_or(|row| scope.contains(id, &row.meta))
         };
-        let services = tables.each_instance_on(&self.node);
+        let only = scope.only().map(InstanceId::as_str);
+        let all = only.is_none().then(|| tables.each_instance_on(&self.node));
+        let services = all.into_iter().flatten();
+        let services = services.chain(only.and_then(|id| tables.instance(&self.node, id)));
         let services = services.filter(|row| row.origin == Origin::Config && contains(&row.id));
         let services = services.map(|row| Key::Service(self.node.clone(), row.id.clone()));
-        let checks = tables.each_check_on(&self.node).filter(|row| row.origin == Origin::Config);
-        let checks = checks.filter(|row| contains(row.service()));
+        let all = only.is_none().then(|| tables.each_check_on(&self.node));
+        let checks = all.into_iter().flatten();
+        let checks = checks.chain(only.into_iter().flat_map(|id| tables.checks_of(&self.node, id)));
+        let checks = checks.filter(|row| row.origin == Origin::Config);
+        let checks = checks.filter(|row| !row.service().is_empty() && contains(row.service()));
         let checks = checks.map(|row| Key::Check(self.node.clone(), row.id().into()));
         services.chain(checks).collect()
     }
 
     /// Queues checks for publication whose rows do not show their current state, such as state
     /// saved before the store existed.
-    pub(super) fn say_what_is_known(&self) {
+    pub(super) fn mark_all_unpublished(&self) {
         let tables = self.store.read();
         self.check_table.each_check(|check| self.mark_if_unpublished(&tables, check));
     }
