@@ -131,9 +131,18 @@ impl Name {
 }
 
 impl Spec {
-    /// Reads the files, for a client that is not a probe.
+    /// Reads the files, for one connection that is not a probe.
     pub(crate) fn client_config(&self) -> Result<ClientConfig, PrepareError> {
-        Ok(Arc::unwrap_or_clone(Client::prepare(self, None)?.config))
+        let client = Client::prepare(self, None)?;
+        let material = Material {
+            roots: client.verifies.then(|| client.roots.current()),
+            identity: client.identity.as_ref().map(Files::current),
+        };
+        let verifier = Arc::new(Verifier::new(material, Arc::default()));
+        let mut config = *client.config;
+        config.dangerous().set_certificate_verifier(Arc::<Verifier>::clone(&verifier));
+        config.client_auth_cert_resolver = verifier;
+        Ok(config)
     }
 }
 
