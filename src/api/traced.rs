@@ -1,0 +1,52 @@
+//! A span for API requests, over HTTP and gRPC.
+
+use http::{Request, Response};
+use opentelemetry::{KeyValue, trace::SpanKind};
+use tokio::time::Instant;
+use tracing::{Instrument as _, info_span};
+
+use crate::{
+    model::clock,
+    runtime::traces::{Parent, Span, Tracer},
+};
+
+/// Answers a request, which gets a span if it is sampled or fails. The span ends with the head of
+/// the response. It names the `route` and not the path, which may hold a key or a token.
+pub(super) async fn answer<B, R, F: Future<Output = Response<R>>>(
+    tracer: &Tracer,
+    route: &str,
+    request: Request<B>,
+    next: impl FnOnce(Request<B>) -> F,
+) -> Response<R> {
+    let (parent, method) = (Parent::of(request.headers()), request.method().clone());
+    let ids = tracer.sample(parent.as_ref());
+    let (started, start) = (clock::now(), Instant::now());
+    let logged = ids.map(|ids| info_span!("request", trace_id = ids.trace()));
+    let response = next(request).instrument(logged.unwrap_or_else(tracing::Span::none)).await;
+    let status = response.status();
+    // 503 is how the health endpoints say that something else has failed.
+    let has_failed = status.is_server_error() && status.as_u16() != 503;
+    let ids = ids.or_else(|| has_failed.then(|| tracer.sample_failure(parent.as_ref())).flatten());
+    if let Some(ids) = ids {
+        let mut attributes = vec![
+            KeyValue::new("http.request.method", method.to_string()),
+            KeyValue::new("http.route", route.to_owned()),
+            KeyValue::new("http.response.status_code", i64::from(status.as_u16())),
+        ];
+        let code = response.headers().get("grpc-status").and_then(|code| code.to_str().ok());
+        let code = code.and_then(|code| code.parse::<i64>().ok());
+        attributes.extend(code.map(|code| KeyValue::new("rpc.grpc.status_code", code)));
+        tracer.record(Span {
+            ids,
+            parent,
+            name: format!("{method} {route}"),
+            kind: SpanKind::Server,
+            started,
+            took: start.elapsed(),
+            attributes,
+            error: has_failed.then(|| status.to_string()),
+            phases: Vec::new(),
+        });
+    }
+    response
+}
