@@ -46,6 +46,7 @@ mod socket;
 mod state;
 #[cfg(test)]
 mod tests;
+pub(crate) mod tls;
 
 pub use listen::{Binding, Listen};
 pub use on_demand::{OnDemand, PendingProbe};
