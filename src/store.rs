@@ -36,11 +36,13 @@ pub mod session;
 mod tables;
 mod topic;
 mod tx;
+mod veto;
 mod wire;
 
 #[cfg(test)]
 mod tests;
 
+pub(crate) use self::veto::with_veto;
 use self::{
     counts::Counts,
     history::History,
@@ -314,7 +316,7 @@ impl Store {
     ) -> Result<(T, Outcome), (E, Seen)> {
         let mut tables = self.tables.write().unwrap_or_else(PoisonError::into_inner);
         let mut tx = Tx::new(&mut tables, Anchor::read());
-        match change(&mut tx) {
+        match change(&mut tx).and_then(|value| Ok(veto::ask(&tx).map(|()| value)?)) {
             #[cfg(test)]
             Ok(_) if self.is_failing.load(std::sync::atomic::Ordering::Relaxed) => {
                 tx.abandon();

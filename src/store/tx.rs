@@ -58,6 +58,11 @@ impl<'a> Tx<'a> {
         self.now.instant()
     }
 
+    /// What it has changed so far.
+    pub(super) fn changes(&self) -> &[Change] {
+        &self.changes
+    }
+
     pub(super) const fn deadlines(&mut self) -> &mut Deadlines {
         &mut self.tables.delays
     }
