@@ -51,6 +51,7 @@ use ttl_clock::TtlClock;
 
 #[doc(hidden)]
 pub use self::Hold as Standstill;
+pub(crate) use self::rows::NODE_INSTANCE;
 use crate::{
     judge::{
         Verdict,
@@ -407,7 +408,7 @@ impl Agent {
 fn key(check: CheckRef<'_>) -> Option<CheckKey> {
     Some(CheckKey {
         instance: match &**check.service() {
-            "" => rows::NODE_INSTANCE.parse().ok()?,
+            "" => NODE_INSTANCE.parse().ok()?,
             _ => check.service().clone().try_into().ok()?,
         },
         check: check.run.clone().try_into().ok()?,

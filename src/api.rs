@@ -24,6 +24,7 @@ use crate::{
     store::{Store, expiry::Renewer},
 };
 
+pub mod auth;
 mod clients;
 mod consul;
 pub mod dns;
@@ -147,6 +148,8 @@ pub struct View {
     pub leave: CancellationToken,
     /// Requests a configuration reload.
     pub reload: ReloadHandle,
+    /// Who may do what.
+    pub access: auth::Access,
     /// When the daemon started.
     pub started: Timestamp,
 }

@@ -5,21 +5,18 @@
 //! the `consul` service appear only in the catalog and health views, not in the agent's.
 //! Maintenance is shown as a critical check beside the others.
 
-use std::sync::Arc;
-
-use axum::{
-    Router,
-    response::{IntoResponse, Response},
-    routing,
-};
-use http::{HeaderName, HeaderValue, header};
+use axum::response::{IntoResponse, Response};
+use http::{HeaderName, HeaderValue, Method, header};
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
+    auth::rule::{
+        ANY_ROLE, READ_CATALOG, READ_EVENTS, READ_KEYS, READ_NODES, READ_SESSIONS, TRANSACTION,
+        WRITE_CHECKS, WRITE_EVENTS, WRITE_KEYS, WRITE_SERVICES, WRITE_SESSIONS,
+    },
     error::ApiError,
     params::Params,
-    route::{get, only, put},
-    state::App,
+    route::{Routes, get, put, put_or_post},
 };
 
 mod agent;
@@ -44,49 +41,49 @@ use filter::{Filter, field::Fields};
 const DATACENTER: &str = "dc1";
 
 /// The routes of this API.
-pub(super) fn routes() -> Router<Arc<App>> {
-    Router::new()
-        .route("/v1/agent/service/register", put(register::service))
-        .route("/v1/agent/service/deregister/", put(missing_service_id))
-        .route("/v1/agent/service/deregister/{*id}", put(register::deregister))
-        .route("/v1/agent/check/register", put(register::check))
-        .route("/v1/agent/check/deregister/", put(missing_check_id))
-        .route("/v1/agent/check/deregister/{*id}", put(register::deregister_check))
-        .route("/v1/agent/check/pass/", put(missing_check_id))
-        .route("/v1/agent/check/pass/{*id}", put(register::pass))
-        .route("/v1/agent/check/warn/", put(missing_check_id))
-        .route("/v1/agent/check/warn/{*id}", put(register::warn))
-        .route("/v1/agent/check/fail/", put(missing_check_id))
-        .route("/v1/agent/check/fail/{*id}", put(register::fail))
-        .route("/v1/agent/check/update/", put(missing_check_id))
-        .route("/v1/agent/check/update/{*id}", put(register::update))
-        .route("/v1/health/state/", get(missing_state))
-        .route("/v1/health/state/{*state}", get(health::state))
-        .route("/v1/health/service/", get(missing_service))
-        .route("/v1/health/service/{*name}", get(health::service))
-        .route("/v1/health/connect/", get(missing_service))
-        .route("/v1/health/connect/{*name}", get(health::connect))
-        .route("/v1/health/ingress/", get(missing_service))
-        .route("/v1/health/ingress/{*name}", get(health::ingress))
-        .route("/v1/health/checks/", get(missing_service))
-        .route("/v1/health/checks/{*name}", get(health::checks))
-        .route("/v1/health/node/", get(missing_node))
-        .route("/v1/health/node/{*name}", get(health::node))
-        .route("/v1/catalog/register", put(catalog::register))
-        .route("/v1/catalog/deregister", put(catalog::deregister))
-        .route("/v1/catalog/datacenters", get(catalog::datacenters))
-        .route("/v1/catalog/services", get(catalog::services))
-        .route("/v1/catalog/service/", get(missing_service))
-        .route("/v1/catalog/service/{*name}", get(catalog::service))
-        .route("/v1/catalog/connect/", get(missing_service))
-        .route("/v1/catalog/connect/{*name}", get(catalog::connect))
-        .route("/v1/catalog/gateway-services/", get(missing_gateway))
-        .route("/v1/catalog/gateway-services/{*name}", get(catalog::gateway_services))
-        .route("/v1/catalog/nodes", get(catalog::nodes))
-        .route("/v1/catalog/node/", get(missing_node))
-        .route("/v1/catalog/node/{*name}", get(catalog::node))
-        .route("/v1/catalog/node-services/", get(missing_node))
-        .route("/v1/catalog/node-services/{*name}", get(catalog::node_services))
+pub(super) fn routes() -> Routes {
+    Routes::new()
+        .route("/v1/agent/service/register", put(WRITE_SERVICES, register::service))
+        .route("/v1/agent/service/deregister/", put(WRITE_SERVICES, missing_service_id))
+        .route("/v1/agent/service/deregister/{*id}", put(WRITE_SERVICES, register::deregister))
+        .route("/v1/agent/check/register", put(WRITE_CHECKS, register::check))
+        .route("/v1/agent/check/deregister/", put(WRITE_CHECKS, missing_check_id))
+        .route("/v1/agent/check/deregister/{*id}", put(WRITE_CHECKS, register::deregister_check))
+        .route("/v1/agent/check/pass/", put(WRITE_CHECKS, missing_check_id))
+        .route("/v1/agent/check/pass/{*id}", put(WRITE_CHECKS, register::pass))
+        .route("/v1/agent/check/warn/", put(WRITE_CHECKS, missing_check_id))
+        .route("/v1/agent/check/warn/{*id}", put(WRITE_CHECKS, register::warn))
+        .route("/v1/agent/check/fail/", put(WRITE_CHECKS, missing_check_id))
+        .route("/v1/agent/check/fail/{*id}", put(WRITE_CHECKS, register::fail))
+        .route("/v1/agent/check/update/", put(WRITE_CHECKS, missing_check_id))
+        .route("/v1/agent/check/update/{*id}", put(WRITE_CHECKS, register::update))
+        .route("/v1/health/state/", get(READ_NODES, missing_state))
+        .route("/v1/health/state/{*state}", get(READ_NODES, health::state))
+        .route("/v1/health/service/", get(READ_CATALOG, missing_service))
+        .route("/v1/health/service/{*name}", get(READ_CATALOG, health::service))
+        .route("/v1/health/connect/", get(READ_CATALOG, missing_service))
+        .route("/v1/health/connect/{*name}", get(READ_CATALOG, health::connect))
+        .route("/v1/health/ingress/", get(READ_CATALOG, missing_service))
+        .route("/v1/health/ingress/{*name}", get(READ_CATALOG, health::ingress))
+        .route("/v1/health/checks/", get(READ_CATALOG, missing_service))
+        .route("/v1/health/checks/{*name}", get(READ_CATALOG, health::checks))
+        .route("/v1/health/node/", get(READ_NODES, missing_node))
+        .route("/v1/health/node/{*name}", get(READ_NODES, health::node))
+        .route("/v1/catalog/register", put(WRITE_CHECKS, catalog::register))
+        .route("/v1/catalog/deregister", put(WRITE_CHECKS, catalog::deregister))
+        .route("/v1/catalog/datacenters", get(ANY_ROLE, catalog::datacenters))
+        .route("/v1/catalog/services", get(READ_CATALOG, catalog::services))
+        .route("/v1/catalog/service/", get(READ_CATALOG, missing_service))
+        .route("/v1/catalog/service/{*name}", get(READ_CATALOG, catalog::service))
+        .route("/v1/catalog/connect/", get(READ_CATALOG, missing_service))
+        .route("/v1/catalog/connect/{*name}", get(READ_CATALOG, catalog::connect))
+        .route("/v1/catalog/gateway-services/", get(READ_CATALOG, missing_gateway))
+        .route("/v1/catalog/gateway-services/{*name}", get(READ_CATALOG, catalog::gateway_services))
+        .route("/v1/catalog/nodes", get(READ_NODES, catalog::nodes))
+        .route("/v1/catalog/node/", get(READ_NODES, missing_node))
+        .route("/v1/catalog/node/{*name}", get(READ_NODES, catalog::node))
+        .route("/v1/catalog/node-services/", get(READ_NODES, missing_node))
+        .route("/v1/catalog/node-services/{*name}", get(READ_NODES, catalog::node_services))
         .merge(agent::routes())
         .merge(coordinate::routes())
         .merge(stub::routes())
@@ -95,39 +92,39 @@ pub(super) fn routes() -> Router<Arc<App>> {
         .merge(event_routes())
 }
 
-fn kv_routes() -> Router<Arc<App>> {
+fn kv_routes() -> Routes {
     let route = || {
-        let methods = routing::get(kv::get).put(kv::put).delete(kv::delete);
-        only("OPTIONS,GET,PUT,DELETE", methods)
+        let methods = get(READ_KEYS, kv::get).on(Method::PUT, WRITE_KEYS, kv::put);
+        methods.on(Method::DELETE, WRITE_KEYS, kv::delete)
     };
-    Router::new()
+    Routes::new()
         .route("/v1/kv", route())
         .route("/v1/kv/", route())
         .route("/v1/kv/{*key}", route())
-        .route("/v1/txn", put(txn::commit))
+        .route("/v1/txn", put(TRANSACTION, txn::commit))
 }
 
-fn session_routes() -> Router<Arc<App>> {
-    Router::new()
-        .route("/v1/session/create", put(session::create))
-        .route("/v1/session/destroy/", put(session::missing_id))
-        .route("/v1/session/destroy/{*id}", put(session::destroy))
-        .route("/v1/session/renew/", put(session::missing_id))
-        .route("/v1/session/renew/{*id}", put(session::renew))
-        .route("/v1/session/info/", get(session::missing_id))
-        .route("/v1/session/info/{*id}", get(session::info))
-        .route("/v1/session/node/", get(session::missing_node))
-        .route("/v1/session/node/{*node}", get(session::of_node))
-        .route("/v1/session/list", get(session::list))
+fn session_routes() -> Routes {
+    Routes::new()
+        .route("/v1/session/create", put(WRITE_SESSIONS, session::create))
+        .route("/v1/session/destroy/", put(WRITE_SESSIONS, session::missing_id))
+        .route("/v1/session/destroy/{*id}", put(WRITE_SESSIONS, session::destroy))
+        .route("/v1/session/renew/", put(WRITE_SESSIONS, session::missing_id))
+        .route("/v1/session/renew/{*id}", put(WRITE_SESSIONS, session::renew))
+        .route("/v1/session/info/", get(READ_SESSIONS, session::missing_id))
+        .route("/v1/session/info/{*id}", get(READ_SESSIONS, session::info))
+        .route("/v1/session/node/", get(READ_SESSIONS, session::missing_node))
+        .route("/v1/session/node/{*node}", get(READ_SESSIONS, session::of_node))
+        .route("/v1/session/list", get(READ_SESSIONS, session::list))
 }
 
-fn event_routes() -> Router<Arc<App>> {
+fn event_routes() -> Routes {
     // Consul only accepts PUT, but Spring Cloud Consul sends POST.
-    let fire = only("OPTIONS,PUT,POST", routing::put(event::fire).post(event::fire));
-    Router::new()
-        .route("/v1/event/fire/", put(event::missing_name))
+    let fire = put_or_post(WRITE_EVENTS, event::fire);
+    Routes::new()
+        .route("/v1/event/fire/", put(WRITE_EVENTS, event::missing_name))
         .route("/v1/event/fire/{*name}", fire)
-        .route("/v1/event/list", get(event::list))
+        .route("/v1/event/list", get(READ_EVENTS, event::list))
 }
 
 async fn missing_service_id() -> ApiError {

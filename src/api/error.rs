@@ -1,5 +1,6 @@
 //! Error responses.
 
+use super::auth::Denied;
 use crate::store::WriteError;
 use axum::response::{IntoResponse, Response};
 use http::{HeaderName, HeaderValue, StatusCode, header};
@@ -14,11 +15,13 @@ pub(super) struct ApiError {
     status: StatusCode,
     text: String,
     header: Option<(HeaderName, HeaderValue)>,
+    /// Passed on in the response's extensions, for the log.
+    denied: Option<Denied>,
 }
 
 impl ApiError {
     pub(super) fn new(status: StatusCode, text: impl Into<String>) -> Self {
-        Self { status, text: text.into(), header: None }
+        Self { status, text: text.into(), header: None, denied: None }
     }
 
     pub(super) fn bad(text: impl Into<String>) -> Self {
@@ -39,7 +42,7 @@ impl ApiError {
         let seconds = wait.as_secs() + u64::from(wait.subsec_nanos() > 0);
         let header = Some((header::RETRY_AFTER, HeaderValue::from(seconds.max(1))));
         let text = "too many requests; retry later".to_owned();
-        Self { status: StatusCode::TOO_MANY_REQUESTS, text, header }
+        Self { status: StatusCode::TOO_MANY_REQUESTS, text, header, denied: None }
     }
 
     /// Ends the connection with the response, so that it does not stay open for nothing.
@@ -48,8 +51,18 @@ impl ApiError {
     }
 }
 
+impl From<Denied> for ApiError {
+    fn from(denied: Denied) -> Self {
+        let error = Self::new(StatusCode::FORBIDDEN, denied.to_string());
+        Self { denied: Some(denied), ..error }
+    }
+}
+
 impl From<WriteError> for ApiError {
     fn from(write_error: WriteError) -> Self {
+        if let Some(denied) = write_error.0.downcast_ref::<Denied>() {
+            return denied.clone().into();
+        }
         let text = format!("{write_error}: {}", write_error.cause());
         error!(error = text, "Cannot write change to disk");
         Self::new(StatusCode::INTERNAL_SERVER_ERROR, text)
@@ -60,6 +73,9 @@ impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
         let mut response = (self.status, [(header::CONTENT_TYPE, TEXT)], self.text).into_response();
         response.headers_mut().extend(self.header);
+        if let Some(denied) = self.denied {
+            response.extensions_mut().insert(denied);
+        }
         response
     }
 }

@@ -6,6 +6,8 @@
 //! `SERVICE_UNKNOWN` until the name appears:
 //! <https://github.com/grpc/grpc/blob/master/doc/health-checking.md>. A watch is woken by every
 //! change to the check table, but only reports changes of its own status.
+//!
+//! Anybody may ask about the daemon. A service or an instance takes read on the service.
 
 use std::{pin::Pin, sync::Arc, time::Duration};
 
@@ -19,7 +21,12 @@ use tonic_health::pb::{
     health_server::{Health, HealthServer},
 };
 
-use super::{Limits, Readiness, View, middleware::Rate, serve::Peer};
+use super::{
+    Limits, Readiness, View,
+    auth::{Caller, Denied, Level, Resource},
+    middleware::Rate,
+    serve::Peer,
+};
 use crate::{
     model::Status,
     monitor::checks::{Changes, InstanceView},
@@ -65,10 +72,10 @@ type Told = Result<HealthCheckResponse, Refused>;
 impl Health for Answers {
     async fn check(
         &self,
-        request: Request<HealthCheckRequest>,
+        mut request: Request<HealthCheckRequest>,
     ) -> Result<Response<HealthCheckResponse>, Refused> {
-        self.admit(&request)?;
-        match settled(&self.view, &request.get_ref().service).await {
+        let caller = self.authorize(&mut request, "Check").await?;
+        match settled(&self.view, &caller, &request.get_ref().service).await {
             ServingStatus::ServiceUnknown => Err(Refused::not_found("unknown service")),
             status @ (ServingStatus::Unknown
             | ServingStatus::Serving
@@ -80,14 +87,15 @@ impl Health for Answers {
 
     async fn watch(
         &self,
-        request: Request<HealthCheckRequest>,
+        mut request: Request<HealthCheckRequest>,
     ) -> Result<Response<Self::WatchStream>, Refused> {
-        self.admit(&request)?;
+        let caller = self.authorize(&mut request, "Watch").await?;
         let place = Arc::clone(&self.watches).try_acquire_owned();
         let place = place.map_err(|_| Refused::resource_exhausted("too many watches"))?;
         let watcher = Watcher {
             name: request.into_inner().service,
             last: None,
+            caller: caller.clone(),
             changes: self.view.registry.changes(),
             readiness: self.view.readiness.clone(),
             view: Arc::clone(&self.view),
@@ -97,13 +105,55 @@ impl Health for Answers {
             let status = watcher.next().await;
             Some((Ok(message(status)), watcher))
         });
-        let stop = self.stop.clone().cancelled_owned();
-        let goodbye = stream::once(async { Err(Refused::unavailable("the daemon is stopping")) });
-        Ok(Response::new(Box::pin(told.take_until(stop).chain(goodbye))))
+        let (stop, watching) = (self.stop.clone(), caller.clone());
+        let end = async move { stop.run_until_cancelled(watching.revoked()).await };
+        let goodbye = stream::once(async move {
+            Err(if caller.is_revoked() {
+                Refused::permission_denied(Denied::revoked().to_string())
+            } else {
+                Refused::unavailable("the daemon is stopping")
+            })
+        });
+        Ok(Response::new(Box::pin(told.take_until(end).chain(goodbye))))
     }
 }
 
 impl Answers {
+    /// Identifies the caller, and admits the request if the caller may know the answer.
+    async fn authorize(
+        &self,
+        request: &mut Request<HealthCheckRequest>,
+        method: &str,
+    ) -> Result<Caller, Refused> {
+        let access = &self.view.access;
+        if let Some(caller) =
+            access.identify(None, request.metadata().as_ref(), request.extensions())
+        {
+            request.extensions_mut().insert(caller);
+        }
+        self.admit(request)?;
+        let (caller, name) = (Caller::of(request.extensions()), &request.get_ref().service);
+        if name.is_empty() {
+            return Ok(Caller::default());
+        }
+        // Any slash may be the one between service and instance.
+        let mut services = name.match_indices('/').map(|(at, _)| &name[..at]);
+        let service = services.find(|service| caller.reads(Resource::Services, service));
+        let Err(denied) = caller.require(Level::Read, Resource::Services, service.unwrap_or(name))
+        else {
+            return Ok(caller);
+        };
+        let client = request.extensions().get::<Peer>().map(|peer| peer.0);
+        let call = format!("grpc.health.v1.Health/{method}");
+        Err(if access.refuse((&caller, client), &call, &denied).await {
+            Refused::resource_exhausted("too many wrong tokens; retry later")
+        } else if caller.has_wrong_token() {
+            Refused::unauthenticated(denied.to_string())
+        } else {
+            Refused::permission_denied(denied.to_string())
+        })
+    }
+
     fn admit<T>(&self, request: &Request<T>) -> Result<(), Refused> {
         match request.extensions().get::<Peer>() {
             Some(peer) => self
@@ -118,6 +168,7 @@ impl Answers {
 /// One watch.
 struct Watcher {
     name: String,
+    caller: Caller,
     last: Option<ServingStatus>,
     changes: Changes,
     readiness: watch::Receiver<Readiness>,
@@ -132,7 +183,7 @@ impl Watcher {
             // Mark as seen before reading, so that no change is missed in between.
             self.changes.look();
             self.readiness.borrow_and_update();
-            let status = settled(&self.view, &self.name).await;
+            let status = settled(&self.view, &self.caller, &self.name).await;
             if self.last != Some(status) {
                 self.last = Some(status);
                 return status;
@@ -151,9 +202,9 @@ fn message(status: ServingStatus) -> HealthCheckResponse {
 }
 
 /// The status to answer, once what it is based on is on disk.
-async fn settled(view: &View, name: &str) -> ServingStatus {
+async fn settled(view: &View, caller: &Caller, name: &str) -> ServingStatus {
     loop {
-        let status = answer(view, name);
+        let status = answer(view, caller, name);
         let seen = view.store.read().seen();
         if name.is_empty() || view.store.settled(seen).await {
             return status;
@@ -161,7 +212,7 @@ async fn settled(view: &View, name: &str) -> ServingStatus {
     }
 }
 
-fn answer(view: &View, name: &str) -> ServingStatus {
+fn answer(view: &View, caller: &Caller, name: &str) -> ServingStatus {
     if name.is_empty() {
         let readiness = *view.readiness.borrow();
         return match readiness {
@@ -172,11 +223,17 @@ fn answer(view: &View, name: &str) -> ServingStatus {
             | Readiness::Stopping => ServingStatus::NotServing,
         };
     }
-    let instances = view.registry.service(name);
+    let is_readable = |InstanceView { instance, .. }: &InstanceView| {
+        caller.reads_observed(view, instance.service.as_str(), instance.id.as_str())
+    };
+    let mut instances = view.registry.service(name);
+    instances.retain(is_readable);
     if instances.is_empty() {
-        return instance(view, name).map_or(ServingStatus::ServiceUnknown, |listed| {
-            serving([view.agent.published(&listed)])
-        });
+        return instance(view, name)
+            .filter(is_readable)
+            .map_or(ServingStatus::ServiceUnknown, |listed| {
+                serving([view.agent.published(&listed)])
+            });
     }
     serving(instances.iter().map(|listed| view.agent.published(listed)))
 }

@@ -25,12 +25,18 @@ use futures_util::{
     FutureExt as _, TryFutureExt as _,
     future::{BoxFuture, ready},
 };
-use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header};
+use http::{HeaderName, HeaderValue, Method, StatusCode, header};
 use http_body::Body as _;
 use tokio::{sync::watch, time::Instant};
 use tower::Service as _;
 
-use super::{consul::register::token, error::ApiError, native, params::Params};
+use super::{
+    auth::{self, Caller, Denied},
+    consul::register::token,
+    error::ApiError,
+    native,
+    params::Params,
+};
 use crate::runtime::tasks;
 
 /// How long a response is remembered.
@@ -64,7 +70,7 @@ const REGISTRATIONS: [&str; 4] = [
 /// What identifies a request.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct Name {
-    /// A hash of the client's token; zero if it has none.
+    /// Stands for the caller, or without access control for its token; zero if it has none.
     token: u64,
     text: Box<[u8]>,
     /// Whether it may stand for a single request only.
@@ -161,7 +167,9 @@ impl Running {
     async fn answered(mut self, response: Response) -> Response {
         let (status, size) = (response.status(), response.body().size_hint().exact());
         let is_final = !status.is_server_error() && status != StatusCode::TOO_MANY_REQUESTS;
-        if !is_final || size.is_none_or(|size| size > MAX_BODY) {
+        // The permission may be granted before the next attempt.
+        let is_denied = response.extensions().get::<Denied>().is_some();
+        if !is_final || is_denied || size.is_none_or(|size| size > MAX_BODY) {
             return response;
         }
         let (head, body) = response.into_parts();
@@ -238,14 +246,14 @@ pub(super) fn idempotent(
     if ![Method::PUT, Method::POST, Method::DELETE].contains(request.method()) {
         return run(route, request).boxed();
     }
-    match name(request.uri(), request.headers()) {
-        Ok(None) => tasks::finish(run(route, request)).boxed(),
+    match name(&request) {
+        Ok(None) => tasks::finish(write(route, request)).boxed(),
         Ok(Some(name)) if name.is_key || is_registration(&request) => {
             once(answers, name, request, route).unwrap_or_else(ApiError::into_response).boxed()
         }
         Ok(Some(name)) => {
             answers.lock().forget(&name);
-            tasks::finish(run(route, request)).boxed()
+            tasks::finish(write(route, request)).boxed()
         }
         Err(api_error) => ready(api_error.into_response()).boxed(),
     }
@@ -255,15 +263,22 @@ fn run(mut route: Route, request: Request) -> impl Future<Output = Response> + S
     route.call(request).map(|Ok(response)| response)
 }
 
+/// Runs a request that may change something, within the permissions of its caller.
+fn write(route: Route, request: Request) -> impl Future<Output = Response> + Send {
+    auth::confined(Caller::of(request.extensions()), run(route, request))
+}
+
 fn is_registration(request: &Request) -> bool {
     request.method() == Method::PUT && REGISTRATIONS.contains(&request.uri().path())
 }
 
 /// The identifier of a request, if it has one.
-fn name(uri: &Uri, headers: &HeaderMap) -> Result<Option<Name>, ApiError> {
+fn name(request: &Request) -> Result<Option<Name>, ApiError> {
+    let headers = request.headers();
     let fits = |text: &&HeaderValue| (1..=MAX_NAME).contains(&text.len());
     let name = |text: &HeaderValue, is_key| {
-        let token = token(&Params::parse(uri.query()), headers);
+        let owner = Caller::of(request.extensions()).owner();
+        let token = owner.unwrap_or_else(|| token(&Params::parse(request.uri().query()), headers));
         Some(Name { token, text: text.as_bytes().into(), is_key })
     };
     if let Some(key) = headers.get(KEY) {
@@ -303,7 +318,7 @@ async fn once(
         }
     };
     let request = Request::from_parts(head, Body::from(body));
-    Ok(tasks::finish(async move { running.answered(run(route, request).await).await }).await)
+    Ok(tasks::finish(async move { running.answered(write(route, request).await).await }).await)
 }
 
 #[cfg(test)]

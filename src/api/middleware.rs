@@ -1,4 +1,4 @@
-//! Middleware around every handler: rate limit, size limit, panic handling and metrics.
+//! Middleware around every handler: access control, rate limit, size limit, panic handling and metrics.
 
 use std::{
     borrow::Cow,
@@ -173,12 +173,15 @@ async fn guard(app: Arc<App>, mut request: Request, route: Route) -> Response {
     }
     let rest = has_body.then(|| Rest::of(&mut request));
     let method = method_label(request.method());
+    app.gate.identify(&mut request);
     let (mut response, is_admitted) = match admit(&app, &handler, &request) {
         Ok(()) => {
             if let Some(resumed) = resumed(&app, &handler, request.method()) {
                 Box::pin(resumed).await;
             }
-            let work = idempotency::idempotent(&app.answers, request, route);
+            let work = app
+                .gate
+                .pass(request, |request| idempotency::idempotent(&app.answers, request, route));
             (answer(&handler, work).await, true)
         }
         Err(api_error) => {

@@ -10,18 +10,18 @@ use std::{
 };
 
 use axum::{
-    Json, Router,
+    Json,
     extract::{Path, RawQuery, State},
     response::{IntoResponse as _, Response},
-    routing,
 };
 use serde::{Deserialize, Serialize};
 
 use super::{
+    auth::{Caller, rule},
     consul,
     error::ApiError,
     params::Params,
-    route::{get, only, put},
+    route::{Routes, get, put, put_or_post},
     state::App,
 };
 use crate::{
@@ -148,19 +148,16 @@ pub struct Check {
 }
 
 /// The routes of this API.
-pub(super) fn routes() -> Router<Arc<App>> {
-    Router::new()
-        .route(SERVICES, get(services))
-        .route(EVENTS, get(events::list))
-        .route(SELF, get(self_health::show))
-        .route(REGISTER, put(consul::register::owned))
-        .route(&format!("{EXPLAIN}{{*id}}"), get(explain::explain))
-        .route(
-            &format!("{PROBE}{{*id}}"),
-            only("OPTIONS,PUT,POST", routing::put(probe::now).post(probe::now)),
-        )
-        .route(UNDO, put(consul::register::undo))
-        .route(RECHECK, put(recheck))
+pub(super) fn routes() -> Routes {
+    Routes::new()
+        .route(SERVICES, get(rule::READ_CHECKS, services))
+        .route(EVENTS, get(rule::READ_CHECKS, events::list))
+        .route(SELF, get(rule::READ_OPERATOR, self_health::show))
+        .route(REGISTER, put(rule::WRITE_SERVICES, consul::register::owned))
+        .route(&format!("{EXPLAIN}{{*id}}"), get(rule::READ_CHECKS, explain::explain))
+        .route(&format!("{PROBE}{{*id}}"), put_or_post(rule::PROBE, probe::now))
+        .route(UNDO, put(rule::WRITE_SERVICES.logged(), consul::register::undo))
+        .route(RECHECK, put(rule::PROBE, recheck))
 }
 
 /// Probes checks at once, outside their schedule; the results count as usual. Answers with the
@@ -168,8 +165,9 @@ pub(super) fn routes() -> Router<Arc<App>> {
 async fn recheck(
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
+    caller: Caller,
 ) -> Result<Json<Vec<String>>, ApiError> {
-    let found = explain::find::checks(&app.view.registry, &id)?;
+    let found = explain::find::to_probe(&app.view, &caller, &id)?;
     let mut asked = Vec::new();
     for check in found {
         if app.view.registry.recheck(&check.key()).await {
@@ -184,12 +182,19 @@ async fn recheck(
     Ok(Json(asked))
 }
 
-async fn services(State(app): State<Arc<App>>, RawQuery(query): RawQuery) -> Response {
+async fn services(
+    State(app): State<Arc<App>>,
+    caller: Caller,
+    RawQuery(query): RawQuery,
+) -> Response {
     let params = Params::parse(query.as_deref());
-    let listed = match params.get("service") {
+    let mut listed = match params.get("service") {
         Some(name) => app.view.registry.service(name),
         None => app.view.registry.list(),
     };
+    listed.retain(|InstanceView { instance, .. }| {
+        caller.reads_observed(&app.view, instance.service.as_str(), instance.id.as_str())
+    });
     let services = group(&listed, &app.view.agent.standings());
     app.view.agent.flushed().await;
     Json(services).into_response()

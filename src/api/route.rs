@@ -1,40 +1,129 @@
-//! Routes that accept only some methods, and answer the others as Consul does.
+//! Routes: a handler and an access rule for each method. Other methods are answered as Consul does.
+//!
+//! A handler can only be added together with its rule, so there is no route without one.
 
-use super::{error::ApiError, state::App};
+use std::{collections::HashMap, sync::Arc};
+
 use axum::{
+    Router,
     handler::Handler,
     response::IntoResponse as _,
-    routing::{self, MethodRouter},
+    routing::{self, MethodFilter, MethodRouter},
 };
 use http::{HeaderValue, Method, StatusCode, header};
-use std::sync::Arc;
 
-/// A route that only accepts GET.
-pub(super) fn get<H, T>(handler: H) -> MethodRouter<Arc<App>>
+use super::{auth::rule::Rule, error::ApiError, state::App};
+
+/// Routes with their rules.
+#[derive(Debug, Default)]
+pub(super) struct Routes {
+    router: Router<Arc<App>>,
+    rules: Rules,
+}
+
+/// The rules of a router, by the path of the route and the method.
+#[derive(Debug, Default)]
+pub(super) struct Rules(HashMap<String, Vec<(Method, Rule)>, foldhash::fast::RandomState>);
+
+/// The methods of one route.
+#[derive(Debug, Default)]
+pub(super) struct Methods {
+    router: MethodRouter<Arc<App>>,
+    rules: Vec<(Method, Rule)>,
+}
+
+impl Routes {
+    pub(super) fn new() -> Self {
+        Self::default()
+    }
+
+    /// Adds a route. `OPTIONS` returns its methods, and the rest get 405.
+    pub(super) fn route(mut self, path: &str, Methods { router, rules }: Methods) -> Self {
+        let allow =
+            rules.iter().fold("OPTIONS".to_owned(), |all, rule| all + "," + rule.0.as_str());
+        let allow = HeaderValue::try_from(allow).expect("methods are words");
+        let router = router.fallback(move |method: Method| {
+            let allow = [(header::ALLOW, allow.clone())];
+            std::future::ready(if method == Method::OPTIONS {
+                (allow, ()).into_response()
+            } else {
+                let text = format!("method {method} not allowed");
+                (allow, ApiError::new(StatusCode::METHOD_NOT_ALLOWED, text)).into_response()
+            })
+        });
+        self.router = self.router.route(path, router);
+        self.rules.0.insert(path.to_owned(), rules);
+        self
+    }
+
+    /// Answers every method on a path with the same error, whoever asks.
+    pub(super) fn unsupported(mut self, path: &str, error: fn() -> ApiError) -> Self {
+        self.router = self.router.route(path, routing::any(move || std::future::ready(error())));
+        self
+    }
+
+    pub(super) fn merge(mut self, other: Self) -> Self {
+        self.router = self.router.merge(other.router);
+        self.rules.0.extend(other.rules.0);
+        self
+    }
+
+    pub(super) fn into_parts(self) -> (Router<Arc<App>>, Rules) {
+        (self.router, self.rules)
+    }
+}
+
+impl Rules {
+    /// The rule for a method of a route; `None` if no handler takes it.
+    pub(super) fn of(&self, route: &str, method: &Method) -> Option<Rule> {
+        // The handler of `GET` also answers `HEAD`.
+        let method = if method == Method::HEAD { &Method::GET } else { method };
+        self.0.get(route)?.iter().find(|(own, _)| own == method).map(|(_, rule)| *rule)
+    }
+
+    /// Every route and method with its rule.
+    #[cfg(test)]
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&str, &Method, Rule)> {
+        self.0.iter().flat_map(|(path, rules)| {
+            rules.iter().map(move |(method, rule)| (path.as_str(), method, *rule))
+        })
+    }
+}
+
+impl Methods {
+    /// Adds a method.
+    pub(super) fn on<H, T>(mut self, method: Method, rule: Rule, handler: H) -> Self
+    where
+        H: Handler<T, Arc<App>>,
+        T: 'static,
+    {
+        let filter = MethodFilter::try_from(method.clone()).expect("a standard method");
+        self.router = self.router.on(filter, handler);
+        self.rules.push((method, rule));
+        self
+    }
+}
+
+/// A route that accepts this method.
+pub(super) fn on<H, T>(method: Method, rule: Rule, handler: H) -> Methods
 where
     H: Handler<T, Arc<App>>,
     T: 'static,
 {
-    only("OPTIONS,GET", routing::get(handler))
+    Methods::default().on(method, rule, handler)
 }
 
-/// A route that only accepts PUT.
-pub(super) fn put<H, T>(handler: H) -> MethodRouter<Arc<App>>
-where
-    H: Handler<T, Arc<App>>,
-    T: 'static,
-{
-    only("OPTIONS,PUT", routing::put(handler))
+/// A route that accepts GET.
+pub(super) fn get<H: Handler<T, Arc<App>>, T: 'static>(rule: Rule, handler: H) -> Methods {
+    on(Method::GET, rule, handler)
 }
 
-/// Handles other methods as Consul does: `OPTIONS` returns the allowed ones, the rest get 405.
-pub(super) fn only(allow: &'static str, route: MethodRouter<Arc<App>>) -> MethodRouter<Arc<App>> {
-    route.fallback(async move |method: Method| {
-        let allow = [(header::ALLOW, HeaderValue::from_static(allow))];
-        if method == Method::OPTIONS {
-            return (allow, ()).into_response();
-        }
-        let text = format!("method {method} not allowed");
-        (allow, ApiError::new(StatusCode::METHOD_NOT_ALLOWED, text)).into_response()
-    })
+/// A route that accepts PUT.
+pub(super) fn put<H: Handler<T, Arc<App>>, T: 'static>(rule: Rule, handler: H) -> Methods {
+    on(Method::PUT, rule, handler)
+}
+
+/// A route that accepts PUT and POST.
+pub(super) fn put_or_post<H: Handler<T, Arc<App>>, T: 'static>(rule: Rule, handler: H) -> Methods {
+    put(rule, handler.clone()).on(Method::POST, rule, handler)
 }

@@ -6,55 +6,68 @@ use axum::{
     Router,
     extract::State,
     response::{IntoResponse as _, Redirect, Response},
-    routing,
 };
 use http::{HeaderMap, StatusCode, Uri};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    Limits, Readiness, View, consul,
+    Limits, Readiness, View,
+    auth::{
+        Caller,
+        rule::{ANY_ROLE, OPERATE, PUBLIC, READ_METRICS},
+    },
+    consul,
     error::ApiError,
     exposition, middleware, native,
-    route::{get, only},
+    params::Params,
+    route::{Routes, get, put_or_post},
     state::App,
 };
 use crate::runtime::build;
 
 /// The whole HTTP API.
 pub(super) fn router(view: View, limits: &Limits, stop: CancellationToken) -> Router {
-    let app = Arc::new(App::new(view, limits, stop));
-    let routes = monitoring_routes()
-        .route("/", get(index))
-        .route("/-/reload", only("OPTIONS,PUT,POST", routing::put(reload).post(reload)))
+    let (routes, rules) = routes().into_parts();
+    let app = Arc::new(App::new(view, rules, limits, stop));
+    middleware::around(routes.fallback(unknown), &app).with_state(app)
+}
+
+/// All routes of the HTTP API.
+pub(super) fn routes() -> Routes {
+    monitoring_routes()
+        .route("/", get(ANY_ROLE, index))
+        .route("/-/reload", put_or_post(OPERATE, reload))
         .merge(native::routes())
         .merge(consul::routes())
-        .fallback(unknown);
-    middleware::around(routes, &app).with_state(app)
 }
 
 /// What `listen.metrics` serves.
 pub(super) fn monitoring_router(view: View, limits: &Limits, stop: CancellationToken) -> Router {
-    let app = Arc::new(App::new(view, limits, stop));
+    let (routes, rules) = monitoring_routes().into_parts();
+    let app = Arc::new(App::new(view, rules, limits, stop));
     let text = "this port serves only /metrics, /-/healthy and /-/ready\n";
-    let routes =
-        monitoring_routes().fallback(async move || ApiError::new(StatusCode::NOT_FOUND, text));
+    let routes = routes.fallback(async move || ApiError::new(StatusCode::NOT_FOUND, text));
     middleware::around(routes, &app).with_state(app)
 }
 
 /// The routes that change nothing and show nothing but metrics.
-fn monitoring_routes() -> Router<Arc<App>> {
-    Router::new()
-        .route("/metrics", get(metrics))
-        .route("/-/healthy", get(async || "rollcall is alive\n"))
-        .route("/-/ready", get(ready))
+fn monitoring_routes() -> Routes {
+    Routes::new()
+        .route("/metrics", get(READ_METRICS, metrics))
+        .route("/-/healthy", get(PUBLIC, async || "rollcall is alive\n"))
+        .route("/-/ready", get(PUBLIC, ready))
 }
 
 /// Redirects to the path without repeated slashes and dot segments, as Consul does: some clients add
 /// a slash to an address that already ends with one.
-async fn unknown(uri: Uri) -> Response {
+async fn unknown(caller: Caller, uri: Uri) -> Response {
     let clean = cleaned(uri.path());
     if clean != uri.path() {
-        let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
+        // A token that grants something is never sent back.
+        let is_secret = |pair: &str| caller.is_checked() && Params::parse(Some(pair)).has("token");
+        let pairs = uri.query().into_iter().flat_map(|query| query.split('&'));
+        let pairs: Vec<_> = pairs.filter(|pair| !is_secret(pair)).collect();
+        let query = if pairs.is_empty() { String::new() } else { format!("?{}", pairs.join("&")) };
         return Redirect::temporary(&(clean + &query)).into_response();
     }
     let text = "no such endpoint; GET / lists them\n";

@@ -2,12 +2,14 @@
 
 use super::{
     Limits, View,
+    auth::Gate,
     consul::{
         event::Fired,
         read::{ResponseCache, Waiters},
     },
     idempotency, middleware,
     offload::Offload,
+    route::Rules,
 };
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
@@ -16,6 +18,7 @@ use tokio_util::sync::CancellationToken;
 #[derive(Debug)]
 pub(super) struct App {
     pub(super) view: View,
+    pub(super) gate: Gate,
     pub(super) rate: middleware::Rate,
     pub(super) waiters: Waiters,
     pub(super) kept: ResponseCache,
@@ -26,9 +29,10 @@ pub(super) struct App {
 }
 
 impl App {
-    pub(super) fn new(view: View, limits: &Limits, stop: CancellationToken) -> Self {
+    pub(super) fn new(view: View, rules: Rules, limits: &Limits, stop: CancellationToken) -> Self {
         Self {
             waiters: Waiters::new(limits, &view.metrics),
+            gate: Gate::new(&view, rules),
             view,
             rate: middleware::Rate::new(limits),
             kept: ResponseCache::default(),

@@ -129,6 +129,7 @@ impl Rig {
             readiness: ready,
             leave: CancellationToken::new(),
             reload,
+            access: auth::Access::default(),
             started: Timestamp::from_seconds(1_795_183_200),
         };
         let monitor = Monitor::new(registry, view.events.clone(), view.metrics.clone());

@@ -4,7 +4,6 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use arcstr::ArcStr;
 use axum::{
-    Router,
     extract::{Path, RawQuery, State},
     response::Response,
 };
@@ -19,9 +18,13 @@ use super::{
 use crate::{
     agent::maintain::{NO_NODE_REASON, NO_SERVICE_REASON, Unmaintained},
     api::{
+        auth::{
+            Caller, Resource,
+            rule::{READ_CHECKS, READ_SERVICES, WRITE_OWN_NODE, WRITE_SERVICES},
+        },
         error::ApiError,
         offload::Shown as _,
-        route::{get, put},
+        route::{Routes, get, put},
         state::App,
     },
     store::{Tables, row::Service},
@@ -37,19 +40,19 @@ mod service;
 const MAX_REASON: usize = 512;
 
 /// The routes of the agent, including those that describe its cluster of one.
-pub(super) fn routes() -> Router<Arc<App>> {
-    Router::new()
-        .route("/v1/agent/checks", get(checks))
-        .route("/v1/agent/services", get(services))
-        .route("/v1/agent/service/", get(missing_service_id))
-        .route("/v1/agent/service/{*id}", get(service::service))
-        .route("/v1/agent/health/service/id/", get(missing_service_id))
-        .route("/v1/agent/health/service/id/{*id}", get(health::by_id))
-        .route("/v1/agent/health/service/name/", get(missing_service_name))
-        .route("/v1/agent/health/service/name/{*name}", get(health::by_name))
-        .route("/v1/agent/maintenance", put(maintain_node))
-        .route("/v1/agent/service/maintenance/", put(missing_service_id))
-        .route("/v1/agent/service/maintenance/{*id}", put(maintain))
+pub(super) fn routes() -> Routes {
+    Routes::new()
+        .route("/v1/agent/checks", get(READ_CHECKS, checks))
+        .route("/v1/agent/services", get(READ_SERVICES, services))
+        .route("/v1/agent/service/", get(READ_SERVICES, missing_service_id))
+        .route("/v1/agent/service/{*id}", get(READ_SERVICES, service::service))
+        .route("/v1/agent/health/service/id/", get(READ_SERVICES, missing_service_id))
+        .route("/v1/agent/health/service/id/{*id}", get(READ_SERVICES, health::by_id))
+        .route("/v1/agent/health/service/name/", get(READ_SERVICES, missing_service_name))
+        .route("/v1/agent/health/service/name/{*name}", get(READ_SERVICES, health::by_name))
+        .route("/v1/agent/maintenance", put(WRITE_OWN_NODE.logged(), maintain_node))
+        .route("/v1/agent/service/maintenance/", put(WRITE_SERVICES.logged(), missing_service_id))
+        .route("/v1/agent/service/maintenance/{*id}", put(WRITE_SERVICES.logged(), maintain))
         .merge(own::routes())
         .merge(control::routes())
 }
@@ -75,10 +78,11 @@ async fn settled<T>(app: &App, take: impl Fn(&Tables) -> T) -> T {
     }
 }
 
-/// The instances registered here.
-async fn local_services(app: &App) -> Vec<Service> {
+/// The instances registered here that the caller may read.
+async fn local_services(app: &App, caller: &Caller) -> Vec<Service> {
     settled(app, |tables| {
         let rows = tables.instances_on(&app.view.node_name);
+        let rows = rows.filter(|row| caller.reads(Resource::Services, &row.name));
         rows.filter(|row| row.origin.is_local()).cloned().collect()
     })
     .await
@@ -104,11 +108,11 @@ async fn local_health(
     .await
 }
 
-/// The checks registered here with their latest results, published or not.
-async fn local_checks(app: &App) -> Vec<Told> {
+/// The checks registered here that the caller may read, with their latest results, published or not.
+async fn local_checks(app: &App, caller: &Caller) -> Vec<Told> {
     let mut checks: Vec<_> = settled(app, |tables| {
         let rows = tables.each_check_on(&app.view.node_name).filter(|row| row.origin.is_local());
-        rows.map(Told::from).collect()
+        rows.filter(|row| caller.reads_check(*row)).map(Told::from).collect()
     })
     .await;
     for told in &mut checks {
@@ -122,7 +126,7 @@ async fn local_checks(app: &App) -> Vec<Told> {
 
 async fn checks(State(app): State<Arc<App>>, asked: ReadRequest) -> Result<Response, ApiError> {
     let filter = super::filter_of(&asked.params, field::CHECK)?;
-    let rows = local_checks(&app).await;
+    let rows = local_checks(&app, &asked.caller).await;
     let answer = || {
         let checks = rows.iter().map(shape::agent_check);
         let checks = checks.filter(|check| filter.matches(check));
@@ -134,7 +138,7 @@ async fn checks(State(app): State<Arc<App>>, asked: ReadRequest) -> Result<Respo
 
 async fn services(State(app): State<Arc<App>>, asked: ReadRequest) -> Result<Response, ApiError> {
     let filter = super::filter_of(&asked.params, field::SERVICE)?;
-    let rows = local_services(&app).await;
+    let rows = local_services(&app, &asked.caller).await;
     let answer = || {
         let services = rows.iter().map(shape::agent_service);
         let services = services.filter(|service| filter.matches(service));
@@ -148,7 +152,9 @@ async fn maintain(
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
     RawQuery(query): RawQuery,
+    caller: Caller,
 ) -> Result<(), ApiError> {
+    caller.require_own_instance(&app.view, &id)?;
     let params = Params::parse(query.as_deref());
     let reason = reason(&params, NO_SERVICE_REASON)?;
     app.view.agent.maintain(&id, reason).await.map_err(|error| match error {

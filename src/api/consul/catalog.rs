@@ -20,7 +20,7 @@ use super::{
     wire::OnNode,
 };
 use crate::{
-    api::{error::ApiError, state::App},
+    api::{auth::Resource, error::ApiError, state::App},
     store::{
         Tables, Topic, folded,
         row::{Node, Service},
@@ -167,8 +167,9 @@ async fn on_node(
     // any node.
     let topics = if found.is_some() { vec![topic] } else { vec![topic, Topic::Nodes] };
     let gather = |tables: &Tables| {
-        let node = find(tables);
+        let node = find(tables).filter(|node| asked.caller.reads(Resource::Nodes, &node.name));
         let services = node.iter().flat_map(|node| tables.instances_on(&node.name));
+        let services = services.filter(|row| asked.caller.reads(Resource::Services, &row.name));
         let services: Vec<_> = services.cloned().collect();
         Ok((node, services))
     };

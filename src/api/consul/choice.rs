@@ -1,4 +1,5 @@
-//! Selects the rows a read asks for, by its query parameters, and orders them.
+//! Selects the rows a read asks for, by its query parameters, and orders them. What the caller may
+//! not read is never selected.
 
 use std::sync::Arc;
 
@@ -8,7 +9,11 @@ use super::{
     shape::{Entry, Placed, Told},
 };
 use crate::{
-    api::{error::ApiError, state::App},
+    api::{
+        auth::{Caller, Level, Resource},
+        error::ApiError,
+        state::App,
+    },
     store::{
         CheckRef, Tables, Topic, folded,
         row::{Node, Service},
@@ -27,6 +32,7 @@ pub(super) struct Choice {
     /// Whether another cluster's data is requested. We have none, so nothing matches.
     is_of_peer: bool,
     pub(super) filter: Filter,
+    caller: Caller,
 }
 
 impl Choice {
@@ -42,6 +48,7 @@ impl Choice {
         let near = near.map(|near| if near == "_agent" { &*app.view.node_name } else { near });
         Ok(Self {
             filter: super::filter_of(params, fields)?,
+            caller: asked.caller.clone(),
             meta: params.all("node-meta").map(pair).collect(),
             tags: params.all("tag").map(str::to_lowercase).collect(),
             near: near.map(str::to_owned),
@@ -55,7 +62,9 @@ impl Choice {
             let existing = node.meta.as_ref().and_then(|meta| meta.get(key));
             existing.is_some_and(|existing| **existing == **value)
         };
-        !self.is_of_peer && self.meta.iter().all(existing)
+        !self.is_of_peer
+            && self.meta.iter().all(existing)
+            && self.caller.reads(Resource::Nodes, &node.name)
     }
 
     /// Whether an instance has all requested tags, ignoring case.
@@ -63,9 +72,12 @@ impl Choice {
         self.tags.iter().all(|wanted| service.tags.iter().any(|tag| tag.to_lowercase() == *wanted))
     }
 
-    /// Whether the request selects everything, without restriction by metadata or filter.
+    /// Whether the request selects from all nodes, without restriction by metadata or filter.
     pub(super) fn is_whole(&self) -> bool {
-        self.meta.is_empty() && !self.is_of_peer && self.filter.is_blank()
+        self.meta.is_empty()
+            && !self.is_of_peer
+            && self.filter.is_blank()
+            && self.caller.may_all(Level::Read, Resource::Nodes, "")
     }
 
     /// The topics for a read that shows no nodes: `topic`, and the nodes if it selects by their
@@ -92,7 +104,10 @@ impl Choice {
             let node = tables.node(&service.node).filter(|node| self.has_node(node))?;
             Some(Placed { node: Arc::clone(node), service: service.clone() })
         };
-        services.filter_map(placed).collect()
+        services
+            .filter(|service| self.caller.reads(Resource::Services, &service.name))
+            .filter_map(placed)
+            .collect()
     }
 
     /// The instances on selected nodes, each with its node, its own checks and its node's checks.
@@ -123,7 +138,7 @@ impl Choice {
                 _ => tables.node(&check.node).is_some_and(|node| self.has_node(node)),
             };
             last = Some((&check.packed.node, is_asked_for));
-            if is_asked_for {
+            if is_asked_for && self.caller.reads_check(check) {
                 told.push(check.into());
             }
         }

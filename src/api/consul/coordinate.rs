@@ -8,7 +8,6 @@ use std::sync::Arc;
 
 use arcstr::ArcStr;
 use axum::{
-    Router,
     body::Bytes,
     extract::{Path, State},
     response::Response,
@@ -23,8 +22,12 @@ use super::{
 };
 use crate::{
     api::{
+        auth::{
+            Caller, Level, Resource,
+            rule::{READ_NODES, READ_OWN_NODE, WRITE_NODES},
+        },
         error::ApiError,
-        route::{get, put},
+        route::{Routes, get, put},
         state::App,
     },
     store::{
@@ -41,13 +44,13 @@ const DIMENSIONS: usize = 8;
 const SEGMENTS: usize = 64;
 const SEGMENT_LENGTH: usize = 64;
 
-pub(super) fn routes() -> Router<Arc<App>> {
-    Router::new()
-        .route("/v1/coordinate/datacenters", get(of_datacenters))
-        .route("/v1/coordinate/nodes", get(of_nodes))
-        .route("/v1/coordinate/node/", get(missing_node))
-        .route("/v1/coordinate/node/{*name}", get(of_node))
-        .route("/v1/coordinate/update", put(update))
+pub(super) fn routes() -> Routes {
+    Routes::new()
+        .route("/v1/coordinate/datacenters", get(READ_OWN_NODE, of_datacenters))
+        .route("/v1/coordinate/nodes", get(READ_NODES, of_nodes))
+        .route("/v1/coordinate/node/", get(READ_NODES, missing_node))
+        .route("/v1/coordinate/node/{*name}", get(READ_NODES, of_node))
+        .route("/v1/coordinate/update", put(WRITE_NODES, update))
 }
 
 /// The coordinate of a node for which none has been reported.
@@ -83,8 +86,10 @@ fn of(tables: &Tables, node: &str, own: &ArcStr) -> Vec<Arc<Coordinate>> {
     unsaid.into_iter().chain(tables.coordinates_of(node).cloned()).collect()
 }
 
-/// Drops the coordinates of other segments if the request names one.
+/// Drops the coordinates that the caller may not read, and those of other segments if the request
+/// names one.
 fn of_segment(mut all: Vec<Arc<Coordinate>>, asked: &ReadRequest) -> Vec<Arc<Coordinate>> {
+    all.retain(|existing| asked.caller.reads(Resource::Nodes, &existing.node));
     if let Some(segment) = asked.params.get("segment") {
         all.retain(|existing| *existing.segment == *segment);
     }
@@ -190,8 +195,9 @@ impl Update {
 }
 
 /// Stores a coordinate until it is replaced or its node is removed.
-async fn update(State(app): State<Arc<App>>, body: Bytes) -> Result<(), ApiError> {
+async fn update(State(app): State<Arc<App>>, caller: Caller, body: Bytes) -> Result<(), ApiError> {
     let update: Update = decode(&body)?;
+    caller.require(Level::Write, Resource::Nodes, &update.node)?;
     update.validate()?;
     let Update { node, segment, coord: Coord { vec, error, adjustment, height } } = update;
     let written = app.view.store.write(|tx| {

@@ -30,7 +30,13 @@ use super::{
     read::{Answer, ReadRequest, respond},
 };
 use crate::{
-    api::{View, error::ApiError, params::Params, state::App},
+    api::{
+        View,
+        auth::{Level, Resource},
+        error::ApiError,
+        params::Params,
+        state::App,
+    },
     model::clock,
 };
 
@@ -161,6 +167,7 @@ pub(super) async fn fire(
 ) -> Result<Response, ApiError> {
     let params = &asked.params;
     params.validate_read(DATACENTER)?;
+    asked.caller.require(Level::Write, Resource::Events, &name)?;
     let filters = Filters::parse(params)?;
     let text = |name: &str| params.get(name).unwrap_or_default().to_owned();
     let event = Event {
@@ -198,7 +205,8 @@ pub(super) async fn list(
     let mut place = None;
     loop {
         changed.mark_unchanged();
-        let events = app.fired.list(name);
+        let mut events = app.fired.list(name);
+        events.retain(|event| asked.caller.reads(Resource::Events, &event.name));
         let index = events.last().map_or(1, |event| event.index());
         if index != known || Instant::now() >= deadline || app.stop.is_cancelled() {
             return Ok(respond(&asked, index, Answer::json(params, &events)));

@@ -17,8 +17,13 @@ use super::{
     read::{Answer, ReadRequest, read},
 };
 use crate::{
-    api::{error::ApiError, params::Params, state::App},
-    store::{Topic, Tx, kv::Entry, row},
+    api::{
+        auth::{Level, Resource},
+        error::ApiError,
+        params::Params,
+        state::App,
+    },
+    store::{Tables, Topic, Tx, kv::Entry, row},
 };
 
 /// A key as Consul shows it.
@@ -83,6 +88,7 @@ pub(super) async fn get(
 }
 
 async fn one(app: &App, asked: &ReadRequest, key: &ArcStr) -> Result<Response, ApiError> {
+    asked.caller.require(Level::Read, Resource::Keys, key)?;
     let raw = asked.params.has("raw");
     let topics = [Topic::Pair(key.clone())];
     let shape = |pair: Option<Arc<row::Pair>>| {
@@ -103,6 +109,15 @@ async fn one(app: &App, asked: &ReadRequest, key: &ArcStr) -> Result<Response, A
     Ok(response)
 }
 
+/// The pairs with this prefix that the caller may read.
+fn readable<'a>(
+    tables: &'a Tables,
+    asked: &'a ReadRequest,
+    prefix: &'a str,
+) -> impl Iterator<Item = &'a Arc<row::Pair>> {
+    tables.pairs(prefix).filter(|pair| asked.caller.reads(Resource::Keys, &pair.key))
+}
+
 async fn recurse(app: &App, asked: &ReadRequest, prefix: &ArcStr) -> Result<Response, ApiError> {
     let topics = [Topic::Prefix(prefix.clone())];
     let shape = |pairs: Vec<Arc<row::Pair>>| {
@@ -112,7 +127,14 @@ async fn recurse(app: &App, asked: &ReadRequest, prefix: &ArcStr) -> Result<Resp
         let pairs: Vec<_> = pairs.iter().map(|pair| KvPair::from(&**pair)).collect();
         Ok(Answer::json(&asked.params, &pairs))
     };
-    read(app, asked, &topics, |tables| Ok(tables.pairs(prefix).cloned().collect()), shape).await
+    read(
+        app,
+        asked,
+        &topics,
+        |tables| Ok(readable(tables, asked, prefix).cloned().collect()),
+        shape,
+    )
+    .await
 }
 
 async fn keys(app: &App, asked: &ReadRequest, prefix: &ArcStr) -> Result<Response, ApiError> {
@@ -121,9 +143,9 @@ async fn keys(app: &App, asked: &ReadRequest, prefix: &ArcStr) -> Result<Respons
     let separator = params.get("separator").or_else(|| params.get("seperator"));
     let separator = separator.unwrap_or_default();
     let topics = [Topic::Prefix(prefix.clone())];
-    let gather = |tables: &crate::store::Tables| {
+    let gather = |tables: &Tables| {
         let mut keys: Vec<ArcStr> = Vec::new();
-        for pair in tables.pairs(prefix) {
+        for pair in readable(tables, asked, prefix) {
             let cut = up_to(&pair.key, prefix.len(), separator);
             if keys.last().is_none_or(|last| **last != *cut) {
                 keys.push(cut.into());
@@ -215,6 +237,7 @@ pub(super) async fn put(
     let params = &asked.params;
     params.validate_read(DATACENTER)?;
     let key = some_key(named)?;
+    asked.caller.require(Level::Write, Resource::Keys, &key)?;
     let flags = number(params, "flags")?.unwrap_or(0);
     let put = Put::parse(params)?;
     let entry = Entry { key, value: (*value).into(), flags };
@@ -232,6 +255,11 @@ pub(super) async fn delete(
     validate_exclusive(params, &["recurse", "cas"])?;
     let tree = params.has("recurse");
     let key = if tree { key(named) } else { some_key(named)? };
+    if tree {
+        asked.caller.require_all(Level::Write, Resource::Keys, &key)?;
+    } else {
+        asked.caller.require(Level::Write, Resource::Keys, &key)?;
+    }
     let cas = number(params, "cas")?;
     let delete = |tx: &mut Tx<'_>| {
         Ok::<_, ApiError>(match cas {

@@ -25,6 +25,7 @@ use super::{DATACENTER, DEFAULT_POLICY};
 use crate::{
     api::{
         Limits,
+        auth::Caller,
         clients::{Clients, Held},
         error::ApiError,
         gzip::{Packed, is_worth_it, takes_gzip},
@@ -50,6 +51,7 @@ const BESIDE_THE_POINT: &[&str] =
 #[derive(Debug)]
 pub(in crate::api) struct ReadRequest {
     pub(super) params: Params,
+    pub(super) caller: Caller,
     /// As sent, without the query.
     path: String,
     peer: Option<IpAddr>,
@@ -63,6 +65,7 @@ impl<S: Sync> FromRequestParts<S> for ReadRequest {
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Self::Rejection> {
         Ok(Self {
             params: Params::parse(parts.uri.query()),
+            caller: Caller::of(&parts.extensions),
             path: parts.uri.path().to_owned(),
             peer: parts.extensions.get::<Peer>().map(|peer| peer.0),
             cache_control: parts.headers.get(header::CACHE_CONTROL).cloned(),
@@ -99,9 +102,12 @@ impl ReadRequest {
         }
     }
 
-    /// The cache key: identical for all requests with the same response at the same index.
+    /// The cache key: identical for all requests of one caller with the same response at the same index.
     fn point(&self) -> String {
         let mut point = self.path.clone();
+        if let Some(caller) = self.caller.cache_key() {
+            point.extend(["\0#", itoa::Buffer::new().format(caller)]);
+        }
         for (name, value) in self.params.iter().filter(|(name, _)| !BESIDE_THE_POINT.contains(name))
         {
             // Prefixed with their lengths, since they may contain any character. Writing to a

@@ -11,7 +11,12 @@ use siphasher::sip::SipHasher13;
 use super::read::ReadRequest;
 use crate::{
     agent::register::{Refused, Terms},
-    api::{error::ApiError, params::Params, state::App},
+    api::{
+        auth::{Caller, Denied, Level, Resource},
+        error::ApiError,
+        params::Params,
+        state::App,
+    },
     source::consul::{self, CheckDefinition, DecodeError, ServiceDefinition},
     store::row::Health,
 };
@@ -54,7 +59,7 @@ fn undecodable(error: &DecodeError, status: &str) -> ApiError {
 }
 
 /// A hash of the request's token; zero if there is none. It only serves to tell owners apart; the
-/// token itself is not stored.
+/// token itself is not stored. With access control, [`Caller::owner`] takes its place.
 pub(in crate::api) fn token(params: &Params, headers: &HeaderMap) -> u64 {
     let header = |name| headers.get(name).and_then(|value| value.to_str().ok());
     let bearer = header(&header::AUTHORIZATION).and_then(|value| {
@@ -79,6 +84,7 @@ fn hash(token: &str) -> u64 {
 pub(in crate::api) struct Wishes {
     replaces_checks: bool,
     token: u64,
+    caller: Caller,
 }
 
 impl<S: Sync> FromRequestParts<S> for Wishes {
@@ -88,18 +94,20 @@ impl<S: Sync> FromRequestParts<S> for Wishes {
         let params = Params::parse(parts.uri.query());
         let replaces = params.get("replace-existing-checks");
         let replaces_checks = replaces.is_some_and(|v| v.is_empty() || v == "true");
-        Ok(Self { replaces_checks, token: token(&params, &parts.headers) })
+        let caller = Caller::of(&parts.extensions);
+        let token = caller.owner().unwrap_or_else(|| token(&params, &parts.headers));
+        Ok(Self { replaces_checks, token, caller })
     }
 }
 
 /// `PUT /v1/agent/service/register`.
 pub(super) async fn service(
     State(app): State<Arc<App>>,
-    Wishes { replaces_checks, token }: Wishes,
+    Wishes { replaces_checks, token, caller }: Wishes,
     body: Bytes,
 ) -> Result<(), ApiError> {
     let terms = Terms { replaces_checks, respects_owner: false, token };
-    let definition = register(&app, body, terms).await?;
+    let definition = register(&app, &caller, body, terms).await?;
     if replaces_checks && let Some(id) = definition.instance_id() {
         // Maintenance is a check, too.
         Box::pin(app.view.agent.end_instance_maintenance(id.as_str())).await?;
@@ -110,23 +118,28 @@ pub(super) async fn service(
 /// `PUT /v1/rollcall/register`: registers an instance unless its id belongs to another owner.
 pub(in crate::api) async fn owned(
     State(app): State<Arc<App>>,
-    Wishes { token, .. }: Wishes,
+    Wishes { token, caller, .. }: Wishes,
     body: Bytes,
 ) -> Result<(), ApiError> {
     let terms = Terms { replaces_checks: true, respects_owner: true, token };
-    register(&app, body, terms).await.map(drop)
+    register(&app, &caller, body, terms).await.map(drop)
 }
 
 /// `PUT /v1/rollcall/undo/:id`: restores an instance that was deregistered for being critical.
 pub(in crate::api) async fn undo(
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
+    caller: Caller,
 ) -> Result<(), ApiError> {
+    if let Some(tombstone) = app.view.store.read().tombstone(&id) {
+        caller.require(Level::Write, Resource::Services, &tombstone.service.name)?;
+    }
     Ok(app.view.agent.undo(&id).await?)
 }
 
 async fn register(
     app: &App,
+    caller: &Caller,
     body: Bytes,
     terms: Terms,
 ) -> Result<Box<ServiceDefinition>, ApiError> {
@@ -135,23 +148,52 @@ async fn register(
         consul::decode_json(&body).map_err(|error| undecodable(&error, STATUS))?;
     // It is a part of the connection's read buffer, which can then be used again.
     drop(body);
+    if caller.is_checked() {
+        let sidecar = definition.sidecar(|_| 0).ok().flatten();
+        require_to_register(app, caller, &definition)?;
+        sidecar.map_or(Ok(()), |sidecar| require_to_register(app, caller, &sidecar))?;
+    }
     app.view.agent.register(&definition, terms).await?;
     Ok(definition)
+}
+
+/// Requires write on the service, and on the instance that it replaces. A registration that changes
+/// no row still renews times to live.
+fn require_to_register(
+    app: &App,
+    caller: &Caller,
+    definition: &ServiceDefinition,
+) -> Result<(), Denied> {
+    let (Some(name), Some(id)) = (&definition.name, definition.instance_id()) else {
+        return Ok(());
+    };
+    caller.require(Level::Write, Resource::Services, name.as_str())?;
+    caller.require_own_instance(&app.view, id.as_str())
 }
 
 /// `PUT /v1/agent/service/deregister/:id`.
 pub(super) async fn deregister(
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
+    caller: Caller,
 ) -> Result<(), ApiError> {
+    caller.require_own_instance(&app.view, &id)?;
     Ok(app.view.agent.deregister(&id).await?)
 }
 
 /// `PUT /v1/agent/check/register`.
-pub(super) async fn check(State(app): State<Arc<App>>, body: Bytes) -> Result<(), ApiError> {
+pub(super) async fn check(
+    State(app): State<Arc<App>>,
+    caller: Caller,
+    body: Bytes,
+) -> Result<(), ApiError> {
     let definition: CheckDefinition =
         consul::decode_json(&body).map_err(|error| undecodable(&error, "Bad check status"))?;
     drop(body);
+    match &definition.service_id {
+        Some(id) => caller.require_own_instance(&app.view, id.as_str())?,
+        None => caller.require(Level::Write, Resource::Nodes, &app.view.node_name)?,
+    }
     Ok(app.view.agent.register_check(&definition).await?)
 }
 
@@ -159,7 +201,9 @@ pub(super) async fn check(State(app): State<Arc<App>>, body: Bytes) -> Result<()
 pub(super) async fn deregister_check(
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
+    caller: Caller,
 ) -> Result<(), ApiError> {
+    caller.require_own_check(&app.view, &id)?;
     Ok(app.view.agent.deregister_check(&id).await?)
 }
 
@@ -191,6 +235,7 @@ pub(super) async fn fail(
 }
 
 async fn speak(app: &App, id: &str, asked: &ReadRequest, status: Health) -> Result<(), ApiError> {
+    asked.caller.require_own_check(&app.view, id)?;
     let note = asked.params.get("note").unwrap_or_default();
     Ok(app.view.agent.heartbeat(id, status, note).await?)
 }
@@ -207,8 +252,10 @@ struct CheckUpdate {
 pub(super) async fn update(
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
+    caller: Caller,
     body: Bytes,
 ) -> Result<(), ApiError> {
+    caller.require_own_check(&app.view, &id)?;
     let output: CheckUpdate =
         consul::decode_json(&body).map_err(|error| ApiError::bad(error.to_string()))?;
     let status = match Health::from(&*output.status) {

@@ -21,10 +21,15 @@ use super::{
     read::{Answer, ReadRequest, read},
 };
 use crate::{
-    api::{error::ApiError, state::App},
+    agent::ALIVE,
+    api::{
+        auth::{Caller, Denied, Level, Resource},
+        error::ApiError,
+        state::App,
+    },
     model::duration::Period,
     store::{
-        Topic,
+        Tables, Topic,
         expiry::Stopping,
         folded,
         row::{self, Behavior},
@@ -202,7 +207,15 @@ pub(super) async fn create(
     let wanted: Option<Wanted> = if is_blank { None } else { decode(&body)? };
     let session = wanted.unwrap_or_default().into_row(&app.view.node_name)?;
     let id = session.id.clone();
-    app.view.store.write(|tx| tx.create_session(session).map_err(ApiError::from)).await?;
+    let written = app.view.store.write(|tx| {
+        asked.caller.require(Level::Write, Resource::Sessions, &session.node)?;
+        // A session shows whether its checks are critical. Every session may have the default one.
+        for check in session.all_checks().filter(|check| **check != ALIVE) {
+            asked.caller.require_check(Level::Read, tx, &session.node, check)?;
+        }
+        tx.create_session(session).map_err(ApiError::from)
+    });
+    written.await?;
     Ok(super::json(&asked.params, &json!({ "ID": id })))
 }
 
@@ -218,6 +231,13 @@ pub(super) async fn missing_node() -> ApiError {
     ApiError::bad("Missing node name")
 }
 
+/// Requires write on the session with this id, if there is one.
+fn require_session(caller: &Caller, tables: &Tables, id: &str) -> Result<(), Denied> {
+    let session = tables.session(id);
+    session
+        .map_or(Ok(()), |session| caller.require(Level::Write, Resource::Sessions, &session.node))
+}
+
 pub(super) async fn destroy(
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
@@ -225,6 +245,10 @@ pub(super) async fn destroy(
 ) -> Result<Response, ApiError> {
     asked.params.validate_read(DATACENTER)?;
     let destroy = |tx: &mut crate::store::Tx<'_>| {
+        require_session(&asked.caller, tx, &id)?;
+        for lock in tx.held_by(&id) {
+            asked.caller.require(Level::Write, Resource::Keys, &lock.key)?;
+        }
         tx.destroy_session(&id);
         Ok::<_, ApiError>(true)
     };
@@ -238,6 +262,9 @@ pub(super) async fn renew(
     asked: ReadRequest,
 ) -> Result<Response, ApiError> {
     asked.params.validate_read(DATACENTER)?;
+    if asked.caller.is_checked() {
+        require_session(&asked.caller, &app.view.store.read(), &id)?;
+    }
     // Not 404, which would tell the client that its locks are lost.
     let stopping = |why: Stopping| ApiError::new(StatusCode::SERVICE_UNAVAILABLE, why.to_string());
     match app.view.leases.renew(&id).await.map_err(stopping)? {
@@ -274,6 +301,9 @@ async fn shown(
     asked: &ReadRequest,
     wanted: impl Fn(&row::Session) -> bool,
 ) -> Result<Response, ApiError> {
+    let wanted = |session: &row::Session| {
+        wanted(session) && asked.caller.reads(Resource::Sessions, &session.node)
+    };
     read(
         app,
         asked,

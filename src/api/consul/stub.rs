@@ -1,17 +1,11 @@
 //! Stubs for features of Consul that do not exist here.
 //!
-//! Raft and autopilot respond as in a cluster of one; ACLs are disabled.
+//! Raft and autopilot respond as in a cluster of one; Consul's API for ACLs is disabled.
 
 use std::sync::Arc;
 
-use axum::{
-    Router,
-    body::Bytes,
-    extract::State,
-    response::Response,
-    routing::{self, MethodRouter},
-};
-use http::StatusCode;
+use axum::{body::Bytes, extract::State, response::Response};
+use http::{Method, StatusCode};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -24,8 +18,9 @@ use super::{
 use crate::{
     agent::{CONSUL, CONSUL_VERSION},
     api::{
+        auth::rule::{OPERATE, PUBLIC, READ_OPERATOR},
         error::ApiError,
-        route::{get, only, put},
+        route::{Methods, Routes, get, on, put},
         state::App,
     },
     store::{Tables, Tx, row::Note},
@@ -34,20 +29,20 @@ use crate::{
 /// The name of the note that stores autopilot's configuration.
 const AUTOPILOT: &str = "autopilot";
 
-pub(super) fn routes() -> Router<Arc<App>> {
-    Router::new()
-        .route("/v1/operator/raft/configuration", get(raft))
-        .route("/v1/operator/raft/peer", only("OPTIONS,DELETE", routing::delete(alone)))
-        .route("/v1/operator/raft/transfer-leader", only("OPTIONS,POST", routing::post(alone)))
+pub(super) fn routes() -> Routes {
+    Routes::new()
+        .route("/v1/operator/raft/configuration", get(READ_OPERATOR, raft))
+        .route("/v1/operator/raft/peer", on(Method::DELETE, OPERATE, alone))
+        .route("/v1/operator/raft/transfer-leader", on(Method::POST, OPERATE, alone))
         .route("/v1/operator/keyring", keyring())
         .route("/v1/operator/autopilot/configuration", autopilot_routes())
-        .route("/v1/operator/autopilot/health", get(autopilot_health))
-        .route("/v1/operator/usage", get(usage))
-        .route("/v1/acl/{*rest}", routing::any(no_acl))
-        .route("/v1/agent/token/{*kind}", put(no_acl))
+        .route("/v1/operator/autopilot/health", get(READ_OPERATOR, autopilot_health))
+        .route("/v1/operator/usage", get(READ_OPERATOR, usage))
+        .unsupported("/v1/acl/{*rest}", no_acl)
+        .route("/v1/agent/token/{*kind}", put(PUBLIC, async || no_acl()))
 }
 
-async fn no_acl() -> ApiError {
+fn no_acl() -> ApiError {
     ApiError::new(StatusCode::UNAUTHORIZED, "ACL support disabled")
 }
 
@@ -56,9 +51,9 @@ async fn alone() -> ApiError {
     ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, text)
 }
 
-fn keyring() -> MethodRouter<Arc<App>> {
-    let routes = routing::get(no_keyring).post(no_keyring).put(no_keyring).delete(no_keyring);
-    only("OPTIONS,GET,POST,PUT,DELETE", routes)
+fn keyring() -> Methods {
+    let writes = [Method::POST, Method::PUT, Method::DELETE].into_iter();
+    writes.fold(get(READ_OPERATOR, no_keyring), |all, method| all.on(method, OPERATE, no_keyring))
 }
 
 async fn no_keyring() -> ApiError {
@@ -79,8 +74,8 @@ async fn raft(State(app): State<Arc<App>>, asked: ReadRequest) -> Response {
     respond(&asked.params, &json!({ "Servers": [server], "Index": 0 }))
 }
 
-fn autopilot_routes() -> MethodRouter<Arc<App>> {
-    only("OPTIONS,GET,PUT", routing::get(autopilot).put(set_autopilot))
+fn autopilot_routes() -> Methods {
+    get(READ_OPERATOR, autopilot).on(Method::PUT, OPERATE, set_autopilot)
 }
 
 /// Autopilot's configuration, which is stored but has no effect.

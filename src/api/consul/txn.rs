@@ -13,8 +13,12 @@ use serde_json::Value;
 
 use super::{DATACENTER, decode, kv::KvPair, read::ReadRequest};
 use crate::{
-    api::{error::ApiError, state::App},
-    store::{Index, Tx, WriteError},
+    api::{
+        auth::{Caller, Denied},
+        error::ApiError,
+        state::App,
+    },
+    store::{Index, Tables, Tx, WriteError},
 };
 
 mod catalog;
@@ -62,10 +66,24 @@ impl Op {
             && check.as_ref().is_none_or(|op| op.verb == "get")
     }
 
+    /// Requires the permission on what the operation names, even if it would fail or change nothing.
+    fn require(&self, caller: &Caller, tables: &Tables) -> Result<(), Denied> {
+        self.kv.as_ref().map_or(Ok(()), |op| op.require(caller))?;
+        self.node.as_ref().map_or(Ok(()), |op| op.require(caller, tables))?;
+        self.service.as_ref().map_or(Ok(()), |op| op.require(caller, tables))?;
+        self.check.as_ref().map_or(Ok(()), |op| op.require(caller, tables))
+    }
+
     /// Applies the operation. `room` is how many bytes of keys and values may still be returned.
-    fn apply(&self, tx: &mut Tx<'_>, own: &str, room: &mut usize) -> Result<Vec<Given>, String> {
+    fn apply(
+        &self,
+        tx: &mut Tx<'_>,
+        own: &str,
+        caller: &Caller,
+        room: &mut usize,
+    ) -> Result<Vec<Given>, String> {
         if let Some(op) = &self.kv {
-            let pairs = op.apply(tx, room)?;
+            let pairs = op.apply(tx, caller, room)?;
             return Ok(pairs.into_iter().map(Given::Kv).collect());
         }
         let given = if let Some(op) = &self.node {
@@ -127,11 +145,17 @@ struct ReadOutcome {
 
 /// Applies all operations and reports all errors, not only the first. `own` is the name of our own
 /// node.
-fn apply(tx: &mut Tx<'_>, own: &str, ops: &[Op]) -> Result<(Vec<Given>, Index), Failure> {
+fn apply(
+    tx: &mut Tx<'_>,
+    own: &str,
+    caller: &Caller,
+    ops: &[Op],
+) -> Result<(Vec<Given>, Index), Failure> {
     let (mut results, mut errors) = (Vec::new(), Vec::new());
     let mut room = kv::MAX_RETURNED;
     for (op_index, op) in ops.iter().enumerate() {
-        match op.apply(tx, own, &mut room) {
+        op.require(caller, tx).map_err(|denied| Failure::Refused(denied.into()))?;
+        match op.apply(tx, own, caller, &mut room) {
             Ok(given) => results.extend(given),
             Err(what) => errors.push(OpError { op_index, what }),
         }
@@ -156,14 +180,15 @@ pub(super) async fn commit(
     }
     let is_read = ops.iter().all(Op::is_read);
     let own = &app.view.node_name;
-    let (results, index) = match app.view.store.write(|tx| apply(tx, own, &ops)).await {
-        Ok(done) => done,
-        Err(Failure::Refused(api_error)) => return Err(api_error),
-        Err(Failure::Ops(errors)) => {
-            let outcome = Outcome { results: None, errors: Some(errors) };
-            return Ok((StatusCode::CONFLICT, super::json(params, &outcome)).into_response());
-        }
-    };
+    let (results, index) =
+        match app.view.store.write(|tx| apply(tx, own, &asked.caller, &ops)).await {
+            Ok(done) => done,
+            Err(Failure::Refused(api_error)) => return Err(api_error),
+            Err(Failure::Ops(errors)) => {
+                let outcome = Outcome { results: None, errors: Some(errors) };
+                return Ok((StatusCode::CONFLICT, super::json(params, &outcome)).into_response());
+            }
+        };
     let results = Some(results).filter(|results| !results.is_empty());
     let outcome = Outcome { results, errors: None };
     Ok(if is_read {

@@ -28,7 +28,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Params, Probe};
 use crate::{
-    api::{error::ApiError, state::App},
+    api::{View, auth::Caller, error::ApiError, state::App},
     model::{Cause, clock::Timestamp},
     monitor::events::{self, Subscription},
 };
@@ -80,6 +80,7 @@ pub struct Missed {
 pub(super) async fn list(
     State(app): State<Arc<App>>,
     RawQuery(query): RawQuery,
+    caller: Caller,
     headers: HeaderMap,
 ) -> Result<Response, ApiError> {
     let params = Params::parse(query.as_deref());
@@ -88,7 +89,7 @@ pub(super) async fn list(
         // The header takes precedence: it is updated with every reconnect, while the query stays
         // the same.
         let seen = headers.get("last-event-id").map(|id| Cursor::seen(id, app.view.started));
-        return Ok(stream_from(app, seen.or(after)));
+        return Ok(stream_from(app, caller, seen.or(after)));
     }
     let limit = match params.number("limit")? {
         0 => usize::MAX,
@@ -96,6 +97,7 @@ pub(super) async fn list(
     };
     let log = &app.view.events;
     let mut events = log.after(after.map_or(0, |after| since_restart(log, after)));
+    events.retain(|event| is_for(&caller, &app.view, event));
     if after.is_some() {
         events.truncate(limit);
     } else {
@@ -104,6 +106,12 @@ pub(super) async fn list(
     app.view.agent.flushed().await;
     let events: Vec<_> = events.iter().map(|event| Event::of(event)).collect();
     Ok(Json(events).into_response())
+}
+
+/// Whether the caller may read what an event is about.
+fn is_for(caller: &Caller, view: &View, event: &events::Event) -> bool {
+    let transition = &event.transition;
+    caller.reads_observed(view, transition.service.as_str(), transition.key.instance.as_str())
 }
 
 /// Whether a client asks for a stream: it accepts `text/event-stream` and does not prefer JSON. A
@@ -178,6 +186,7 @@ impl FromStr for Cursor {
 /// The state of a stream.
 struct Reader {
     app: Arc<App>,
+    caller: Caller,
     /// The last sequence number that has been sent or reported as missed.
     told: u64,
     /// The last sequence number when the stream began. The log may no longer hold that event.
@@ -194,13 +203,13 @@ enum Told {
     Missed(u64),
 }
 
-fn stream_from(app: Arc<App>, after: Option<u64>) -> Response {
+fn stream_from(app: Arc<App>, caller: Caller, after: Option<u64>) -> Response {
     let log = &app.view.events;
     let last = log.last();
     let after = after.map_or(last, |after| since_restart(log, after));
     let (past, coming) = log.follow(after);
     let stop = app.stop.clone().cancelled_owned();
-    let reader = Reader { app, told: after, last, published: 0, past: past.into(), coming };
+    let reader = Reader { app, caller, told: after, last, published: 0, past: past.into(), coming };
     // Clients do not treat an id alone as an event, but continue from it if the connection is lost
     // before the first event.
     let cursor = stream::iter([Ok(sse::Event::default().id(reader.place().to_string()))]);
@@ -211,7 +220,7 @@ fn stream_from(app: Arc<App>, after: Option<u64>) -> Response {
 
 fn told(reader: Reader) -> impl Stream<Item = Result<sse::Event, Infallible>> {
     stream::unfold(reader, async |mut reader| {
-        let event = match reader.next().await? {
+        let event = match reader.next_readable().await? {
             Told::Event(event) => sse::Event::default()
                 .id(reader.place().to_string())
                 .event("transition")
@@ -231,6 +240,16 @@ fn json(value: &impl Serialize) -> String {
 impl Reader {
     fn place(&self) -> Cursor {
         Cursor { boot: self.app.view.started, sequence: self.told }
+    }
+
+    /// The next item that the caller may see.
+    async fn next_readable(&mut self) -> Option<Told> {
+        loop {
+            match self.next().await? {
+                Told::Event(event) if !is_for(&self.caller, &self.app.view, &event) => {}
+                told @ (Told::Event(_) | Told::Missed(_)) => return Some(told),
+            }
+        }
     }
 
     /// The next event. If events were lost before it, their number comes first.

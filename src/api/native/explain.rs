@@ -17,7 +17,7 @@ use super::{
     probe::{Attempt, code},
 };
 use crate::{
-    api::{View, error::ApiError, state::App},
+    api::{View, auth::Caller, error::ApiError, state::App},
     judge::{Machine, Maintenance, Step},
     model::{
         Reason,
@@ -162,8 +162,9 @@ pub struct Ahead {
 pub(super) async fn explain(
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
+    caller: Caller,
 ) -> Result<Json<Vec<Explanation>>, ApiError> {
-    let found = find::checks(&app.view.registry, &id)?;
+    let found = find::checks(&app.view, &caller, &id)?;
     let now = clock::now();
     let explained = found.iter().map(|check| Explanation::of(&app.view, check, now)).collect();
     app.view.agent.flushed().await;

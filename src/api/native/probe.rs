@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::explain::find;
 use crate::{
-    api::{error::ApiError, on_demand::Busy, state::App},
+    api::{auth::Caller, error::ApiError, on_demand::Busy, state::App},
     model::{self, Answer, Observation, Outcome, Phase, Reason},
     probe::Target,
 };
@@ -92,8 +92,9 @@ const BUSY: Duration = Duration::from_secs(1);
 pub(super) async fn now(
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
+    caller: Caller,
 ) -> Result<Json<Report>, ApiError> {
-    let found = find::checks(&app.view.registry, &id)?;
+    let found = find::to_probe(&app.view, &caller, &id)?;
     let [check] = &found[..] else {
         let ids: Vec<_> = found.iter().map(|check| check.key().to_string()).collect();
         let text =

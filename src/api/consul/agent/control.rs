@@ -3,7 +3,6 @@
 use std::{convert::Infallible, net::IpAddr, sync::Arc};
 
 use axum::{
-    Router,
     body::Body,
     extract::{Path, State},
     response::{IntoResponse as _, Response},
@@ -14,23 +13,24 @@ use tracing::Level;
 
 use crate::{
     api::{
+        auth::rule::{OPERATE, READ_OPERATOR},
         consul::{missing_node, read::ReadRequest},
         error::ApiError,
-        route::{get, put},
+        route::{Routes, get, put},
         state::App,
     },
     runtime::log::Form,
     store::{Key, folded},
 };
 
-pub(super) fn routes() -> Router<Arc<App>> {
-    Router::new()
-        .route("/v1/agent/leave", put(leave))
-        .route("/v1/agent/reload", put(reload))
-        .route("/v1/agent/join/{*address}", put(join))
-        .route("/v1/agent/force-leave/", put(missing_node))
-        .route("/v1/agent/force-leave/{*node}", put(force_leave))
-        .route("/v1/agent/monitor", get(monitor))
+pub(super) fn routes() -> Routes {
+    Routes::new()
+        .route("/v1/agent/leave", put(OPERATE, leave))
+        .route("/v1/agent/reload", put(OPERATE, reload))
+        .route("/v1/agent/join/{*address}", put(OPERATE, join))
+        .route("/v1/agent/force-leave/", put(OPERATE, missing_node))
+        .route("/v1/agent/force-leave/{*node}", put(OPERATE, force_leave))
+        .route("/v1/agent/monitor", get(READ_OPERATOR, monitor))
 }
 
 fn failed(text: impl Into<String>) -> ApiError {

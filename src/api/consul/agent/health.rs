@@ -15,12 +15,14 @@ use super::local_health;
 use crate::{
     agent::{NODE_MAINTENANCE, SERVICE_MAINTENANCE},
     api::{
+        auth::{Level, Resource},
         consul::{
             encode,
             read::ReadRequest,
             shape::{self, Told},
             wire::ServiceHealth,
         },
+        error::ApiError,
         state::App,
     },
     store::row::{Health, Service},
@@ -36,16 +38,17 @@ pub(super) async fn by_id(
     Path(id): Path<String>,
     asked: ReadRequest,
     headers: HeaderMap,
-) -> Response {
+) -> Result<Response, ApiError> {
     let is_text = wants_text(&asked, &headers);
     let Some((service, checks)) = local_health(&app, |row| *row.id == *id).await.pop() else {
         let health = ServiceHealth { aggregated_status: "critical", service: None, checks: None };
         let reason = format!("ServiceId {id} not found");
-        return told(StatusCode::NOT_FOUND, reason, is_text, encode(&asked.params, &health));
+        return Ok(told(StatusCode::NOT_FOUND, reason, is_text, encode(&asked.params, &health)));
     };
+    asked.caller.require(Level::Read, Resource::Services, &service.name)?;
     let health = health(&service, &checks);
     let status = health.aggregated_status;
-    told(code(status), status.to_owned(), is_text, encode(&asked.params, &health))
+    Ok(told(code(status), status.to_owned(), is_text, encode(&asked.params, &health)))
 }
 
 pub(super) async fn by_name(
@@ -53,17 +56,18 @@ pub(super) async fn by_name(
     Path(name): Path<String>,
     asked: ReadRequest,
     headers: HeaderMap,
-) -> Response {
+) -> Result<Response, ApiError> {
     let is_text = wants_text(&asked, &headers);
+    asked.caller.require(Level::Read, Resource::Services, &name)?;
     let services = local_health(&app, |row| *row.name == *name).await;
     if services.is_empty() {
         let reason = format!("ServiceName {name} Not Found");
-        return told(StatusCode::NOT_FOUND, reason, is_text, b"[]".to_vec());
+        return Ok(told(StatusCode::NOT_FOUND, reason, is_text, b"[]".to_vec()));
     }
     let all: Vec<_> = services.iter().map(|(service, checks)| health(service, checks)).collect();
     let worst = all.iter().map(|health| health.aggregated_status).max_by_key(|s| rank(s));
     let worst = worst.unwrap_or(RANKS[0]);
-    told(code(worst), worst.to_owned(), is_text, encode(&asked.params, &all))
+    Ok(told(code(worst), worst.to_owned(), is_text, encode(&asked.params, &all)))
 }
 
 fn health<'a>(service: &'a Service, checks: &'a [Told]) -> ServiceHealth<'a> {

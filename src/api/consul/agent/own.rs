@@ -2,17 +2,18 @@
 
 use std::sync::Arc;
 
-use axum::{Router, extract::State, response::Response};
+use axum::{extract::State, response::Response};
 use http::{HeaderMap, header};
 use serde_json::{Value, json};
 
 use crate::{
     agent::{CONSUL_VERSION, SERVER_PORT},
     api::{
+        auth::rule::{ANY_ROLE, PUBLIC, READ_METRICS, READ_OPERATOR, READ_OWN_NODE},
         consul::{DATACENTER, coordinate, filter::field, filter_of, json, read::ReadRequest},
         error::ApiError,
         exposition,
-        route::get,
+        route::{Routes, get},
         state::App,
     },
     model::clock,
@@ -23,15 +24,15 @@ use crate::{
 /// Consul's build date, which has no equivalent here. Clients only need it to be a valid time.
 const BUILD_DATE: &str = "1970-01-01T00:00:00Z";
 
-pub(super) fn routes() -> Router<Arc<App>> {
-    Router::new()
-        .route("/v1/agent/self", get(own))
-        .route("/v1/agent/members", get(members))
-        .route("/v1/agent/metrics", get(metrics))
-        .route("/v1/agent/version", get(version))
-        .route("/v1/agent/host", get(host))
-        .route("/v1/status/leader", get(leader))
-        .route("/v1/status/peers", get(peers))
+pub(super) fn routes() -> Routes {
+    Routes::new()
+        .route("/v1/agent/self", get(READ_OWN_NODE, own))
+        .route("/v1/agent/members", get(READ_OWN_NODE, members))
+        .route("/v1/agent/metrics", get(READ_METRICS, metrics))
+        .route("/v1/agent/version", get(ANY_ROLE, version))
+        .route("/v1/agent/host", get(READ_OPERATOR, host))
+        .route("/v1/status/leader", get(PUBLIC, leader))
+        .route("/v1/status/peers", get(PUBLIC, peers))
 }
 
 /// The port for gossip between members. Nothing listens on it.

@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep_until};
 use super::settled;
 use crate::{
     api::{
+        auth::{Level, Resource},
         consul::{encode, json, read::ReadRequest, shape},
         error::ApiError,
         state::App,
@@ -36,6 +37,7 @@ pub(super) async fn service(
             let text = format!("unknown service ID: {id}");
             return Err(ApiError::new(StatusCode::NOT_FOUND, text));
         };
+        asked.caller.require(Level::Read, Resource::Services, &row.name)?;
         let mut shown = shape::agent_service(&row);
         let hash = hash(&encode(&asked.params, &shown));
         let is_over = Instant::now() >= deadline || app.stop.is_cancelled();

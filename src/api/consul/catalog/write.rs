@@ -17,6 +17,7 @@ use super::{
 };
 use crate::{
     api::{
+        auth::{Caller, Denied, Level, Resource},
         consul::{DATACENTER, decode, json, read::ReadRequest},
         error::ApiError,
         state::App,
@@ -40,7 +41,11 @@ pub(in crate::api::consul) async fn register(
     validate_datacenter(asked.params.get("dc").unwrap_or_default())?;
     let registration = validated(registration)?;
     let own = &app.view.node_name;
-    app.view.store.write(|tx| put(tx, own, &registration)).await?;
+    let written = app.view.store.write(|tx| {
+        require_to_register(&asked.caller, tx, &registration)?;
+        put(tx, own, &registration)
+    });
+    written.await?;
     Ok(json(&asked.params, &true))
 }
 
@@ -57,6 +62,7 @@ pub(in crate::api::consul) async fn deregister(
     }
     let own = &app.view.node_name;
     let written = app.view.store.write(|tx| {
+        require_to_deregister(&asked.caller, tx, &wanted)?;
         if let Some(key) = removable(tx, own, &wanted) {
             tx.delete(key);
         }
@@ -64,6 +70,35 @@ pub(in crate::api::consul) async fn deregister(
     });
     written.await?;
     Ok(json(&asked.params, &true))
+}
+
+/// Requires write on what a registration names, even where it would change nothing. The node of an
+/// instance or check only takes that if it changes.
+fn require_to_register(
+    caller: &Caller,
+    tables: &Tables,
+    given: &Registration,
+) -> Result<(), Denied> {
+    let Registration { node, service, checks, .. } = given;
+    if let Some(service) = service {
+        caller.require(Level::Write, Resource::Services, &service.name)?;
+        caller.require_instance(Level::Write, tables, node, &service.id)?;
+    } else if checks.is_empty() {
+        caller.require(Level::Write, Resource::Nodes, node)?;
+    }
+    checks.iter().try_for_each(|check| caller.require_check(Level::Write, tables, node, &check.id))
+}
+
+fn require_to_deregister(
+    caller: &Caller,
+    tables: &Tables,
+    wanted: &Deregistration,
+) -> Result<(), Denied> {
+    match (&*wanted.service_id, &*wanted.check_id) {
+        ("", "") => caller.require(Level::Write, Resource::Nodes, &wanted.node),
+        ("", id) => caller.require_check(Level::Write, tables, &wanted.node, id),
+        (id, _) => caller.require_instance(Level::Write, tables, &wanted.node, id),
+    }
 }
 
 /// Consul answers every rejected catalog write with 500.

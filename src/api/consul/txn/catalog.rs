@@ -7,13 +7,16 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use crate::{
-    api::consul::{
-        DATACENTER,
-        catalog::{body::Definition, kept},
+    api::{
+        auth::{Caller, Denied, Level, Resource},
+        consul::{
+            DATACENTER,
+            catalog::{body::Definition, kept},
+        },
     },
     source::consul::{self, Time, mesh},
     store::{
-        Index, Key, Row, Tx, folded,
+        Index, Key, Row, Tables, Tx, folded,
         row::{
             self, CheckShape, Extras, Node, Origin, Service, ServiceShape, TaggedAddress, Weights,
         },
@@ -155,7 +158,20 @@ fn act(
     Ok(tx.row(&key))
 }
 
+/// The permission that a verb takes.
+fn level(verb: &str) -> Level {
+    if verb == "get" { Level::Read } else { Level::Write }
+}
+
 impl NodeOp {
+    /// Requires the permission on the node with this name, and on the one with this id.
+    pub(super) fn require(&self, caller: &Caller, tables: &Tables) -> Result<(), Denied> {
+        let named = Some(&self.node.node).filter(|name| !name.is_empty());
+        let known = tables.node_by_id(&self.node.id).map(|node| &node.name);
+        let require = |name: &ArcStr| caller.require(level(&self.verb), Resource::Nodes, name);
+        named.into_iter().chain(known).try_for_each(require)
+    }
+
     /// Applies the operation. Returns the resulting node, or why the operation failed.
     pub(super) fn apply(&self, tx: &mut Tx<'_>, own: &str) -> Result<Option<Value>, String> {
         let body = &self.node;
@@ -213,10 +229,19 @@ fn show_node(node: &Node) -> Value {
 }
 
 impl ServiceOp {
+    fn id(&self) -> &ArcStr {
+        if self.service.id.is_empty() { &self.service.service } else { &self.service.id }
+    }
+
+    /// Requires the permission on the instance that has the id now.
+    pub(super) fn require(&self, caller: &Caller, tables: &Tables) -> Result<(), Denied> {
+        caller.require_instance(level(&self.verb), tables, &self.node, self.id())
+    }
+
     /// Applies the operation. Returns the resulting instance, or why the operation failed.
     pub(super) fn apply(&self, tx: &mut Tx<'_>, own: &str) -> Result<Option<Value>, String> {
         let body = &self.service;
-        let id = if body.id.is_empty() { &body.service } else { &body.id };
+        let id = self.id();
         if self.node.is_empty() || id.is_empty() {
             return Err("Must provide node and service ID".to_owned());
         }
@@ -312,10 +337,19 @@ fn show_service(service: &Service) -> Value {
 }
 
 impl CheckOp {
+    fn id(&self) -> &ArcStr {
+        if self.check.check_id.is_empty() { &self.check.name } else { &self.check.check_id }
+    }
+
+    /// Requires the permission on the check that has the id now.
+    pub(super) fn require(&self, caller: &Caller, tables: &Tables) -> Result<(), Denied> {
+        caller.require_check(level(&self.verb), tables, &self.check.node, self.id())
+    }
+
     /// Applies the operation. Returns the resulting check, or why the operation failed.
     pub(super) fn apply(&self, tx: &mut Tx<'_>, own: &str) -> Result<Option<Value>, String> {
         let body = &self.check;
-        let id = if body.check_id.is_empty() { &body.name } else { &body.check_id };
+        let id = self.id();
         if body.node.is_empty() || id.is_empty() {
             return Err("Must provide node and check ID".to_owned());
         }

@@ -7,7 +7,10 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde::{Deserialize, Deserializer, de::Error as _};
 
 use crate::{
-    api::consul::kv::KvPair,
+    api::{
+        auth::{Caller, Denied, Level, Resource},
+        consul::kv::KvPair,
+    },
     store::{Tx, kv::Entry, row},
 };
 
@@ -76,8 +79,23 @@ impl Op {
         )
     }
 
+    /// Requires the permission for the operation. `get-tree` leaves out what may not be read.
+    pub(super) fn require(&self, caller: &Caller) -> Result<(), Denied> {
+        match &*self.verb {
+            "get-tree" => Ok(()),
+            "delete-tree" => caller.require_all(Level::Write, Resource::Keys, &self.key),
+            _ if self.is_read() => caller.require(Level::Read, Resource::Keys, &self.key),
+            _ => caller.require(Level::Write, Resource::Keys, &self.key),
+        }
+    }
+
     /// Applies the operation. Returns the resulting pairs, or why the operation failed.
-    pub(super) fn apply(&self, tx: &mut Tx<'_>, room: &mut usize) -> Result<Vec<Found>, String> {
+    pub(super) fn apply(
+        &self,
+        tx: &mut Tx<'_>,
+        caller: &Caller,
+        room: &mut usize,
+    ) -> Result<Vec<Found>, String> {
         let verb = &*self.verb;
         if self.key.is_empty() && !matches!(verb, "get-tree" | "delete-tree") {
             return Err("Must provide key".to_owned());
@@ -85,7 +103,7 @@ impl Op {
         match verb {
             "set" | "cas" | "lock" | "unlock" => self.put(tx),
             "delete" | "delete-tree" | "delete-cas" => self.delete(tx).map(|()| Vec::new()),
-            "get-tree" => self.read_tree(tx, room),
+            "get-tree" => self.read_tree(tx, caller, room),
             _ if self.is_read() => self.read(tx),
             _ => Err(format!("unknown KV verb {verb:?}")),
         }
@@ -131,9 +149,14 @@ impl Op {
         Ok(())
     }
 
-    fn read_tree(&self, tx: &Tx<'_>, room: &mut usize) -> Result<Vec<Found>, String> {
+    fn read_tree(
+        &self,
+        tx: &Tx<'_>,
+        caller: &Caller,
+        room: &mut usize,
+    ) -> Result<Vec<Found>, String> {
         let mut found = Vec::new();
-        for pair in tx.pairs(&self.key) {
+        for pair in tx.pairs(&self.key).filter(|pair| caller.reads(Resource::Keys, &pair.key)) {
             let size = pair.key.len() + pair.value.len() + FRAME;
             let left = room.checked_sub(size).ok_or_else(|| {
                 let most = MAX_RETURNED >> 20;

@@ -5,7 +5,11 @@ use std::sync::Arc;
 use http::StatusCode;
 
 use crate::{
-    api::error::ApiError,
+    api::{
+        View,
+        auth::{Caller, Level, Resource},
+        error::ApiError,
+    },
     model::{CheckKey, ServiceName, spelling},
     monitor::checks::{Check, CheckTable},
 };
@@ -19,17 +23,32 @@ const MAX_COMPARED: usize = 10_000;
 /// The checks that an id refers to: one for `instance:check` or a Consul check id, or all checks of
 /// an instance for an instance id.
 pub(in crate::api::native) fn checks(
-    registry: &CheckTable,
+    view: &View,
+    caller: &Caller,
     id: &str,
 ) -> Result<Vec<Arc<Check>>, ApiError> {
-    let check = by_key(registry, id).or_else(|| by_consul_id(registry, id));
-    if let Some(check) = check {
-        return Ok(vec![check]);
+    let registry = &view.registry;
+    let found = match by_key(registry, id).or_else(|| by_consul_id(registry, id)) {
+        Some(check) => vec![check],
+        None => registry.instance(id).ok_or_else(|| unknown(view, caller, id))?.checks,
+    };
+    for check in &found {
+        caller.require_observed(view, check.service.as_str(), check.instance.as_str())?;
     }
-    match registry.instance(id) {
-        Some(listed) => Ok(listed.checks),
-        None => Err(unknown(registry, id)),
+    Ok(found)
+}
+
+/// Like [`checks`], for a caller who wants them probed.
+pub(in crate::api::native) fn to_probe(
+    view: &View,
+    caller: &Caller,
+    id: &str,
+) -> Result<Vec<Arc<Check>>, ApiError> {
+    let found = checks(view, caller, id)?;
+    for check in &found {
+        caller.require(Level::Write, Resource::Probes, check.service.as_str())?;
     }
+    Ok(found)
 }
 
 /// Ids may contain colons, so each colon is tried as the one between instance and check.
@@ -51,13 +70,16 @@ fn by_consul_id(registry: &CheckTable, id: &str) -> Option<Arc<Check>> {
     registry.check(&key?)
 }
 
-fn unknown(registry: &CheckTable, id: &str) -> ApiError {
+/// Suggests only what the caller may read.
+fn unknown(view: &View, caller: &Caller, id: &str) -> ApiError {
     let (instances, what) = match id.parse::<ServiceName>() {
-        Ok(name) => (registry.service(name.as_str()), "it is a service with the instances"),
-        Err(_) => (Vec::new(), ""),
+        Ok(name) if caller.reads(Resource::Services, id) => {
+            (view.registry.service(name.as_str()), "it is a service with the instances")
+        }
+        Ok(_) | Err(_) => (Vec::new(), ""),
     };
     let (ids, what) = if instances.is_empty() {
-        (near(registry, id), "did you mean")
+        (near(names(view, caller), id), "did you mean")
     } else {
         let ids = instances.iter().take(MAX_SUGGESTED).map(|l| l.instance.id.to_string());
         (ids.collect(), what)
@@ -71,11 +93,11 @@ fn unknown(registry: &CheckTable, id: &str) -> ApiError {
 }
 
 /// Similar ids, the most likely first.
-fn near(registry: &CheckTable, id: &str) -> Vec<String> {
+fn near(names: Vec<String>, id: &str) -> Vec<String> {
     let wanted = id.to_lowercase();
     // Up to a third of the characters may differ; beyond that it is another name.
     let most = (wanted.chars().count() / 3).max(1);
-    let mut near: Vec<_> = names(registry)
+    let mut near: Vec<_> = names
         .into_iter()
         .map(|name| match name.to_lowercase() {
             lower if lower.contains(&wanted) => (0, name),
@@ -88,11 +110,13 @@ fn near(registry: &CheckTable, id: &str) -> Vec<String> {
 }
 
 /// The existing ids, up to the number that is compared.
-fn names(registry: &CheckTable) -> Vec<String> {
+fn names(view: &View, caller: &Caller) -> Vec<String> {
     let mut names = Vec::new();
     let mut last = None;
-    registry.each_check(|check| {
-        if names.len() >= MAX_COMPARED {
+    view.registry.each_check(|check| {
+        if names.len() >= MAX_COMPARED
+            || !caller.reads_observed(view, check.service.as_str(), check.instance.as_str())
+        {
             return;
         }
         if last.as_ref() != Some(&check.instance) {

@@ -1,0 +1,194 @@
+//! The permissions that the rows of the store take.
+//!
+//! An instance belongs to its service, and a check to its instance or else to its node. Ids belong to
+//! nobody, so what counts is the row that has the id, both before and after a change.
+
+use super::{Caller, Denied, Level, Resource};
+use crate::{
+    agent::{ALIVE, NODE_INSTANCE, NODE_MAINTENANCE, SERVICE_MAINTENANCE},
+    api::View,
+    source::consul::{CheckDefinition, Kind},
+    store::{
+        Change, CheckRef, Row, Tables,
+        row::{Check, Service},
+    },
+};
+
+impl Caller {
+    /// Whether it may read a check.
+    pub(in crate::api) fn reads_check(&self, check: CheckRef<'_>) -> bool {
+        match check.instance {
+            Some(instance) => self.reads(Resource::Services, &instance.name),
+            None => self.reads(Resource::Nodes, &check.node),
+        }
+    }
+
+    /// Whether it may read an instance of the check table.
+    pub(in crate::api) fn reads_observed(&self, view: &View, service: &str, id: &str) -> bool {
+        let (resource, name) = observed(view, service, id);
+        self.reads(resource, name)
+    }
+
+    /// Requires read on an instance of the check table.
+    pub(in crate::api) fn require_observed(
+        &self,
+        view: &View,
+        service: &str,
+        id: &str,
+    ) -> Result<(), Denied> {
+        let (resource, name) = observed(view, service, id);
+        self.require(Level::Read, resource, name)
+    }
+
+    /// Requires a permission on the instance with this id, if there is one.
+    pub(in crate::api) fn require_instance(
+        &self,
+        level: Level,
+        tables: &Tables,
+        node: &str,
+        id: &str,
+    ) -> Result<(), Denied> {
+        let instance = tables.instance(node, id);
+        instance.map_or(Ok(()), |row| self.require(level, Resource::Services, &row.name))
+    }
+
+    /// Requires a permission on the check with this id, if there is one.
+    pub(in crate::api) fn require_check(
+        &self,
+        level: Level,
+        tables: &Tables,
+        node: &str,
+        id: &str,
+    ) -> Result<(), Denied> {
+        match tables.check_ref(node, id).map(|check| check.instance) {
+            Some(Some(instance)) => self.require(level, Resource::Services, &instance.name),
+            Some(None) => self.require(level, Resource::Nodes, node),
+            None => Ok(()),
+        }
+    }
+
+    /// Requires write on the instance of our own node with this id, if there is one.
+    pub(in crate::api) fn require_own_instance(&self, view: &View, id: &str) -> Result<(), Denied> {
+        if !self.is_checked() {
+            return Ok(());
+        }
+        self.require_instance(Level::Write, &view.store.read(), &view.node_name, id)
+    }
+
+    /// Requires write on the check of our own node with this id, if there is one.
+    pub(in crate::api) fn require_own_check(&self, view: &View, id: &str) -> Result<(), Denied> {
+        if !self.is_checked() {
+            return Ok(());
+        }
+        self.require_check(Level::Write, &view.store.read(), &view.node_name, id)
+    }
+
+    /// Requires the permissions for the changes of a transaction, which `tables` already contain.
+    pub(super) fn require_changes(
+        &self,
+        tables: &Tables,
+        changes: &[Change],
+    ) -> Result<(), Denied> {
+        for change in changes.iter().filter(|change| !is_result(change)) {
+            for row in change.before.iter().chain(&change.after) {
+                self.require_write(tables, row)?;
+            }
+            if let Some(Row::Service(instance)) = &change.after {
+                self.require_proxied(instance)?;
+            }
+            if let Some(Row::Check(check)) = &change.after {
+                self.require_reserved_id(check)?;
+                self.require_to_run(tables, check)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn require_write(&self, tables: &Tables, row: &Row) -> Result<(), Denied> {
+        let write = |resource, name: &str| self.require(Level::Write, resource, name);
+        match row {
+            Row::Node(node) => write(Resource::Nodes, &node.name),
+            Row::Coordinate(coordinate) => write(Resource::Nodes, &coordinate.node),
+            Row::Service(instance) => write(Resource::Services, &instance.name),
+            Row::Check(check) if check.service.is_empty() => write(Resource::Nodes, &check.node),
+            // If the instance is gone or has another name now, that is a change of its own.
+            Row::Check(check) => {
+                self.require_instance(Level::Write, tables, &check.node, &check.service)
+            }
+            Row::Pair(pair) => write(Resource::Keys, &pair.key),
+            Row::Session(session) => write(Resource::Sessions, &session.node),
+            // The daemon's own records, which accompany other changes.
+            Row::Tombstone(_) | Row::Note(_) => Ok(()),
+        }
+    }
+
+    /// A proxy receives the traffic of the service that it stands for.
+    fn require_proxied(&self, instance: &Service) -> Result<(), Denied> {
+        let proxy = instance.extras.as_ref().and_then(|extras| extras.proxy.as_ref());
+        match proxy.and_then(|proxy| proxy.get("DestinationServiceName")?.as_str()) {
+            None | Some("") => Ok(()),
+            Some(name) => self.require(Level::Write, Resource::Services, name),
+        }
+    }
+
+    /// Some ids make a check speak for its node or for an instance, whichever it belongs to.
+    fn require_reserved_id(&self, check: &Check) -> Result<(), Denied> {
+        if [ALIVE, NODE_MAINTENANCE].contains(&check.id.as_str()) {
+            return self.require(Level::Write, Resource::Nodes, &check.node);
+        }
+        match check.id.strip_prefix(SERVICE_MAINTENANCE) {
+            Some(id) if *id != *check.service => {
+                self.require_all(Level::Write, Resource::Services, "")
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    /// A program can do whatever the daemon can, and an alias shows the output of what it follows.
+    fn require_to_run(&self, tables: &Tables, check: &Check) -> Result<(), Denied> {
+        if !check.origin.is_local() || check.definition.is_empty() {
+            return Ok(());
+        }
+        let definition: CheckDefinition = serde_json::from_str(&check.definition)
+            .map_err(|_| Denied::because("the definition of the check cannot be read"))?;
+        if matches!(definition.kind(), Some(Kind::Script | Kind::Docker))
+            && !self.may(Level::Write, Resource::Operator, "")
+        {
+            return Err(
+                self.lacks(Level::Write, "operator, which a check that runs a program takes")
+            );
+        }
+        if let Some(node) = &definition.alias_node {
+            self.require(Level::Read, Resource::Nodes, node)?;
+        }
+        let Some(id) = &definition.alias_service else { return Ok(()) };
+        let node = definition.alias_node.as_deref().unwrap_or(&check.node);
+        match tables.instance(node, id.as_str()) {
+            Some(instance) => self.require(Level::Read, Resource::Services, &instance.name),
+            // Any service may take the id later.
+            None => self.require_all(Level::Read, Resource::Services, ""),
+        }
+    }
+}
+
+/// What an instance of the check table belongs to. The node's own checks have an instance there, too.
+fn observed<'a>(view: &'a View, service: &'a str, id: &str) -> (Resource, &'a str) {
+    if id == NODE_INSTANCE {
+        (Resource::Nodes, &view.node_name)
+    } else {
+        (Resource::Services, service)
+    }
+}
+
+/// Whether a change only publishes a result of a check that runs here. A request may happen to
+/// publish those of others; one that reports a result has needed the permission before.
+fn is_result(change: &Change) -> bool {
+    let (Some(Row::Check(before)), Some(Row::Check(after))) = (&change.before, &change.after)
+    else {
+        return false;
+    };
+    before.origin.is_local()
+        && before.service == after.service
+        && before.definition == after.definition
+        && before.shape == after.shape
+}

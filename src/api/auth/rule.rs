@@ -1,0 +1,87 @@
+//! The rules of routes: what a caller must have before the handler runs.
+//!
+//! Most rules only ask for a permission on some name. Which names a request concerns, and which
+//! entries of a list the caller may see, is for the handler to ask.
+
+use super::{
+    Caller, Denied,
+    Level::{self, Read, Write},
+    Resource::{self, Events, Keys, Metrics, Nodes, Operator, Probes, Services, Sessions},
+};
+
+/// Anybody, from anywhere, whatever token they send.
+pub(in crate::api) const PUBLIC: Rule = Rule::new(Read, Scope::Public, &[]);
+/// Anybody whose role allows anything.
+pub(in crate::api) const ANY_ROLE: Rule = Rule::new(Read, Scope::Any, &Resource::ALL);
+
+pub(in crate::api) const READ_SERVICES: Rule = Rule::new(Read, Scope::Any, &[Services]);
+pub(in crate::api) const WRITE_SERVICES: Rule = Rule::new(Write, Scope::Any, &[Services]);
+pub(in crate::api) const READ_NODES: Rule = Rule::new(Read, Scope::Any, &[Nodes]);
+pub(in crate::api) const WRITE_NODES: Rule = Rule::new(Write, Scope::Any, &[Nodes]);
+/// Instances with their nodes. Without any node, every service would seem to have no instances.
+pub(in crate::api) const READ_CATALOG: Rule = Rule::new(Read, Scope::Each, &[Services, Nodes]);
+/// What may belong to a service or to a node, such as a check.
+pub(in crate::api) const READ_CHECKS: Rule = Rule::new(Read, Scope::Any, &[Services, Nodes]);
+pub(in crate::api) const WRITE_CHECKS: Rule = Rule::new(Write, Scope::Any, &[Services, Nodes]);
+pub(in crate::api) const READ_OWN_NODE: Rule = Rule::new(Read, Scope::OwnNode, &[Nodes, Operator]);
+pub(in crate::api) const WRITE_OWN_NODE: Rule = Rule::new(Write, Scope::OwnNode, &[Nodes]);
+pub(in crate::api) const READ_KEYS: Rule = Rule::new(Read, Scope::Any, &[Keys]);
+pub(in crate::api) const WRITE_KEYS: Rule = Rule::new(Write, Scope::Any, &[Keys]);
+pub(in crate::api) const TRANSACTION: Rule = Rule::new(Read, Scope::Any, &[Keys, Services, Nodes]);
+pub(in crate::api) const READ_SESSIONS: Rule = Rule::new(Read, Scope::Any, &[Sessions]);
+pub(in crate::api) const WRITE_SESSIONS: Rule = Rule::new(Write, Scope::Any, &[Sessions]);
+pub(in crate::api) const READ_EVENTS: Rule = Rule::new(Read, Scope::Any, &[Events]);
+pub(in crate::api) const WRITE_EVENTS: Rule = Rule::new(Write, Scope::Any, &[Events]);
+pub(in crate::api) const PROBE: Rule = Rule::new(Write, Scope::Any, &[Probes]);
+pub(in crate::api) const READ_METRICS: Rule = Rule::new(Read, Scope::Any, &[Metrics]);
+pub(in crate::api) const READ_OPERATOR: Rule = Rule::new(Read, Scope::Any, &[Operator]);
+pub(in crate::api) const OPERATE: Rule = Rule::new(Write, Scope::Any, &[Operator]).logged();
+
+/// What a route requires of its callers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::api) struct Rule {
+    pub(super) level: Level,
+    scope: Scope,
+    resources: &'static [Resource],
+    pub(super) is_logged: bool,
+}
+
+/// On what the permission is needed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Scope {
+    /// On nothing.
+    Public,
+    /// On some name of one of the resources.
+    Any,
+    /// On some name of each of the resources.
+    Each,
+    /// On the name of our own node, in one of the resources.
+    OwnNode,
+}
+
+impl Rule {
+    const fn new(level: Level, scope: Scope, resources: &'static [Resource]) -> Self {
+        Self { level, scope, resources, is_logged: false }
+    }
+
+    /// The same rule, with a line in the log for every request that meets it.
+    pub(in crate::api) const fn logged(self) -> Self {
+        Self { is_logged: true, ..self }
+    }
+
+    /// Whether a caller meets the rule. `node` is the name of our own node.
+    pub(super) fn admit(&self, caller: &Caller, node: &str) -> Result<(), Denied> {
+        let (level, mut resources) = (self.level, self.resources.iter());
+        let (is_met, joint) = match self.scope {
+            Scope::Public => (true, ""),
+            Scope::Any => (resources.any(|of| caller.may_any(level, *of)), " or "),
+            Scope::Each => (resources.all(|of| caller.may_any(level, *of)), " and "),
+            Scope::OwnNode => (resources.any(|of| caller.may(level, *of, node)), " or "),
+        };
+        if is_met {
+            return Ok(());
+        }
+        let keys: Vec<_> = self.resources.iter().map(|resource| resource.key()).collect();
+        Err(caller.lacks(level, &keys.join(joint)))
+    }
+}
