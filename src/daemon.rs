@@ -193,7 +193,7 @@ impl Daemon {
             tasks.spawn("metrics", api::serve::metrics(open, view.clone(), limits.clone(), end()));
         }
         if let Some(sockets) = dns {
-            let responder = dns::responder(&config, &core.store, &core.metrics);
+            let responder = dns::responder(&config, &core);
             sockets.start(responder, config.limits.connections(), &mut tasks, &end());
         }
         tasks.spawn("sessions", sessions.run(end()));
@@ -206,6 +206,7 @@ impl Daemon {
         tasks.spawn("watchdog", systemd::watchdog(pulse, end()));
         let grace = config.grace_period;
         let mut sources = Sources::start(&core, &config, metrics_port, &end(), &mut tasks).await?;
+        reloader.control(core.access.clone());
         reloader.share_by(sources.sharding.take(), core.leave.clone());
         reloader.begin((&core.agent, &core.check_table), &core.metrics, config).await;
         let (agent, metrics) = (Arc::clone(&core.agent), core.metrics.clone());

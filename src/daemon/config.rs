@@ -11,6 +11,7 @@ pub mod scalar;
 pub mod schema;
 pub mod tree;
 
+mod auth;
 pub mod budget;
 pub mod check;
 mod consul;
@@ -84,6 +85,14 @@ pub struct File {
     /// Allows listening on addresses other than loopback without TLS and without a token. Anyone
     /// who can reach the port can then read and change everything.
     pub insecure: bool,
+    /// Access control by tokens, client certificates and roles. Default: off, so that whoever
+    /// reaches a port may do everything.
+    pub auth: Option<api::auth::Config>,
+    /// Host names under which browsers may use the HTTP API and the page, besides IP addresses,
+    /// `localhost` and `node_name`. `*.example.com` stands for all names below that domain. Other
+    /// programs may use any name.
+    #[schemars(with = "Vec<String>")]
+    pub allowed_hosts: Vec<api::auth::AllowedHost>,
     /// Limits for connections and requests.
     pub limits: api::Limits,
     /// How DNS answers queries for services and nodes.
@@ -140,6 +149,8 @@ impl Default for File {
             data_dir: PathBuf::from("./rollcall-data"),
             listen: api::Listen::default(),
             insecure: false,
+            auth: None,
+            allowed_hosts: Vec::new(),
             limits: api::Limits::default(),
             dns: dns::Config::default(),
             log: log::Config::default(),
@@ -174,6 +185,10 @@ pub struct Config {
     pub listen: api::Listen,
     /// Whether open listeners beyond loopback are allowed.
     pub insecure: bool,
+    /// Who may do what; `None` if everybody may do everything.
+    pub auth: Option<api::auth::Policy>,
+    /// Further host names that browsers may use.
+    pub allowed_hosts: Vec<api::auth::AllowedHost>,
     /// Limits for connections and requests.
     pub limits: api::Limits,
     /// How DNS answers queries for services and nodes.
@@ -365,7 +380,8 @@ fn assemble(
         }
         destination::warn(&mut reader, &root);
     }
-    file.map(|file| mean(file, overrides, roll.registrations))
+    let auth = file.as_ref().and_then(|file| auth::policy(&mut reader, &root, file));
+    file.map(|file| Config { auth, ..mean(file, overrides, roll.registrations) })
 }
 
 /// The patterns of `service_files`, with the folder that they are relative to.
@@ -391,6 +407,8 @@ fn mean(mut file: File, overrides: &Overrides, registrations: Vec<Registration>)
             metrics: file.listen.metrics,
         },
         insecure: over.insecure.unwrap_or(file.insecure),
+        auth: None,
+        allowed_hosts: file.allowed_hosts,
         limits: file.limits,
         dns: file.dns,
         log: log::Config {

@@ -11,7 +11,7 @@ use crate::{
         Agent,
         passive::{Engine, Heartbeat},
     },
-    api::{OnDemand, Readiness, ReloadHandle, View},
+    api::{OnDemand, Readiness, ReloadHandle, View, auth::Access},
     daemon::config::Config,
     judge::self_health::SelfHealth,
     model::clock,
@@ -55,6 +55,7 @@ pub(super) struct Core {
     pub(super) readiness: watch::Sender<Readiness>,
     /// Cancelled by the API to stop the daemon.
     pub(super) leave: CancellationToken,
+    pub(super) access: Access,
     attempts: crate::monitor::state::Kept,
     network: Network,
 }
@@ -96,6 +97,7 @@ impl Core {
             doubt,
             readiness: watch::Sender::new(Readiness::Recalling),
             leave: CancellationToken::new(),
+            access: Access::new(config.auth.as_ref(), &config.allowed_hosts),
             attempts: config.explain_attempts,
             network,
         };
@@ -217,6 +219,7 @@ impl Core {
             readiness: self.readiness.subscribe(),
             leave: self.leave.clone(),
             reload,
+            access: self.access.clone(),
             started: clock::now(),
         }
     }

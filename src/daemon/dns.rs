@@ -5,11 +5,12 @@ use std::{io, net::SocketAddr, sync::Arc};
 use tokio::net::{TcpListener, UdpSocket};
 use tokio_util::sync::CancellationToken;
 
-use super::{BindError, listen};
+use super::{BindError, core::Core, listen};
 use crate::{
     agent::DATACENTER,
     api::{
         Binding,
+        auth::Permitted,
         dns::{
             Zone,
             registry::Registered,
@@ -17,8 +18,7 @@ use crate::{
         },
     },
     daemon::config::Config,
-    runtime::{metrics, tasks::Tasks},
-    store::Store,
+    runtime::tasks::Tasks,
 };
 
 /// How often to try to find a port that is free for both UDP and TCP.
@@ -71,11 +71,9 @@ impl Sockets {
 }
 
 /// Creates the responder, which answers from the store.
-pub(super) fn responder(
-    config: &Config,
-    store: &Arc<Store>,
-    metrics: &metrics::Daemon,
-) -> Responder {
+pub(super) fn responder(config: &Config, core: &Core) -> Responder {
     let zone = Zone::new(config.dns.clone(), DATACENTER, config.node_name.as_str().into());
-    Responder::new(zone, Arc::new(Registered(Arc::clone(store))), metrics.clone())
+    let directory = Registered(Arc::clone(&core.store));
+    let directory = Permitted { directory, access: core.access.clone() };
+    Responder::new(zone, Arc::new(directory), core.metrics.clone())
 }

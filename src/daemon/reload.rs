@@ -20,7 +20,7 @@ use tracing::{error, info, warn};
 
 use crate::{
     agent::Agent,
-    api::ReloadRequests,
+    api::{ReloadRequests, auth::Access},
     daemon::config::{self, Config, Loaded, Overrides, Rejected, files::Files},
     model::clock,
     monitor::checks::{CheckTable, Difference, Registration},
@@ -48,6 +48,7 @@ pub struct Reloader {
     /// The files as they were when they were last read, if they are watched.
     files: Option<Arc<Files>>,
     shared: Option<Shared>,
+    access: Access,
 }
 
 /// The configured instances of a daemon that shares them with others.
@@ -70,7 +71,20 @@ impl Reloader {
     /// Creates a reloader for a file with command line overrides, and the log to reconfigure with
     /// it.
     pub fn new(path: Option<PathBuf>, overrides: Overrides, log: Option<log::Handle>) -> Self {
-        Self { path, overrides, log, current: None, files: None, shared: None }
+        Self {
+            path,
+            overrides,
+            log,
+            current: None,
+            files: None,
+            shared: None,
+            access: Access::default(),
+        }
+    }
+
+    /// Has reloads apply their tokens, roles and host names to this.
+    pub(super) fn control(&mut self, access: Access) {
+        self.access = access;
     }
 
     /// Has the daemon probe only its share of the configured instances, if there is a sharding.
@@ -210,6 +224,8 @@ impl Reloader {
         metrics: &metrics::Daemon,
         Loaded { mut config, warnings }: Loaded,
     ) -> String {
+        // First, since a revocation must not wait for the disk.
+        self.access.reload(config.auth.as_ref(), &config.allowed_hosts);
         warnings.log();
         let registrations = self.own(&mut config);
         agent.allow_programs(config.checks.exec.allows_api());
@@ -261,6 +277,7 @@ fn fixed_settings(old: &Config, new: &Config) -> Vec<&'static str> {
         ("node_name", old.node_name != new.node_name),
         ("data_dir", old.data_dir != new.data_dir),
         ("listen", old.listen != new.listen),
+        ("auth", old.auth.is_some() != new.auth.is_some()),
         ("dns", old.dns != new.dns),
         ("limits", old.limits != new.limits),
         ("log.format", old.log.format != new.log.format),
