@@ -24,6 +24,7 @@ mod run;
 mod schema;
 #[cfg(test)]
 mod testing;
+mod token;
 mod validate;
 mod watch;
 
@@ -80,6 +81,8 @@ enum Command {
     /// is 69 if the lock was not free in time, and 75 if the lock was lost and the command was
     /// stopped.
     Lock(lock::Args),
+    /// Make tokens for access control.
+    Token(token::Args),
     #[command(hide = true, name = "lock-exec")]
     LockExec(lock::exec::Args),
 }
@@ -150,6 +153,7 @@ impl Command {
             Self::Maint(args) => asynchronously(maint::run(args, out)),
             Self::Kv(args) => asynchronously(kv::run(args, out)),
             Self::Lock(args) => asynchronously(lock::run(args)),
+            Self::Token(args) => token::run(&args, out),
             Self::LockExec(args) => lock::exec::run(&args),
         }?;
         out.flush()?;
