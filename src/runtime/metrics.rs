@@ -15,6 +15,7 @@ pub(crate) mod kubernetes;
 mod process;
 mod self_health;
 pub mod text;
+pub(crate) mod tls;
 
 pub use daemon::{Daemon, Skip};
 pub use self_health::{SelfHealthMetrics, Void};

@@ -223,7 +223,7 @@ fn family_of(name: &str) -> &str {
 /// promise is documented.
 #[test]
 fn metric_names_are_in_step() {
-    let families = catalogue::ALL.iter().chain(catalogue::KUBERNETES);
+    let families = catalogue::ALL.iter().chain(catalogue::KUBERNETES).chain(catalogue::TLS);
     let exported: BTreeSet<&str> = families.map(|family| family.name).collect();
     let rules = fs::read_to_string(root().join("alerts/rollcall.rules.yml")).unwrap();
     let record = Regex::new(r"record: *(\S+)").unwrap();

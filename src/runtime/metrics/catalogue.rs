@@ -82,6 +82,15 @@ macro_rules! families {
 }
 
 families! {
+    /// The families that only a daemon with `tls` has, in the order of the documentation.
+    TLS:
+    TLS_EXPIRY = "rollcall_tls_cert_expiry_timestamp_seconds" Gauge Process ["file"]
+        "When the first certificate in use from `cert_file` or `client_ca_file` expires, in seconds since the Unix epoch.";
+    TLS_HANDSHAKE_FAILURES = "rollcall_tls_handshake_failures_total" Counter Process []
+        "TLS handshakes of clients that failed or timed out.";
+}
+
+families! {
     /// The families that only a daemon in Kubernetes has, in the order of the documentation.
     KUBERNETES:
     TARGET_UNREACHABLE = "rollcall_target_unreachable" Gauge Target ["check", "service_name", "protocol", "target"]
@@ -240,6 +249,8 @@ families! {
 
     CONNECTIONS_REFUSED = "rollcall_connections_refused_total" Counter Process []
         "Connections to the HTTP and gRPC ports that were closed at once because their client address had too many.";
+    REQUESTS_REFUSED = "rollcall_requests_refused_total" Counter Process ["kind", "limit"]
+        "HTTP requests and gRPC calls refused because their client exceeded its rate or its concurrency, by kind of request.";
     HTTP_REQUESTS = "rollcall_http_requests_total" Counter Process ["handler", "method", "code"]
         "HTTP API requests, by route, method and status code.";
     HTTP_DURATION = "rollcall_http_request_duration_seconds" Histogram Process ["handler"]
@@ -281,6 +292,8 @@ pub fn markdown() -> String {
          grows with. This file is generated from `src/runtime/metrics/catalogue.rs`.\n\n",
     );
     table(ALL, &mut out);
+    out.push_str("\n## With TLS\n\nA daemon whose listeners use TLS also has these metrics.\n\n");
+    table(TLS, &mut out);
     out.push_str(
         "\n## In Kubernetes\n\n\
          An agent also has these metrics, and [more labels](kubernetes.md#names-and-labels) on the \
@@ -335,7 +348,7 @@ mod tests {
 
     #[test]
     fn names_follow_the_rules_of_promlint() {
-        for family in ALL.iter().chain(KUBERNETES) {
+        for family in ALL.iter().chain(KUBERNETES).chain(TLS) {
             let counter = family.kind == Kind::Counter;
             assert_eq!(counter, family.name.ends_with("_total"), "{}", family.name);
             assert!(family.help.ends_with('.'), "{}", family.name);
@@ -349,7 +362,8 @@ mod tests {
 
     #[test]
     fn names_are_unique() {
-        let mut names: Vec<_> = ALL.iter().chain(KUBERNETES).map(|family| family.name).collect();
+        let mut names: Vec<_> =
+            ALL.iter().chain(KUBERNETES).chain(TLS).map(|family| family.name).collect();
         names.sort_unstable();
         names.dedup();
         assert_eq!(names.len(), ALL.len() + KUBERNETES.len());
@@ -357,7 +371,7 @@ mod tests {
 
     #[test]
     fn no_label_collides_with_a_target_label() {
-        for family in ALL.iter().chain(KUBERNETES) {
+        for family in ALL.iter().chain(KUBERNETES).chain(TLS) {
             for label in family.labels {
                 assert!(!RESERVED.contains(label), "{} has label {label}", family.name);
             }

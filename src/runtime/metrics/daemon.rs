@@ -126,6 +126,8 @@ pub struct Daemon {
     pub blocking_queries_refused: IntCounterVec,
     /// Connections closed at once because their client had too many.
     pub connections_refused: IntCounter,
+    /// Requests beyond a limit of their client, by kind and limit.
+    pub(crate) requests_refused: IntCounterVec,
     /// 1 if the last reload of the configuration succeeded, otherwise 0.
     pub reload_successful: IntGauge,
     /// When the configuration was last reloaded successfully, in seconds since the Unix epoch.
@@ -229,6 +231,7 @@ impl Daemon {
             blocking_queries_limit: gauge(&catalogue::BLOCKING_QUERIES_LIMIT)?,
             blocking_queries_refused: counters(r, &catalogue::BLOCKING_QUERIES_REFUSED)?,
             connections_refused: counter(&catalogue::CONNECTIONS_REFUSED)?,
+            requests_refused: counters(r, &catalogue::REQUESTS_REFUSED)?,
             discovery_refreshes: counters(r, &catalogue::DISCOVERY_REFRESHES)?,
             discovery_last_success: add(r, GaugeVec::new(opts(last), last.labels))?,
             registrations: counters(r, &catalogue::REGISTRATIONS)?,
