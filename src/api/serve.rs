@@ -15,6 +15,7 @@ use std::{
     time::Duration,
 };
 
+use axum::Router;
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use http::{Request, Response};
@@ -27,6 +28,7 @@ use hyper_util::{
 use prometheus::IntCounter;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::{
+    io::{AsyncBufReadExt as _, AsyncRead, AsyncWrite},
     net::{TcpListener, TcpStream},
     sync::{OwnedSemaphorePermit, Semaphore},
     task::{JoinError, JoinSet},
@@ -39,8 +41,10 @@ use tracing::{debug, error, warn};
 use super::{
     Limits, View,
     clients::{Clients, Held},
+    error::ApiError,
     grpc, router,
     socket::Socket,
+    tls::{Acceptor, ClientNames},
 };
 
 /// How long a connection may be idle before a request, and how long a client may take to send a
@@ -76,29 +80,58 @@ const TOO_MANY: &[u8] = b"HTTP/1.1 429 Too Many Requests\r\nconnection: close\r\
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Peer(pub(super) IpAddr);
 
-/// Serves the HTTP API and `/metrics` until `stop`, and then until the last request is answered.
-pub async fn http(listener: TcpListener, view: View, limits: Limits, stop: CancellationToken) {
-    let room = ConnectionLimit::new(&limits, &view, TOO_MANY);
-    http1(listener, room, router::router(view, &limits, stop.clone()), stop).await;
+/// A bound socket, and TLS if it uses that.
+#[derive(Debug)]
+pub(crate) struct Listener {
+    pub(crate) socket: TcpListener,
+    pub(crate) tls: Option<Acceptor>,
 }
 
-/// Like [`http`], but serves only `/metrics`, `/-/healthy` and `/-/ready`.
-pub(crate) async fn metrics(
-    listener: TcpListener,
+/// Serves the HTTP API and `/metrics` until `stop`, and then until the last request is answered.
+pub async fn http(listener: TcpListener, view: View, limits: Limits, stop: CancellationToken) {
+    http_on(Listener { socket: listener, tls: None }, view, limits, stop).await;
+}
+
+/// Like [`http`], on a listener that may use TLS.
+pub(crate) async fn http_on(
+    listener: Listener,
     view: View,
     limits: Limits,
     stop: CancellationToken,
 ) {
-    let room = ConnectionLimit::new(&limits, &view, TOO_MANY);
+    let room = ConnectionLimit::new(&limits, &view, listener.too_many());
+    http1(listener, room, router::router(view, &limits, stop.clone()), stop).await;
+}
+
+/// Like [`http_on`], but serves only `/metrics`, `/-/healthy` and `/-/ready`.
+pub(crate) async fn metrics(
+    listener: Listener,
+    view: View,
+    limits: Limits,
+    stop: CancellationToken,
+) {
+    let room = ConnectionLimit::new(&limits, &view, listener.too_many());
     http1(listener, room, router::monitoring_router(view, &limits, stop.clone()), stop).await;
 }
 
-async fn http1(
-    listener: TcpListener,
-    room: ConnectionLimit,
-    router: axum::Router,
-    stop: CancellationToken,
-) {
+impl Listener {
+    /// What an HTTP client with too many connections is sent. Over TLS it would take a handshake.
+    fn too_many(&self) -> &'static [u8] {
+        if self.tls.is_some() { b"" } else { TOO_MANY }
+    }
+}
+
+/// What a listener with TLS answers to clients without: the daemon's own health, because kubelet
+/// and load balancers have no client certificate, and otherwise what went wrong.
+fn health_only(router: &Router) -> Router {
+    let text = "this port needs TLS; use https://\n";
+    Router::new()
+        .route_service("/-/healthy", router.clone().into_service::<axum::body::Body>())
+        .route_service("/-/ready", router.clone().into_service::<axum::body::Body>())
+        .fallback(async move || ApiError::bad(text).closing())
+}
+
+async fn http1(listener: Listener, room: ConnectionLimit, router: Router, stop: CancellationToken) {
     let mut builder = auto::Builder::new(TokioExecutor::new()).http1_only();
     builder
         .http1()
@@ -106,11 +139,27 @@ async fn http1(
         .header_read_timeout(IDLE_TIMEOUT)
         .max_buf_size(MAX_HEAD)
         .half_close(false);
-    run(listener, room, stop, Arc::new(builder), router).await;
+    let server = match listener.tls {
+        Some(tls) => {
+            Server { builder, plain: Some(health_only(&router)), tls: Some((tls, router)), stop }
+        }
+        None => Server { builder, plain: Some(router), tls: None, stop },
+    };
+    run(listener.socket, room, server).await;
 }
 
 /// Serves the gRPC health service until `stop`, and then until the last call has ended.
 pub async fn grpc(listener: TcpListener, view: View, limits: Limits, stop: CancellationToken) {
+    grpc_on(Listener { socket: listener, tls: None }, view, limits, stop).await;
+}
+
+/// Like [`grpc()`], on a listener that may use TLS.
+pub(crate) async fn grpc_on(
+    listener: Listener,
+    view: View,
+    limits: Limits,
+    stop: CancellationToken,
+) {
     let room = ConnectionLimit::new(&limits, &view, b"");
     let service = grpc::service(view, &limits, stop.clone());
     let mut builder = auto::Builder::new(TokioExecutor::new()).http2_only();
@@ -120,28 +169,36 @@ pub async fn grpc(listener: TcpListener, view: View, limits: Limits, stop: Cance
         .keep_alive_interval(KEEP_ALIVE)
         .keep_alive_timeout(KEEP_ALIVE)
         .max_concurrent_streams(MAX_STREAMS);
-    run(listener, room, stop, Arc::new(builder), service).await;
+    let server = match listener.tls {
+        Some(tls) => Server { builder, plain: None, tls: Some((tls, service)), stop },
+        None => Server { builder, plain: Some(service), tls: None, stop },
+    };
+    run(listener.socket, room, server).await;
 }
 
-type Builder = Arc<auto::Builder<TokioExecutor>>;
-
-async fn run<S, B>(
-    listener: TcpListener,
-    room: ConnectionLimit,
+/// What the connections of a listener share.
+struct Server<S> {
+    builder: auto::Builder<TokioExecutor>,
+    /// Answers clients without TLS; if there is none, their connections are closed.
+    plain: Option<S>,
+    /// Answers clients with TLS.
+    tls: Option<(Acceptor, S)>,
     stop: CancellationToken,
-    builder: Builder,
-    service: S,
-) where
+}
+
+async fn run<S, B>(listener: TcpListener, room: ConnectionLimit, server: Server<S>)
+where
     S: Service<Request<Incoming>, Response = Response<B>, Error = Infallible>,
     S: Clone + Send + Sync + 'static,
     S::Future: Send,
     B: Body<Data = Bytes> + Send + 'static,
     B::Error: Into<Box<dyn StdError + Send + Sync>>,
 {
+    let server = Arc::new(server);
     let mut connections = JoinSet::new();
     loop {
         let accepted = tokio::select! {
-            () = stop.cancelled() => break,
+            () = server.stop.cancelled() => break,
             Some(ended) = connections.join_next() => {
                 report(ended);
                 continue;
@@ -149,9 +206,9 @@ async fn run<S, B>(
             accepted = accept(&listener, &room) => accepted,
         };
         let Some((stream, peer, permit)) = accepted else { continue };
-        let served = connection(stream, peer, Arc::clone(&builder), service.clone(), stop.clone());
+        let server = Arc::clone(&server);
         connections.spawn(async move {
-            served.await;
+            server.connection(stream, peer).await;
             drop(permit);
         });
     }
@@ -239,47 +296,77 @@ fn prepare(stream: &TcpStream) -> io::Result<()> {
     socket.set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEP_ALIVE).with_interval(KEEP_ALIVE))
 }
 
-/// Serves one connection to its end.
-async fn connection<S, B>(
-    stream: TcpStream,
-    peer: Peer,
-    builder: Builder,
-    service: S,
-    stop: CancellationToken,
-) where
+impl<S, B> Server<S>
+where
     S: Service<Request<Incoming>, Response = Response<B>, Error = Infallible>,
     S: Clone + Send + Sync + 'static,
     S::Future: Send,
     B: Body<Data = Bytes> + Send + 'static,
     B::Error: Into<Box<dyn StdError + Send + Sync>>,
 {
-    // HTTP/2 has no timeout of its own for a client that connects and sends nothing.
-    let spoke = tokio::select! {
-        spoke = timeout(IDLE_TIMEOUT, stream.readable()) => matches!(spoke, Ok(Ok(()))),
-        () = stop.cancelled() => false,
-    };
-    if !spoke {
-        return;
-    }
-    let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
-        request.extensions_mut().insert(peer);
-        service.clone().oneshot(request)
-    });
-    let served = builder.serve_connection(TokioIo::new(Socket(stream)), service);
-    let mut served = pin!(served);
-    // Polled only when woken. If each connection polled the token itself, they would all take its
-    // lock with every request.
-    let mut stopped = FuturesUnordered::from_iter([stop.cancelled()]);
-    let ended = tokio::select! {
-        biased;
-        ended = served.as_mut() => ended,
-        Some(()) = stopped.next() => {
-            served.as_mut().graceful_shutdown();
-            served.await
+    /// Serves one connection to its end.
+    async fn connection(&self, stream: TcpStream, peer: Peer) {
+        // HTTP/2 has no timeout of its own for a client that connects and sends nothing.
+        let spoke = timeout(IDLE_TIMEOUT, self.begins_with_handshake(&stream));
+        let Some(Ok(Ok(is_handshake))) = self.stop.run_until_cancelled(spoke).await else { return };
+        match (&self.tls, &self.plain) {
+            // Boxed, so that other connections do not take the memory for it.
+            (Some(tls), _) if is_handshake => Box::pin(self.secure(stream, peer, tls)).await,
+            (_, Some(service)) => self.serve(Socket(stream), service.clone(), peer, None).await,
+            (_, None) => debug!(peer = %peer.0, "Client does not use TLS"),
         }
-    };
-    if let Err(error) = ended {
-        debug!(error = &*error, peer = %peer.0, "Connection ended early");
+    }
+
+    /// Waits for the client's first byte. Only a listener with TLS looks at it.
+    async fn begins_with_handshake(&self, stream: &TcpStream) -> io::Result<bool> {
+        if self.tls.is_none() {
+            return stream.readable().await.map(|()| false);
+        }
+        let mut first = [0];
+        stream.peek(&mut first).await?;
+        Ok(Acceptor::is_handshake(first[0]))
+    }
+
+    async fn secure(&self, stream: TcpStream, peer: Peer, (acceptor, service): &(Acceptor, S)) {
+        let accepted = self.stop.run_until_cancelled(acceptor.accept(stream)).await;
+        let (mut stream, names) = match accepted {
+            Some(Ok(accepted)) => accepted,
+            Some(Err(error)) => return debug!(%error, peer = %peer.0, "TLS handshake failed"),
+            None => return,
+        };
+        // Again, the client may send nothing.
+        let spoke = self.stop.run_until_cancelled(timeout(IDLE_TIMEOUT, stream.fill_buf())).await;
+        if matches!(spoke, Some(Ok(Ok(_)))) {
+            self.serve(stream, service.clone(), peer, names).await;
+        }
+    }
+
+    async fn serve<T>(&self, stream: T, service: S, peer: Peer, names: Option<ClientNames>)
+    where
+        T: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    {
+        let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
+            request.extensions_mut().insert(peer);
+            if let Some(names) = &names {
+                request.extensions_mut().insert(names.clone());
+            }
+            service.clone().oneshot(request)
+        });
+        let mut served = pin!(self.builder.serve_connection(TokioIo::new(stream), service));
+        // Polled only when woken. If each connection polled the token itself, they would all take
+        // its lock with every request.
+        let mut stopped = FuturesUnordered::from_iter([self.stop.cancelled()]);
+        let ended = tokio::select! {
+            biased;
+            ended = served.as_mut() => ended,
+            Some(()) = stopped.next() => {
+                served.as_mut().graceful_shutdown();
+                served.await
+            }
+        };
+        if let Err(error) = ended {
+            debug!(error = &*error, peer = %peer.0, "Connection ended early");
+        }
     }
 }
 

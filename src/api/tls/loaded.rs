@@ -1,0 +1,110 @@
+//! Turns the files of `tls` into configurations for rustls.
+
+use std::{path::Path, sync::Arc};
+
+use rustls::{
+    ServerConfig,
+    crypto::{CryptoProvider, ring},
+    pki_types::CertificateDer,
+    server::{NoServerSessionStorage, WebPkiClientVerifier, danger::ClientCertVerifier},
+};
+use x509_parser::parse_x509_certificate;
+
+use super::{
+    Config,
+    pem::{self, FileError},
+};
+
+const CERT: &str = "cert_file";
+const KEY: &str = "key_file";
+const CLIENT_CA: &str = "client_ca_file";
+
+/// A file of `tls` that cannot be used.
+#[derive(Debug, thiserror::Error)]
+#[error("`tls.{setting}`: {error}")]
+pub(crate) struct LoadError {
+    /// The key that names the file.
+    pub(crate) setting: &'static str,
+    error: FileError,
+}
+
+fn blame(setting: &'static str) -> impl Fn(FileError) -> LoadError {
+    move |error| LoadError { setting, error }
+}
+
+/// What the files held at one moment.
+#[derive(Debug)]
+pub(super) struct Loaded {
+    pub(super) http1: Arc<ServerConfig>,
+    pub(super) http2: Arc<ServerConfig>,
+    /// For each setting with certificates, when the first of them expires, in seconds since the
+    /// Unix epoch.
+    pub(super) expiries: Vec<(&'static str, i64)>,
+}
+
+impl Loaded {
+    pub(super) fn read(config: &Config) -> Result<Self, LoadError> {
+        let provider = Arc::new(ring::default_provider());
+        let (chain, expiry) = dated(&config.cert_file).map_err(blame(CERT))?;
+        let key = regular(&config.key_file).and_then(pem::key).map_err(blame(KEY))?;
+        let mut expiries = vec![(CERT, expiry)];
+        let verifier = match &config.client_ca_file {
+            Some(path) => {
+                let (authorities, expiry) = dated(path).map_err(blame(CLIENT_CA))?;
+                expiries.push((CLIENT_CA, expiry));
+                let is_required = config.require_client_cert.unwrap_or(true);
+                verifier(path, authorities, is_required, &provider).map_err(blame(CLIENT_CA))?
+            }
+            None => WebPkiClientVerifier::no_client_auth(),
+        };
+        let mut server = ServerConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()
+            .expect("ring supports TLS 1.2 and 1.3")
+            .with_client_cert_verifier(verifier)
+            .with_single_cert(chain, key)
+            .map_err(|error| blame(KEY)(pem::unfit_key(&config.key_file, &error)))?;
+        if config.client_ca_file.is_some() {
+            // A resumed session is not verified again, and would outlive the client's certificate.
+            server.session_storage = Arc::new(NoServerSessionStorage {});
+            server.send_tls13_tickets = 0;
+        }
+        let offering = |protocols: &[&str]| {
+            let mut server = server.clone();
+            server.alpn_protocols = protocols.iter().map(|name| name.as_bytes().into()).collect();
+            Arc::new(server)
+        };
+        Ok(Self { http1: offering(&["http/1.1", "http/1.0"]), http2: offering(&["h2"]), expiries })
+    }
+}
+
+/// Refuses a pipe, which could not be read again.
+fn regular(path: &Path) -> Result<&Path, FileError> {
+    if path.exists() && !path.is_file() {
+        return Err(FileError::new(path, "it is not a regular file"));
+    }
+    Ok(path)
+}
+
+/// The certificates in a file, and when the first of them expires.
+fn dated(path: &Path) -> Result<(Vec<CertificateDer<'static>>, i64), FileError> {
+    let certificates = pem::certificates(regular(path)?)?;
+    let mut first = i64::MAX;
+    for certificate in &certificates {
+        let (_, parsed) = parse_x509_certificate(certificate)
+            .map_err(|_| FileError::new(path, "a certificate in it is not valid X.509"))?;
+        first = first.min(parsed.validity().not_after.timestamp());
+    }
+    Ok((certificates, first))
+}
+
+fn verifier(
+    path: &Path,
+    authorities: Vec<CertificateDer<'static>>,
+    is_required: bool,
+    provider: &Arc<CryptoProvider>,
+) -> Result<Arc<dyn ClientCertVerifier>, FileError> {
+    let roots = Arc::new(pem::authorities(path, authorities)?);
+    let builder = WebPkiClientVerifier::builder_with_provider(roots, Arc::clone(provider));
+    let builder = if is_required { builder } else { builder.allow_unauthenticated() };
+    builder.build().map_err(|error| FileError::new(path, error))
+}
