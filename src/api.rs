@@ -7,7 +7,7 @@
 //!
 //! [`serve::http`] and [`serve::grpc`] each run one listener until told to stop.
 
-use std::{net::IpAddr, num::NonZeroU32, sync::Arc};
+use std::{collections::BTreeMap, net::IpAddr, num::NonZeroU32, sync::Arc};
 
 use arcstr::ArcStr;
 use schemars::JsonSchema;
@@ -39,6 +39,7 @@ mod middleware;
 pub mod native;
 mod offload;
 mod on_demand;
+pub mod overload;
 mod params;
 mod route;
 mod router;
@@ -47,7 +48,7 @@ mod socket;
 mod state;
 #[cfg(test)]
 mod tests;
-pub(crate) mod tls;
+pub mod tls;
 
 pub use listen::{Binding, Listen};
 pub use on_demand::{OnDemand, PendingProbe};
@@ -63,10 +64,10 @@ pub struct Limits {
     /// address may not hold more of them than are still free, so a single one gets half. Default: a
     /// quarter of the open-files limit, at most 32,768.
     pub max_connections: Option<NonZeroU32>,
-    /// Average number of requests per second allowed per client address; excess requests are
-    /// answered with 429.
+    /// Average number of reads and writes per second allowed per client, which is an identity of
+    /// `auth` or else an address; excess requests are answered with 429.
     pub requests_per_second: NonZeroU32,
-    /// Number of requests a client address may make in a burst before the average rate applies; at
+    /// Number of reads and writes a client may make in a burst before the average rate applies; at
     /// least a tenth of that rate.
     pub request_burst: NonZeroU32,
     /// Maximum number of concurrent blocking queries; further ones are answered with 429. Never more
@@ -75,6 +76,11 @@ pub struct Limits {
     /// Maximum number of concurrent blocking queries per client address; further ones are answered
     /// with 429. Never more than a quarter of `max_connections`.
     pub max_waiters_per_client: NonZeroU32,
+    /// Limits of each client by kind of request.
+    pub kinds: overload::Kinds,
+    /// Limits that replace those of `kinds` for single identities, by the name of their token or
+    /// certificate in `auth`.
+    pub identities: BTreeMap<String, overload::Kinds>,
 }
 
 const fn nonzero(n: u32) -> NonZeroU32 {
@@ -89,6 +95,8 @@ impl Default for Limits {
             request_burst: nonzero(20_000),
             max_waiters: nonzero(20_000),
             max_waiters_per_client: nonzero(4096),
+            kinds: overload::Kinds::default(),
+            identities: BTreeMap::new(),
         }
     }
 }

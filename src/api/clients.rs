@@ -1,49 +1,58 @@
-//! Counts what each client address holds, such as connections or blocking queries.
+//! Counts what each client holds, such as connections or blocking queries.
 
 use std::{
     collections::HashMap,
+    hash::Hash,
     net::IpAddr,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
 /// How many of something each client holds. Clones share the counts.
-#[derive(Debug, Clone, Default)]
-pub(super) struct Clients(Arc<Mutex<Counts>>);
+#[derive(Debug, Clone)]
+pub(super) struct Clients<K = IpAddr>(Arc<Mutex<Counts<K>>>);
 
-#[derive(Debug, Default)]
-struct Counts {
+#[derive(Debug)]
+struct Counts<K> {
     all: u32,
-    each: HashMap<IpAddr, u32>,
+    each: HashMap<K, u32, foldhash::fast::RandomState>,
 }
 
 /// One of them, held until dropped.
 #[derive(Debug)]
-pub(super) struct Held {
-    clients: Clients,
-    client: IpAddr,
+pub(super) struct Held<K: Eq + Hash = IpAddr> {
+    clients: Clients<K>,
+    client: K,
 }
 
-impl Clients {
+impl<K> Default for Clients<K> {
+    fn default() -> Self {
+        Self(Arc::new(Mutex::new(Counts { all: 0, each: HashMap::default() })))
+    }
+}
+
+impl<K: Clone + Eq + Hash> Clients<K> {
     /// Gives one more to a client, unless `validate` refuses, given how many all clients and this one
     /// hold.
     pub(super) fn give<E>(
         &self,
-        client: IpAddr,
+        client: K,
         validate: impl FnOnce(u32, u32) -> Result<(), E>,
-    ) -> Result<Held, E> {
+    ) -> Result<Held<K>, E> {
         let mut counts = self.lock();
         validate(counts.all, counts.each.get(&client).copied().unwrap_or_default())?;
-        *counts.each.entry(client).or_default() += 1;
+        *counts.each.entry(client.clone()).or_default() += 1;
         counts.all += 1;
         Ok(Held { clients: self.clone(), client })
     }
+}
 
-    fn lock(&self) -> MutexGuard<'_, Counts> {
+impl<K> Clients<K> {
+    fn lock(&self) -> MutexGuard<'_, Counts<K>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Drop for Held {
+impl<K: Eq + Hash> Drop for Held<K> {
     fn drop(&mut self) {
         let mut counts = self.clients.lock();
         counts.all -= 1;
