@@ -24,7 +24,7 @@ use tonic_health::pb::{
 use super::{
     Limits, Readiness, View,
     auth::{Caller, Denied, Level, Resource},
-    middleware::Rate,
+    overload::{Kind, Limiter},
     serve::Peer,
 };
 use crate::{
@@ -49,8 +49,8 @@ pub(super) fn service(
     stop: CancellationToken,
 ) -> HealthServer<Answers> {
     HealthServer::new(Answers {
+        limiter: Limiter::new(limits, &view.metrics),
         view: Arc::new(view),
-        rate: Arc::new(Rate::new(limits)),
         watches: Arc::new(Semaphore::new(MAX_WATCHES)),
         stop,
     })
@@ -61,7 +61,7 @@ pub(super) fn service(
 #[derive(Debug)]
 pub(super) struct Answers {
     view: Arc<View>,
-    rate: Arc<Rate>,
+    limiter: Limiter,
     watches: Arc<Semaphore>,
     stop: CancellationToken,
 }
@@ -131,7 +131,10 @@ impl Answers {
         {
             request.extensions_mut().insert(caller);
         }
-        self.admit(request)?;
+        let kind = if request.get_ref().service.is_empty() { Kind::Health } else { Kind::Read };
+        let permit = self.limiter.admit(kind, request.extensions())?;
+        // It ends with the request.
+        request.extensions_mut().insert(Arc::new(permit));
         let (caller, name) = (Caller::of(request.extensions()), &request.get_ref().service);
         if name.is_empty() {
             return Ok(Caller::default());
@@ -152,16 +155,6 @@ impl Answers {
         } else {
             Refused::permission_denied(denied.to_string())
         })
-    }
-
-    fn admit<T>(&self, request: &Request<T>) -> Result<(), Refused> {
-        match request.extensions().get::<Peer>() {
-            Some(peer) => self
-                .rate
-                .take(*peer)
-                .map_err(|_| Refused::resource_exhausted("too many requests; retry later")),
-            None => Ok(()),
-        }
     }
 }
 

@@ -1,17 +1,6 @@
 //! Middleware around every handler: access control, rate limit, size limit, panic handling and metrics.
 
-use std::{
-    borrow::Cow,
-    convert::Infallible,
-    net::{IpAddr, Ipv6Addr},
-    num::NonZeroU32,
-    panic::AssertUnwindSafe,
-    sync::{
-        Arc,
-        atomic::{AtomicU32, Ordering::Relaxed},
-    },
-    time::Duration,
-};
+use std::{borrow::Cow, convert::Infallible, panic::AssertUnwindSafe, sync::Arc};
 
 use axum::{
     Router,
@@ -20,11 +9,6 @@ use axum::{
     routing::Route,
 };
 use futures_util::{FutureExt as _, future::BoxFuture};
-use governor::{
-    Quota, RateLimiter,
-    clock::{Clock as _, DefaultClock},
-    state::keyed::DefaultKeyedStateStore,
-};
 use http::{HeaderValue, Method, StatusCode, header};
 use http_body::Body as _;
 use tokio::time::Instant;
@@ -32,11 +16,11 @@ use tower::{layer::layer_fn, service_fn};
 use tracing::error;
 
 use super::{
-    Limits, Readiness,
+    Readiness,
     drain::{self, Rest},
     error::ApiError,
     idempotency, native,
-    serve::Peer,
+    overload::Permit,
     state::App,
 };
 
@@ -47,52 +31,6 @@ const MAX_BODY: usize = 64 * 1024;
 /// registrations and to reported check results, whose output is truncated rather than rejected.
 const MAX_VALUE: usize = 512 * 1024;
 
-/// Number of requests after which clients whose allowance is full again are forgotten. This limits
-/// the table to the clients of one burst.
-const SWEEP_EVERY: u32 = 4096;
-
-/// Limits the request rate of each client.
-#[derive(Debug)]
-pub(super) struct Rate {
-    limiter: RateLimiter<IpAddr, DefaultKeyedStateStore<IpAddr>, DefaultClock>,
-    clock: DefaultClock,
-    requests: AtomicU32,
-}
-
-impl Rate {
-    pub(super) fn new(limits: &Limits) -> Self {
-        // A thread may be held up between reading the clock and taking a request. For others this
-        // must not look like a burst, so the allowance always lasts for 100 ms.
-        let least = NonZeroU32::new(limits.requests_per_second.get() / 10);
-        let burst = limits.request_burst.max(least.unwrap_or(NonZeroU32::MIN));
-        let quota = Quota::per_second(limits.requests_per_second).allow_burst(burst);
-        Self {
-            limiter: RateLimiter::keyed(quota),
-            clock: DefaultClock::default(),
-            requests: AtomicU32::new(0),
-        }
-    }
-
-    /// Takes one request from a client's allowance, or returns how long to wait for it.
-    pub(super) fn take(&self, peer: Peer) -> Result<(), Duration> {
-        if self.requests.fetch_add(1, Relaxed) % SWEEP_EVERY == SWEEP_EVERY - 1 {
-            self.limiter.retain_recent();
-            self.limiter.shrink_to_fit();
-        }
-        self.limiter
-            .check_key(&client(peer.0))
-            .map_err(|until| until.wait_time_from(self.clock.now()))
-    }
-}
-
-/// The client that an address belongs to: an IPv6 client controls a whole /64.
-fn client(address: IpAddr) -> IpAddr {
-    match address {
-        IpAddr::V4(_) => address,
-        IpAddr::V6(ip) => IpAddr::V6(Ipv6Addr::from_bits(ip.to_bits() & !u128::from(u64::MAX))),
-    }
-}
-
 /// The route that a request matched, as named in metrics.
 fn handler(matched: Option<&MatchedPath>) -> Cow<'_, str> {
     match matched.map(MatchedPath::as_str) {
@@ -100,23 +38,6 @@ fn handler(matched: Option<&MatchedPath>) -> Cow<'_, str> {
         Some(path) if path.contains('*') => path.replace("{*", "{").into(),
         Some(path) => path.into(),
     }
-}
-
-/// Whether a route is exempt from the rate limit: the daemon's own health, and heartbeats. All
-/// programs on a machine share one address, and one that sends too many requests must not cause the
-/// heartbeats and locks of the others to expire.
-fn is_exempt(handler: &str) -> bool {
-    matches!(
-        handler,
-        "/-/healthy"
-            | "/-/ready"
-            | "/metrics"
-            | "/v1/agent/check/pass/{id}"
-            | "/v1/agent/check/warn/{id}"
-            | "/v1/agent/check/fail/{id}"
-            | "/v1/agent/check/update/{id}"
-            | "/v1/session/renew/{id}"
-    )
 }
 
 /// The maximum body size of a route, in bytes.
@@ -175,7 +96,7 @@ async fn guard(app: Arc<App>, mut request: Request, route: Route) -> Response {
     let method = method_label(request.method());
     app.gate.identify(&mut request);
     let (mut response, is_admitted) = match admit(&app, &handler, &request) {
-        Ok(()) => {
+        Ok(_permit) => {
             if let Some(resumed) = resumed(&app, &handler, request.method()) {
                 Box::pin(resumed).await;
             }
@@ -213,12 +134,8 @@ async fn guard(app: Arc<App>, mut request: Request, route: Route) -> Response {
     response
 }
 
-fn admit(app: &App, handler: &str, request: &Request) -> Result<(), ApiError> {
-    if let Some(peer) = request.extensions().get::<Peer>()
-        && !is_exempt(handler)
-    {
-        app.rate.take(*peer).map_err(ApiError::too_many)?;
-    }
+fn admit(app: &App, handler: &str, request: &Request) -> Result<Permit, ApiError> {
+    let permit = app.limiter.admit_http(handler, request)?;
     let length = request.headers().get(header::CONTENT_LENGTH);
     let length = length.and_then(|length| length.to_str().ok()?.parse::<u64>().ok());
     let most = max_body(handler);
@@ -226,7 +143,7 @@ fn admit(app: &App, handler: &str, request: &Request) -> Result<(), ApiError> {
         let text = format!("the body is larger than {most} bytes");
         return Err(ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, text));
     }
-    Ok(())
+    Ok(permit)
 }
 
 /// After a restart, resolves once the daemon knows enough to answer the request; `None` if it does.
@@ -275,35 +192,5 @@ mod tests {
             size_of::<F>()
         }
         assert!(size(guard) <= 1000, "{}", size(guard));
-    }
-
-    #[test]
-    fn ipv6_clients_share_the_allowance_of_their_network() {
-        let limits = Limits {
-            requests_per_second: 1.try_into().unwrap(),
-            request_burst: 2.try_into().unwrap(),
-            ..Limits::default()
-        };
-        let rate = Rate::new(&limits);
-        let take = |ip: &str| rate.take(Peer(ip.parse().unwrap()));
-        assert_eq!(take("2001:db8::1"), Ok(()));
-        assert_eq!(take("2001:db8::2"), Ok(()));
-        assert!(take("2001:db8::3").unwrap_err() <= Duration::from_secs(1));
-        assert_eq!(take("2001:db8:0:1::1"), Ok(()));
-        assert_eq!(take("127.0.0.1"), Ok(()));
-    }
-
-    #[test]
-    fn clients_that_have_gone_are_forgotten() {
-        let limits = Limits {
-            requests_per_second: 1_000_000.try_into().unwrap(),
-            request_burst: 1.try_into().unwrap(),
-            ..Limits::default()
-        };
-        let rate = Rate::new(&limits);
-        for n in 0..3 * SWEEP_EVERY {
-            assert_eq!(rate.take(Peer(IpAddr::from(n.to_be_bytes()))), Ok(()));
-        }
-        assert!(rate.limiter.len() <= SWEEP_EVERY as usize, "{}", rate.limiter.len());
     }
 }

@@ -7,8 +7,9 @@ use super::{
         event::Fired,
         read::{ResponseCache, Waiters},
     },
-    idempotency, middleware,
+    idempotency,
     offload::Offload,
+    overload::Limiter,
     route::Rules,
 };
 use std::sync::Arc;
@@ -19,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 pub(super) struct App {
     pub(super) view: View,
     pub(super) gate: Gate,
-    pub(super) rate: middleware::Rate,
+    pub(super) limiter: Limiter,
     pub(super) waiters: Waiters,
     pub(super) kept: ResponseCache,
     pub(super) offload: Offload,
@@ -33,8 +34,8 @@ impl App {
         Self {
             waiters: Waiters::new(limits, &view.metrics),
             gate: Gate::new(&view, rules),
+            limiter: Limiter::new(limits, &view.metrics),
             view,
-            rate: middleware::Rate::new(limits),
             kept: ResponseCache::default(),
             offload: Offload::default(),
             fired: Fired::default(),

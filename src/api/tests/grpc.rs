@@ -124,6 +124,7 @@ async fn a_client_that_asks_too_much_is_refused() {
     rig.limits.requests_per_second = NonZeroU32::MIN;
     rig.limits.request_burst = NonZeroU32::MIN;
     let mut served = served(rig).await;
-    assert_eq!(served.check("").await, Ok(ServingStatus::Serving));
-    assert_eq!(served.check("").await, Err(Code::ResourceExhausted));
+    assert_eq!(served.check("web").await, Err(Code::NotFound));
+    assert_eq!(served.check("web").await, Err(Code::ResourceExhausted));
+    assert_eq!(served.check("").await, Ok(ServingStatus::Serving), "its own health has room");
 }
