@@ -24,6 +24,7 @@ mod core;
 mod dns;
 #[cfg(feature = "kubernetes")]
 mod kubernetes;
+mod listeners;
 mod reload;
 mod signal;
 mod sources;
@@ -33,7 +34,7 @@ mod systemd;
 
 use self::core::{Core, Receivers};
 use crate::{
-    api::{self, Binding, Readiness},
+    api::{self, Binding, Readiness, tls::Port},
     daemon::config::Config,
     monitor::checks::checkpoint::{self, Checkpoint, Saver},
     runtime::tasks::{Ended, How, Tasks},
@@ -188,8 +189,10 @@ impl Daemon {
         let (view, limits) =
             (core.view(&config, reloader.streams(), reload), config.limits.clone());
         let end = || stops.listening.clone();
-        tasks.spawn("http", api::serve::http(http, view.clone(), limits.clone(), end()));
-        if let Some(open) = metrics {
+        let tls = listeners::Tls::start(&config, &core.metrics, end(), &mut tasks)?;
+        let (http, grpc) = (tls.on(Port::Http, http), tls.on(Port::Grpc, grpc));
+        tasks.spawn("http", api::serve::http_on(http, view.clone(), limits.clone(), end()));
+        if let Some(open) = metrics.map(|socket| tls.on(Port::Metrics, socket)) {
             tasks.spawn("metrics", api::serve::metrics(open, view.clone(), limits.clone(), end()));
         }
         if let Some(sockets) = dns {
@@ -201,7 +204,7 @@ impl Daemon {
         let saver = saver.map_err(Fault::Saved)?;
         tasks.spawn("results", saver.clone().log_results());
         core.resume(&config.data_dir, (&stops, &mut tasks)).await?;
-        tasks.spawn("grpc", api::serve::grpc(grpc, view, limits, end()));
+        tasks.spawn("grpc", api::serve::grpc_on(grpc, view, limits, end()));
         tasks.spawn("saver", saver.clone().run());
         tasks.spawn("watchdog", systemd::watchdog(pulse, end()));
         let grace = config.grace_period;

@@ -137,5 +137,5 @@ fn raise_open_files_limit() {
 }
 
 async fn serve(config: Config, reloader: Reloader, hang_up: Signal) -> anyhow::Result<Stopped> {
-    Ok(Daemon::bind(config, reloader).await?.reloading_on(hang_up).run().await?)
+    Ok(Box::pin(Daemon::bind(config, reloader).await?.reloading_on(hang_up).run()).await?)
 }

@@ -18,6 +18,7 @@ mod consul;
 mod crowd;
 mod destination;
 pub mod detection_time;
+mod exposure;
 pub(crate) mod files;
 mod holds;
 mod program;
@@ -82,8 +83,10 @@ pub struct File {
     pub data_dir: PathBuf,
     /// The addresses that the daemon listens on.
     pub listen: api::Listen,
-    /// Allows listening on addresses other than loopback without TLS and without a token. Anyone
-    /// who can reach the port can then read and change everything.
+    /// TLS on the listeners. Default: none.
+    pub tls: Option<api::tls::Config>,
+    /// Allows listening on addresses other than loopback without `tls` or without `auth`. Without
+    /// `auth`, anyone who can reach the port can read and change everything.
     pub insecure: bool,
     /// Access control by tokens, client certificates and roles. Default: off, so that whoever
     /// reaches a port may do everything.
@@ -148,6 +151,7 @@ impl Default for File {
             node_name: None,
             data_dir: PathBuf::from("./rollcall-data"),
             listen: api::Listen::default(),
+            tls: None,
             insecure: false,
             auth: None,
             allowed_hosts: Vec::new(),
@@ -183,6 +187,8 @@ pub struct Config {
     pub data_dir: PathBuf,
     /// The addresses that the daemon listens on.
     pub listen: api::Listen,
+    /// TLS on the listeners.
+    pub tls: Option<api::tls::Config>,
     /// Whether open listeners beyond loopback are allowed.
     pub insecure: bool,
     /// Who may do what; `None` if everybody may do everything.
@@ -406,6 +412,7 @@ fn mean(mut file: File, overrides: &Overrides, registrations: Vec<Registration>)
             dns: over.dns.unwrap_or(file.listen.dns),
             metrics: file.listen.metrics,
         },
+        tls: file.tls,
         insecure: over.insecure.unwrap_or(file.insecure),
         auth: None,
         allowed_hosts: file.allowed_hosts,

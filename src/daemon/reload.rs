@@ -278,6 +278,7 @@ fn fixed_settings(old: &Config, new: &Config) -> Vec<&'static str> {
         ("data_dir", old.data_dir != new.data_dir),
         ("listen", old.listen != new.listen),
         ("auth", old.auth.is_some() != new.auth.is_some()),
+        ("tls", old.tls != new.tls),
         ("dns", old.dns != new.dns),
         ("limits", old.limits != new.limits),
         ("log.format", old.log.format != new.log.format),

@@ -3,7 +3,7 @@
 use std::{ops::RangeInclusive, time::Duration};
 
 use super::{
-    File, Overrides, diagnostic::Problem, holds, read::Reader, self_health, series,
+    File, Overrides, diagnostic::Problem, exposure, holds, read::Reader, self_health, series,
     setting::Setting, tree::Node,
 };
 use crate::model;
@@ -15,6 +15,8 @@ pub(super) const TICKS: RangeInclusive<Duration> =
 /// Checks constraints that involve several keys.
 pub(super) fn file(reader: &mut Reader<'_>, root: &Node, file: &File, overrides: &Overrides) {
     listeners(reader, root, file, overrides);
+    exposure::tls(reader, root, file);
+    exposure::limits(reader, root, file);
     let setting = |section, key, flag| Setting { root, path: [section, key], flag };
     if let Some(name) = overrides.node_name.as_ref().or(file.node_name.as_ref())
         && let Err(error) = name.parse::<model::InstanceId>()
@@ -95,12 +97,10 @@ fn listeners(reader: &mut Reader<'_>, root: &Node, file: &File, overrides: &Over
     let listening: Vec<_> = all.into_iter().filter_map(listening).collect();
     for (at, (key, flag, address)) in listening.iter().copied().enumerate() {
         let setting = Setting { root, path: ["listen", key], flag };
-        if !address.ip().is_loopback() && !insecure && key != "metrics" {
-            let problem = Problem::error(format!(
-                "`listen.{key}` would be open to other hosts, without TLS or authentication"
-            ))
-            .help("listen on 127.0.0.1 or [::1] and put a proxy in front of it")
-            .help("if this is intended, set `insecure: true`");
+        if !address.ip().is_loopback()
+            && !insecure
+            && let Some(problem) = exposure::unprotected(file, key)
+        {
             setting.blame(reader, problem, &format!("set to {address}"));
         }
         let mut before = listening[..at].iter();

@@ -1,0 +1,38 @@
+//! Puts TLS on the listeners that are configured to use it.
+
+use tokio::net::TcpListener;
+use tokio_util::sync::CancellationToken;
+
+use super::{Fault, config::Config};
+use crate::{
+    api::{
+        serve::Listener,
+        tls::{Certificates, Port},
+    },
+    runtime::{metrics, tasks::Tasks},
+};
+
+/// The certificates of the listeners, if any uses TLS.
+#[derive(Debug)]
+pub(super) struct Tls(Option<Certificates>);
+
+impl Tls {
+    /// Reads the certificates, and follows their files until `stop`.
+    pub(super) fn start(
+        config: &Config,
+        metrics: &metrics::Daemon,
+        stop: CancellationToken,
+        tasks: &mut Tasks,
+    ) -> Result<Self, Fault> {
+        let Some(config) = &config.tls else { return Ok(Self(None)) };
+        let certificates = Certificates::load(config, metrics)
+            .map_err(|error| Fault::Failed { name: "tls", said: error.to_string() })?;
+        let follow = stop.run_until_cancelled_owned(certificates.clone().follow());
+        tasks.spawn("tls", async { _ = follow.await });
+        Ok(Self(Some(certificates)))
+    }
+
+    pub(super) fn on(&self, port: Port, socket: TcpListener) -> Listener {
+        Listener { socket, tls: self.0.as_ref().and_then(|own| own.acceptor(port)) }
+    }
+}
