@@ -1,6 +1,6 @@
 //! A client for the daemon's HTTP API: one connection per request.
 
-use std::{fmt, str::FromStr, time::Duration};
+use std::{error::Error, fmt, io, time::Duration};
 
 use anyhow::{Context as _, bail};
 use bytes::Bytes;
@@ -8,8 +8,17 @@ use http::{Method, Request, Response, StatusCode, header};
 use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
 use hyper::{body::Incoming, client::conn::http1};
 use hyper_util::rt::TokioIo;
+use rustls::{AlertDescription, CertificateError};
 use serde::de::DeserializeOwned;
 use tokio::{net::TcpStream, task::JoinSet, time::timeout};
+use tokio_rustls::{TlsConnector, client::TlsStream};
+use tokio_util::either::Either;
+
+use self::settings::{Options, Settings, environment};
+
+mod settings;
+
+type Stream = Either<TcpStream, Box<TlsStream<TcpStream>>>;
 
 /// How long to wait for the daemon to answer.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -28,44 +37,12 @@ const MAX_LINE: usize = 1 << 20;
 /// The daemon to connect to.
 #[derive(Debug, Clone, clap::Args)]
 pub(super) struct Client {
-    /// Address and port of the daemon's HTTP API.
-    #[arg(
-        id = "http_addr",
-        long = "http-addr",
-        value_name = "ADDR:PORT",
-        env = "ROLLCALL_HTTP_ADDR",
-        default_value = "127.0.0.1:8500"
-    )]
-    address: Address,
+    #[command(flatten)]
+    options: Box<Options>,
 }
 
-/// `host:port`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-struct Address(String);
-
-impl fmt::Display for Address {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl FromStr for Address {
-    type Err = &'static str;
-
-    /// Accepts what Consul's tools accept: with or without `http://` and a trailing slash.
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        if text.starts_with("https://") {
-            return Err("TLS is not supported; use http:// or ADDR:PORT");
-        }
-        let text = text.strip_prefix("http://").unwrap_or(text);
-        let text = text.strip_suffix('/').unwrap_or(text);
-        let uri: http::uri::Authority = text.parse().map_err(|_| "expected ADDR:PORT")?;
-        match uri.port_u16() {
-            Some(port) if port > 0 && !uri.host().is_empty() => Ok(Self(text.to_owned())),
-            Some(_) | None => Err("expected ADDR:PORT, for example 127.0.0.1:8500"),
-        }
-    }
-}
+/// The task that drives a connection; it ends with the failure of TLS, if there is one.
+type Connection = JoinSet<Option<String>>;
 
 /// A request.
 #[derive(Debug, Clone)]
@@ -99,7 +76,7 @@ pub(super) struct Lines {
     body: Incoming,
     rest: Vec<u8>,
     /// Drives the connection while the body is read.
-    _connection: JoinSet<()>,
+    _connection: Connection,
 }
 
 impl<'a> Call<'a> {
@@ -185,7 +162,7 @@ impl Client {
         &self,
         path: &str,
         headers: &[(&str, &str)],
-    ) -> anyhow::Result<(Response<Incoming>, JoinSet<()>)> {
+    ) -> anyhow::Result<(Response<Incoming>, Connection)> {
         let call = Call { headers: headers.to_vec(), ..Call::get(path) };
         let (response, connection) = self.send(&call).await?;
         if response.status() != StatusCode::OK {
@@ -195,18 +172,23 @@ impl Client {
         Ok((response, connection))
     }
 
-    async fn send(&self, call: &Call<'_>) -> anyhow::Result<(Response<Incoming>, JoinSet<()>)> {
-        let stream = self.connect().await?;
+    async fn send(&self, call: &Call<'_>) -> anyhow::Result<(Response<Incoming>, Connection)> {
+        let mut settings = self.options.settings(&environment)?;
+        let (host, token) = (settings.address.authority.clone(), settings.token.take());
+        let stream = self.connect(settings).await?;
         let (mut sender, driver) = http1::handshake(TokioIo::new(stream))
             .await
             .with_context(|| format!("{self} does not speak HTTP"))?;
         let mut connection = JoinSet::new();
         // If the connection fails, sending the request or reading the response fails too.
-        connection.spawn(async move { drop(driver.await) });
+        connection.spawn(async move { tls_failure(&driver.await.err()?) });
         let mut request = Request::builder()
             .method(call.method.clone())
             .uri(call.path)
-            .header(header::HOST, &self.address.0);
+            .header(header::HOST, host.as_str());
+        if let Some(token) = token {
+            request = request.header("x-consul-token", token);
+        }
         for (name, value) in &call.headers {
             request = request.header(*name, *value);
         }
@@ -217,7 +199,15 @@ impl Client {
             Ok(Err(error)) if error.is_parse() => {
                 return Err(error).context(format!("{self} does not speak HTTP"));
             }
-            Ok(Err(_)) => return Err(Lost(self.to_string()).into()),
+            Ok(Err(error)) => {
+                // In TLS 1.3, a client learns only now that its certificate is refused. The task of
+                // the connection is told instead if the request was not sent yet.
+                let ended = timeout(PATIENCE, connection.join_next()).await;
+                if let Some(reason) = tls_failure(&error).or_else(|| ended.ok()??.ok()?) {
+                    bail!("no TLS connection to {self}: {reason}");
+                }
+                return Err(Lost(self.to_string()).into());
+            }
             Err(_) => bail!("{self} did not respond within {patience:?}"),
         };
         Ok((response, connection))
@@ -234,12 +224,27 @@ impl Client {
         }
     }
 
-    async fn connect(&self) -> anyhow::Result<TcpStream> {
-        let connected = timeout(PATIENCE, TcpStream::connect(&self.address.0)).await;
+    /// Opens a connection, with TLS if the address asks for it.
+    async fn connect(&self, settings: Settings) -> anyhow::Result<Stream> {
+        let stream = self.dial(settings.address.authority.as_str()).await?;
+        let Some((config, name)) = settings.tls else { return Ok(Either::Left(stream)) };
+        let handshake = Box::pin(TlsConnector::from(config).connect(name, stream));
+        match timeout(PATIENCE, handshake).await {
+            Ok(Ok(stream)) => Ok(Either::Right(Box::new(stream))),
+            Ok(Err(error)) => {
+                let reason = tls_failure(&error).unwrap_or_else(|| error.to_string());
+                bail!("no TLS connection to {self}: {reason}")
+            }
+            Err(_) => bail!("no TLS connection to {self} within {PATIENCE:?}"),
+        }
+    }
+
+    async fn dial(&self, address: &str) -> anyhow::Result<TcpStream> {
+        let connected = timeout(PATIENCE, TcpStream::connect(address)).await;
         let hint = "is the daemon running?";
         let error = match connected {
             Ok(Ok(stream)) => return Ok(stream),
-            Ok(Err(error)) if error.kind() == std::io::ErrorKind::ConnectionRefused => {
+            Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => {
                 "connection refused".to_owned()
             }
             Ok(Err(error)) => error.to_string(),
@@ -252,8 +257,31 @@ impl Client {
 /// Formats as `rollcall at 127.0.0.1:8500`.
 impl fmt::Display for Client {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "rollcall at {}", self.address)
+        match self.options.address(&environment) {
+            Ok(address) => write!(f, "rollcall at {address}"),
+            Err(_) => f.write_str("rollcall"),
+        }
     }
+}
+
+/// Why a handshake has failed and what to do about it, if that is what caused an error.
+fn tls_failure(error: &(dyn Error + 'static)) -> Option<String> {
+    let mut causes = std::iter::successors(Some(error), |error| (*error).source());
+    let error = causes.find_map(|cause| {
+        cause.downcast_ref::<io::Error>()?.get_ref()?.downcast_ref::<rustls::Error>()
+    })?;
+    let advice = if *error == CertificateError::UnknownIssuer.into() {
+        "name its authority with --ca-file or CONSUL_CACERT"
+    } else if *error == rustls::Error::AlertReceived(AlertDescription::CertificateRequired) {
+        "set --client-cert and --client-key, or CONSUL_CLIENT_CERT and CONSUL_CLIENT_KEY"
+    } else if matches!(error, rustls::Error::AlertReceived(_)) {
+        "does it accept the client certificate?"
+    } else if matches!(error, rustls::Error::InvalidMessage(_)) {
+        "does it use TLS?"
+    } else {
+        return matches!(error, rustls::Error::InvalidCertificate(_)).then(|| error.to_string());
+    };
+    Some(format!("{error}; {advice}"))
 }
 
 /// Escapes a name for use as one segment of a path, slashes included.
@@ -305,17 +333,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_is_taken_as_consuls_tools_take_it() {
-        let parse = |text: &str| text.parse::<Address>().map(|address| address.0);
-        assert_eq!(parse("127.0.0.1:8500"), Ok("127.0.0.1:8500".to_owned()));
-        assert_eq!(parse("http://roll.example:80/"), Ok("roll.example:80".to_owned()));
-        assert_eq!(parse("http://[::1]:8500"), Ok("[::1]:8500".to_owned()));
-        assert!(parse("https://roll.example:443").is_err());
-        assert!(parse("roll.example").is_err());
-        assert!(parse("http://roll.example:80/path").is_err());
-    }
-
-    #[test]
     fn names_and_durations_are_written_for_the_api() {
         assert_eq!(escape("a/b c+d%é:1"), "a%2Fb%20c%2Bd%25%C3%A9%3A1");
         assert_eq!(duration(Duration::from_secs(90)), "90s");
@@ -325,7 +342,8 @@ mod tests {
     #[tokio::test]
     async fn a_daemon_that_is_not_there_is_named() {
         let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-        let client = Client { address: free.to_string().parse().unwrap() };
+        let mut client = Client { options: Box::default() };
+        client.options.address = Some(free.to_string().parse().unwrap());
         let error = client.json::<()>("/").await.unwrap_err().to_string();
         let text =
             format!("cannot reach rollcall at {free}: connection refused; is the daemon running?");
