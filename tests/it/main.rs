@@ -26,3 +26,4 @@ mod support;
 #[path = "../../src/testing.rs"]
 mod testing;
 mod tidy;
+mod tls;

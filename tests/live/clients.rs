@@ -22,6 +22,7 @@ use crate::{
 mod answers;
 mod discovery;
 mod rounds;
+mod secure;
 mod suites;
 
 /// A statement, the client it needs, and what proves it.
@@ -44,13 +45,17 @@ const STATEMENTS: &[Statement] = &[
         Some("prometheus"),
         discovery::prometheus_finds_services,
     ),
+    ("py-consul uses mutual TLS and a token across a rotation", Some("python"), secure::python),
+    ("so does the client for Go", Some("go"), secure::go),
+    ("so does Prometheus, to discover and to scrape", Some("prometheus"), secure::prometheus),
+    ("so does grpcurl", Some("grpcurl"), secure::grpcurl),
 ];
 
 /// What is needed besides the clients.
 const PROGRAMS: &[&str] = &["curl", "setpriv"];
 
 /// Where everything is.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Clients {
     /// Configurations, data and logs of this run.
     folder: PathBuf,

@@ -8,6 +8,7 @@
 pub(crate) mod daemon;
 pub(crate) mod firewall;
 pub(crate) mod http;
+pub(crate) mod pki;
 pub(crate) mod process;
 pub(crate) mod responder;
 pub(crate) mod wait;

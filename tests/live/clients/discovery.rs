@@ -27,7 +27,7 @@ const LABELS: [&str; 6] = ["instance", "service", "id", "version", "team", "heal
 
 type Target = [String; 6];
 
-struct Prometheus {
+pub(super) struct Prometheus {
     port: u16,
     _process: Process,
 }
@@ -118,6 +118,10 @@ scrape_configs:
 "#,
             REFRESH.as_secs()
         );
+        Self::with_config(clients, &config)
+    }
+
+    pub(super) fn with_config(clients: &Clients, config: &str) -> Self {
         fs::write(clients.folder.join("discovery.yml"), config).unwrap();
         let [port] = free_ports();
         let mut command = Command::new(clients.installed.join("prometheus/prometheus"));
@@ -129,7 +133,7 @@ scrape_configs:
     }
 
     /// The data of a response of its API.
-    fn ask(&self, path: &str) -> Value {
+    pub(super) fn ask(&self, path: &str) -> Value {
         get_json(self.port, &format!("/api/v1/{path}"))["data"].take()
     }
 

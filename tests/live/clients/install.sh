@@ -80,6 +80,14 @@ get_prometheus() {
     ln -s "$root/target/conda/prometheus/bin/prometheus" "$folder/prometheus/prometheus"
 }
 
+get_grpcurl() {
+    # shellcheck source=tests/conda.sh
+    source "$root/tests/conda.sh"
+    conda_install "$root/target/conda/grpcurl" grpcurl
+    mkdir -p "$folder/grpcurl"
+    ln -sf "$root/target/conda/grpcurl/bin/grpcurl" "$folder/grpcurl/grpcurl"
+}
+
 # No client, but a target: our health server on the grpc-go library.
 get_grpc_go() {
     cd "$root/tests/live/grpc-go"
@@ -93,5 +101,7 @@ get python "$py_consul $(declare -f get_python)"
 get node "$(cat "$here"/node/*) $(declare -f get_node)"
 [[ -x $folder/prometheus/prometheus ]] || rm -f "$folder/prometheus.ready"
 get prometheus "$(declare -f get_prometheus)"
+[[ -x $folder/grpcurl/grpcurl ]] || rm -f "$folder/grpcurl.ready"
+get grpcurl "$(declare -f get_grpcurl)"
 get go "$(cat "$here"/go/*) $(declare -f get_go)"
 get grpc_go "$(cat "$root"/tests/live/grpc-go/*) $(declare -f get_grpc_go)"

@@ -9,6 +9,7 @@ pub(crate) struct Request<'a> {
     path: &'a str,
     body: &'a [u8],
     coding: Coding,
+    token: Option<&'a str>,
 }
 
 /// The content coding that a client accepts. It decompresses nothing.
@@ -21,7 +22,7 @@ pub(crate) enum Coding {
 
 impl<'a> Request<'a> {
     pub(crate) fn new(method: &'a str, path: &'a str) -> Self {
-        Self { method, path, body: &[], coding: Coding::Plain }
+        Self { method, path, body: &[], coding: Coding::Plain, token: None }
     }
 
     pub(crate) fn get(path: &'a str) -> Self {
@@ -36,6 +37,10 @@ impl<'a> Request<'a> {
         Self { coding, ..self }
     }
 
+    pub(crate) fn token(self, token: Option<&'a str>) -> Self {
+        Self { token, ..self }
+    }
+
     /// As HTTP/1.1, for a persistent connection.
     pub(crate) fn encode(self) -> Vec<u8> {
         self.encode_as("1.1", "a")
@@ -47,7 +52,8 @@ impl<'a> Request<'a> {
     }
 
     fn encode_as(self, version: &str, host: &str) -> Vec<u8> {
-        let Self { method, path, body, coding } = self;
+        let Self { method, path, body, coding, token } = self;
+        let token = token.map(|token| format!("X-Consul-Token: {token}\r\n")).unwrap_or_default();
         let accept = match coding {
             Coding::Plain => "",
             Coding::Gzip => "Accept-Encoding: gzip\r\n",
@@ -56,8 +62,9 @@ impl<'a> Request<'a> {
             ("GET", 0) => String::new(),
             (_, length) => format!("Content-Length: {length}\r\n"),
         };
-        let head =
-            format!("{method} {path} HTTP/{version}\r\nHost: {host}\r\n{accept}{length}\r\n");
+        let head = format!(
+            "{method} {path} HTTP/{version}\r\nHost: {host}\r\n{token}{accept}{length}\r\n"
+        );
         [head.as_bytes(), body].concat()
     }
 }
