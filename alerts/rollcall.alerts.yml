@@ -620,6 +620,32 @@ groups:
             endpoints accept the last one, rollcall's own reject it.
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallRegistrationConflicts.md'
 
+      - alert: RollcallOwnCertificateExpiry
+        expr: |
+          min by (job, instance, node, file) (rollcall_tls_cert_expiry_timestamp_seconds) - time() < 14 * 86400
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: A certificate of the daemon expires soon.
+          description: >-
+            A certificate in tls.{{ $labels.file }} of the rollcall daemon {{ $labels.instance }}
+            {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallOwnCertificateExpiry.md'
+
+      - alert: RollcallOwnCertificateExpiry
+        expr: |
+          min by (job, instance, node, file) (rollcall_tls_cert_expiry_timestamp_seconds) - time() < 3 * 86400
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: A certificate of the daemon expires soon.
+          description: >-
+            A certificate in tls.{{ $labels.file }} of the rollcall daemon {{ $labels.instance }}
+            {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallOwnCertificateExpiry.md'
+
       - alert: RollcallBlockingQueriesNearLimit
         expr: |
           sum by (job, instance, node) (rollcall_blocking_queries)
