@@ -237,11 +237,23 @@ grep -q /elsewhere "$work/daemon.log" || { cat "$work/daemon.log"; die "FAIL  it
 # As deploy/compose runs it, open to other containers, with its own binary as the health check.
 mkdir "$root/etc/rollcall"
 cp deploy/compose/rollcall.yml "$root/etc/rollcall"
+deploy/compose/credentials.sh "$work/credentials" >"$work/environment"
+cp -r "$work/credentials/rollcall" "$root/credentials"
 start /rollcall run --config /etc/rollcall/rollcall.yml --data-dir /data
 is "ready, from outside" "$(ask http://10.0.0.1:8500/-/ready)" "rollcall is ready"
 nsenter --target "$pid" --net "$root/rollcall" probe http://127.0.0.1:8500/-/ready >/dev/null ||
     die "FAIL  the health check of deploy/compose"
 ok "the health check of deploy/compose"
+(source "$work/environment" && nsenter --target "$pid" --net "$root/rollcall" ls >/dev/null) ||
+    die "FAIL  the command line with the token of deploy/compose"
+# scrape OPTION...: the status of /metrics, asked for as its Prometheus does.
+scrape() {
+    nsenter --target "$pid" --net curl --silent --output /dev/null --write-out '%{http_code}' --noproxy '*' \
+        --resolve rollcall:8500:10.0.0.1 --cacert "$work/credentials/ca.pem" "$@" https://rollcall:8500/metrics
+}
+scraper=$work/credentials/prometheus
+is "a scrape with its certificate" "$(scrape --cert "$scraper/cert.pem" --key "$scraper/key.pem")" 200
+is "a scrape without" "$(scrape)" 403
 stop
 
 say "$passed passed"

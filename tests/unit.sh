@@ -90,6 +90,9 @@ command install -m 0755 "$binary" "$root/usr/bin/rollcall"
 command install -D -m 0644 "$configuration" "$root/etc/rollcall/rollcall.yml"
 command install -m 0644 "$unit" "$root/etc/systemd/system/rollcall.service"
 
+command -v openssl >/dev/null || install openssl || die "needs openssl"
+cp deploy/systemd/secure.{conf,yml} "$work/out"
+
 # Only what is named here is started: nothing that this machine has enabled.
 cat >"$root/etc/systemd/system/trial.target" <<'UNIT'
 [Unit]
@@ -182,6 +185,34 @@ systemctl reset-failed
 if systemctl start rollcall 2>/dev/null; then fail "it starts with a bad configuration"; fi
 sleep 3
 is "a bad configuration" "$(property ActiveState) $(property ExecMainStatus) $(property NRestarts)" "failed 2 0"
+
+# The set-up of secure.yml. One self-signed certificate for each side, each the other's authority.
+cd /tmp
+self_signed() {
+    openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj "/CN=$1" -days "$4" \
+        -addext "subjectAltName=DNS:$1" -addext basicConstraints=CA:FALSE -out "$2" -keyout "$3" 2>/dev/null
+}
+renew() {
+    self_signed rollcall.example.com cert.pem key.pem "$1"
+    install -m 0640 -g rollcall-tls cert.pem key.pem client-ca.pem /etc/rollcall/tls
+}
+scrape() {
+    curl --silent --show-error --fail --max-time 5 --resolve rollcall.example.com:8500:127.0.0.1 --noproxy '*' \
+        --cacert cert.pem --cert client-ca.pem --key client.key https://rollcall.example.com:8500/metrics >/dev/null
+}
+groupadd --system rollcall-tls
+install -d -m 0750 -g rollcall-tls /etc/rollcall/tls
+self_signed prometheus.example.com client-ca.pem client.key 1
+renew 1
+cp /out/secure.conf /etc/systemd/system/rollcall.service.d
+cp /out/secure.yml "$configuration"
+systemctl daemon-reload
+systemctl start rollcall
+within 5 scrape
+echo "ok    mutual TLS, with a key that only its group reads"
+renew 2
+within 5 scrape
+echo "ok    a renewed certificate, without a reload"
 echo done
 TRIAL
 

@@ -1,8 +1,9 @@
 # rollcall with Prometheus, Alertmanager and Grafana, for those who have Docker.
 #
+#   deploy/compose/credentials.sh     certificates and a token; prints what `rollcall ls` needs
 #   docker compose -f deploy/compose/compose.yml up --build
 #
-#   http://127.0.0.1:8500    the API of rollcall        http://127.0.0.1:9090    Prometheus
+#   https://127.0.0.1:8500   the API of rollcall        http://127.0.0.1:9090    Prometheus
 #   http://127.0.0.1:3000    Grafana (admin, admin)     http://127.0.0.1:9093    Alertmanager
 #
 # What it checks is in rollcall.yml beside this file; after a change:
@@ -22,6 +23,7 @@ services:
       - rollcall:/data
       # The directory, not the file: editors replace files, and a mounted file is the old one.
       - .:/etc/rollcall:ro
+      - ./credentials/rollcall:/credentials:ro
     ports: ["127.0.0.1:8500:8500", "127.0.0.1:8502:8502"]
     read_only: true
     cap_drop: [ALL]
@@ -30,6 +32,7 @@ services:
     ulimits: { nofile: 65536 }
     # Longer than `grace_period` and the few seconds that saving and closing may take.
     stop_grace_period: 30s
+    # Readiness needs neither TLS nor a token.
     healthcheck:
       test: [CMD, /rollcall, probe, "http://127.0.0.1:8500/-/ready"]
       interval: 10s
@@ -54,6 +57,7 @@ services:
     volumes:
       - ./prometheus.yml:/etc/prometheus/prometheus.yml:ro
       - ../../alerts:/etc/prometheus/alerts:ro
+      - ./credentials/prometheus:/credentials:ro
       - prometheus:/prometheus
     ports: ["127.0.0.1:9090:9090"]
     restart: unless-stopped

@@ -16,5 +16,11 @@ alerting:
 scrape_configs:
   # The alerts rely on this job name.
   - job_name: rollcall
+    scheme: https
+    # rollcall knows Prometheus by the name in this certificate.
+    tls_config:
+      ca_file: /credentials/ca.pem
+      cert_file: /credentials/cert.pem
+      key_file: /credentials/key.pem
     static_configs:
       - targets: ["rollcall:8500"]

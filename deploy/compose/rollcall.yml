@@ -1,11 +1,23 @@
 # What the rollcall of compose.yml checks; see docs/configuration.md for every key.
 
-# Loopback inside a container is of no use to anyone outside. `insecure` says that this is meant;
-# compose.yml publishes the ports on the machine's own loopback only.
+# Other containers reach these addresses, so they take `tls` and `auth`; see docs/security.md.
 listen:
   http: "0.0.0.0:8500"
   grpc: "0.0.0.0:8502"
-insecure: true
+
+# credentials.sh makes the files.
+tls:
+  cert_file: /credentials/cert.pem
+  key_file: /credentials/key.pem
+  client_ca_file: /credentials/ca.pem
+  # People come with a token instead.
+  require_client_cert: false
+
+auth:
+  tokens:
+    - { name: admin, role: admin, token_file: /credentials/admin.token }
+  certificates:
+    - { name: prometheus, role: reader }
 
 check_defaults:
   interval: 5s

@@ -8,8 +8,8 @@
 # Made by the service; the unit lets rollcall write here and nowhere else.
 data_dir: /var/lib/rollcall
 
-# Prometheus scrapes the first. To open them to other machines, write `insecure: true` as well:
-# whoever reaches these ports may read and change everything.
+# Prometheus scrapes the first. Every program on this machine may read and change everything;
+# secure.yml beside this file has TLS and roles, and is open to other machines.
 listen:
   http: "127.0.0.1:8500"
   grpc: "127.0.0.1:8502"

@@ -74,6 +74,28 @@ def least_permissions():
     )
 
 
+def secure_values():
+    """values-secure.yaml scrapes over mutual TLS, and leaves kubelet's probes as they are"""
+    secure = yaml.safe_load((CHART / "values-secure.yaml").read_text())
+
+    def pod(**values):
+        return only("DaemonSet", rendered(**values))["spec"]["template"]
+
+    (endpoint,) = only("PodMonitor", rendered(**secure))["spec"]["podMetricsEndpoints"]
+    expect("the scheme", endpoint["scheme"], "https")
+    expect("the scraper", endpoint["tlsConfig"], secure["podMonitor"]["tlsConfig"])
+    (plain,), (secured,) = (of["spec"]["containers"] for of in (pod(), pod(**secure)))
+    for probe in "readinessProbe", "livenessProbe":
+        expect(probe, secured[probe], plain[probe])
+
+    del secure["config"]["tls"]["listeners"]
+    annotated = pod(config=secure["config"])
+    scheme = annotated["metadata"]["annotations"]["prometheus.io/scheme"]
+    expect("the annotation", scheme, "https")
+    address = {"name": "ROLLCALL_HTTP_ADDR", "value": "https://127.0.0.1:8500"}
+    expect("the API's address", address in annotated["spec"]["containers"][0]["env"])
+
+
 def bad_values():
     """bad values are refused by name"""
     for value, named in {

@@ -132,6 +132,7 @@ def scenarios():
         outages.lost_node,
         partial(dashboard.every_panel_has_data, BEGAN),
         chart.bad_values,
+        chart.secure_values,
         chart.rules_and_dashboards,
     )
     step(partial(outages.nothing_else, web[0]))

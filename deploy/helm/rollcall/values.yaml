@@ -47,6 +47,9 @@ podMonitor:
   enabled: false
   labels: {}
   interval: 15s
+  # As in the operator's PodMetricsEndpoint, for config.tls and config.auth; see values-secure.yaml.
+  tlsConfig: {}
+  authorization: {}
   # Appended to the chart's own, which set `job` and `node`.
   relabelings: []
   metricRelabelings: []

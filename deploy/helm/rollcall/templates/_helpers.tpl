@@ -48,3 +48,9 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- $_ := set $config "kubernetes" $kubernetes -}}
 {{- toYaml $config -}}
 {{- end }}
+
+{{/* "https" if a listener uses TLS, otherwise nothing. Takes the root context and the listener's name. */}}
+{{- define "rollcall.https" -}}
+{{- $tls := ((first .).Values.config | default dict).tls -}}
+{{- if and $tls (or (not $tls.listeners) (has (last .) $tls.listeners)) -}}https{{- end -}}
+{{- end }}

@@ -6,6 +6,9 @@
   {{- /* The usual job for annotated pods copies their labels, so this one names the job. */ -}}
   {{- $labels = merge $labels (dict "job" "rollcall") -}}
   {{- $annotations = merge $annotations (dict "prometheus.io/scrape" "true" "prometheus.io/port" (toString (int .Values.metrics.port))) -}}
+  {{- with include "rollcall.https" (list . "metrics") -}}
+    {{- $annotations = merge $annotations (dict "prometheus.io/scheme" .) -}}
+  {{- end -}}
 {{- end -}}
 apiVersion: apps/v1
 kind: DaemonSet
@@ -64,7 +67,11 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: spec.nodeName
-            {{- with $config.listen.http }}
+            {{- $address := $config.listen.http }}
+            {{- if include "rollcall.https" (list . "http") }}
+            {{- $address = printf "https://%s" ($address | default "127.0.0.1:8500" | replace "0.0.0.0:" "127.0.0.1:" | replace "[::]:" "127.0.0.1:") }}
+            {{- end }}
+            {{- with $address }}
             # For `kubectl exec … /rollcall ls`.
             - name: ROLLCALL_HTTP_ADDR
               value: {{ quote . }}

@@ -13,6 +13,14 @@ spec:
   podMetricsEndpoints:
     - port: metrics
       interval: {{ .Values.podMonitor.interval }}
+      {{- with include "rollcall.https" (list . "metrics") }}
+      scheme: {{ . }}
+      {{- end }}
+      {{- range $key := list "tlsConfig" "authorization" }}
+      {{- with get $.Values.podMonitor $key }}
+      {{- dict $key . | toYaml | nindent 6 }}
+      {{- end }}
+      {{- end }}
       # The rules and dashboards rely on these labels.
       relabelings:
         - action: replace
