@@ -68,6 +68,7 @@ prometheus-blackbox-exporter prometheus-blackbox-exporter
 python3 python3
 dig bind9-dnsutils
 curl curl
+openssl openssl
 node nodejs
 npm npm
 go golang-go
@@ -132,6 +133,15 @@ fi
 heading "documentation"
 RUSTDOCFLAGS='-D warnings' cargo doc "${features[@]}" --no-deps
 
+heading "licences, sources and bans of dependencies (cargo deny)"
+denied=0
+tests/deny.sh || denied=$?
+case $denied in
+    0) ;;
+    77) untested+=("cargo deny: it cannot be installed") ;;
+    *) exit "$denied" ;;
+esac
+
 heading "what earlier releases offered and stored"
 if [[ -d ../shared ]]; then
     compat=(env ROLLCALL_BIN="$PWD/target/debug/rollcall" PYTHONDONTWRITEBYTECODE=1 python3)
@@ -158,7 +168,7 @@ python3 dashboards/check.py
 heading "live stage (nginx, Redis, etcd, gRPC, gunicorn, MariaDB, Prometheus, Alertmanager, blackbox exporter)"
 RUST_BACKTRACE=0 cargo test "${features[@]}" --test live the_daemon -- --nocapture
 
-heading "clients of Consul (py-consul, Node.js, Go, Prometheus' discovery, curl)"
+heading "clients of Consul (py-consul, Node.js, Go, Prometheus' discovery, grpcurl, curl)"
 RUST_BACKTRACE=0 cargo test "${features[@]}" --test live clients_of_consul -- --nocapture
 
 heading "demo"

@@ -1,0 +1,17 @@
+#!/usr/bin/env bash
+# Checks the dependencies against deny.toml: licences, banned crates and features, and sources.
+# Installs cargo-deny from conda-forge if it is missing; exits with 77 if it cannot.
+#
+#   tests/deny.sh             what needs no network beyond the crates themselves
+#   tests/deny.sh advisories  known vulnerabilities; downloads RustSec's database
+set -euo pipefail
+
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+if ! command -v cargo-deny >/dev/null; then
+    # shellcheck source=tests/conda.sh
+    source tests/conda.sh
+    conda_install target/conda/cargo-deny 'cargo-deny>=0.18' || exit 77
+    PATH=$PWD/target/conda/cargo-deny/bin:$PATH
+fi
+(($#)) || set -- bans licenses sources
+cargo deny --locked check --allow duplicate --allow license-not-encountered "$@"
