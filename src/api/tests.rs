@@ -35,6 +35,7 @@ use crate::{
 };
 
 mod accepted;
+mod access;
 mod agent;
 mod catalog;
 mod consul;

@@ -24,7 +24,7 @@ fn query(name: &str, kind: RecordType) -> Vec<u8> {
     message.to_vec().unwrap()
 }
 
-fn udp(server: SocketAddr, name: &str, kind: RecordType) -> Message {
+pub(crate) fn udp(server: SocketAddr, name: &str, kind: RecordType) -> Message {
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     socket.set_read_timeout(Some(PATIENCE)).unwrap();
     socket.send_to(&query(name, kind), server).unwrap();
