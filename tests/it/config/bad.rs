@@ -21,7 +21,7 @@ fn an_unknown_key_is_named_with_the_key_meant() {
               | ^^^^^^^^ not a valid key here
               |
               = help: did you mean `data_dir`?
-              = help: valid keys: `node_name`, `data_dir`, `listen`, `insecure`, `limits`, `dns`, `log`, `scheduler`, `self_health`, `egress`, `checks`, `guard`, `damping`, `metrics`, `grace_period`, `event_history`, `explain_attempts`, `kubernetes`, `watch_files`, `service_files`, `check_defaults`, `services`, `alertmanagers`
+              = help: valid keys: `node_name`, `data_dir`, `listen`, `insecure`, `auth`, `allowed_hosts`, `limits`, `dns`, `log`, `scheduler`, `self_health`, `egress`, `checks`, `guard`, `damping`, `metrics`, `grace_period`, `event_history`, `explain_attempts`, `kubernetes`, `watch_files`, `service_files`, `check_defaults`, `services`, `alertmanagers`
 
             error: 1 error, 0 warnings
         "#]],
@@ -261,7 +261,7 @@ fn a_place_is_right_after_letters_of_many_bytes() {
             1 | meta: { Größe: ☃ }
               | ^^^^ not a valid key here
               |
-              = help: valid keys: `node_name`, `data_dir`, `listen`, `insecure`, `limits`, `dns`, `log`, `scheduler`, `self_health`, `egress`, `checks`, `guard`, `damping`, `metrics`, `grace_period`, `event_history`, `explain_attempts`, `kubernetes`, `watch_files`, `service_files`, `check_defaults`, `services`, `alertmanagers`
+              = help: valid keys: `node_name`, `data_dir`, `listen`, `insecure`, `auth`, `allowed_hosts`, `limits`, `dns`, `log`, `scheduler`, `self_health`, `egress`, `checks`, `guard`, `damping`, `metrics`, `grace_period`, `event_history`, `explain_attempts`, `kubernetes`, `watch_files`, `service_files`, `check_defaults`, `services`, `alertmanagers`
 
             error: unknown key `über`
              --> rollcall.yaml:3:1
@@ -269,7 +269,7 @@ fn a_place_is_right_after_letters_of_many_bytes() {
             3 | über: 1
               | ^^^^ not a valid key here
               |
-              = help: valid keys: `node_name`, `data_dir`, `listen`, `insecure`, `limits`, `dns`, `log`, `scheduler`, `self_health`, `egress`, `checks`, `guard`, `damping`, `metrics`, `grace_period`, `event_history`, `explain_attempts`, `kubernetes`, `watch_files`, `service_files`, `check_defaults`, `services`, `alertmanagers`
+              = help: valid keys: `node_name`, `data_dir`, `listen`, `insecure`, `auth`, `allowed_hosts`, `limits`, `dns`, `log`, `scheduler`, `self_health`, `egress`, `checks`, `guard`, `damping`, `metrics`, `grace_period`, `event_history`, `explain_attempts`, `kubernetes`, `watch_files`, `service_files`, `check_defaults`, `services`, `alertmanagers`
 
             error: 2 errors, 0 warnings
         "#]],
@@ -363,7 +363,7 @@ fn the_traps_of_yaml_are_named() {
             1 | base: &b { x: 1 }
               | ^^^^ not a valid key here
               |
-              = help: valid keys: `node_name`, `data_dir`, `listen`, `insecure`, `limits`, `dns`, `log`, `scheduler`, `self_health`, `egress`, `checks`, `guard`, `damping`, `metrics`, `grace_period`, `event_history`, `explain_attempts`, `kubernetes`, `watch_files`, `service_files`, `check_defaults`, `services`, `alertmanagers`
+              = help: valid keys: `node_name`, `data_dir`, `listen`, `insecure`, `auth`, `allowed_hosts`, `limits`, `dns`, `log`, `scheduler`, `self_health`, `egress`, `checks`, `guard`, `damping`, `metrics`, `grace_period`, `event_history`, `explain_attempts`, `kubernetes`, `watch_files`, `service_files`, `check_defaults`, `services`, `alertmanagers`
 
             error: merge keys are not supported
              --> rollcall.yaml:2:11
@@ -914,7 +914,7 @@ fn a_long_line_is_not_quoted() {
             error: unknown key `zzz`
             --> rollcall.yaml:1:17
              = note: not a valid key here
-             = help: valid keys: `node_name`, `data_dir`, `listen`, `insecure`, `limits`, `dns`, `log`, `scheduler`, `self_health`, `egress`, `checks`, `guard`, `damping`, `metrics`, `grace_period`, `event_history`, `explain_attempts`, `kubernetes`, `watch_files`, `service_files`, `check_defaults`, `services`, `alertmanagers`
+             = help: valid keys: `node_name`, `data_dir`, `listen`, `insecure`, `auth`, `allowed_hosts`, `limits`, `dns`, `log`, `scheduler`, `self_health`, `egress`, `checks`, `guard`, `damping`, `metrics`, `grace_period`, `event_history`, `explain_attempts`, `kubernetes`, `watch_files`, `service_files`, `check_defaults`, `services`, `alertmanagers`
 
             error: 1 error, 0 warnings
         "#]],
