@@ -9,6 +9,7 @@
 
 use std::{net::IpAddr, num::NonZeroU32, sync::Arc};
 
+use arc_swap::ArcSwap;
 use arcstr::ArcStr;
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -24,6 +25,7 @@ use crate::{
     store::{Store, expiry::Renewer},
 };
 
+mod accept;
 pub mod auth;
 mod clients;
 mod consul;
@@ -40,6 +42,7 @@ pub mod native;
 mod offload;
 mod on_demand;
 mod params;
+mod reflection;
 mod route;
 mod router;
 pub mod serve;
@@ -48,9 +51,14 @@ mod state;
 #[cfg(test)]
 mod tests;
 pub(crate) mod tls;
+mod web;
+
+#[cfg(any(test, fuzzing))]
+pub use self::consul::fuzz;
 
 pub use listen::{Binding, Listen};
 pub use on_demand::{OnDemand, PendingProbe};
+pub use web::StatusPage;
 
 #[doc(hidden)]
 pub use self::{OnDemand as Asking, PendingProbe as Asked};
@@ -183,6 +191,8 @@ const RELOAD_DEPTH: usize = 4;
 #[derive(Debug, Clone)]
 pub struct ReloadHandle {
     requests: mpsc::Sender<ReloadRequest>,
+    /// The settings of the status page, as of the last reload.
+    pub(crate) status_page: Arc<ArcSwap<StatusPage>>,
 }
 
 /// The daemon's end of the reload channel.
@@ -200,7 +210,10 @@ pub struct ReloadRequest {
 /// Creates the reload channel.
 pub fn reload_channel() -> (ReloadHandle, ReloadRequests) {
     let (sender, receiver) = mpsc::channel(RELOAD_DEPTH);
-    (ReloadHandle { requests: sender }, ReloadRequests { requests: receiver })
+    (
+        ReloadHandle { requests: sender, status_page: Arc::default() },
+        ReloadRequests { requests: receiver },
+    )
 }
 
 impl ReloadHandle {

@@ -23,12 +23,16 @@ use std::{
 
 use tokio::sync::{broadcast, oneshot, watch};
 
+pub(crate) mod backup;
 mod counts;
 mod delay;
 pub mod expiry;
+#[cfg(any(test, fuzzing))]
+pub mod fuzz;
 mod history;
 mod journal;
 pub mod kv;
+mod limits;
 pub mod log;
 mod replay;
 pub mod row;
@@ -253,7 +257,7 @@ impl Store {
         let thread = thread::Builder::new().name("store".to_owned()).spawn(move || {
             // Dropped even if the thread panics, which notifies whoever waits for its end.
             let _end: oneshot::Sender<()> = end;
-            journal::run((&weak, &queue), log, snapshot_after);
+            journal::run(&weak, &queue, log, snapshot_after);
         });
         let store_writer = Writer {
             queue: Arc::clone(&store.queue),

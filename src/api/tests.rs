@@ -47,6 +47,7 @@ mod grpc;
 mod idempotency;
 mod index;
 mod kv;
+mod limits;
 mod metrics;
 mod mistyped;
 mod probing;
@@ -56,6 +57,7 @@ mod serve;
 mod session;
 mod strange;
 mod txn;
+mod web;
 
 /// A view whose other ends the test holds.
 struct Rig {

@@ -18,19 +18,28 @@ mod consul;
 mod crowd;
 mod destination;
 pub mod detection_time;
+pub mod discovery;
+mod expand;
 pub(crate) mod files;
+#[cfg(any(test, fuzzing))]
+pub mod fuzz;
 mod holds;
+mod ids;
+mod inputs;
+mod limits;
 mod program;
 mod read;
 mod self_health;
 mod series;
 pub mod service;
 mod setting;
+mod sinks;
+mod text;
+mod urls;
 mod validate;
 
 use std::{
-    fmt, fs,
-    io::Read,
+    fmt,
     net::SocketAddr,
     net::{IpAddr, Ipv4Addr},
     path::{Path, PathBuf},
@@ -45,12 +54,14 @@ use serde::Deserialize;
 pub use self::detection_time as noticed;
 use self::{
     check::{Check, CheckDefaults, Common},
-    diagnostic::{Location, Problem, Report, Severity, Source},
+    diagnostic::{Problem, Report, Severity, Source},
     read::{Dialect, May, Reader},
     service::{Roll, Service},
     tree::{Node, Value},
 };
+pub(crate) use self::{consul::Requests, inputs::Inputs};
 use crate::{
+    agent::FileDefinitions,
     api::{self, dns},
     judge::policy,
     model::duration::Period,
@@ -61,15 +72,13 @@ use crate::{
     },
     runtime::{log, metrics},
     scheduler::{self, canary as own},
-    source::kubernetes,
+    sink,
+    source::{kubernetes, sd},
 };
 
 /// Hash collections for the contents of the file, which may have a hundred thousand entries.
 type HashMap<K, V> = std::collections::HashMap<K, V, foldhash::fast::RandomState>;
 type HashSet<T> = std::collections::HashSet<T, foldhash::fast::RandomState>;
-
-/// Maximum size of the file in bytes: a hundred times what 10,000 services need.
-const MAX_FILE: u64 = 256 << 20;
 
 /// The configuration file. Every key has a default.
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
@@ -113,6 +122,8 @@ pub struct File {
     pub damping: policy::damping::Config,
     /// What `/metrics` exports.
     pub metrics: metrics::Config,
+    /// The public status page.
+    pub status_page: api::StatusPage,
     /// How long the daemon may take to shut down. It uses the time to finish pending requests and
     /// to save its state. At most 1h.
     pub grace_period: Period,
@@ -128,18 +139,25 @@ pub struct File {
     /// file that a check names (a token, a certificate) has changed. Default: true if
     /// `kubernetes.enabled` is, otherwise false.
     pub watch_files: Option<bool>,
-    /// Files with Consul service definitions (JSON) to read in addition to this file. Paths are
-    /// relative to this file's folder and may contain the wildcards `*`, `?`, `[]` and `**`.
+    /// Files with Consul service definitions (JSON or HCL), or directories of them, to read in
+    /// addition to this file. Paths are relative to this file's folder. Those of files may contain
+    /// the wildcards `*`, `?`, `[]` and `**`, which do not match hidden names.
     pub service_files: Vec<String>,
-    /// Settings that all checks below share: any key of a check except `id`, `name`, `notes` and
-    /// the protocol. Does not apply to checks from `service_files`. Default: none.
+    /// Settings that all checks below share: any key of a check except `id`, `name`, `notes`,
+    /// `address`, `port` and the protocol. Does not apply to checks from `service_files`. Default: none.
     #[schemars(with = "CheckDefaults")]
     pub check_defaults: Option<Check>,
     /// The services, their instances and their checks.
     pub services: Vec<Service>,
-    /// Alertmanagers to send alerts to. Not supported yet, so the list must be empty. Use the
-    /// Prometheus rules in `alerts/` instead.
+    /// Lists of targets in files or at URLs, and their checks.
+    pub discovery: Vec<discovery::Discovery>,
+    /// The URLs of all Alertmanagers that the daemon itself sends alerts to, such as
+    /// `http://alertmanager:9093`; not that of a load balancer.
     pub alertmanagers: Vec<String>,
+    /// How alerts are sent to `alertmanagers`.
+    pub alerting: sink::Alerting,
+    /// URLs that every change of status is posted to.
+    pub webhooks: Vec<sink::Webhook>,
 }
 
 impl Default for File {
@@ -161,6 +179,7 @@ impl Default for File {
             guard: policy::guard::Config::default(),
             damping: policy::damping::Config::default(),
             metrics: metrics::Config::default(),
+            status_page: api::StatusPage::default(),
             grace_period: Period::from_secs(10),
             event_history: 1000,
             explain_attempts: crate::monitor::state::Kept::default(),
@@ -169,7 +188,10 @@ impl Default for File {
             service_files: Vec::new(),
             check_defaults: None,
             services: Vec::new(),
+            discovery: Vec::new(),
             alertmanagers: Vec::new(),
+            alerting: sink::Alerting::default(),
+            webhooks: Vec::new(),
         }
     }
 }
@@ -209,6 +231,8 @@ pub struct Config {
     pub damping: policy::damping::Config,
     /// What `/metrics` exports.
     pub metrics: metrics::Config,
+    /// The public status page.
+    pub status_page: api::StatusPage,
     /// How long the daemon may take to shut down.
     pub grace_period: Duration,
     /// How many status changes are kept.
@@ -219,18 +243,25 @@ pub struct Config {
     pub kubernetes: kubernetes::Config,
     /// Whether to reload when a file of the configuration has changed.
     pub watch_files: bool,
+    /// Lists of targets to follow.
+    pub discovery: Vec<sd::List>,
+    /// The URLs of Alertmanagers.
+    pub alertmanagers: Vec<String>,
+    /// How alerts are sent to them.
+    pub alerting: sink::Alerting,
+    /// Where changes of status are posted.
+    pub webhooks: Vec<sink::Webhook>,
     /// The instances and their checks, in file order, with unique ids.
     pub registrations: Vec<Registration>,
+    /// What service files define beyond that, such as weights and checks of the node.
+    pub file_definitions: FileDefinitions,
 }
 
 impl Config {
     /// The address that represents this node: that of the HTTP API, or loopback if the API listens
     /// on all addresses.
     pub fn node_address(&self) -> IpAddr {
-        match self.listen.http.ip() {
-            ip if ip.is_unspecified() => IpAddr::V4(Ipv4Addr::LOCALHOST),
-            ip => ip,
-        }
+        node_address(self.listen.http)
     }
 
     /// Where checks registered through the API may go.
@@ -290,72 +321,20 @@ impl std::error::Error for Rejected {}
 /// Reads the file, if given, and everything it refers to. Without a file, all settings have their
 /// defaults. Blocks while reading files and the host name; opens no socket and writes nothing.
 pub fn load(path: Option<&Path>, overrides: &Overrides) -> Result<Loaded, Rejected> {
-    let mut problems = Vec::new();
-    let config = path
-        .map_or_else(|| Some(Source::new("", "")), |path| open(path, &mut problems))
-        .and_then(|source| {
-            let folder = path.and_then(Path::parent).unwrap_or(Path::new(""));
-            assemble(&source, folder, overrides, &mut problems)
-        });
-    let report = Report::new(problems);
-    match config {
-        Some(config) if report.count(Severity::Error) == 0 => {
-            Ok(Loaded { config, warnings: report })
-        }
-        Some(_) | None => Err(Rejected { problems: report }),
-    }
+    let (path, overrides) = (path.map(Path::to_owned), overrides.clone());
+    Inputs { path, overrides, ..Inputs::default() }.load()
 }
 
-/// Reads a file. If that fails, adds the reason to `problems`.
-fn open(path: &Path, problems: &mut Vec<Problem>) -> Option<Arc<Source>> {
-    let name = path.display().to_string();
-    // The size is limited while reading, because a pipe has no size in advance.
-    let mut bytes = Vec::new();
-    let read = fs::File::open(path)
-        .and_then(|file| file.take(MAX_FILE + 1).read_to_end(&mut bytes))
-        .map_err(|error| error.to_string())
-        .and_then(|size| match u64::try_from(size) {
-            Ok(size) if size <= MAX_FILE => Ok(()),
-            Ok(_) | Err(_) => Err(format!("the file is larger than {} MiB", MAX_FILE >> 20)),
-        });
-    if let Err(reason) = read {
-        problems.push(Problem::error(format!("cannot read `{name}`: {reason}")));
-        return None;
-    }
-    match String::from_utf8(bytes) {
-        // A byte order mark, which some editors add, is not part of the text.
-        Ok(text) => {
-            Some(Source::new(name, text.strip_prefix('\u{feff}').map(String::from).unwrap_or(text)))
-        }
-        Err(error) => {
-            let valid = error.utf8_error().valid_up_to();
-            let text = String::from_utf8_lossy(&error.as_bytes()[..valid]).into_owned();
-            let location = Location::new(&Source::new(name, text), valid..valid);
-            problems.push(
-                Problem::error("the file is not valid UTF-8")
-                    .at(location, "first invalid byte")
-                    .help("save the file as UTF-8"),
-            );
-            None
-        }
-    }
-}
-
-fn assemble(
-    source: &Arc<Source>,
-    folder: &Path,
-    overrides: &Overrides,
-    problems: &mut Vec<Problem>,
-) -> Option<Config> {
-    let (root, faults) = tree::parse(source);
-    problems.extend(faults);
-    let mut root = root?;
+fn assemble(source: &Arc<Source>, inputs: &Inputs, problems: &mut Vec<Problem>) -> Option<Config> {
+    let overrides = &inputs.overrides;
+    let mut root = inputs.tree(source, problems)?;
     // Everything is allowed until the settings that restrict checks have been read.
     let open = Policy::unrestricted();
     let may = May { egress: &open, exec: exec::Allowed::Api };
     let mut reader = Reader { source, dialect: Dialect::Strict, may, problems };
     let mut roll = Roll::default();
     let services = reader.take_list(&mut root, "services");
+    let lists = reader.take_list(&mut root, "discovery");
     let defaults = check::defaults(&mut reader, &mut root);
     let patterns = root.get("service_files").cloned();
     let file = reader.read::<File>(root.clone()).map(|reading| reading.value);
@@ -368,9 +347,15 @@ fn assemble(
     for node in services {
         service::service(&mut reader, &mut roll, node, common);
     }
+    let discovery = discovery::read_all(&mut reader, lists, common, inputs.folder());
+    urls::read(&mut reader, &mut roll, &inputs.urls, common);
     if let Some(file) = &file {
         validate::file(&mut reader, &root, file, overrides);
-        consul::read_all(&mut reader, &mut roll, &Globs { folder, patterns: patterns.as_ref() });
+        let paths = consul::paths::of(&mut reader, inputs, patterns.as_ref());
+        let node_address = node_address(overrides.http.unwrap_or(file.listen.http));
+        let context = consul::Context { expand_env: inputs.expand_env, node_address };
+        consul::read_all(&mut reader, &mut roll, &paths, context);
+        limits::validate(&mut reader, &roll);
         let means = budget::Means::read();
         crowd::warn(&mut reader, &roll, file.scheduler.per_host_limit_of(means.files));
         budget::judge(&mut reader, &root, &roll, (&file.scheduler, &means));
@@ -381,17 +366,19 @@ fn assemble(
         destination::warn(&mut reader, &root);
     }
     let auth = file.as_ref().and_then(|file| auth::policy(&mut reader, &root, file));
-    file.map(|file| Config { auth, ..mean(file, overrides, roll.registrations) })
+    file.map(|file| Config { auth, discovery, ..mean(file, overrides, roll) })
 }
 
-/// The patterns of `service_files`, with the folder that they are relative to.
-struct Globs<'a> {
-    folder: &'a Path,
-    patterns: Option<&'a Node>,
+/// The address that represents a node whose HTTP API listens at `http`.
+fn node_address(http: SocketAddr) -> IpAddr {
+    match http.ip() {
+        ip if ip.is_unspecified() => IpAddr::V4(Ipv4Addr::LOCALHOST),
+        ip => ip,
+    }
 }
 
 /// Applies the command line's settings to the file's.
-fn mean(mut file: File, overrides: &Overrides, registrations: Vec<Registration>) -> Config {
+fn mean(mut file: File, overrides: &Overrides, roll: Roll) -> Config {
     let over = overrides.clone();
     if file.kubernetes.enabled {
         // Nobody consumes their status, and a node that is cut off must not hold back a pod's.
@@ -422,12 +409,18 @@ fn mean(mut file: File, overrides: &Overrides, registrations: Vec<Registration>)
         guard: file.guard,
         damping: file.damping,
         metrics: file.metrics,
+        status_page: file.status_page,
         grace_period: file.grace_period.get(),
         event_history: file.event_history,
         explain_attempts: file.explain_attempts,
         watch_files: file.watch_files.unwrap_or(file.kubernetes.enabled),
         kubernetes: file.kubernetes,
-        registrations,
+        discovery: Vec::new(),
+        alertmanagers: file.alertmanagers,
+        alerting: file.alerting,
+        webhooks: file.webhooks,
+        registrations: roll.registrations,
+        file_definitions: roll.definitions,
     }
 }
 

@@ -51,12 +51,14 @@ pub(super) struct Core {
     pub(super) check_table: Arc<CheckTable>,
     pub(super) events: events::Log,
     pub(super) metrics: metrics::Daemon,
+    pub(super) outbound: metrics::outbound::Outbound,
     pub(super) doubt: SelfHealth,
     pub(super) readiness: watch::Sender<Readiness>,
     /// Cancelled by the API to stop the daemon.
     pub(super) leave: CancellationToken,
     pub(super) access: Access,
     attempts: crate::monitor::state::Kept,
+    native_histograms: bool,
     network: Network,
 }
 
@@ -93,12 +95,14 @@ impl Core {
             leases,
             check_table,
             events,
+            outbound: metrics::outbound::Outbound::register(&metrics),
             metrics,
             doubt,
             readiness: watch::Sender::new(Readiness::Recalling),
             leave: CancellationToken::new(),
             access: Access::new(config.auth.as_ref(), &config.allowed_hosts),
             attempts: config.explain_attempts,
+            native_histograms: config.metrics.native_histograms,
             network,
         };
         Ok((core, Receivers { probed: commands, pushed: told, heard, sessions }))
@@ -107,6 +111,7 @@ impl Core {
     pub(super) fn monitor(&self) -> Monitor {
         Monitor::new(Arc::clone(&self.check_table), self.events.clone(), self.metrics.clone())
             .keeping(self.attempts)
+            .with_native_histograms(self.native_histograms)
     }
 
     pub(super) fn start_scheduler(

@@ -2,17 +2,18 @@
 
 use std::{
     borrow::Cow,
-    collections::{BTreeMap, BTreeSet, HashMap},
+    collections::{BTreeMap, BTreeSet},
     ops::Bound,
     sync::Arc,
 };
 
 mod all;
 mod apply;
-mod listed;
+mod bindings;
 mod mark;
 mod node;
 mod packed;
+mod service_list;
 mod tally;
 mod text;
 
@@ -73,22 +74,23 @@ pub struct Tables {
     pub(super) reverts: u64,
     pub(super) delays: super::delay::Deadlines,
     nodes: BTreeMap<ArcStr, NodeEntry>,
+    /// The id and the name, both in lower case, of each node that has an id.
+    node_ids: BTreeSet<(ArcStr, ArcStr)>,
     instances: Instances,
     groups: BTreeMap<ArcStr, Group>,
     pairs: BTreeMap<ArcStr, Arc<Pair>>,
     sessions: BTreeMap<ArcStr, Arc<Session>>,
-    /// How many sessions are bound to checks of each id.
-    bound: HashMap<ArcStr, usize, foldhash::fast::RandomState>,
+    bindings: bindings::Bindings,
     /// The keys that each session holds.
-    held: BTreeMap<ArcStr, BTreeSet<ArcStr>>,
+    locks: BTreeMap<ArcStr, BTreeSet<ArcStr>>,
     tombstones: BTreeMap<ArcStr, Arc<Tombstone>>,
     notes: BTreeMap<ArcStr, Arc<Note>>,
     /// By the name of the node in lower case, and the segment.
     coordinates: BTreeMap<(ArcStr, ArcStr), Arc<Coordinate>>,
     /// The index at which each deleted key was deleted.
-    graves: BTreeMap<ArcStr, Index>,
+    deletions: BTreeMap<ArcStr, Index>,
     indexes: Indexes,
-    listed: listed::Listed,
+    service_list: service_list::ServiceList,
     texts: text::Texts,
 }
 
@@ -168,7 +170,9 @@ impl Tables {
 
     /// A node by its id.
     pub fn node_by_id(&self, id: &str) -> Option<&Arc<Node>> {
-        self.nodes().find(|node| !id.is_empty() && node.id.eq_ignore_ascii_case(id))
+        let id = ArcStr::from(id.to_ascii_lowercase());
+        let (next, name) = self.node_ids.range((id.clone(), ArcStr::new())..).next()?;
+        self.node(name).filter(|_| *next == id)
     }
 
     /// The names of all services, in lower case.
@@ -260,6 +264,26 @@ impl Tables {
         self.checked(node, id).into_iter().flat_map(Checked::checks)
     }
 
+    /// The checks of an instance, or of the node itself if the id is empty, ordered by id.
+    pub(crate) fn checks_of(
+        &self,
+        node: &str,
+        id: &str,
+    ) -> impl ExactSizeIterator<Item = CheckRef<'_>> + use<'_> {
+        let (checks, instance) = if id.is_empty() {
+            (self.entry(node).map(NodeEntry::own), None)
+        } else {
+            let checked = self.checked(node, id);
+            (checked.map(Checked::packed), checked.map(|checked| &checked.row))
+        };
+        checks.unwrap_or_default().iter().map(move |check| check.of(instance))
+    }
+
+    /// How many checks of the node itself are neither passing nor warning.
+    pub(crate) fn failing_node_checks(&self, node: &str) -> usize {
+        self.entry(node).map_or(0, NodeEntry::failing)
+    }
+
     /// A key-value pair by its key.
     pub fn pair(&self, key: &str) -> Option<&Arc<Pair>> {
         self.pairs.get(key)
@@ -274,7 +298,7 @@ impl Tables {
 
     /// The pairs that a session holds, ordered by key.
     pub fn held_by(&self, session: &str) -> impl Iterator<Item = &Arc<Pair>> {
-        self.held.get(session).into_iter().flatten().filter_map(|key| self.pairs.get(key))
+        self.locks.get(session).into_iter().flatten().filter_map(|key| self.pairs.get(key))
     }
 
     /// A session by its id.
@@ -287,9 +311,18 @@ impl Tables {
         self.sessions.values()
     }
 
-    /// Whether any session depends on a check with this id, on whatever node.
-    pub(super) fn is_bound(&self, check: &str) -> bool {
-        self.bound.contains_key(check)
+    /// The sessions that are bound to a check, or to the node if `check` is empty, ordered by id.
+    pub(crate) fn sessions_bound_to(
+        &self,
+        node: &str,
+        check: &ArcStr,
+    ) -> impl Iterator<Item = &Arc<Session>> + use<'_> {
+        self.bindings.sessions(node, check).filter_map(|id| self.sessions.get(id))
+    }
+
+    /// Whether there is any session.
+    pub(super) fn has_sessions(&self) -> bool {
+        !self.sessions.is_empty()
     }
 
     /// An instance that was deregistered for being critical, by its id.
@@ -362,7 +395,7 @@ impl Tables {
         topics.iter().map(|topic| self.topic_index(topic)).max().unwrap_or(0).max(1)
     }
 
-    /// The index that readers of these topics are told. As in Consul, it also moves with some changes
+    /// The index that readers of these topics are given. As in Consul, it also moves with some changes
     /// that are not worth waking them for.
     pub fn shown_index_of(&self, topics: &[Topic]) -> Index {
         let shown = topics.iter().map(|topic| self.shown_index(topic));
@@ -375,12 +408,12 @@ impl Tables {
             self.indexes.services
         } else if let Topic::Pair(key) = topic
             && !self.pairs.contains_key(key)
-            && !self.graves.contains_key(key)
+            && !self.deletions.contains_key(key)
         {
             self.indexes.deleted
         } else if let Topic::Prefix(prefix) = topic
             && self.pairs(prefix).next().is_none()
-            && self.buried(prefix).next().is_none()
+            && self.deletions_under(prefix).next().is_none()
         {
             self.indexes.pairs
         } else {
@@ -407,7 +440,7 @@ impl Tables {
             Topic::Checks => self.indexes.checks,
             Topic::Pair(key) => match self.pairs.get(key) {
                 Some(pair) => pair.stamp.modify,
-                None => self.graves.get(key).copied().unwrap_or(self.indexes.forgotten),
+                None => self.deletions.get(key).copied().unwrap_or(self.indexes.forgotten),
             },
             Topic::Prefix(prefix) => self.prefix_index(prefix),
             Topic::Sessions => self.indexes.sessions,
@@ -417,13 +450,13 @@ impl Tables {
 
     fn prefix_index(&self, prefix: &str) -> Index {
         let live = self.pairs(prefix).map(|pair| pair.stamp.modify);
-        live.chain(self.buried(prefix)).max().unwrap_or(0).max(self.indexes.forgotten)
+        live.chain(self.deletions_under(prefix)).max().unwrap_or(0).max(self.indexes.forgotten)
     }
 
     /// When each deleted key with this prefix was deleted.
-    fn buried<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = Index> {
-        let graves = from(&self.graves, prefix);
-        graves.take_while(move |(key, _)| key.starts_with(prefix)).map(|(_, at)| *at)
+    fn deletions_under<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = Index> {
+        let deletions = from(&self.deletions, prefix);
+        deletions.take_while(move |(key, _)| key.starts_with(prefix)).map(|(_, at)| *at)
     }
 }
 

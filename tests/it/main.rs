@@ -4,7 +4,10 @@
 
 mod access;
 mod braked;
+mod cli;
 mod config;
+#[cfg(target_os = "linux")]
+mod consumers;
 mod daemon;
 mod dial;
 mod dns;
@@ -15,6 +18,7 @@ mod explain;
 mod exposed;
 mod fixture;
 mod hostile;
+mod limits;
 mod lock;
 mod public_api;
 mod registry;

@@ -1,7 +1,7 @@
 //! Merges a list of registrations into the existing state.
 
 use std::{
-    collections::{HashMap, HashSet, hash_map::Entry},
+    collections::{BTreeMap, HashMap, HashSet, hash_map::Entry},
     sync::{Arc, Weak},
 };
 
@@ -18,7 +18,7 @@ use super::{
 use crate::{
     judge::{Machine, Streak},
     model::{
-        CheckId, InstanceId, ServiceName, clock,
+        CheckId, CheckKey, InstanceId, ServiceName, clock,
         compact::{Interner, Pairs},
     },
     monitor::state::ClassState,
@@ -31,13 +31,13 @@ use crate::{
 pub(super) struct State {
     pub(super) instances: Instances,
     pub(super) maintenance: Maintained,
-    classes: HashMap<(ServiceName, CheckId, Protocol), Kin, RandomState>,
+    classes: HashMap<(ServiceName, CheckId, Protocol), ClassEntry, RandomState>,
     shapes: Interner<Shape>,
 }
 
 /// What the checks of a class share.
 #[derive(Debug)]
-struct Kin {
+struct ClassEntry {
     class: Arc<Class>,
     /// How many checks there are.
     members: usize,
@@ -61,7 +61,7 @@ impl State {
     }
 
     /// An instance as readers see it.
-    pub(super) fn listed(&self, existing: &Held) -> InstanceView {
+    pub(super) fn view(&self, existing: &Held) -> InstanceView {
         InstanceView {
             source: existing.source(),
             instance: existing.to_instance(),
@@ -73,16 +73,18 @@ impl State {
         }
     }
 
-    /// Replaces the configured instances for which `contains` holds with this list. Returns what
-    /// changed, and the commands to carry it out.
+    /// Replaces the configured instances for which `contains` holds with this list. If `only` is given,
+    /// no other is looked at. Returns what changed, and the commands to carry it out.
     pub(super) fn replace(
         &mut self,
+        only: Option<&InstanceId>,
         contains: impl Fn(&str, &Pairs) -> bool,
         registrations: impl IntoIterator<Item = Registration>,
         remembered: &mut Checkpoint,
     ) -> (Difference, Vec<Command>) {
-        let configured =
-            self.instances.values().filter(|existing| existing.source() == Source::Config);
+        let all = only.is_none().then(|| self.instances.values()).into_iter().flatten();
+        let candidates = all.chain(only.and_then(|id| self.instances.get(id.as_str())));
+        let configured = candidates.filter(|existing| existing.source() == Source::Config);
         let configured =
             configured.filter(|existing| contains(existing.id().as_str(), existing.meta()));
         let mut missing: HashSet<_, RandomState> =
@@ -91,7 +93,7 @@ impl State {
         let mut difference = Difference::default();
         for registration in registrations {
             missing.remove(&registration.instance.id);
-            match self.list(registration, Source::Config, &mut merge) {
+            match self.merge(registration, Source::Config, &mut merge) {
                 None => difference.registered += 1,
                 Some(has_changed) => difference.changed += usize::from(has_changed),
             }
@@ -112,9 +114,44 @@ impl State {
         remembered: &mut Checkpoint,
     ) -> Vec<Command> {
         let mut merge = Merge { remembered, commands: Vec::new(), gone: Vec::new() };
-        self.list(registration, source, &mut merge);
+        self.merge(registration, source, &mut merge);
         self.leave_classes(&merge.gone);
         merge.commands
+    }
+
+    /// Adds a check to an instance, replacing any with the same id. Returns the resulting commands.
+    pub(super) fn put_check(
+        &mut self,
+        id: &InstanceId,
+        check_spec: CheckSpec,
+        remembered: &mut Checkpoint,
+    ) -> Vec<Command> {
+        let Some(entry) = self.instances.get(id.as_str()) else { return Vec::new() };
+        let (instance, position) = (entry.to_instance(), entry.search(&check_spec.definition.id));
+        let existing = position.ok().map(|at| Arc::clone(&entry.checks()[at]));
+        if existing.as_ref().is_some_and(|existing| existing.same_as(&instance, &check_spec)) {
+            return Vec::new();
+        }
+        let mut merge = Merge { remembered, commands: Vec::new(), gone: Vec::new() };
+        let check = self.succeed(&instance, check_spec, existing, &mut merge);
+        self.instances.edit(id, |checks| match position {
+            Ok(at) => checks[at] = check,
+            Err(at) => checks.insert(at, check),
+        });
+        self.leave_classes(&merge.gone);
+        merge.commands
+    }
+
+    /// Removes a check from its instance. Returns the resulting commands.
+    pub(super) fn remove_check(&mut self, key: &CheckKey) -> Vec<Command> {
+        let entry = self.instances.get(key.instance.as_str());
+        let Some(at) = entry.and_then(|entry| entry.search(&key.check).ok()) else {
+            return Vec::new();
+        };
+        let mut gone = Vec::new();
+        self.instances.edit(&key.instance, |checks| gone.push(checks.remove(at)));
+        self.leave_classes(&gone);
+        vec![Command::Stop(key.clone())]
     }
 
     /// Removes an instance. Returns the resulting commands.
@@ -129,10 +166,10 @@ impl State {
     fn leave_classes(&mut self, gone: &[Arc<Check>]) {
         for check in gone {
             let key = (check.service.clone(), check.definition.id.clone(), check.target.protocol());
-            if let Entry::Occupied(mut kin) = self.classes.entry(key) {
-                kin.get_mut().members -= 1;
-                if kin.get().members == 0 {
-                    kin.remove();
+            if let Entry::Occupied(mut entry) = self.classes.entry(key) {
+                entry.get_mut().members -= 1;
+                if entry.get().members == 0 {
+                    entry.remove();
                 }
             }
         }
@@ -140,7 +177,7 @@ impl State {
 
     /// Merges one registration with the previous one of the same instance. Returns whether they
     /// differ; `None` if there is no previous one.
-    fn list(
+    fn merge(
         &mut self,
         registration: Registration,
         source: Source,
@@ -149,34 +186,44 @@ impl State {
         let instance = registration.instance;
         let old = self.instances.get(instance.id.as_str());
         let is_other = old.map(|old| old.to_instance() != instance);
-        let mut before = old.map(|old| old.checks().to_vec()).unwrap_or_default();
-        let ordered = merge.commands.len();
+        let before = old.into_iter().flat_map(Held::checks);
+        let mut before: BTreeMap<_, _> =
+            before.map(|check| (check.definition.id.clone(), Arc::clone(check))).collect();
+        let commands_before = merge.commands.len();
         let mut checks = Vec::with_capacity(registration.checks.len());
         for check_spec in registration.checks {
-            let existing =
-                before.iter().position(|check| check.definition.id == check_spec.definition.id);
-            match existing.map(|index| before.swap_remove(index)) {
-                Some(check) if check.same_as(&instance, &check_spec) => checks.push(check),
-                existing => {
-                    // A different Consul id makes it a different check, of which nothing is known.
-                    let id = check_spec.consul_id.as_deref();
-                    let (same, other) = match existing.as_deref() {
-                        Some(existing) if existing.consul_id().as_deref() == id => {
-                            (Some(existing), None)
-                        }
-                        other => (None, other),
-                    };
-                    merge.commands.extend(other.map(|other| Command::Stop(other.key())));
-                    checks.push(self.run(&instance, check_spec, same, merge));
-                    merge.gone.extend(existing);
+            checks.push(match before.remove(&check_spec.definition.id) {
+                Some(check) if is_other == Some(false) && check.same_as(&instance, &check_spec) => {
+                    check
                 }
-            }
+                existing => self.succeed(&instance, check_spec, existing, merge),
+            });
         }
-        merge.commands.extend(before.iter().map(|gone| Command::Stop(gone.key())));
-        merge.gone.append(&mut before);
+        merge.commands.extend(before.values().map(|gone| Command::Stop(gone.key())));
+        merge.gone.extend(before.into_values());
         checks.sort_unstable_by(|a, b| a.definition.id.cmp(&b.definition.id));
         self.instances.put(Held::new(source, instance, checks));
-        is_other.map(|is_other| is_other || merge.commands.len() > ordered)
+        is_other.map(|is_other| is_other || merge.commands.len() > commands_before)
+    }
+
+    /// Creates a check in place of the one that has its id, if any does.
+    fn succeed(
+        &mut self,
+        instance: &Instance,
+        check_spec: CheckSpec,
+        existing: Option<Arc<Check>>,
+        merge: &mut Merge<'_>,
+    ) -> Arc<Check> {
+        // A different Consul id makes it a different check, of which nothing is known.
+        let id = check_spec.consul_id.as_deref();
+        let (same, other) = match existing.as_deref() {
+            Some(existing) if existing.consul_id().as_deref() == id => (Some(existing), None),
+            other => (None, other),
+        };
+        merge.commands.extend(other.map(|other| Command::Stop(other.key())));
+        let check = self.run(instance, check_spec, same, merge);
+        merge.gone.extend(existing);
+        check
     }
 
     /// Creates a check from its previous or saved state, and has it run.
@@ -187,7 +234,7 @@ impl State {
         existing: Option<&Check>,
         merge: &mut Merge<'_>,
     ) -> Arc<Check> {
-        let (class, definition) = self.kin(instance, check_spec.definition);
+        let (class, definition) = self.join_class(instance, check_spec.definition);
         let check_spec = CheckSpec { definition, ..check_spec };
         let check = Check::new(instance, check_spec, class, &mut self.shapes);
         let maintenance = self.maintenance.of(&instance.id);
@@ -216,27 +263,27 @@ impl State {
 
     /// Adds a check to its class. Returns the class, and the definition, shared with the rest of the
     /// class if it is equal.
-    fn kin(
+    fn join_class(
         &mut self,
         instance: &Instance,
         definition: Arc<Definition>,
     ) -> (Arc<Class>, Arc<Definition>) {
         let protocol = definition.probe.protocol();
         let key = (instance.service.clone(), definition.id.clone(), protocol);
-        let kin = self.classes.entry(key).or_insert_with(|| {
+        let entry = self.classes.entry(key).or_insert_with(|| {
             let mut labels = String::new();
             text::push_label(&mut labels, "check", definition.id.as_str());
             text::push_label(&mut labels, "service_name", instance.service.as_str());
             text::push_label(&mut labels, "protocol", protocol.as_str());
             discovered::push_labels(&mut labels, &instance.meta, discovered::CLASS_LABELS);
             let class = Arc::new(Class { labels: labels.into(), slot: ClassState::default() });
-            Kin { class, members: 0, definition: Weak::new() }
+            ClassEntry { class, members: 0, definition: Weak::new() }
         });
-        kin.members += 1;
-        let shared = kin.definition.upgrade().filter(|existing| existing.is_same_as(&definition));
+        entry.members += 1;
+        let shared = entry.definition.upgrade().filter(|existing| existing.is_same_as(&definition));
         let definition = shared.unwrap_or(definition);
-        kin.definition = Arc::downgrade(&definition);
-        (Arc::clone(&kin.class), definition)
+        entry.definition = Arc::downgrade(&definition);
+        (Arc::clone(&entry.class), definition)
     }
 
     /// Commands that announce the current maintenance state of these instances.

@@ -1,6 +1,8 @@
 //! The indexes of all topics, as a snapshot holds them, and as they were before a transaction. Rows do
 //! not tell them, since deleted ones are missing.
 
+use std::collections::BTreeSet;
+
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
@@ -18,7 +20,8 @@ pub(in crate::store) enum Mark {
     /// The indexes of a service and of its checks, by its name in lower case.
     Service(ArcStr, Index, Index),
     /// The index at which a key was deleted; zero if that is not known.
-    Grave(ArcStr, Index),
+    #[serde(rename = "grave")]
+    Deletion(ArcStr, Index),
 }
 
 /// What a transaction has affected, and the indexes of all that before it.
@@ -27,18 +30,31 @@ pub(in crate::store) struct Trace {
     pub(in crate::store) topics: Vec<Topic>,
     kinds: Indexes,
     before: Vec<Mark>,
+    /// The nodes on which all services have been given the index `touched_at`.
+    touched: BTreeSet<ArcStr>,
+    touched_at: Index,
 }
 
 impl Trace {
     /// The trace of a transaction that begins now.
-    pub(in crate::store) const fn of(tables: &Tables) -> Self {
-        Self { topics: Vec::new(), kinds: tables.indexes, before: Vec::new() }
+    pub(in crate::store) fn of(tables: &Tables) -> Self {
+        let (topics, before, touched) = (Vec::new(), Vec::new(), BTreeSet::new());
+        Self { topics, kinds: tables.indexes, before, touched, touched_at: 0 }
     }
 
-    /// Forgets everything.
+    /// Forgets the topics and the former indexes.
     pub(in crate::store) fn clear(&mut self) {
         self.topics.clear();
         self.before.clear();
+    }
+
+    /// Records that all services on a node get this index. Returns whether they have yet to.
+    pub(super) fn touch_services_on(&mut self, node: &ArcStr, index: Index) -> bool {
+        if self.touched_at != index {
+            self.touched.clear();
+            self.touched_at = index;
+        }
+        self.touched.insert(node.clone())
     }
 
     pub(super) fn node(&mut self, name: &ArcStr, entry: &NodeEntry) {
@@ -49,8 +65,8 @@ impl Trace {
         self.before.push(Mark::Service(name.clone(), group.index, group.checks_index));
     }
 
-    pub(super) fn grave(&mut self, key: &ArcStr, at: Option<Index>) {
-        self.before.push(Mark::Grave(key.clone(), at.unwrap_or(0)));
+    pub(super) fn deletion(&mut self, key: &ArcStr, at: Option<Index>) {
+        self.before.push(Mark::Deletion(key.clone(), at.unwrap_or(0)));
     }
 }
 
@@ -61,11 +77,11 @@ impl Tables {
         let nodes = nodes.map(|(name, e)| Mark::Node(name.clone(), e.index, e.checks_index));
         let groups = self.groups.iter();
         let groups = groups.map(|(name, g)| Mark::Service(name.clone(), g.index, g.checks_index));
-        let graves = self.graves.iter().map(|(key, at)| Mark::Grave(key.clone(), *at));
+        let deletions = self.deletions.iter().map(|(key, at)| Mark::Deletion(key.clone(), *at));
         std::iter::once(Mark::Kinds(self.indexes))
             .chain(nodes)
             .chain(groups)
-            .chain(graves)
+            .chain(deletions)
             .collect()
     }
 
@@ -83,8 +99,8 @@ impl Tables {
                     (group.index, group.checks_index) = (index, checks);
                 }
             }
-            Mark::Grave(key, 0) => drop(self.graves.remove(&key)),
-            Mark::Grave(key, at) => drop(self.graves.insert(key, at)),
+            Mark::Deletion(key, 0) => drop(self.deletions.remove(&key)),
+            Mark::Deletion(key, at) => drop(self.deletions.insert(key, at)),
         }
     }
 

@@ -10,6 +10,7 @@ use crate::{
     api::{
         auth::{Caller, Denied, Level, Resource},
         consul::kv::KvPair,
+        offload::Shown,
     },
     store::{Tx, kv::Entry, row},
 };
@@ -36,6 +37,12 @@ impl Found {
 
     fn without_value(pair: &Arc<row::Pair>) -> Self {
         Self { pair: Arc::clone(pair), is_whole: false }
+    }
+}
+
+impl Shown for Found {
+    fn size(&self) -> usize {
+        if self.is_whole { self.pair.size() } else { FRAME + self.pair.key.len() }
     }
 }
 
@@ -111,6 +118,7 @@ impl Op {
 
     fn put(&self, tx: &mut Tx<'_>) -> Result<Vec<Found>, String> {
         let Self { key, session, .. } = self;
+        tx.admit_key(key).map_err(|exceeded| exceeded.to_string())?;
         let entry = Entry { key: key.clone(), value: Arc::clone(&self.value), flags: self.flags };
         let (done, failed) = match &*self.verb {
             "cas" => (tx.cas(entry, self.index), format!("set key {key:?}, index is stale")),

@@ -1,16 +1,25 @@
 //! Walks the router's own table: every route and method, with every kind of caller.
 
 use super::*;
-use crate::api::auth::rule::PUBLIC;
+use crate::api::auth::rule::{ADMIN, PUBLIC};
 
 /// What anybody may use. A route that is made public has to be listed here as well.
-const OPEN: &[&str] =
-    &["/-/healthy", "/-/ready", "/v1/agent/token/{*kind}", "/v1/status/leader", "/v1/status/peers"];
+const OPEN: &[&str] = &[
+    "/-/healthy",
+    "/-/ready",
+    "/ui/assets/{name}",
+    "/ui/status",
+    "/ui/status.svg",
+    "/v1/agent/token/{*kind}",
+    "/v1/status/leader",
+    "/v1/status/peers",
+];
 
 /// One method of a route, with requests that aim it at the other team.
 struct Case {
     route: String,
     method: Method,
+    is_for_admins: bool,
     uris: Vec<String>,
     body: Value,
 }
@@ -25,6 +34,7 @@ fn body(route: &str) -> Value {
         "/v1/coordinate/update" => json!({"Node": "vault-node", "Coord": {"Vec": vec![1; 8]}}),
         "/v1/session/create" => json!({"Node": "vault-node", "NodeChecks": []}),
         "/v1/txn" => json!([{"KV": {"Verb": "delete", "Key": "vault/key"}}]),
+        "/ui/recheck" | "/ui/maintenance" => json!("id=vault-2&enable=true"),
         _ => Value::Null,
     }
 }
@@ -35,15 +45,25 @@ impl Guarded {
         let (_, rules) = router::routes().into_parts();
         let names = ["vault", "vault-1", "vault-2", "vault-ttl", "vault-node", "vault/key"];
         let names = names.into_iter().chain(["node-1", "any", "vaul", "VAULT", &*self.session]);
-        let case = |(route, method, _): (&str, &Method, _)| {
+        let case = |(route, method, rule): (&str, &Method, _)| {
             let paths: Vec<_> = match route.split_once('{') {
                 Some((start, _)) => names.clone().map(|name| format!("{start}{name}")).collect(),
                 None => vec![route.to_owned()],
             };
-            let queries = ["?enable=true", "?enable=true&recurse", "?enable=true&keys"];
+            let queries = [
+                "?enable=true",
+                "?enable=true&recurse&name=vault&service=vault&id=vault-1",
+                "?enable=true&keys",
+            ];
             let uris = paths.iter().flat_map(|path| queries.map(|query| format!("{path}{query}")));
             let uris = uris.collect();
-            Case { route: route.to_owned(), method: method.clone(), uris, body: body(route) }
+            Case {
+                route: route.to_owned(),
+                method: method.clone(),
+                is_for_admins: rule == ADMIN,
+                uris,
+                body: body(route),
+            }
         };
         let cases: Vec<_> = rules.iter().filter(|(.., rule)| *rule != PUBLIC).map(case).collect();
         assert!(cases.len() > 100, "{}", cases.len());
@@ -52,9 +72,15 @@ impl Guarded {
 
     /// The status and the body; none if it is a stream.
     async fn attempt(&self, who: &str, case: &Case, uri: &str) -> (u16, String) {
-        let request = request(who, case.method.as_str(), uri, &case.body);
+        let mut request = request(who, case.method.as_str(), uri, &case.body);
+        if let Some(form) = case.body.as_str() {
+            *request.body_mut() = form.to_owned().into();
+            request.headers_mut().insert("sec-fetch-site", "same-origin".parse().unwrap());
+        }
         let response = self.router.clone().oneshot(request).await.unwrap();
-        let status = response.status().as_u16();
+        // A browser is refused with a challenge.
+        let is_challenge = response.headers().contains_key("www-authenticate");
+        let status = if is_challenge { 403 } else { response.status().as_u16() };
         let body = timeout(Duration::from_secs(1), response.into_body().collect()).await;
         let body = body.map(|body| body.unwrap().to_bytes()).unwrap_or_default();
         (status, String::from_utf8_lossy(&body).into_owned())
@@ -129,7 +155,8 @@ async fn a_reader_reads_everything_and_changes_nothing() {
         let mut reveals = false;
         for uri in case.uris.iter().step_by(3) {
             let (status, text) = guarded.attempt("reader", &case, uri).await;
-            assert_eq!(status == 403, case.method != Method::GET, "{} {uri}: {text}", case.method);
+            let is_refused = case.method != Method::GET || case.is_for_admins;
+            assert_eq!(status == 403, is_refused, "{} {uri}: {text}", case.method);
             reveals |= text.contains("hush");
         }
         revealing += usize::from(reveals);
@@ -150,13 +177,15 @@ async fn a_services_token_neither_sees_nor_changes_another_service() {
                 guarded.attempt("admin", &case, uri).await;
             }
             let (status, text) = guarded.attempt("web", &case, uri).await;
-            let given = uri.rsplit('/').next().unwrap().split('?').next().unwrap();
-            let rest = if status >= 400 { text.replacen(given, "", 1) } else { text.clone() };
-            let rest = rest.replace("vault/key", if status >= 400 { "" } else { "vault" });
-            assert!(!text.contains("hush") && !rest.contains("vault"), "{uri}: {text}");
+            // An error may repeat the name that it was given.
+            let may_name = status >= 400 && uri.contains("vault");
+            assert!(
+                !text.contains("hush") && (may_name || !text.contains("vault")),
+                "{uri}: {text}"
+            );
             statuses.push(status);
         }
-        // Some routes only say that an id is missing, and there is nothing to restore.
+        // Some routes only say that an id is missing, or that there is no such instance.
         let is_idle = statuses.iter().all(|status| matches!(status, 400 | 404));
         let is_refused = case.method == Method::GET || statuses.contains(&403) || is_idle;
         assert!(is_refused, "{} {}: {statuses:?}", case.method, case.route);
@@ -199,6 +228,8 @@ async fn a_services_token_does_what_a_service_needs() {
         ("/v1/agent/self", "node-1"),
         ("/v1/kv/?keys&separator=/", "web/"),
         ("/v1/event/list", "\"web\""),
+        ("/ui/", "name=web"),
+        ("/ui/instance?id=web-2", "<button"),
         ("/v1/rollcall/services", "web-2"),
         ("/v1/rollcall/events", "web-2"),
         ("/v1/rollcall/explain/web-2", "web-2:http"),
@@ -208,6 +239,25 @@ async fn a_services_token_does_what_a_service_needs() {
     }
     let listed = guarded.get("web", "/v1/catalog/nodes").await;
     assert_eq!(listed.header("x-consul-default-acl-policy"), "deny");
+}
+
+#[tokio::test]
+async fn a_snapshot_takes_write_on_everything() {
+    let mut settings = settings();
+    let all = ["services", "nodes", "keys", "sessions", "events", "probes", "metrics", "operator"];
+    settings["roles"]["web"] = all.into_iter().map(|resource| (resource, "write")).collect();
+    let guarded = Guarded::with(&settings).await;
+    let status = async |who| {
+        let request = request(who, "GET", native::SNAPSHOT, &Value::Null);
+        guarded.router.clone().oneshot(request).await.unwrap().status().as_u16()
+    };
+    assert_eq!(
+        [status("admin").await, status("web").await, status("reader").await],
+        [200, 200, 403]
+    );
+    settings["roles"]["web"]["keys"] = json!({"*": "write", "vault/key": "deny"});
+    guarded.reload(&settings);
+    assert_eq!(status("web").await, 403);
 }
 
 #[tokio::test]
