@@ -41,6 +41,7 @@ pub mod tls;
 mod trace;
 pub mod udp;
 mod url;
+pub(crate) mod watched;
 mod words;
 
 #[cfg(test)]
