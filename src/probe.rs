@@ -26,6 +26,7 @@ pub mod http;
 mod http2;
 pub mod icmp;
 pub(crate) mod kubernetes;
+mod latency;
 mod malformed;
 mod network;
 mod passive;
@@ -34,6 +35,7 @@ mod poller;
 mod prepare;
 mod protocol;
 mod resolve;
+mod secrets;
 mod short;
 mod target_cache;
 pub mod tcp;
@@ -67,7 +69,7 @@ pub use self::{
     url::{HttpUrl, UrlError},
 };
 use self::{egress::Origin, fault::Fault, target_cache::TargetCache, trace::Trace};
-pub(crate) use self::{hold::Holding, resolve::ephemeral_ports};
+pub(crate) use self::{hold::Holding, latency::LatencyBounds, resolve::ephemeral_ports};
 use crate::model::Observation;
 
 #[doc(hidden)]
@@ -160,6 +162,7 @@ struct Manner {
     origin: Origin,
     /// Whether redirects stay within the origin and no response is a mere warning.
     like_kubelet: bool,
+    latency: Option<Box<LatencyBounds>>,
 }
 
 #[derive(Debug, PartialEq)]
@@ -391,6 +394,11 @@ impl Probe {
     /// The endpoint in the check's own URL, if it has one.
     pub fn url_endpoint(&self) -> Option<&Endpoint> {
         self.http()?.url_endpoint()
+    }
+
+    /// The HTTP proxy that probes go through, if there is one.
+    pub(crate) fn proxy(&self) -> Option<&Endpoint> {
+        self.http()?.proxy.as_ref().map(http::Proxy::endpoint)
     }
 
     /// The HTTP settings, if this is an HTTP check.

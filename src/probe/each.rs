@@ -31,6 +31,9 @@ struct Answer {
 /// The name whose addresses are to be probed, if the check asks for each and the target has a name.
 pub(super) fn name_of(target: &Target) -> Option<&ArcStr> {
     let dial = target.probe.1.dial.as_ref()?;
+    if target.probe.http().is_some_and(|spec| !spec.is_direct()) {
+        return None;
+    }
     match (dial.addresses, &target.destination()?.host) {
         (Addresses::Each, Host::Name(name)) => Some(name),
         (Addresses::First, _) | (Addresses::Each, Host::Ip(_)) => None,

@@ -23,7 +23,7 @@ pub struct Endpoint {
 pub enum Host {
     /// An address literal.
     Ip(IpAddr),
-    /// A name, resolved for every connection.
+    /// A name, resolved for every connection; an internationalised one in its ASCII form.
     Name(ArcStr),
 }
 
@@ -74,18 +74,22 @@ impl Endpoint {
 
     /// Whether both are the same endpoint. Names are compared without regard to case.
     pub(super) fn is_at(&self, other: &Self) -> bool {
-        let is_same_host = match (&self.host, &other.host) {
-            (Host::Name(one), Host::Name(other)) => one.eq_ignore_ascii_case(other),
-            (one, other) => one == other,
-        };
-        is_same_host && self.port == other.port
+        self.host.is(&other.host) && self.port == other.port
     }
 }
 
 impl Host {
     /// A host exactly as written, even if it cannot be probed. For display only.
     pub fn as_written(text: &str) -> Self {
-        text.parse().unwrap_or_else(|_| Self::Name(text.into()))
+        text.parse().ok().filter(|_| text.is_ascii()).unwrap_or_else(|| Self::Name(text.into()))
+    }
+
+    /// Whether both are the same host. Names are compared without regard to case.
+    pub(super) fn is(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Name(one), Self::Name(other)) => one.eq_ignore_ascii_case(other),
+            (one, other) => one == other,
+        }
     }
 }
 
@@ -123,6 +127,14 @@ impl FromStr for Host {
         if text.contains(':') {
             let ip = text.parse::<Ipv6Addr>().map_err(|_| HostError::Colon(shorten(text)))?;
             return Ok(Self::Ip(ip.into()));
+        }
+        if !text.is_ascii() {
+            return match url::Host::parse(text) {
+                Ok(url::Host::Domain(name)) => {
+                    validate_name(&name).map(|()| Self::Name(name.into()))
+                }
+                Ok(_) | Err(_) => Err(HostError::Name(shorten(text))),
+            };
         }
         match text.parse::<Ipv4Addr>() {
             Ok(ip) => Ok(Self::Ip(ip.into())),
@@ -182,6 +194,8 @@ mod tests {
         check("::1", "ip ::1");
         check("[2001:db8::1]", "ip 2001:db8::1");
         check("db-1.shop.svc.cluster.local.", "name db-1.shop.svc.cluster.local.");
+        check("B\u{fc}cher.example", "name xn--bcher-kva.example");
+        assert_eq!(Host::as_written("b\u{fc}cher.example").to_string(), "b\u{fc}cher.example");
         check("shop_db", "name shop_db");
         check("1and1.example", "name 1and1.example");
     }
@@ -206,6 +220,8 @@ mod tests {
         check("0xa9fea9fe", "Number(\"0xa9fea9fe\")");
         check("169.254.43518", "Number(\"169.254.43518\")");
         check("256.1.1.1", "Number(\"256.1.1.1\")");
+        check("\u{ff11}0.0.0.1", "Name(\"?0.0.0.1\")");
+        check("\u{fc} b", "Name(\"? b\")");
         check("a..b", "Name(\"a..b\")");
         check("a b\u{1b}", "Name(\"a b?\")");
         check("user@host", "Name(\"user@host\")");

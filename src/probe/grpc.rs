@@ -50,8 +50,9 @@ use super::{
     dialect::Dialect,
     endpoint::Endpoint,
     fault::Fault,
-    http::{Authority, HeaderValue},
+    http::{Auth, Authority, CredentialSource, HeaderValue},
     resolve::Close,
+    secrets::Secrets,
     tls,
     trace::Trace,
     url::{self, UrlError},
@@ -70,6 +71,8 @@ pub struct Spec {
     /// Metadata to send with the call. Default: none.
     #[schemars(with = "BTreeMap<String, String>")]
     pub metadata: BTreeMap<MetadataName, HeaderValue>,
+    /// Credentials to send as the metadata `authorization`, from files. Default: none.
+    pub auth: Option<Box<Auth>>,
     /// The `:authority` of the call. Default: the host and port that are probed.
     pub authority: Option<Authority>,
     /// Keep the connection open between probes, for ten minutes at most. This is faster and costs
@@ -92,6 +95,7 @@ impl Default for Spec {
             service: String::new(),
             tls: None,
             metadata: BTreeMap::new(),
+            auth: None,
             authority: None,
             keep_alive: true,
             watch: false,
@@ -127,6 +131,7 @@ pub(super) struct Probe {
     spec: Spec,
     tls: Option<tls::Client>,
     request: Request,
+    credentials: Option<CredentialSource>,
     /// For calls made by the library.
     metadata: metadata::MetadataMap,
 }
@@ -189,6 +194,12 @@ impl Probe {
             let rule = "`watch` cannot be combined with `keep_alive: false`";
             return Err(PrepareError::Conflict(rule));
         }
+        if spec.auth.is_some() && spec.metadata.keys().any(|name| name.as_str() == "authorization")
+        {
+            let rule = "both `auth` and `metadata` set authorization; remove one";
+            return Err(PrepareError::Conflict(rule));
+        }
+        let credentials = spec.auth.as_deref().map(CredentialSource::new).transpose()?;
         let tls =
             spec.tls.as_ref().map(|tls| tls::Client::prepare(tls, Some(b"h2"))).transpose()?;
         let mut metadata = metadata::MetadataMap::new();
@@ -196,9 +207,24 @@ impl Probe {
             let unusable = || PrepareError::Metadata(name.as_str().to_owned());
             let key = metadata::AsciiMetadataKey::from_bytes(name.as_str().as_bytes())
                 .map_err(|_| unusable())?;
+            if !value.as_str().bytes().all(|byte| matches!(byte, b' '..=b'~')) {
+                return Err(unusable());
+            }
             metadata.insert(key, value.as_str().parse().map_err(|_| unusable())?);
         }
-        Ok(Self { spec: spec.clone(), tls, request: Request::new(spec), metadata })
+        Ok(Self { spec: spec.clone(), tls, request: Request::new(spec), credentials, metadata })
+    }
+
+    /// What the check sends and must not show.
+    pub(super) fn secrets(&self) -> Secrets {
+        let mut secrets = Secrets::default();
+        for (name, value) in &self.spec.metadata {
+            secrets.add_header(name.as_str(), value.as_str());
+        }
+        if let Some(credentials) = &self.credentials {
+            credentials.add_secrets(&mut secrets);
+        }
+        secrets
     }
 
     pub(super) fn tls(&self) -> Option<&tls::Client> {
@@ -218,6 +244,9 @@ impl Probe {
         let message = HealthCheckRequest { service: self.spec.service.clone() };
         let mut request = tonic::Request::new(message);
         *request.metadata_mut() = self.metadata.clone();
+        if let Some(Ok(value)) = self.credentials.as_ref().map(|it| it.current().header().parse()) {
+            request.metadata_mut().insert("authorization", value);
+        }
         request
     }
 }
@@ -230,7 +259,7 @@ impl fmt::Debug for Probe {
 
 impl PartialEq for Probe {
     fn eq(&self, other: &Self) -> bool {
-        self.spec == other.spec && self.tls == other.tls
+        self.spec == other.spec && self.tls == other.tls && self.credentials == other.credentials
     }
 }
 

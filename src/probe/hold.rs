@@ -77,7 +77,9 @@ impl Protocol {
 impl Target {
     /// Whether an idle connection to the target can be held.
     pub fn can_be_held(&self) -> bool {
-        self.probe.protocol().waits_for_tcp() && self.destination().is_some()
+        self.probe.protocol().waits_for_tcp()
+            && self.destination().is_some()
+            && self.probe.proxy().is_none()
     }
 
     /// Whether the target reports changes by itself, over a stream that its probes keep open. False

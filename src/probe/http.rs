@@ -3,17 +3,18 @@
 //!
 //! HTTP/1.1 is implemented here rather than by a client library: a plain probe is one write, a few
 //! reads into one buffer and no other allocation, which is a third of the work (and a tenth of the
-//! memory in flight) of a general client. What a hostile target can make us keep is limited: 32 KiB
-//! and 100 headers of head, 8 interim responses, 64 KiB of body.
+//! memory in flight) of a general client. What a hostile target can make us keep is limited: 128 KiB
+//! and 1,000 headers of head, 8 interim responses, 64 KiB of body, also after decompression.
 //!
 //! An incomplete response is `connection_reset`, even if the connection was closed gracefully.
-//! Encoded bodies are not decoded: requests say `Accept-Encoding: identity`.
 //!
 //! HTTP/2 is left to a library (`h2`), within the same limits. Whatever goes beyond one request on
 //! a fresh HTTP/1.1 connection is in `session`, so that other probes do not carry its state.
 
 mod auth;
 mod body;
+mod content;
+mod cookies;
 mod exchange;
 mod expected;
 mod field;
@@ -22,23 +23,35 @@ mod h2;
 mod head;
 mod json;
 mod kept;
+mod proxy;
 mod redirect;
+mod repair;
 mod request;
 mod retry_after;
 mod session;
+mod sniff;
 mod status;
 mod traceparent;
+mod unix;
 mod verdict;
 mod version;
 
 #[cfg(test)]
 mod tests;
 
-use std::{fmt, net::Ipv4Addr};
+use std::{fmt, net::Ipv4Addr, os::unix::net::SocketAddr, path::PathBuf};
 
 use ::url::Url;
 use tracing::debug;
 
+pub(super) use self::{
+    auth::CredentialSource,
+    exchange::{Reader, Received},
+    guard::{Allowance, Guarded},
+    kept::{Idle, Kept},
+    session::{Connection, open_idle},
+    traceparent::Ids,
+};
 use self::{
     auth::Credentials,
     body::After,
@@ -52,16 +65,10 @@ pub use self::{
     expected::{AnswerHeader, HeaderExpectation},
     field::{Authority, FieldError, HeaderName, HeaderValue, HeaderValues, Method, Path},
     json::{JsonExpectation, JsonPath, JsonPathError},
+    proxy::Proxy,
     status::{StatusSet, StatusSetError},
     traceparent::Traceparent,
     version::{Version, VersionError},
-};
-pub(super) use self::{
-    exchange::{Reader, Received},
-    guard::{Allowance, Guarded},
-    kept::{Idle, Kept},
-    session::{Connection, open_idle},
-    traceparent::Ids,
 };
 use super::{
     PrepareError,
@@ -72,7 +79,7 @@ use super::{
     grpc::Permits,
     pattern::Pattern,
     resolve::Close,
-    tls,
+    secrets, tls,
     trace::Trace,
     url::{HttpUrl, Scheme, UrlError},
 };
@@ -82,9 +89,10 @@ use crate::model::{Answer, Reason};
 const MAX_JSON: usize = 16;
 
 /// An HTTP check: sends a request and judges the status, headers and body of the response.
-#[derive(Debug, Clone, PartialEq, Default, serde::Deserialize, schemars::JsonSchema)]
+#[derive(Debug, Clone, PartialEq, serde::Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "Http")]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent settings")]
 pub struct Spec {
     /// The request method. Default: `GET`.
     pub method: Method,
@@ -98,7 +106,8 @@ pub struct Spec {
     /// The `Host` header. Default: the host and port that are probed.
     pub host: Option<Authority>,
     /// Headers to send, each with one value or a list of values. Not sent to another origin after a
-    /// redirect. Default: only `User-Agent` and `Accept`, which can be replaced here.
+    /// redirect. Default: only `User-Agent`, `Accept` and `Accept-Encoding: identity`, which can be
+    /// replaced here.
     #[schemars(with = "std::collections::BTreeMap<String, HeaderValues>")]
     pub headers: Headers,
     /// Credentials to send, from files. Not sent to another origin after a redirect. Default: none.
@@ -113,7 +122,9 @@ pub struct Spec {
     /// with one of `equals`, `contains`, `matches` and `absent`. Default: none.
     #[schemars(with = "std::collections::BTreeMap<String, HeaderExpectation>")]
     pub expected_headers: ExpectedHeaders,
-    /// Text that the first 64 KiB of the response body must contain. Default: none.
+    /// Text that the first 64 KiB of the response body must contain. For this and the other
+    /// expectations, gzip and deflate are decompressed, a byte order mark is skipped, and bytes that
+    /// are not UTF-8 count as Latin-1. Default: none.
     pub body_contains: Option<String>,
     /// Regular expression that must match somewhere in the first 64 KiB of the response body.
     /// Default: none.
@@ -125,6 +136,21 @@ pub struct Spec {
     /// Maximum number of redirects to follow, within the same timeout and never from https to http.
     /// A redirect that is not followed is judged by its own status. Default: 0.
     pub follow_redirects: u8,
+    /// Send the cookies that a redirect sets with the requests that follow it, as a browser does.
+    /// They are not kept between probes. Default: true.
+    pub cookies: bool,
+    /// An HTTP proxy to go through, also after redirects: its URL, or a mapping. Such a check has no
+    /// tripwire, and ignores `dial: { addresses: each }`. Default: none, whatever the environment
+    /// says.
+    pub proxy: Option<Proxy>,
+    /// The path of a Unix socket to connect to. The instance's address, or that of `url`, is then
+    /// only named in the request. Default: none.
+    #[schemars(with = "Option<String>")]
+    pub unix_socket: Option<PathBuf>,
+    /// Fail if the response breaks RFC 9112 in a way that common clients tolerate (bare line feeds,
+    /// folded lines, control characters, a length together with chunks), or has more than 32 KiB or
+    /// 100 headers. Default: false.
+    pub strict: bool,
     /// How the target's certificate is checked. Default: it must be signed by one of the system's
     /// authorities, for the host that is probed.
     pub tls: Option<tls::Spec>,
@@ -154,15 +180,50 @@ pub struct Spec {
     pub form: Dialect,
 }
 
+impl Default for Spec {
+    fn default() -> Self {
+        Self {
+            method: Method::default(),
+            path: Path::default(),
+            url: None,
+            https: false,
+            host: None,
+            headers: Headers::new(),
+            auth: None,
+            body: String::new(),
+            expected_status: StatusSet::default(),
+            expected_headers: ExpectedHeaders::new(),
+            body_contains: None,
+            body_matches: None,
+            body_json: Vec::new(),
+            follow_redirects: 0,
+            cookies: true,
+            proxy: None,
+            unix_socket: None,
+            strict: false,
+            tls: None,
+            close: Close::default(),
+            version: Version::default(),
+            keep_alive: false,
+            traceparent: Traceparent::default(),
+            form: Dialect::default(),
+        }
+    }
+}
+
 /// A prepared HTTP check.
 #[derive(PartialEq)]
 pub(super) struct Probe {
     /// Boxed because it is far larger than those of the other types.
     spec: Box<Spec>,
     scheme: Scheme,
+    /// See [`Spec::is_one_shot`]; asked for every probe.
+    is_one_shot: bool,
     before_host: Box<[u8]>,
+    /// Without the credentials, which may change.
     after_host: Box<[u8]>,
-    credentials: Option<Credentials>,
+    credentials: Option<CredentialSource>,
+    proxy_credentials: Option<CredentialSource>,
     tls: Option<tls::Client>,
 }
 
@@ -170,7 +231,8 @@ impl Spec {
     pub(super) fn scheme(&self) -> Scheme {
         match &self.url {
             Some(url) => url.scheme,
-            None if self.https || self.tls.is_some() => Scheme::Https,
+            // In Consul's form, `tls` may be there for redirects alone.
+            None if self.https || (self.tls.is_some() && !self.form.is_consuls()) => Scheme::Https,
             None => Scheme::Http,
         }
     }
@@ -206,13 +268,28 @@ impl Spec {
         format!("HTTP {} {url}: {status}{shown}{text}", self.method.as_str())
     }
 
-    /// The URL that is probed.
+    /// The URL that is probed, for display.
     pub(super) fn url(&self, instance: &Endpoint) -> String {
-        if let Some(url) = &self.url {
-            return url.to_string();
-        }
         let scheme = self.scheme();
-        format!("{}://{}{}", scheme.as_str(), scheme.authority(instance), self.path.as_str())
+        let authority = scheme.authority(self.endpoint(instance));
+        secrets::hide_in_url(format!("{}://{authority}{}", scheme.as_str(), self.path().as_str()))
+    }
+
+    /// Whether probes connect to the target's own address.
+    pub(super) fn is_direct(&self) -> bool {
+        self.proxy.is_none() && self.unix_socket.is_none()
+    }
+
+    /// Whether a probe begins with one HTTP/1.1 request to the target's own address. On a connection
+    /// that is kept, that has to be unencrypted, and the only one.
+    fn is_one_shot(&self) -> bool {
+        let is_simple = self.scheme() == Scheme::Http && self.follow_redirects == 0;
+        self.version == Version::Http1 && self.is_direct() && (is_simple || !self.keep_alive)
+    }
+
+    /// What is known in advance about a response.
+    fn terms(&self, body: Body, after: After) -> Terms<'_> {
+        Terms { body, after, expected: &self.expected_headers, strict: self.strict }
     }
 
     /// Checks whether the policy allows this request.
@@ -228,8 +305,10 @@ impl Spec {
             method: self.method.as_str(),
             path: self.path().as_str(),
             host: self.host.as_ref(),
-            headers: Some(&self.headers),
+            headers: &self.headers,
             credentials,
+            proxy_credentials: None,
+            cookie: None,
             body: &self.body,
             after: self.after(),
             form: self.form,
@@ -276,6 +355,14 @@ impl Spec {
         if self.traceparent != Traceparent::Off && request::is_given(&self.headers, "traceparent") {
             return conflict("both `traceparent` and `headers` set traceparent; remove one");
         }
+        if let Some(path) = &self.unix_socket {
+            if self.proxy.is_some() {
+                return conflict("`unix_socket` cannot be reached through `proxy`; remove one");
+            }
+            if path.as_os_str().is_empty() || SocketAddr::from_pathname(path).is_err() {
+                return conflict("`unix_socket` must be a path of 1 to 107 bytes");
+            }
+        }
         if self.body_json.len() > MAX_JSON {
             return conflict("`body_json` has more than 16 expectations; split it into two checks");
         }
@@ -286,8 +373,9 @@ impl Spec {
 impl Probe {
     pub(super) fn prepare(spec: &Spec) -> Result<Self, PrepareError> {
         spec.validate()?;
-        let credentials = spec.auth.as_ref().map(Credentials::read).transpose()?;
-        let request = spec.request(credentials.as_ref());
+        let credentials = spec.auth.as_ref().map(CredentialSource::new).transpose()?;
+        let proxy_credentials = spec.proxy.as_ref().map_or(Ok(None), Proxy::credentials)?;
+        let request = spec.request(None);
         let scheme = spec.scheme();
         let needs_tls = scheme == Scheme::Https || spec.follow_redirects > 0;
         let tls = needs_tls
@@ -307,9 +395,11 @@ impl Probe {
         }
         Ok(Self {
             scheme,
+            is_one_shot: spec.is_one_shot(),
             before_host: request.before_host().into(),
             after_host: request.after_host().into(),
             credentials,
+            proxy_credentials,
             tls,
             spec: Box::new(spec.clone()),
         })
@@ -317,19 +407,17 @@ impl Probe {
 
     /// Whether the probe is one write on a fresh connection.
     fn is_plain(&self) -> bool {
-        self.spec.version == Version::Http1 && !self.spec.keep_alive
+        self.is_one_shot && !self.spec.keep_alive
     }
 
-    /// Whether the probe begins with one HTTP/1.1 request. On a connection that is kept, that has to be
-    /// unencrypted, and the only one.
+    /// Whether the poller can run the probe.
     pub(super) fn is_one_shot(&self) -> bool {
-        let is_simple = self.scheme == Scheme::Http && self.spec.follow_redirects == 0;
-        self.spec.version == Version::Http1 && (is_simple || !self.spec.keep_alive)
+        self.is_one_shot
     }
 
     /// Whether a response is a redirect that is to be followed.
     pub(super) fn follows(&self, answer: &Received) -> bool {
-        self.spec.follow_redirects > 0 && answer.head.location.is_some()
+        self.spec.follow_redirects > 0 && answer.head.redirect.is_some()
     }
 
     /// Processes what has arrived of the response to a plain request; returns the response once it
@@ -339,25 +427,11 @@ impl Probe {
         reader: &mut Reader,
         trace: &mut Trace,
     ) -> Result<Option<Received>, Fault> {
-        reader.advance(self.terms(), trace)
-    }
-
-    /// What is known in advance about the response to a plain request.
-    fn terms(&self) -> Terms<'_> {
-        let Spec { expected_headers: expected, form, .. } = &*self.spec;
-        Terms { body: self.body(), after: self.spec.after(), expected, form: *form }
+        reader.advance(self.spec.terms(self.body(), self.spec.after()), trace)
     }
 
     fn body(&self) -> Body {
         if self.spec.method.is_head() { Body::Forbidden } else { Body::Allowed }
-    }
-
-    /// The result without credentials.
-    fn redacted(&self, result: Result<(), Fault>) -> Result<(), Fault> {
-        result.map_err(|fault| match &self.credentials {
-            Some(credentials) => credentials.redact(fault),
-            None => fault,
-        })
     }
 
     /// The TLS client for the configured origin, if that uses TLS.
@@ -375,6 +449,10 @@ impl Probe {
         out.reserve(self.before_host.len() + self.after_host.len() + ROOM);
         out.extend_from_slice(&self.before_host);
         request::write_host(self.spec.host.as_ref(), place, out);
+        if let Some(credentials) = &self.credentials {
+            out.extend_from_slice(b"\r\nAuthorization: ");
+            out.extend_from_slice(credentials.current().header().as_bytes());
+        }
         out.extend_from_slice(&self.after_host);
     }
 }
@@ -394,8 +472,13 @@ pub(super) async fn probe(
     kept: Option<(&Kept, &Permits)>,
     trace: &mut Trace,
 ) -> Result<(), Fault> {
-    let result = ask(probe, instance, kept, trace).await;
-    probe.redacted(result)
+    let spec = &probe.spec;
+    announce(spec, instance, trace)?;
+    let answer = request(probe, spec.endpoint(instance), kept, trace).await?;
+    if probe.follows(&answer) {
+        return Box::pin(redirect::follow(probe, instance, answer, trace)).await;
+    }
+    verdict::judge(spec, &answer, trace)
 }
 
 /// Checks whether a plain probe is allowed, and writes its request.
@@ -419,8 +502,7 @@ pub(super) fn conclude(
     received: Result<Received, Fault>,
     trace: &mut Trace,
 ) -> Result<(), Fault> {
-    let result = received.and_then(|answer| verdict::judge(&probe.spec, &answer, trace));
-    probe.redacted(result)
+    received.and_then(|answer| verdict::judge(&probe.spec, &answer, trace))
 }
 
 /// The result of a plain probe that was redirected.
@@ -430,7 +512,7 @@ pub(super) async fn follow(
     redirect: Received,
     trace: &mut Trace,
 ) -> Result<(), Fault> {
-    probe.redacted(redirect::follow(probe, instance, redirect, trace).await)
+    redirect::follow(probe, instance, redirect, trace).await
 }
 
 /// Checks whether the request is allowed, and generates trace IDs if the check sends any.
@@ -452,23 +534,9 @@ pub(super) async fn fetch(
     trace: &mut Trace,
 ) -> Result<(), Fault> {
     trace.buffer.clear();
-    let answer = request(probe, endpoint, None, trace).await?;
-    verdict::judge(&probe.spec, &answer, trace)
-}
-
-async fn ask(
-    probe: &Probe,
-    instance: &Endpoint,
-    kept: Option<(&Kept, &Permits)>,
-    trace: &mut Trace,
-) -> Result<(), Fault> {
-    let spec = &probe.spec;
-    announce(spec, instance, trace)?;
-    let answer = request(probe, spec.endpoint(instance), kept, trace).await?;
-    if probe.follows(&answer) {
-        return Box::pin(redirect::follow(probe, instance, answer, trace)).await;
-    }
-    verdict::judge(spec, &answer, trace)
+    let answer = request(probe, endpoint, None, trace).await;
+    let result = answer.and_then(|answer| verdict::judge(&probe.spec, &answer, trace));
+    result.map_err(|fault| Fault { detail: probe.secrets().hide(&fault.detail), ..fault })
 }
 
 async fn request(
@@ -489,7 +557,8 @@ async fn request(
         probe.render(place, &mut trace.buffer);
         return exchange::ask(probe, route, trace).await;
     }
-    let request = spec.request(probe.credentials.as_ref());
+    let credentials = probe.credentials.as_ref().map(CredentialSource::current);
+    let request = spec.request(credentials.as_deref());
     let outgoing = Outgoing { request, route, rendering: Rendering::Ready };
     // Boxed, as are redirects, so that plain probes do not carry their state.
     match kept {

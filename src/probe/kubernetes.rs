@@ -113,6 +113,7 @@ impl HttpGet {
             },
             body_contains: self.body_contains.clone(),
             follow_redirects: MAX_REDIRECTS,
+            cookies: false,
             close: Close::Fin,
             ..http::Spec::default()
         })

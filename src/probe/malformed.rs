@@ -5,7 +5,7 @@
 
 use arcstr::ArcStr;
 
-use super::{Protocol, fault::Fault};
+use super::{Protocol, fault::Fault, secrets::hide_in_url};
 use crate::model::Reason;
 
 /// A definition that cannot be probed.
@@ -20,7 +20,7 @@ impl Malformed {
     /// A check of this protocol that cannot probe `address` because of `error`. Credentials in the
     /// address are not kept.
     pub fn new(protocol: Protocol, address: &str, error: &str) -> Self {
-        let address = address.rsplit('@').next().unwrap_or_default();
+        let address = hide_in_url(address.rsplit('@').next().unwrap_or_default().to_owned());
         Self { protocol, address: address.into(), error: error.into() }
     }
 

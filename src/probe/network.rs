@@ -149,6 +149,9 @@ pub(super) fn observe(
         }
     }
     let (phases, duration) = trace.finish();
+    if let Some(bounds) = &target.probe.1.latency {
+        result = bounds.judge(target, result, &phases, duration);
+    }
     let (outcome, detail) = match result {
         Ok(()) => (Outcome::Success, target.remark(trace)),
         Err(fault) => {

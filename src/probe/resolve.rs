@@ -7,7 +7,7 @@
 //!
 //! Every connection of every probe is opened by `send_for`, and every datagram goes to an address
 //! from `first`. Both consult the egress policy, and the very address that was allowed is used:
-//! there is no second lookup in between. Proxies are never used, whatever the environment says.
+//! there is no second lookup in between. The proxies of the environment are never used.
 //!
 //! The caller enforces the deadline of the probe.
 
@@ -160,7 +160,7 @@ pub(super) async fn find(name: &ArcStr, trace: &mut Trace) -> Result<Vec<IpAddr>
 }
 
 /// Checks whether the egress policy allows an address.
-fn validate(ip: IpAddr, trace: &Trace) -> Result<(), Fault> {
+pub(super) fn validate(ip: IpAddr, trace: &Trace) -> Result<(), Fault> {
     trace
         .gate
         .egress

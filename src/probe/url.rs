@@ -2,6 +2,7 @@
 
 use std::{fmt, str::FromStr};
 
+use percent_encoding::percent_decode_str;
 use url::Url;
 
 use super::{
@@ -170,7 +171,9 @@ pub(super) fn host(url: &Url) -> Result<Host, UrlError> {
         return Err(UrlError::Fragment);
     }
     let host = url.host_str().filter(|host| !host.is_empty()).ok_or(UrlError::NoHost)?;
-    Ok(host.parse()?)
+    // With a scheme other than http and https, an internationalised name is percent-encoded.
+    let decoded = percent_decode_str(host).decode_utf8().ok().filter(|name| !name.is_ascii());
+    Ok(decoded.as_deref().unwrap_or(host).parse()?)
 }
 
 #[cfg(test)]
@@ -195,6 +198,8 @@ mod tests {
         check("http://10.0.0.1:8080/healthz?a=1", "http://10.0.0.1:8080/healthz?a=1");
         check("https://Shop.example", "https://shop.example/");
         check("http://[::1]/", "http://[::1]/");
+        check("https://b\u{fc}cher.example", "https://xn--bcher-kva.example/");
+        check("tcp://b\u{fc}cher.example:1", "xn--bcher-kva.example:1");
         check("tcp://db:6379", "db:6379");
         check("tls://[::1]:6380/", "[::1]:6380");
         check("grpc://10.0.0.1:50051/shop.v1.Cart", "10.0.0.1:50051/shop.v1.Cart");

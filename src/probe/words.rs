@@ -76,12 +76,18 @@ impl Target {
     pub(super) fn detail(&self, fault: &Fault, trace: &Trace) -> Box<str> {
         let url = self.url();
         let text = match &self.probe.0 {
-            Kind::Http(probe) => match probe.answered(&url, fault, trace) {
-                Some(text) => return text.into(),
-                None => format!("{} {url}: {}", probe.spec().method.as_str(), fault.detail),
-            },
+            Kind::Http(probe) => {
+                if let Some(text) = probe.answered(&url, fault, trace) {
+                    return text.into();
+                }
+                let detail = probe.secrets().hide(&fault.detail);
+                format!("{} {url}: {detail}", probe.spec().method.as_str())
+            }
             Kind::Tcp(_) => format!("TCP {url}: {}", fault.detail),
-            Kind::Grpc(probe) => probe.spec().form.grpc(&url, fault, trace.answer),
+            Kind::Grpc(probe) => {
+                let fault = Fault { detail: probe.secrets().hide(&fault.detail), ..*fault };
+                probe.spec().form.grpc(&url, &fault, trace.answer)
+            }
             Kind::Udp(_) => format!("UDP {url}: {}", fault.detail),
             Kind::H2ping(_) => format!("HTTP/2 ping {url}: {}", fault.detail),
             Kind::Certificate(_) => format!("certificate {url}: {}", fault.detail),

@@ -107,6 +107,12 @@ impl Policy {
         self.requests.as_ref().map_or(u8::MAX, |terms| terms.redirects)
     }
 
+    /// Whether a proxy may be asked for a name whose addresses are not known here.
+    pub(in crate::probe) fn allows_unresolved(&self, name: &str) -> bool {
+        let mut layers = std::iter::once(&self.layer).chain(self.further.as_deref());
+        layers.all(|layer| layer.only.is_none()) && !self.denies_name(name)
+    }
+
     /// Whether `host`, with or without a port, names a metadata service or is a literal, in any
     /// spelling, of an address that probes may not connect to.
     fn denies_name(&self, host: &str) -> bool {

@@ -24,13 +24,14 @@ use tokio_util::either::Either;
 use super::{
     Probe,
     answer::{Answer, MAX_HEADERS, Reply},
-    request::Request,
+    request::{Fields, Request},
 };
 use crate::{
     model::{Certificate, Phase, Reason},
     probe::{
         endpoint::Endpoint,
         fault::Fault,
+        http::CredentialSource,
         http2::{
             self, ACK, HEAD_LEN, HEADER_TABLE_SIZE, Head, INITIAL_WINDOW_SIZE, Meaning, PING,
             SETTINGS, WINDOW_UPDATE, hpack::Decoder, protocol,
@@ -341,10 +342,13 @@ impl State {
         }
         self.calls += 1;
         let (request, stream) = (&probe.request, self.stream());
-        match &probe.spec.authority {
-            Some(authority) => request.write(stream, authority.as_str(), self.forgets, out),
-            None => request.write(stream, &endpoint.to_string(), self.forgets, out),
-        }
+        let credentials = probe.credentials.as_ref().map(CredentialSource::current);
+        let authorization = credentials.as_ref().map(|credentials| credentials.header());
+        let authority = match &probe.spec.authority {
+            Some(authority) => authority.as_str(),
+            None => &endpoint.to_string(),
+        };
+        request.write(stream, Fields { authority, authorization }, self.forgets, out);
         self.credit -= i64::try_from(request.size()).unwrap_or(i64::MAX);
         Answer::new(stream)
     }

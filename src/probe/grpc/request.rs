@@ -1,4 +1,5 @@
-//! What is sent for one call: rendered once, except for the stream's number and the authority.
+//! What is sent for one call: rendered once, except for the stream's number, the authority and
+//! credentials.
 
 use prost::Message as _;
 use tonic_health::pb::HealthCheckRequest;
@@ -19,6 +20,13 @@ const NOT_SENT: [&str; 7] = [
     "transfer-encoding",
     "upgrade",
 ];
+
+/// The headers that may differ from call to call.
+#[derive(Clone, Copy)]
+pub(super) struct Fields<'a> {
+    pub(super) authority: &'a str,
+    pub(super) authorization: Option<&'a str>,
+}
 
 /// A prepared call.
 #[derive(Debug, PartialEq)]
@@ -80,14 +88,17 @@ impl Request {
 
     /// Writes the call. `forgets` says that the target has reduced its header table, which must be
     /// acknowledged even though we do not use the table.
-    pub(super) fn write(&self, stream: u32, authority: &str, forgets: bool, out: &mut Vec<u8>) {
+    pub(super) fn write(&self, stream: u32, fields: Fields<'_>, forgets: bool, out: &mut Vec<u8>) {
         let mut block = Vec::with_capacity(self.before.len() + self.after.len() + 64);
         if forgets {
             block.push(0x20);
         }
         block.extend_from_slice(&self.before);
-        hpack::write_header(&mut block, ":authority", authority, Secrecy::Open);
+        hpack::write_header(&mut block, ":authority", fields.authority, Secrecy::Open);
         block.extend_from_slice(&self.after);
+        if let Some(authorization) = fields.authorization {
+            hpack::write_header(&mut block, "authorization", authorization, Secrecy::Secret);
+        }
         http2::write_headers(out, stream, &block);
         let mut parts = self.message.chunks(MAX_PAYLOAD).peekable();
         while let Some(part) = parts.next() {

@@ -59,8 +59,12 @@ impl Health for Fake {
     ) -> Result<Response<HealthCheckResponse>, Status> {
         self.calls.fetch_add(1, Ordering::Relaxed);
         let token = request.metadata().get("x-token").map(|token| token.to_str().unwrap().into());
+        let sent =
+            request.metadata().get("authorization").map(|it| it.to_str().unwrap().to_owned());
         let service = request.into_inner().service;
         let status = match service.as_str() {
+            "locked" if sent.as_deref() == Some("Bearer second-token") => 1,
+            "locked" => return Err(Status::unauthenticated(sent.unwrap_or_default())),
             "" => 1,
             "down" => 2,
             "unknown" => 0,
@@ -455,4 +459,28 @@ fn metadata_names_are_checked() {
     assert_eq!(error(""), MetadataNameError::Syntax(String::new()));
     assert_eq!(error("trace-bin"), MetadataNameError::Binary);
     assert_eq!(error("grpc-timeout"), MetadataNameError::Reserved);
+}
+
+#[tokio::test]
+async fn a_rotated_token_is_sent_and_an_echo_of_it_is_hidden() {
+    let running = start().await;
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(file.path(), "first-token\n").unwrap();
+    let targets =
+        [json!({}), json!({ "keep_alive": false }), json!({ "watch": true })].map(|mut spec| {
+            spec["service"] = json!("locked");
+            spec["auth"] = json!({ "bearer_file": file.path() });
+            target(&AnySpec::Grpc(testing::spec(spec)), running.server.endpoint())
+        });
+    for target in &targets {
+        let detail = ask(target).await.detail.unwrap();
+        assert!(detail.contains(": Bearer (credentials, not shown); expected"), "{detail}");
+    }
+    std::fs::write(file.path(), "second-token\n").unwrap();
+    tokio::time::pause();
+    tokio::time::advance(Duration::from_secs(1)).await;
+    tokio::time::resume();
+    for target in &targets {
+        assert_eq!(verdict(&ask(target).await), "success SERVING");
+    }
 }

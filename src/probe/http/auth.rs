@@ -1,33 +1,28 @@
 //! Credentials of a request. They are read from files, so that the configuration holds no secrets,
 //! or taken from a URL in Consul's form, which may hold them.
 //!
-//! They are read when the check is prepared, and checks with different credentials are not equal.
-//! They are sent to the configured origin only, and never shown, even if a target sends them back.
+//! Files are read when the check is prepared, and again when they change. Credentials are sent to the
+//! configured origin only, and never shown, even if a target sends them back.
 
 use std::{
     fmt,
     fs::File,
     io::{self, Read},
     path::{Path, PathBuf},
+    sync::{Arc, Mutex, PoisonError},
 };
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use percent_encoding::percent_decode_str;
 use url::Url;
 
-use crate::probe::fault::Fault;
+use crate::probe::{secrets::Secrets, watched::Watched};
 
 /// Maximum size of a file, in bytes; servers accept heads of at least 8 KiB.
 const MAX_FILE: u64 = 8 * 1024;
 
-/// How many characters of a secret are enough to recognise it: truncation may have left no more.
-const TELLING: usize = 8;
-
-/// Shorter passwords are not hidden, because they are common in harmless text.
-const SHORTEST_TOLD: usize = 4;
-
-/// The credentials to send: exactly one of `basic` and `bearer_file`. Files are read at startup and
-/// on reload; line breaks at their end are ignored.
+/// The credentials to send: exactly one of `basic` and `bearer_file`. A file is read again within a
+/// second of a change; while it is missing or invalid, its last contents are used. Line breaks at its end are ignored.
 #[derive(Debug, Clone, PartialEq, Default, serde::Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "Auth")]
@@ -122,17 +117,57 @@ pub enum AuthError {
     },
 }
 
+/// Credentials that follow their file.
+#[derive(Debug)]
+pub(in crate::probe) struct CredentialSource(Box<Watched<Credentials>>);
+
+impl CredentialSource {
+    /// Reads the file.
+    pub(in crate::probe) fn new(auth: &Auth) -> Result<Self, AuthError> {
+        let password = auth.basic.as_ref().map(|basic| &basic.password_file);
+        let paths = password.into_iter().chain(&auth.bearer_file).cloned().collect();
+        // The latest header, and the one before it.
+        let (auth, known) = (auth.clone(), Mutex::new(<[Box<str>; 2]>::default()));
+        let load = move || {
+            let Credentials { header, .. } = Credentials::read(&auth)?;
+            let [latest, previous] = &mut *known.lock().unwrap_or_else(PoisonError::into_inner);
+            if header != *latest {
+                *previous = std::mem::replace(latest, header.clone());
+            }
+            Ok::<_, AuthError>(Credentials { header, previous: previous.clone() })
+        };
+        Ok(Self(Box::new(Watched::new(paths, load)?)))
+    }
+
+    /// The credentials to send now.
+    pub(in crate::probe) fn current(&self) -> Arc<Credentials> {
+        self.0.get()
+    }
+
+    /// Adds what must not be shown.
+    pub(in crate::probe) fn add_secrets(&self, secrets: &mut Secrets) {
+        let current = self.current();
+        secrets.add_header("authorization", &current.header);
+        secrets.add_header("authorization", &current.previous);
+    }
+}
+
+impl PartialEq for CredentialSource {
+    fn eq(&self, other: &Self) -> bool {
+        self.current().header == other.current().header
+    }
+}
+
 /// An `Authorization` header.
-#[derive(PartialEq)]
-pub(super) struct Credentials {
+pub(in crate::probe) struct Credentials {
     header: Box<str>,
-    /// What must not be shown.
-    secrets: Vec<Box<str>>,
+    /// The one before the file changed, which a probe in flight may have sent; else empty.
+    previous: Box<str>,
 }
 
 impl Credentials {
     /// Reads the file.
-    pub(super) fn read(auth: &Auth) -> Result<Self, AuthError> {
+    fn read(auth: &Auth) -> Result<Self, AuthError> {
         match (&auth.basic, &auth.bearer_file, &auth.user) {
             (Some(basic), None, None) => Self::basic(basic),
             (None, None, Some(user)) => Ok(Self::pair(&user.name, &user.password)),
@@ -141,7 +176,7 @@ impl Credentials {
                 if !token.bytes().all(|byte| byte.is_ascii_graphic()) {
                     return Err(AuthError::Unusable { path: path.clone() });
                 }
-                Ok(Self { header: format!("Bearer {token}").into(), secrets: vec![token.into()] })
+                Ok(Self { header: format!("Bearer {token}").into(), previous: Box::default() })
             }
             _ => Err(AuthError::Choice),
         }
@@ -161,34 +196,12 @@ impl Credentials {
 
     fn pair(name: &[u8], password: &[u8]) -> Self {
         let encoded = BASE64_STANDARD.encode([name, b":", password].concat());
-        let header = format!("Basic {encoded}").into();
-        let mut secrets: Vec<Box<str>> = vec![encoded.into()];
-        let told = (password.len() >= SHORTEST_TOLD).then(|| String::from_utf8_lossy(password));
-        secrets.extend(told.map(Into::into));
-        Self { header, secrets }
+        Self { header: format!("Basic {encoded}").into(), previous: Box::default() }
     }
 
     /// The header's value.
-    pub(super) fn header(&self) -> &str {
+    pub(in crate::probe) fn header(&self) -> &str {
         &self.header
-    }
-
-    /// The fault without secrets.
-    pub(super) fn redact(&self, fault: Fault) -> Fault {
-        Fault { detail: self.hide(fault.detail), ..fault }
-    }
-
-    /// Truncates a text before the first secret, or the beginning of one.
-    pub(super) fn hide(&self, mut text: String) -> String {
-        let starts = self.secrets.iter().filter_map(|secret| {
-            let telling: String = secret.chars().take(TELLING).collect();
-            text.find(&telling)
-        });
-        if let Some(start) = starts.min() {
-            text.truncate(start);
-            text.push_str("(credentials, not shown)");
-        }
-        text
     }
 }
 
@@ -216,8 +229,6 @@ fn secret(path: &Path) -> Result<String, AuthError> {
 
 #[cfg(test)]
 mod tests {
-    use crate::model::Reason;
-
     use super::*;
 
     fn file(content: impl AsRef<[u8]>) -> tempfile::NamedTempFile {
@@ -268,14 +279,23 @@ mod tests {
         assert_eq!(error, "cannot read the credentials in /does/not/exist");
     }
 
-    #[test]
-    fn a_detail_ends_before_a_secret_also_if_it_is_cut() {
-        let credentials = basic("ops", "hunter2hunter2").unwrap();
-        let redact = |text: &str| credentials.redact(Fault::new(Reason::Body, text)).detail;
-        assert_eq!(redact("as ops"), "as ops");
-        assert_eq!(redact("got hunter2h..."), "got (credentials, not shown)");
-        let header = credentials.header();
-        assert_eq!(redact(&format!("500; {header}; x")), "500; Basic (credentials, not shown)");
-        assert_eq!(format!("{credentials:?}"), "Credentials(..)");
+    #[tokio::test(start_paused = true)]
+    async fn a_rotated_password_is_used_and_the_old_one_stays_hidden() {
+        let file = file("hunter2hunter2");
+        let basic = Basic { username: "ops".to_owned(), password_file: file.path().into() };
+        let source =
+            CredentialSource::new(&Auth { basic: Some(basic), ..Auth::default() }).unwrap();
+        let old = source.current();
+        for content in ["", "sesame\n", "sesame\r\n"] {
+            std::fs::write(file.path(), content).unwrap();
+            tokio::time::advance(std::time::Duration::from_secs(1)).await;
+            let expected = if content.is_empty() { old.header() } else { "Basic b3BzOnNlc2FtZQ==" };
+            assert_eq!(source.current().header(), expected);
+        }
+        let mut secrets = Secrets::default();
+        source.add_secrets(&mut secrets);
+        let text = secrets.hide(&format!("ops; hunter2h...; sesame; {}", old.header()));
+        assert_eq!(text.replace("(credentials, not shown)", "*"), "ops; *...; *; Basic *");
+        assert_eq!(format!("{old:?}"), "Credentials(..)");
     }
 }

@@ -50,6 +50,8 @@ pub(super) struct Decoder {
     framing: usize,
     after: After,
     has_surplus: bool,
+    /// Whether lines must end with a carriage return.
+    strict: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -103,7 +105,12 @@ impl Decoder {
             Framing::Close => State::Close,
             Framing::Chunked => State::Size(SizeLine::default()),
         };
-        Self { state, decoded: 0, framing: 0, after, has_surplus: false }
+        Self { state, decoded: 0, framing: 0, after, has_surplus: false, strict: true }
+    }
+
+    /// Sets whether a bare line feed is an error, as it is by default.
+    pub(super) fn strict(self, strict: bool) -> Self {
+        Self { strict, ..self }
     }
 
     /// Number of bytes of the body decoded so far.
@@ -133,13 +140,16 @@ impl Decoder {
                 }
                 State::Close => available,
                 State::Size(line) => {
-                    let (state, read) = line.read(&buffer[at..], self.after)?;
+                    let (state, read) = line.read(&buffer[at..], self.after, self.strict)?;
                     self.state = state;
                     self.framing += read;
                     at += read;
                     continue;
                 }
                 State::ChunkReturn | State::ChunkFeed | State::Trailers(_) => {
+                    if buffer[at] == b'\n' && self.state.awaits_return() && !self.strict {
+                        self.state = self.state.step(b'\r')?;
+                    }
                     self.state = self.state.step(buffer[at])?;
                     self.framing += 1;
                     at += 1;
@@ -184,6 +194,10 @@ impl State {
         }
     }
 
+    fn awaits_return(self) -> bool {
+        matches!(self, Self::ChunkReturn | Self::Trailers(Trailers { returned: false, .. }))
+    }
+
     /// The state after one byte of framing.
     fn step(self, byte: u8) -> Result<Self, &'static str> {
         match (self, byte) {
@@ -218,7 +232,12 @@ impl Trailers {
 impl SizeLine {
     /// Reads the line, or as much of it as is there. Returns the state after that and the number of
     /// bytes.
-    fn read(mut self, bytes: &[u8], after: After) -> Result<(State, usize), &'static str> {
+    fn read(
+        mut self,
+        bytes: &[u8],
+        after: After,
+        strict: bool,
+    ) -> Result<(State, usize), &'static str> {
         let mut read = 0;
         while read < bytes.len() {
             let byte = bytes[read];
@@ -228,6 +247,7 @@ impl SizeLine {
                 return Err("the line with a chunk's size is too long");
             }
             match (self.part, byte) {
+                (_, b'\n') if !strict && self.length > 1 => return Ok((self.chunk(after), read)),
                 (SizePart::Extension, b'\r') => self.part = SizePart::Feed,
                 (SizePart::Extension, b'\n') => return Err("a chunk's size is malformed"),
                 (SizePart::Extension, _) => {}

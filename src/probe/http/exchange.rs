@@ -6,7 +6,7 @@ use tokio::{
 };
 
 use super::{
-    Probe, Spec,
+    Probe,
     body::{After, Decoder, Progress},
     head::{self, Body, Head, Scan, Terms},
 };
@@ -37,7 +37,7 @@ pub(super) struct Route<'a> {
 /// Whether a request goes where the configuration sent it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Origin {
-    /// To the configured scheme, host and port.
+    /// To the configured scheme, host and port; in Consul's form, to the configured host.
     Own,
     /// To the destination of a redirect.
     Foreign,
@@ -83,8 +83,7 @@ pub(super) async fn ask(
 ) -> Result<Received, Fault> {
     let options = resolve::Options { close: probe.spec.close, acknowledge: Acknowledge::Late };
     let mut stream = resolve::connect(route.endpoint, options, trace).await?;
-    let Spec { expected_headers: expected, form, .. } = &*probe.spec;
-    let terms = Terms { body: route.body, after: After::Close, expected, form: *form };
+    let terms = probe.spec.terms(route.body, After::Close);
     match (route.scheme, &probe.tls) {
         (Scheme::Http, _) => exchange(&mut stream, |tcp| Some(tcp), terms, trace).await,
         // Boxed, so that plain probes do not carry the state of a TLS session.
@@ -169,7 +168,7 @@ impl Reader {
         loop {
             match &mut self.part {
                 Part::Head(scan) => {
-                    let Some(end) = scan.find_end(&trace.buffer, terms.form)? else {
+                    let Some(end) = scan.find_end(&trace.buffer, terms.strict)? else {
                         return Ok(None);
                     };
                     let head = head::parse(&trace.buffer[..end], terms)?;
@@ -200,7 +199,7 @@ impl Reader {
             }
             200.. => {
                 trace.answer = Answer::Http(head.status);
-                let decoder = Decoder::new(head.framing, terms.after);
+                let decoder = Decoder::new(head.framing, terms.after).strict(terms.strict);
                 Part::Body(head, decoder)
             }
         };

@@ -5,12 +5,12 @@ use std::{fmt, str::FromStr};
 
 use serde::de;
 
+use crate::probe::Host;
+
 /// Headers that `rollcall` sets itself, or that would change how a connection is read.
 const RESERVED: &[&str] = &[
-    "accept-encoding",
     "connection",
     "content-length",
-    "expect",
     "http2-settings",
     "keep-alive",
     "proxy-connection",
@@ -40,7 +40,7 @@ pub struct Path(Box<str>);
 #[schemars(with = "String", inline)]
 pub struct HeaderName(Box<str>);
 
-/// The value of a header: visible ASCII and spaces.
+/// The value of a header: any text without control characters, except for tabs.
 #[derive(Clone, PartialEq, Eq, serde::Deserialize, schemars::JsonSchema)]
 #[serde(try_from = "String")]
 #[schemars(with = "String", inline)]
@@ -84,7 +84,7 @@ pub enum FieldError {
     #[error("the header `{0}` is set by rollcall itself; remove it")]
     Reserved(String),
     /// The value contains a character that would break the request.
-    #[error("the value contains {0:?}; only visible ASCII characters and spaces are allowed")]
+    #[error("the value contains {0:?}; control characters are not allowed")]
     Value(char),
 }
 
@@ -189,7 +189,7 @@ impl FromStr for HeaderValue {
     type Err = FieldError;
 
     fn from_str(text: &str) -> Result<Self, FieldError> {
-        match text.chars().find(|c| !matches!(c, ' '..='~')) {
+        match text.chars().find(|c| c.is_control() && *c != '\t') {
             Some(character) => Err(FieldError::Value(character)),
             None => Ok(Self(text.into())),
         }
@@ -214,6 +214,14 @@ impl FromStr for Authority {
     type Err = FieldError;
 
     fn from_str(text: &str) -> Result<Self, FieldError> {
+        if !text.is_ascii() {
+            let (name, port) = text.split_at(text.find(':').unwrap_or(text.len()));
+            if let Ok(host) = name.parse::<Host>()
+                && port.is_ascii()
+            {
+                return format!("{host}{port}").parse();
+            }
+        }
         match text.parse::<http::uri::Authority>() {
             Ok(authority) if !authority.host().is_empty() && !text.contains('@') => {
                 Ok(Self(text.into()))
@@ -321,6 +329,8 @@ mod tests {
             "Content-Length".parse::<HeaderName>(),
             Err(FieldError::Reserved("Content-Length".into()))
         );
+        let international = "b\u{fc}cher.example:81".parse::<Authority>().unwrap();
+        assert_eq!(international.as_str(), "xn--bcher-kva.example:81");
         assert_eq!("a@b".parse::<Authority>(), Err(FieldError::Authority("a@b".into())));
         assert_eq!("a\nb".parse::<HeaderValue>(), Err(FieldError::Value('\n')));
     }

@@ -17,8 +17,7 @@ use std::{
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// Maximum number of bytes that one exchange reads besides the body: the largest head, and as much
-/// again for frames and settings.
+/// Maximum number of bytes that one exchange reads besides the body: the head, frames and settings.
 const MOST: usize = 64 * 1024;
 
 /// Number of bytes after which other tasks get their turn: no more than some hundred frames.

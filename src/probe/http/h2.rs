@@ -3,7 +3,7 @@
 //! The connection is driven by whoever waits for a response, and between two probes by whoever
 //! waits for its end (`kept`), if anybody does: a target cannot keep us busy while we request
 //! nothing. What it can make us keep is limited by the library's flow control (64 KiB) and by the
-//! maximum sizes of a head (32 KiB, 100 headers) and of the header table (4 KiB); what it can make
+//! maximum sizes of a head (64 KiB, 1,000 headers) and of the header table (4 KiB); what it can make
 //! us read is limited by a [`Guarded`] stream. Trailers are not read, because nothing depends on
 //! them.
 
@@ -25,30 +25,35 @@ use super::{
     body::MAX_BODY,
     exchange::{MAX_INTERIM, Received},
     guard::{Allowance, Guarded},
-    head::{self, Body, MAX_HEAD, Terms},
+    head::{self, Body, Terms},
     session::Stream,
+    sniff::Sniffed,
 };
 use crate::{
     model::{Answer, Phase, Reason},
     probe::{fault::Fault, trace::Trace},
 };
 
+/// Maximum size of a head, in bytes: as much as a [`Guarded`] stream reads.
+const MAX_HEAD: usize = 64 * 1024;
+
 /// An HTTP/2 connection.
 #[derive(Debug)]
 pub(super) struct Session {
     sender: SendRequest<Bytes>,
-    connection: client::Connection<Guarded<Stream>, Bytes>,
+    connection: client::Connection<Guarded<Sniffed<Stream>>, Bytes>,
     allowance: Allowance,
 }
 
 impl Session {
     /// Sends what opens a connection; the target's own settings arrive with the first response.
-    pub(super) async fn open(stream: Stream) -> Result<Self, Fault> {
+    pub(super) async fn open(stream: Stream, strict: bool) -> Result<Self, Fault> {
         let allowance = Allowance::new();
-        let stream = Guarded::new(stream, allowance.clone());
+        let stream = Guarded::new(Sniffed::new(stream), allowance.clone());
+        let most = head::max_size(strict).min(MAX_HEAD);
         let (sender, connection) = client::Builder::new()
             .enable_push(false)
-            .max_header_list_size(u32::try_from(MAX_HEAD).unwrap_or(u32::MAX))
+            .max_header_list_size(u32::try_from(most).unwrap_or(u32::MAX))
             .handshake(stream)
             .await
             .map_err(|error| fault(&error))?;
@@ -163,17 +168,20 @@ async fn read_body(
 /// The fault for an error of the library.
 fn fault(error: &::h2::Error) -> Fault {
     if let Some(io) = error.get_io() {
-        // For a TLS alert, the library preserves only this kind and the text.
         return if io.kind() == ErrorKind::InvalidData {
             Fault::new(Reason::TlsOther, io.to_string())
-        } else if io.kind() == ErrorKind::QuotaExceeded {
+        } else if io.kind() == ErrorKind::Unsupported {
             Fault::new(Reason::Protocol, io.to_string())
+        } else if io.kind() == ErrorKind::QuotaExceeded {
+            Fault::new(Reason::Protocol, format!("the target sent {io}"))
         } else if io.kind() == ErrorKind::Other {
             // How the library reports that the connection ended within a frame.
-            Fault::new(
-                Reason::ConnectionReset,
-                format!("the target closed the connection in the middle of a frame: {io}"),
-            )
+            let detail = "the target closed the connection in the middle of its response";
+            Fault::new(Reason::ConnectionReset, detail)
+        } else if io.kind() == ErrorKind::BrokenPipe && io.raw_os_error().is_none() {
+            // And that it ended between two frames.
+            let detail = "the target closed the connection before its HTTP/2 response was complete";
+            Fault::new(Reason::ConnectionReset, detail)
         } else {
             Fault::exchange(io)
         };
@@ -182,7 +190,30 @@ fn fault(error: &::h2::Error) -> Fault {
     let is_cut = error.is_reset() || error.reason() == Some(Code::NO_ERROR);
     let is_cut = is_cut && error.is_remote();
     let reason = if is_cut { Reason::ConnectionReset } else { Reason::Protocol };
-    Fault::new(reason, error.to_string())
+    Fault::new(reason, describe(error))
+}
+
+fn describe(error: &::h2::Error) -> String {
+    let why = match (error.is_remote(), error.reason()) {
+        (false, Some(Code::ENHANCE_YOUR_CALM)) => {
+            return "the target floods the HTTP/2 connection".to_owned();
+        }
+        (false, _) => {
+            return "the response is not valid HTTP/2, or its headers are too large".to_owned();
+        }
+        (true, Some(Code::HTTP_1_1_REQUIRED)) => {
+            return "the target does not speak HTTP/2 for this request; set `version: 1.1`"
+                .to_owned();
+        }
+        (true, Some(Code::NO_ERROR | Code::CANCEL) | None) => "",
+        (true, Some(Code::REFUSED_STREAM)) => ": it does not take requests now",
+        (true, Some(Code::INTERNAL_ERROR)) => ": it had an internal error",
+        (true, Some(Code::ENHANCE_YOUR_CALM)) => ": it finds the load too high",
+        (true, Some(Code::INADEQUATE_SECURITY)) => ": it finds the TLS settings too weak",
+        (true, Some(_)) => ": it does not accept the request as valid HTTP/2",
+    };
+    let what = if error.is_reset() { "aborted the request" } else { "ended the connection" };
+    format!("the target {what}{why}")
 }
 
 fn closed() -> Fault {

@@ -1,30 +1,32 @@
-//! Parses the head of a response: strictly, and once it is complete.
+//! Parses the head of a response, once it is complete.
 //!
-//! What a proxy and a server could read differently is rejected rather than guessed at: two
-//! lengths, a length together with chunks, folded lines, bare line feeds. Checks in Consul's form
-//! accept all but the first, as Consul does: small scripts and old devices respond like that.
+//! By default, what curl or Go accepts is accepted: small scripts and old devices respond with bare
+//! line feeds, folded lines or worse. Such a head is repaired and parsed again, so that a regular one
+//! pays nothing for it. A strict check rejects what a proxy and a server could read differently.
 
 use std::{mem::MaybeUninit, sync::LazyLock};
 
 use memchr::{memchr, memmem::Finder};
+use percent_encoding::{CONTROLS, percent_encode};
 
 use super::{
     body::After,
     expected::{self, ExpectedHeaders},
+    repair::repair,
+    sniff,
 };
 use crate::{
     model::Reason,
-    probe::{
-        dialect::Dialect,
-        fault::{Fault, printable},
-    },
+    probe::fault::{Fault, printable},
 };
 
-/// Maximum size of a head, in bytes.
-pub(super) const MAX_HEAD: usize = 32 * 1024;
+/// Maximum size of a head, in bytes, and that for a strict check.
+const MAX_HEAD: usize = 128 * 1024;
+const MAX_STRICT_HEAD: usize = 32 * 1024;
 
-/// Maximum number of headers in a head.
-const MAX_HEADERS: usize = 100;
+/// Maximum number of headers in a head, and that for a strict check.
+const MAX_HEADERS: usize = 1000;
+const MAX_STRICT_HEADERS: usize = 100;
 
 /// How the end of a body is recognised.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,9 +44,9 @@ pub(super) enum Framing {
 pub(super) struct Head {
     pub(super) status: u16,
     pub(super) framing: Framing,
-    /// Where a redirect points.
-    pub(super) location: Option<Box<str>>,
-    /// The body's encoding; `None` if it is not encoded.
+    /// `None` unless it is a redirect with a location.
+    pub(super) redirect: Option<Box<Redirect>>,
+    /// The body's encodings, separated by commas; `None` if it is not encoded.
     pub(super) encoding: Option<Box<str>>,
     /// Describes the first header that is not as expected.
     pub(super) unmet: Option<Box<str>>,
@@ -54,13 +56,22 @@ pub(super) struct Head {
     pub(super) closes: bool,
 }
 
+/// What a redirect says.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Redirect {
+    pub(super) location: Box<str>,
+    /// Its `Set-Cookie` headers.
+    pub(super) cookies: Vec<Box<str>>,
+}
+
 /// What is known about a response in advance.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Terms<'a> {
     pub(super) body: Body,
     pub(super) after: After,
     pub(super) expected: &'a ExpectedHeaders,
-    pub(super) form: Dialect,
+    /// Whether what RFC 9112 forbids is rejected.
+    pub(super) strict: bool,
 }
 
 /// Whether the request allows a body in its response.
@@ -80,14 +91,10 @@ pub(super) struct Scan {
 impl Scan {
     /// The length of the head at the start of `buffer`, if it is complete. Takes linear time,
     /// however slowly the bytes arrive.
-    pub(super) fn find_end(
-        &mut self,
-        buffer: &[u8],
-        form: Dialect,
-    ) -> Result<Option<usize>, Fault> {
-        const START: &[u8; 7] = b"HTTP/1.";
+    pub(super) fn find_end(&mut self, buffer: &[u8], strict: bool) -> Result<Option<usize>, Fault> {
+        const START: &[u8; 5] = b"HTTP/";
         if buffer.first_chunk().map_or_else(|| !START.starts_with(buffer), |start| start != START) {
-            return Err(not_http(buffer));
+            return Err(malformed(sniff::not_http1(buffer)));
         }
         if self.seen == 0
             && let Some(end) = usual_end(buffer)
@@ -95,21 +102,31 @@ impl Scan {
             self.seen = end;
             return Ok(Some(end));
         }
+        let most = max_size(strict);
         while let Some(offset) = memchr(b'\n', &buffer[self.seen..]) {
             let at = self.seen + offset;
             self.seen = at + 1;
             let line = match buffer[..at].strip_suffix(b"\r") {
                 Some(line) => line,
-                None if form.is_consuls() => &buffer[..at],
+                None if !strict => &buffer[..at],
                 None => return Err(malformed("a header line ends without a carriage return")),
             };
             if line.ends_with(b"\n") {
-                return if self.seen > MAX_HEAD { Err(too_large()) } else { Ok(Some(self.seen)) };
+                return if self.seen > most { Err(too_large(most)) } else { Ok(Some(self.seen)) };
             }
         }
         self.seen = buffer.len();
-        if buffer.len() > MAX_HEAD { Err(too_large()) } else { Ok(None) }
+        if buffer.len() > most { Err(too_large(most)) } else { Ok(None) }
     }
+}
+
+/// Maximum size of a head, in bytes.
+pub(super) fn max_size(strict: bool) -> usize {
+    if strict { MAX_STRICT_HEAD } else { MAX_HEAD }
+}
+
+fn max_headers(strict: bool) -> usize {
+    if strict { MAX_STRICT_HEADERS } else { MAX_HEADERS }
 }
 
 /// The length of a head that has arrived whole, is not too long, and ends all its lines properly.
@@ -120,30 +137,56 @@ fn usual_end(buffer: &[u8]) -> Option<usize> {
     let bare = head.iter().zip(&head[1..]).fold(0, |bare, (before, byte)| {
         bare | u8::from(*byte == b'\n') & u8::from(*before != b'\r')
     });
-    (bare == 0 && head.len() <= MAX_HEAD).then_some(head.len())
+    (bare == 0 && head.len() <= MAX_STRICT_HEAD).then_some(head.len())
 }
 
 /// Parses a complete head.
 pub(super) fn parse(bytes: &[u8], terms: Terms<'_>) -> Result<Head, Fault> {
-    let mut headers = [const { MaybeUninit::uninit() }; MAX_HEADERS];
+    let mut headers = [const { MaybeUninit::uninit() }; MAX_STRICT_HEADERS];
     let mut response = httparse::Response::new(&mut []);
-    let is_lenient = terms.form.is_consuls();
-    let parsed = httparse::ParserConfig::default()
-        .allow_obsolete_multiline_headers_in_responses(is_lenient)
-        .allow_spaces_after_header_name_in_responses(is_lenient)
-        .parse_response_with_uninit_headers(&mut response, bytes, &mut headers);
+    let parsed = httparse::ParserConfig::default().parse_response_with_uninit_headers(
+        &mut response,
+        bytes,
+        &mut headers,
+    );
     match parsed {
-        Ok(httparse::Status::Complete(_)) => {}
-        Ok(httparse::Status::Partial) => {
-            return Err(malformed("the response headers are incomplete"));
-        }
-        Err(httparse::Error::TooManyHeaders) => {
-            return Err(malformed(format!("the response has more than {MAX_HEADERS} headers")));
-        }
-        Err(error) => {
-            return Err(malformed(format!("the response headers are malformed: {error}")));
-        }
+        Ok(httparse::Status::Complete(_)) => of_response(&response, terms),
+        _ if !terms.strict => parse_irregular(bytes, terms),
+        _ => Err(refused(parsed.err(), terms)),
     }
+}
+
+/// Parses a head that is large or breaks the rules. Lines that are no headers are skipped.
+#[cold]
+fn parse_irregular(bytes: &[u8], terms: Terms<'_>) -> Result<Head, Fault> {
+    let repaired = repair(bytes);
+    let mut headers = vec![httparse::EMPTY_HEADER; MAX_HEADERS];
+    let mut response = httparse::Response::new(&mut headers);
+    let parsed = httparse::ParserConfig::default()
+        .allow_spaces_after_header_name_in_responses(true)
+        .ignore_invalid_headers_in_responses(true)
+        .parse_response(&mut response, &repaired);
+    match parsed {
+        Ok(httparse::Status::Complete(_)) => of_response(&response, terms),
+        _ => Err(refused(parsed.err(), terms)),
+    }
+}
+
+#[cold]
+fn refused(error: Option<httparse::Error>, terms: Terms<'_>) -> Fault {
+    use httparse::Error;
+    malformed(match error {
+        None => "the response headers are incomplete",
+        Some(Error::TooManyHeaders) => return too_many(terms),
+        Some(Error::Version) => "the status line names no known version of HTTP",
+        Some(Error::Status | Error::Token) => "the status line is malformed",
+        Some(Error::HeaderName) => "a header line is folded, or has a malformed name",
+        Some(Error::HeaderValue) => "the value of a header contains a control character",
+        Some(Error::NewLine) => "a header line does not end properly",
+    })
+}
+
+fn of_response(response: &httparse::Response<'_, '_>, terms: Terms<'_>) -> Result<Head, Fault> {
     let status = response.code.unwrap_or_default();
     if status < 100 {
         return Err(malformed(format!("{status:03} is not an HTTP status")));
@@ -158,8 +201,8 @@ pub(super) fn of_http2(
     fields: &http::HeaderMap,
     terms: Terms<'_>,
 ) -> Result<Head, Fault> {
-    if fields.len() > MAX_HEADERS {
-        return Err(malformed(format!("the response has more than {MAX_HEADERS} headers")));
+    if fields.len() > max_headers(terms.strict) {
+        return Err(too_many(terms));
     }
     let headers: Vec<_> = fields
         .iter()
@@ -178,20 +221,20 @@ fn interpret(
     let mut chunked = false;
     for header in headers {
         if is(header.name.as_bytes(), b"Content-Length") {
-            let value = parse_length(header.value)?;
+            let value = match parse_length(header.value) {
+                Some(value) => value,
+                None => repeated_length(header.value, terms)?,
+            };
             if length.is_some_and(|other| other != value) {
                 return Err(malformed("two Content-Length headers disagree"));
             }
             length = Some(value);
         } else if is(header.name.as_bytes(), b"Transfer-Encoding") {
-            if chunked || !header.value.eq_ignore_ascii_case(b"chunked") {
-                let value = printable(header.value, 32);
-                return Err(malformed(format!("unknown Transfer-Encoding \"{value}\"")));
-            }
-            chunked = true;
+            let is_usual = !chunked && header.value.eq_ignore_ascii_case(b"chunked");
+            chunked |= is_usual || has_chunks(header.value, terms)?;
         }
     }
-    let is_lenient = terms.form.is_consuls();
+    let is_lenient = !terms.strict;
     let framing = match (chunked, length) {
         (true, Some(_)) if !is_lenient => {
             return Err(malformed("both Content-Length and Transfer-Encoding are set"));
@@ -206,7 +249,8 @@ fn interpret(
     };
     let head = facts(status, headers, terms);
     // HTTP/1.0 keeps a connection only if asked to, which we do not do.
-    let closes = head.closes || version == 0 || framing == Framing::Close;
+    let is_ambiguous = chunked && length.is_some();
+    let closes = head.closes || version == 0 || framing == Framing::Close || is_ambiguous;
     Ok(Head { framing, closes, ..head })
 }
 
@@ -215,7 +259,7 @@ fn facts(status: u16, headers: &[httparse::Header<'_>], terms: Terms<'_>) -> Hea
     let mut head = Head {
         status,
         framing: Framing::Close,
-        location: None,
+        redirect: None,
         encoding: None,
         unmet: expected::unmet(terms.expected, headers),
         retry_after: None,
@@ -223,20 +267,33 @@ fn facts(status: u16, headers: &[httparse::Header<'_>], terms: Terms<'_>) -> Hea
     };
     for header in headers {
         if is(header.name.as_bytes(), b"Location") {
-            head.location = is_redirect(status).then(|| text(header.value)).flatten();
+            if is_redirect(status) && head.redirect.is_none() {
+                head.redirect = Some(Box::new(redirect(header.value, headers)));
+            }
         } else if is(header.name.as_bytes(), b"Content-Encoding")
             && !header.value.eq_ignore_ascii_case(b"identity")
         {
-            head.encoding = Some(printable(header.value, 32).into());
+            let earlier = head.encoding.take().unwrap_or_default();
+            let all = [earlier.as_bytes(), b",", header.value].concat();
+            head.encoding = Some(printable(&all, 64).into());
         } else if is(header.name.as_bytes(), b"Retry-After") {
             head.retry_after = is_busy(status).then(|| text(header.value)).flatten();
         } else if is(header.name.as_bytes(), b"Connection") {
-            let mut options = header.value.split(|byte| *byte == b',').map(<[u8]>::trim_ascii);
-            head.closes |= header.value == b"close"
-                || options.any(|option| option.eq_ignore_ascii_case(b"close"));
+            head.closes |=
+                header.value == b"close" || items(header.value).any(|item| is(item, b"close"));
         }
     }
     head
+}
+
+#[cold]
+fn redirect(location: &[u8], headers: &[httparse::Header<'_>]) -> Redirect {
+    let cookies = headers.iter().filter(|header| is(header.name.as_bytes(), b"Set-Cookie"));
+    Redirect {
+        // It need not be UTF-8.
+        location: percent_encode(location, CONTROLS).to_string().into(),
+        cookies: cookies.filter_map(|header| text(header.value)).collect(),
+    }
 }
 
 /// Whether a header has this name, in any case. The usual spelling is compared at once, and not letter
@@ -250,14 +307,35 @@ fn text(value: &[u8]) -> Option<Box<str>> {
     std::str::from_utf8(value).ok().map(Box::from)
 }
 
-/// Digits only: some implementations accept signs and lists, and others do not.
-fn parse_length(value: &[u8]) -> Result<u64, Fault> {
-    let text = std::str::from_utf8(value)
-        .ok()
-        .filter(|text| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()));
-    text.and_then(|text| text.parse().ok()).ok_or_else(|| {
+/// Digits only.
+fn parse_length(value: &[u8]) -> Option<u64> {
+    let text = std::str::from_utf8(value).ok()?;
+    text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok())?
+}
+
+/// The length in a list such as `2, 2`, which results from joining equal headers (RFC 9110, 8.6).
+#[cold]
+fn repeated_length(value: &[u8], terms: Terms<'_>) -> Result<u64, Fault> {
+    let mut lengths = items(value).map(parse_length);
+    let first = lengths.next().flatten();
+    first.filter(|_| !terms.strict && lengths.all(|length| length == first)).ok_or_else(|| {
         malformed(format!("Content-Length is \"{}\", not a number", printable(value, 32)))
     })
+}
+
+/// Whether an unusual `Transfer-Encoding` means chunks: it may repeat itself, or say `identity`.
+#[cold]
+fn has_chunks(value: &[u8], terms: Terms<'_>) -> Result<bool, Fault> {
+    let is_known = |item: &[u8]| is(item, b"chunked") || is(item, b"identity");
+    if terms.strict || !items(value).all(is_known) {
+        return Err(malformed(format!("unknown Transfer-Encoding \"{}\"", printable(value, 32))));
+    }
+    Ok(items(value).any(|item| is(item, b"chunked")))
+}
+
+/// The items of a list in a header.
+fn items(value: &[u8]) -> impl Iterator<Item = &[u8]> {
+    value.split(|byte| *byte == b',').map(<[u8]>::trim_ascii)
 }
 
 pub(super) fn is_redirect(status: u16) -> bool {
@@ -274,17 +352,10 @@ fn malformed(detail: impl Into<String>) -> Fault {
     Fault::new(Reason::Protocol, detail)
 }
 
-fn too_large() -> Fault {
-    malformed(format!("the response headers are larger than {} KiB", MAX_HEAD / 1024))
+fn too_large(most: usize) -> Fault {
+    malformed(format!("the response headers are larger than {} KiB", most / 1024))
 }
 
-fn not_http(buffer: &[u8]) -> Fault {
-    let hint = match buffer {
-        // A TLS alert, which is how a TLS server answers plain text.
-        [0x15, 3, ..] => "; the target seems to use TLS: set `https`",
-        // The beginning of an HTTP/2 SETTINGS frame, which comes first.
-        [0, 0, _, 4, ..] => "; the target seems to support only HTTP/2",
-        _ => "",
-    };
-    malformed(format!("the response is not HTTP/1: \"{}\"{hint}", printable(buffer, 48)))
+fn too_many(terms: Terms<'_>) -> Fault {
+    malformed(format!("the response has more than {} headers", max_headers(terms.strict)))
 }

@@ -1,33 +1,41 @@
-//! Follows redirects, with care: what the configuration sends to one origin is not sent to another,
-//! and https is never left for http. Headers are omitted on the way to another origin. A redirect
-//! (307, 308) that would send a body there is not followed, because the request would not be the
-//! same without it.
+//! Follows redirects, and decides what is sent along.
+//!
+//! In rollcall's own form, what the configuration sends to one origin is not sent to another, and
+//! https is never left for http. Checks in Consul's form trust the whole host, on any port and with
+//! either scheme, as Go's client does. In both, a redirect (307, 308) that would send a body elsewhere
+//! is not followed, because the request would not be the same without it.
 
 use url::Url;
 
 use super::{
-    Probe,
+    CredentialSource, Probe, Spec,
     body::After,
+    cookies::Jar,
     exchange::{Origin, Received, Route},
-    head::Body,
-    request::Request,
+    head::{Body, Redirect},
+    request::{self, Headers, Request},
     session::{self, Outgoing, Rendering},
     verdict,
 };
 use crate::probe::{
     endpoint::Endpoint,
     fault::Fault,
+    secrets,
     trace::Trace,
     url::{HttpUrl, Scheme, UrlError},
 };
 
 /// The current request while redirects are followed.
 struct Walk<'a> {
+    spec: &'a Spec,
     at: HttpUrl,
     method: &'a str,
     body: &'a str,
     origin: Origin,
+    /// Whether the configured `Host` header still applies.
+    has_host: bool,
     stays_in_origin: bool,
+    jar: Jar,
 }
 
 /// Follows the redirect in `answer` and further ones, as many as allowed, and judges the last
@@ -35,11 +43,12 @@ struct Walk<'a> {
 pub(super) async fn follow(
     probe: &Probe,
     instance: &Endpoint,
-    mut answer: Received,
+    answer: Received,
     trace: &mut Trace,
 ) -> Result<(), Fault> {
-    let spec = &probe.spec;
+    let spec = &*probe.spec;
     let mut walk = Walk {
+        spec,
         at: HttpUrl {
             scheme: probe.scheme,
             endpoint: spec.endpoint(instance).clone(),
@@ -48,66 +57,117 @@ pub(super) async fn follow(
         method: spec.method.as_str(),
         body: &spec.body,
         origin: Origin::Own,
+        has_host: true,
         stays_in_origin: trace.stays_in_origin,
+        jar: Jar::default(),
     };
-    for _ in 0..spec.follow_redirects.min(trace.gate.egress.most_redirects()) {
-        let Some(location) = &answer.head.location else { break };
-        if let Err(refusal) = walk.step(location, answer.head.status) {
-            return verdict::judge(spec, &answer, trace)
-                .map_err(|fault| note(fault, &format!("; not followed: {refusal}")));
-        }
-        let hop = |fault| note(fault, &format!("; after a redirect to {}", walk.at));
-        answer = session::ask(probe, walk.outgoing(probe), trace).await.map_err(hop)?;
-    }
-    let left = if answer.head.location.is_some() { "the last allowed" } else { "a" };
-    verdict::judge(spec, &answer, trace)
-        .map_err(|fault| note(fault, &format!("; after {left} redirect, to {}", walk.at)))
+    let result = walk.run(probe, answer, trace).await;
+    result.map_err(|fault| Fault { detail: walk.jar.secrets.hide(&fault.detail), ..fault })
 }
 
 impl Walk<'_> {
+    async fn run(
+        &mut self,
+        probe: &Probe,
+        mut answer: Received,
+        trace: &mut Trace,
+    ) -> Result<(), Fault> {
+        let spec = self.spec;
+        for _ in 0..spec.follow_redirects.min(trace.gate.egress.most_redirects()) {
+            let Some(redirect) = &answer.head.redirect else { break };
+            if let Err(refusal) = self.step(redirect, answer.head.status) {
+                return verdict::judge(spec, &answer, trace)
+                    .map_err(|fault| note(fault, &format!("; not followed: {refusal}")));
+            }
+            let hop = |fault| note(fault, &format!("; after a redirect to {}", shown(&self.at)));
+            answer = self.ask(probe, trace).await.map_err(hop)?;
+        }
+        let left = if answer.head.redirect.is_some() { "the last allowed" } else { "a" };
+        verdict::judge(spec, &answer, trace).map_err(|fault| {
+            note(fault, &format!("; after {left} redirect, to {}", shown(&self.at)))
+        })
+    }
+
     /// Moves on to where a response points, or explains why not.
-    fn step(&mut self, location: &str, status: u16) -> Result<(), String> {
-        let next = resolve(&self.at, location).map_err(|error| error.to_string())?;
-        if self.at.scheme == Scheme::Https && next.scheme == Scheme::Http {
-            return Err(format!("{next} does not use https"));
+    fn step(&mut self, redirect: &Redirect, status: u16) -> Result<(), String> {
+        let like_go = self.spec.form.is_consuls();
+        let next = resolve(&self.at, &redirect.location).map_err(|error| error.to_string())?;
+        if self.at.scheme == Scheme::Https && next.scheme == Scheme::Http && !like_go {
+            return Err(format!("{} does not use https", shown(&next)));
         }
-        let is_own = next.scheme == self.at.scheme && next.endpoint.is_at(&self.at.endpoint);
-        let is_foreign = !is_own;
-        if is_foreign && self.stays_in_origin {
-            return Err(format!("{next} is another origin"));
+        let is_same = next.scheme == self.at.scheme && next.endpoint.is_at(&self.at.endpoint);
+        if !is_same && self.stays_in_origin {
+            return Err(format!("{} is another origin", shown(&next)));
         }
+        let is_trusted = is_same || like_go && next.endpoint.host.is(&self.at.endpoint.host);
         // 303 requires GET; for 301 and 302 after POST, all clients do the same (RFC 9110, 15.4.2).
         let becomes_get = match status {
-            303 => self.method != "HEAD",
-            301 | 302 => self.method == "POST",
+            301 | 302 if !like_go => self.method == "POST",
+            301..=303 => self.method != "HEAD",
             _ => false,
         };
         if becomes_get {
             (self.method, self.body) = ("GET", "");
         }
-        if is_foreign && !self.body.is_empty() {
-            return Err(format!("the request body must not be sent to {next}"));
+        if !is_trusted && !self.body.is_empty() {
+            return Err(format!("the request body must not be sent to {}", shown(&next)));
         }
-        if is_foreign {
+        if let Some(from) = self.named_url().filter(|_| self.spec.cookies) {
+            self.jar.take(&from, &redirect.cookies);
+        }
+        if !is_trusted {
             self.origin = Origin::Foreign;
         }
+        // Go keeps it only for a relative location.
+        self.has_host &= is_same && !(like_go && Url::parse(&redirect.location).is_ok());
         self.at = next;
         Ok(())
     }
 
-    fn outgoing<'a>(&'a self, probe: &'a Probe) -> Outgoing<'a> {
-        let spec = &probe.spec;
-        let is_own = self.origin == Origin::Own;
-        Outgoing {
+    /// The current URL as the target knows it: with the host that the request names.
+    fn named_url(&self) -> Option<Url> {
+        let text = match self.spec.host.as_ref().filter(|_| self.has_host) {
+            Some(host) => {
+                format!("{}://{}{}", self.at.scheme.as_str(), host.as_str(), self.at.path.as_str())
+            }
+            None => self.at.to_string(),
+        };
+        Url::parse(&text).ok()
+    }
+
+    /// The configured headers that go to the current URL.
+    fn headers(&self) -> Headers {
+        let mut headers = self.spec.headers.clone();
+        if self.origin == Origin::Foreign {
+            let like_go = self.spec.form.is_consuls();
+            headers.retain(|name, _| like_go && secrets::is_public_header(name.as_str()));
+        }
+        headers
+    }
+
+    async fn ask(&self, probe: &Probe, trace: &mut Trace) -> Result<Received, Fault> {
+        let mut headers = self.headers();
+        let is_cookie = |name: &str| name.eq_ignore_ascii_case("cookie");
+        let configured = request::each(&headers).filter(|(name, _)| is_cookie(name));
+        let configured = configured.map(|(_, value)| value);
+        let cookie = self.named_url().and_then(|to| self.jar.header(&to, configured));
+        if cookie.is_some() {
+            headers.retain(|name, _| !is_cookie(name.as_str()));
+        }
+        let credentials = probe.credentials.as_ref().filter(|_| self.origin == Origin::Own);
+        let credentials = credentials.map(CredentialSource::current);
+        let outgoing = Outgoing {
             request: Request {
                 method: self.method,
                 path: self.at.path.as_str(),
-                host: spec.host.as_ref().filter(|_| is_own),
-                headers: is_own.then_some(&spec.headers),
-                credentials: probe.credentials.as_ref().filter(|_| is_own),
+                host: self.spec.host.as_ref().filter(|_| self.has_host),
+                headers: &headers,
+                credentials: credentials.as_deref(),
+                proxy_credentials: None,
+                cookie: cookie.as_deref(),
                 body: self.body,
                 after: After::Close,
-                form: spec.form,
+                form: self.spec.form,
             },
             route: Route {
                 endpoint: &self.at.endpoint,
@@ -116,7 +176,8 @@ impl Walk<'_> {
                 body: if self.method == "HEAD" { Body::Forbidden } else { Body::Allowed },
             },
             rendering: Rendering::Made,
-        }
+        };
+        session::ask(probe, outgoing, trace).await
     }
 }
 
@@ -126,6 +187,10 @@ fn resolve(base: &HttpUrl, location: &str) -> Result<HttpUrl, UrlError> {
         Url::parse(&base.to_string()).and_then(|base| base.join(location)).map_err(syntax)?;
     url.set_fragment(None);
     HttpUrl::try_from(&url)
+}
+
+fn shown(url: &HttpUrl) -> String {
+    secrets::hide_in_url(url.to_string())
 }
 
 fn note(mut fault: Fault, note: &str) -> Fault {

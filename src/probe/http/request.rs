@@ -21,8 +21,12 @@ pub(super) struct Request<'a> {
     pub(super) path: &'a str,
     /// The host to name; `None` for the one that is probed.
     pub(super) host: Option<&'a Authority>,
-    pub(super) headers: Option<&'a Headers>,
+    pub(super) headers: &'a Headers,
     pub(super) credentials: Option<&'a Credentials>,
+    /// For a proxy that forwards the request.
+    pub(super) proxy_credentials: Option<&'a Credentials>,
+    /// The `Cookie` header, if redirects have set cookies.
+    pub(super) cookie: Option<&'a str>,
     pub(super) body: &'a str,
     pub(super) after: After,
     pub(super) form: Dialect,
@@ -71,7 +75,7 @@ impl Request<'_> {
         let mut request = http::Request::builder().method(self.method).uri(uri);
         let mut add = |name: &str, value: &str| {
             let fields = std::mem::take(&mut request);
-            request = fields.header(name, value);
+            request = fields.header(name, value.as_bytes());
         };
         self.each_header(|name, value| {
             // HTTP/2 has frames for this.
@@ -91,19 +95,24 @@ impl Request<'_> {
     }
 
     fn each_header(&self, mut header: impl FnMut(&str, &str)) {
-        for (name, value) in self.form.headers() {
-            if !self.headers.is_some_and(|headers| is_given(headers, name)) {
+        for (name, value) in
+            self.form.headers().into_iter().chain([("Accept-Encoding", "identity")])
+        {
+            if !is_given(self.headers, name) {
                 header(name, value);
             }
         }
-        header("Accept-Encoding", "identity");
         if self.after == After::Close {
             header("Connection", "close");
         }
-        for (name, values) in self.headers.into_iter().flatten() {
-            for value in values.iter() {
-                header(name.as_str(), value.as_str());
-            }
+        for (name, value) in each(self.headers) {
+            header(name, value);
+        }
+        if let Some(cookie) = self.cookie {
+            header("Cookie", cookie);
+        }
+        if let Some(credentials) = self.proxy_credentials {
+            header("Proxy-Authorization", credentials.header());
         }
         if let Some(credentials) = self.credentials {
             header("Authorization", credentials.header());
@@ -121,6 +130,13 @@ pub(super) struct Destination<'a> {
     pub(super) scheme: Scheme,
     pub(super) endpoint: &'a Endpoint,
     pub(super) ids: Option<&'a Ids>,
+}
+
+/// The name and value of each header line.
+pub(super) fn each(headers: &Headers) -> impl Iterator<Item = (&str, &str)> {
+    headers
+        .iter()
+        .flat_map(|(name, values)| values.iter().map(|value| (name.as_str(), value.as_str())))
 }
 
 /// Whether the configuration sets a header, in any case.

@@ -1,5 +1,5 @@
-//! Requests that need more than a fresh HTTP/1.1 connection: another version of HTTP, or a
-//! connection that is kept between probes.
+//! Requests that need more than a fresh HTTP/1.1 connection: another version of HTTP, a proxy,
+//! a Unix socket, or a connection that is kept between probes.
 //!
 //! A kept connection that turns out to be broken before a response has begun says nothing about the
 //! target, which may close idle connections at any time. The request is then repeated on a new one,
@@ -28,14 +28,14 @@ use tokio_rustls::client::TlsStream;
 use tokio_util::either::Either;
 
 use super::{
-    Probe, Spec, Version,
+    CredentialSource, Probe, Spec, Version,
     body::After,
     exchange::{self, Origin, Received, Route},
     h2,
-    head::Terms,
     kept::{Idle, Kept},
+    proxy,
     request::{Destination, Request},
-    verdict,
+    unix, verdict,
 };
 use crate::{
     model::{Certificate, Phase, Reason},
@@ -44,6 +44,7 @@ use crate::{
         fault::Fault,
         grpc::Permits,
         resolve::{self, Acknowledge, Close},
+        tls,
         trace::Trace,
         url::Scheme,
     },
@@ -153,7 +154,8 @@ pub(in crate::probe) async fn open_idle(
 ) -> Result<Option<Box<Connection>>, Fault> {
     let spec = &probe.spec;
     super::announce(spec, instance, trace)?;
-    let request = Request { after: After::Keep, ..spec.request(probe.credentials.as_ref()) };
+    let credentials = probe.credentials.as_ref().map(CredentialSource::current);
+    let request = Request { after: After::Keep, ..spec.request(credentials.as_deref()) };
     let endpoint = spec.endpoint(instance);
     let route = Route { endpoint, scheme: probe.scheme, origin: Origin::Own, body: probe.body() };
     let outgoing = Outgoing { request, route, rendering: Rendering::Made };
@@ -170,18 +172,7 @@ pub(in crate::probe) async fn open_idle(
 impl Connection {
     async fn open(probe: &Probe, outgoing: Outgoing<'_>, trace: &mut Trace) -> Result<Self, Fault> {
         let route = outgoing.route;
-        let close = match outgoing.request.after {
-            After::Close => probe.spec.close,
-            // A reset would show up as an error in the target's log.
-            After::Keep => Close::Fin,
-        };
-        let options = resolve::Options { close, acknowledge: Acknowledge::Late };
-        let stream = resolve::connect(route.endpoint, options, trace).await?;
-        // Otherwise the kernel delays later writes until the first is acknowledged.
-        stream.set_nodelay(true).map_err(|error| Fault::connect(&error))?;
-        if outgoing.request.after == After::Keep {
-            resolve::give_up_after(trace.timeout() / 2, &stream);
-        }
+        let stream = connect(probe, outgoing, trace).await?;
         let host = &route.endpoint.host;
         let stream: Stream = match (route.scheme, &probe.tls, route.origin) {
             (Scheme::Http, _, _) => Either::Left(stream),
@@ -189,11 +180,15 @@ impl Connection {
                 Either::Right(Box::new(tls.connect(host, stream, trace).await?))
             }
             (Scheme::Https, Some(tls), Origin::Foreign) => {
+                // Go expects the configured name of every host.
+                let named = probe.spec.tls.as_ref().filter(|_| probe.spec.form.is_consuls());
+                let name = named.and_then(|tls| tls.server_name.as_ref()).map(tls::Name::host);
+                let host = name.as_ref().unwrap_or(host);
                 Either::Right(Box::new(tls.connect_as(host, stream, trace).await?))
             }
             (Scheme::Https, None, _) => return Err(Fault::ours("TLS is not set up")),
         };
-        let speech = speak(probe.spec.version, stream, trace).await?;
+        let speech = speak(&probe.spec, stream, trace).await?;
         let fit_until = trace.fit_until();
         let certificate = trace.certificate();
         Ok(Self { speech, peer: trace.peer, certificate, fit_until })
@@ -205,8 +200,7 @@ impl Connection {
         Outgoing { request, route, rendering }: Outgoing<'_>,
         trace: &mut Trace,
     ) -> Result<Received, Fault> {
-        let Spec { expected_headers: expected, form, .. } = &*probe.spec;
-        let terms = Terms { body: route.body, after: request.after, expected, form: *form };
+        let terms = probe.spec.terms(route.body, request.after);
         let ids = trace.ids.as_deref().copied().filter(|_| route.origin == Origin::Own);
         let place =
             Destination { scheme: route.scheme, endpoint: route.endpoint, ids: ids.as_ref() };
@@ -214,6 +208,13 @@ impl Connection {
             Speech::Http1(stream) => {
                 trace.buffer.clear();
                 match rendering {
+                    _ if proxy::forwards(probe, route.scheme) => {
+                        let authority = route.scheme.authority(route.endpoint);
+                        let path = &format!("http://{authority}{}", request.path);
+                        let own = probe.proxy_credentials.as_ref().map(CredentialSource::current);
+                        Request { path, proxy_credentials: own.as_deref(), ..request }
+                            .write(place, &mut trace.buffer);
+                    }
                     Rendering::Ready => probe.render(place, &mut trace.buffer),
                     Rendering::Made => request.write(place, &mut trace.buffer),
                 }
@@ -259,20 +260,46 @@ impl Connection {
     }
 }
 
+/// Opens the connection that a request goes over: to the target, its socket, or the proxy.
+async fn connect(
+    probe: &Probe,
+    Outgoing { request, route, .. }: Outgoing<'_>,
+    trace: &mut Trace,
+) -> Result<TcpStream, Fault> {
+    let close = match request.after {
+        After::Close => probe.spec.close,
+        // A reset would show up as an error in the target's log.
+        After::Keep => Close::Fin,
+    };
+    let options = resolve::Options { close, acknowledge: Acknowledge::Late };
+    let stream = match (&probe.spec.unix_socket, &probe.spec.proxy) {
+        (Some(path), _) if route.origin == Origin::Own => return unix::connect(path, trace).await,
+        // Boxed: rare, and far larger than the rest.
+        (_, Some(proxy)) => Box::pin(proxy.connect(probe, route, options, trace)).await?,
+        (_, None) => resolve::connect(route.endpoint, options, trace).await?,
+    };
+    // Otherwise the kernel delays later writes until the first is acknowledged.
+    stream.set_nodelay(true).map_err(|error| Fault::connect(&error))?;
+    if request.after == After::Keep {
+        resolve::give_up_after(trace.timeout() / 2, &stream);
+    }
+    Ok(stream)
+}
+
 /// Starts the HTTP version that is configured, or that the target has chosen.
-async fn speak(version: Version, stream: Stream, trace: &mut Trace) -> Result<Speech, Fault> {
+async fn speak(spec: &Spec, stream: Stream, trace: &mut Trace) -> Result<Speech, Fault> {
     let is_agreed = match &stream {
         Either::Left(_) => None,
         Either::Right(tls) => Some(tls.get_ref().1.alpn_protocol() == Some(b"h2")),
     };
-    match (version, is_agreed) {
+    match (spec.version, is_agreed) {
         (Version::Http1, _) | (Version::Auto, None | Some(false)) => Ok(Speech::Http1(stream)),
         (Version::Http2, None | Some(true)) | (Version::Auto, Some(true)) => {
             trace.enter(Phase::Exchange);
-            Ok(Speech::Http2(Box::new(h2::Session::open(stream).await?)))
+            Ok(Speech::Http2(Box::new(h2::Session::open(stream, spec.strict).await?)))
         }
         (Version::Http2, Some(false)) => {
-            let detail = "the target's TLS does not offer HTTP/2 (ALPN h2)";
+            let detail = "the target does not speak HTTP/2: its TLS does not offer it (ALPN h2)";
             Err(Fault::new(Reason::TlsOther, detail))
         }
     }

@@ -18,13 +18,18 @@ use crate::{
     },
 };
 
+mod bodies;
 mod dialect;
+mod echoes;
 mod frames;
 mod h2;
+mod heads;
 mod hostile;
 mod kept;
 mod options;
+mod proxy;
 mod redirects;
+mod unix;
 
 const SHORT: Duration = Duration::from_millis(150);
 
@@ -97,11 +102,8 @@ async fn a_body_decides_when_something_is_expected_of_it() {
     assert_eq!(answer(json!({ "body_matches": "^re.d[a-z]$" }), OK).await, "success 200");
     assert_eq!(answer(json!({ "body_matches": "^well" }), OK).await, "failure body 200");
     assert_eq!(
-        answer(
-            json!({ "body_contains": "x" }),
-            "HTTP/1.1 200 OK\r\nContent-Encoding: gzip\r\n\r\nx"
-        )
-        .await,
+        answer(json!({ "body_contains": "x" }), "HTTP/1.1 200 OK\r\nContent-Encoding: br\r\n\r\nx")
+            .await,
         "failure body 200"
     );
 }
@@ -219,7 +221,7 @@ async fn an_answer_cut_short_is_a_reset() {
 }
 
 #[tokio::test]
-async fn a_malformed_head_breaks_the_protocol() {
+async fn a_malformed_head_fails_a_strict_check() {
     let many = format!("HTTP/1.1 200 OK\r\n{}\r\n", "a: b\r\n".repeat(101));
     let huge = format!("HTTP/1.1 200 OK\r\na: {}\r\n\r\n", "b".repeat(40_000));
     let flood = "HTTP/1.1 100 Continue\r\n\r\n".repeat(9) + "HTTP/1.1 200 OK\r\n\r\n";
@@ -255,7 +257,7 @@ async fn a_malformed_head_breaks_the_protocol() {
         &flood,
     ] {
         let shown = head.get(..60).unwrap_or(head);
-        assert_eq!(answer(json!({}), head).await, "failure protocol", "{shown:?}");
+        assert_eq!(answer(json!({ "strict": true }), head).await, "failure protocol", "{shown:?}");
     }
     let chunk = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n";
     assert_eq!(answer(json!({}), chunk).await, "failure protocol 200");
@@ -265,7 +267,7 @@ async fn a_malformed_head_breaks_the_protocol() {
 async fn a_head_at_the_limits_is_read() {
     let many = format!("HTTP/1.1 200 OK\r\n{}\r\n", "a: b\r\n".repeat(100));
     let interim = "HTTP/1.1 103 Early Hints\r\na: b\r\n\r\n".repeat(8);
-    assert_eq!(answer(json!({}), &many).await, "success 200");
+    assert_eq!(answer(json!({ "strict": true }), &many).await, "success 200");
     assert_eq!(answer(json!({}), interim + "HTTP/1.1 200 OK\r\n\r\n").await, "success 200");
     let twice = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\nContent-Length: 2\r\n\r\nok";
     assert_eq!(answer(json!({}), twice).await, "success 200");
@@ -432,18 +434,13 @@ fn equal_checks_are_equal_when_prepared() {
 }
 
 /// Runs the exchange on bytes that came over no network.
-fn exchange_of(bytes: Vec<u8>) -> Result<Received, Fault> {
+fn exchange_of(bytes: Vec<u8>, strict: bool) -> Result<Received, Fault> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
     runtime.block_on(async {
         let mut stream = tokio::io::join(std::io::Cursor::new(bytes), tokio::io::sink());
         let mut trace = Trace::new(testing::PATIENCE, Arc::default());
         let expected = ExpectedHeaders::default();
-        let terms = Terms {
-            body: Body::Allowed,
-            after: After::Close,
-            expected: &expected,
-            form: Dialect::Own,
-        };
+        let terms = Terms { body: Body::Allowed, after: After::Close, expected: &expected, strict };
         let received = exchange::exchange(&mut stream, |_| None, terms, &mut trace).await;
         assert!(trace.buffer.len() <= 2 * body::MAX_BODY);
         received
@@ -463,15 +460,16 @@ proptest! {
             prop_oneof![
                 prop::collection::vec(any::<u8>(), 0..9),
                 prop::sample::select(vec![
-                    "\r\n", "\r\n\r\n", "Content-Length: ", "Location: ", "0", "9", "HTTP/1.1 ",
+                    "\r\n", "\r\n\r\n", "\n", " ", "Content-Length: ", "Location: ", "0", "9", "HTTP/1.1 ",
                     "200", "Transfer-Encoding: chunked\r\n", ":", ";",
                 ]).prop_map(|text| text.as_bytes().to_vec()),
             ],
             0..40,
         ),
+        strict: bool,
     ) {
         let bytes = [start.as_bytes(), &rest.concat()].concat();
-        match exchange_of(bytes) {
+        match exchange_of(bytes, strict) {
             Ok(received) => prop_assert!((200..=999).contains(&received.head.status)),
             Err(fault) => prop_assert!(!fault.detail.is_empty()),
         }

@@ -2,12 +2,16 @@
 
 use std::fmt::Write;
 
-use super::{Probe, Spec, exchange::Received, head::is_redirect, json, retry_after};
+use super::{
+    Probe, Spec, content, exchange::Received, head::is_redirect, json, request, retry_after,
+};
 use crate::{
     model::{Answer, Phase, Reason, clock},
     probe::{
+        dialect::Dialect,
         fault::{DETAIL_LEN, Fault, printable},
         pattern::contains,
+        secrets::Secrets,
         trace::Trace,
     },
 };
@@ -22,11 +26,26 @@ impl Probe {
     /// The body of a complete response as it is shown, without credentials; `None` in rollcall's
     /// own form.
     pub(in crate::probe) fn excerpt(&self, trace: &Trace) -> Option<String> {
-        let excerpt = self.spec.form.shown_of(&trace.buffer)?;
-        Some(match &self.credentials {
-            Some(credentials) => credentials.hide(excerpt),
-            None => excerpt,
-        })
+        let Dialect::Consul { shown } = self.spec.form else { return None };
+        // With the beginning of a character that is cut.
+        let start = trace.buffer.len().saturating_sub(usize::from(shown) + 3);
+        self.spec.form.shown_of(&self.secrets().hide_from(start, &trace.buffer))
+    }
+
+    /// What the check sends and must not show.
+    pub(in crate::probe) fn secrets(&self) -> Secrets {
+        let mut secrets = Secrets::default();
+        secrets.add_query(self.spec.path().as_str());
+        for (name, value) in request::each(&self.spec.headers) {
+            secrets.add_header(name, value);
+        }
+        for source in self.credentials.iter().chain(&self.proxy_credentials) {
+            source.add_secrets(&mut secrets);
+        }
+        if let Some(proxy) = &self.spec.proxy {
+            proxy.add_secrets(&mut secrets);
+        }
+        secrets
     }
 
     /// Describes a complete response that is not as expected; `None` in rollcall's own form.
@@ -38,7 +57,7 @@ impl Probe {
     ) -> Option<String> {
         let is_answer = fault.outcome.reason() == Some(Reason::Status);
         let text = self.excerpt(trace).filter(|_| is_answer)?;
-        let detail = printable(fault.detail.as_bytes(), DETAIL_LEN);
+        let detail = printable(self.secrets().hide(&fault.detail).as_bytes(), DETAIL_LEN);
         Some(format!("HTTP {} {url}: {detail} Output: {text}", self.spec.method.as_str()))
     }
 
@@ -68,7 +87,7 @@ impl Probe {
 pub(super) fn judge(spec: &Spec, answer: &Received, trace: &mut Trace) -> Result<(), Fault> {
     let wish = answer.head.retry_after.as_deref();
     trace.ask_again = wish.and_then(|text| retry_after::wait(text, clock::now()));
-    judge_answer(spec, answer, &trace.buffer)
+    judge_answer(spec, answer, &mut trace.buffer)
 }
 
 /// What is wrong with a response that has another status than expected.
@@ -87,9 +106,11 @@ fn unexpected(spec: &Spec, status: u16, body: &[u8]) -> Fault {
     }
 }
 
-fn judge_answer(spec: &Spec, answer: &Received, body: &[u8]) -> Result<(), Fault> {
+fn judge_answer(spec: &Spec, answer: &Received, body: &mut Vec<u8>) -> Result<(), Fault> {
     let status = answer.head.status;
     if !spec.expected_status.contains(status) {
+        // It is only quoted, as far as it can be read.
+        drop(decompress(answer, body));
         return Err(unexpected(spec, status, body));
     }
     if let Some(unmet) = &answer.head.unmet {
@@ -98,50 +119,51 @@ fn judge_answer(spec: &Spec, answer: &Received, body: &[u8]) -> Result<(), Fault
     if !spec.expects_body() {
         return Ok(());
     }
-    if let Some(encoding) = &answer.head.encoding {
-        let detail =
-            format!("{}; the body is encoded ({encoding}), which was not requested", name(status));
-        return Err(Fault::new(Reason::Body, detail));
-    }
-    if let Some(text) = &spec.body_contains
-        && !contains(body, text.as_bytes())
-    {
-        return Err(mismatch("contain", text, answer, body));
-    }
-    if let Some(pattern) = &spec.body_matches
-        && !pattern.is_match(body)
-    {
-        return Err(mismatch("match", pattern.as_str(), answer, body));
-    }
-    judge_json(spec, answer, body)
+    let unmet = decompress(answer, body).and_then(|is_cut| judge_body(spec, body, is_cut));
+    unmet.map_err(|unmet| Fault::new(Reason::Body, format!("{}; {unmet}", name(status))))
 }
 
-fn judge_json(spec: &Spec, answer: &Received, body: &[u8]) -> Result<(), Fault> {
-    let unmet = match answer.cut {
-        _ if spec.body_json.is_empty() => None,
-        true => Some("the body is longer than 64 KiB, too long to be parsed as JSON".to_owned()),
-        false => json::unmet(&spec.body_json, body),
+/// Returns whether the body is longer than what is there.
+fn decompress(answer: &Received, body: &mut Vec<u8>) -> Result<bool, String> {
+    match &answer.head.encoding {
+        Some(encoding) => content::decompress(encoding, body, answer.cut),
+        None => Ok(answer.cut),
+    }
+}
+
+/// Describes the first expectation that a body does not meet, neither as text nor as it came.
+fn judge_body(spec: &Spec, body: &[u8], is_cut: bool) -> Result<(), String> {
+    let text = content::text(body);
+    let holds = |test: &dyn Fn(&[u8]) -> bool| test(&text) || (*text != *body && test(body));
+    let mismatch = |verb: &str, expected: &str| {
+        let part = if is_cut { "first 64 KiB of the body do" } else { "body does" };
+        format!("the {part} not {verb} \"{}\"", printable(expected.as_bytes(), SHOWN_EXPECTATION))
     };
-    let Some(unmet) = unmet else { return Ok(()) };
-    let mut detail = format!("{}; {unmet}", name(answer.head.status));
-    append_body(&mut detail, body);
-    Err(Fault::new(Reason::Body, detail))
-}
-
-fn mismatch(verb: &str, expected: &str, answer: &Received, body: &[u8]) -> Fault {
-    let part = if answer.cut { "first 64 KiB of the body do" } else { "body does" };
-    let status = name(answer.head.status);
-    let expected = printable(expected.as_bytes(), SHOWN_EXPECTATION);
-    let mut detail = format!("{status}; the {part} not {verb} \"{expected}\"");
-    append_body(&mut detail, body);
-    Fault::new(Reason::Body, detail)
+    let mut unmet = if let Some(needle) = &spec.body_contains
+        && !holds(&|body| contains(body, needle.as_bytes()))
+    {
+        mismatch("contain", needle)
+    } else if let Some(pattern) = &spec.body_matches
+        && !holds(&|body| pattern.is_match(body))
+    {
+        mismatch("match", pattern.as_str())
+    } else if spec.body_json.is_empty() {
+        return Ok(());
+    } else if is_cut {
+        "the body is longer than 64 KiB, too long to be parsed as JSON".to_owned()
+    } else {
+        let Some(unmet) = json::unmet(&spec.body_json, &text) else { return Ok(()) };
+        unmet
+    };
+    append_body(&mut unmet, body);
+    Err(unmet)
 }
 
 fn append_body(detail: &mut String, body: &[u8]) {
     if body.is_empty() {
         detail.push_str("; no body");
     } else {
-        write!(detail, "; body: \"{}\"", printable(body.trim_ascii(), SHOWN_BODY))
+        write!(detail, "; body: \"{}\"", printable(content::text(body).trim_ascii(), SHOWN_BODY))
             .expect("a String takes every write");
     }
 }

@@ -4,7 +4,7 @@ use super::*;
 
 const CONSULS: Dialect = Dialect::Consul { shown: 4096 };
 
-fn consul(json: Value, endpoint: Endpoint) -> Target {
+pub(super) fn consul(json: Value, endpoint: Endpoint) -> Target {
     let spec = Spec { form: CONSULS, ..testing::spec(json) };
     target(&AnySpec::Http(spec), endpoint)
 }
@@ -135,11 +135,11 @@ async fn heads_that_consul_understands_are_understood() {
 }
 
 #[tokio::test]
-async fn a_body_that_shows_credentials_is_shown_up_to_there() {
+async fn a_body_that_shows_credentials_is_shown_without_them() {
     let mut url = Url::parse("http://ops:sesame%21@h/").unwrap();
     let auth = Auth { user: User::take(&mut url), ..Auth::default() };
     let server = Server::answering("HTTP/1.1 200 OK\r\n\r\nwelcome ops:sesame! again").await;
     let spec = Spec { form: CONSULS, auth: Some(auth), ..Spec::default() };
     let observation = ask(&target(&AnySpec::Http(spec), server.endpoint())).await;
-    assert_eq!(observation.detail.as_deref(), Some("welcome ops:(credentials, not shown)"));
+    assert_eq!(observation.detail.as_deref(), Some("welcome ops:(credentials, not shown) again"));
 }

@@ -96,6 +96,8 @@ async fn suffer(spec: Value, script: Script, timeout: Duration) -> Suffered {
 #[track_caller]
 fn check(name: &str, suffered: &Suffered, expected: &str) {
     assert_eq!(suffered.verdict, expected, "{name}: {}", suffered.detail);
+    let detail = &suffered.detail;
+    assert!(!detail.contains("frame") && !detail.contains('_'), "{name}: {detail}");
     assert!(suffered.capacity <= 2 * body::MAX_BODY, "{name}: {} bytes", suffered.capacity);
 }
 

@@ -16,7 +16,7 @@ use super::*;
 use crate::probe::{Held, Network, Prober, egress};
 
 /// What a server was asked: the head's parts and the body.
-type Asked = Arc<Mutex<Vec<String>>>;
+pub(super) type Asked = Arc<Mutex<Vec<String>>>;
 
 /// Serves HTTP/2 on one connection: answers by the path.
 async fn serve<S>(stream: S, asked: Asked)
@@ -45,7 +45,7 @@ async fn answer_to(
     let (response, body) = match parts.uri.path() {
         "/down" => (response.status(503).header("Retry-After", "30"), "down".to_owned()),
         "/away" => (response.status(302).header("Location", "/"), String::new()),
-        "/encoded" => (response.header("Content-Encoding", "gzip"), "x".to_owned()),
+        "/encoded" => (response.header("Content-Encoding", "br"), "x".to_owned()),
         "/many" => {
             let many = (0..101).fold(response, |all, n| all.header(format!("x-{n}"), "y"));
             (many, String::new())
@@ -58,7 +58,7 @@ async fn answer_to(
     Ok(response.body(Full::from(body)).unwrap())
 }
 
-async fn plain() -> (Server, Asked) {
+pub(super) async fn plain() -> (Server, Asked) {
     let asked = Asked::default();
     let record = Arc::clone(&asked);
     let server = Server::start(move |stream| serve(stream, Arc::clone(&record))).await;
@@ -122,8 +122,10 @@ async fn an_answer_is_judged_as_any_other() {
     assert_eq!(told(two(encoded)).await, "failure body 200");
     assert_eq!(told(two(json!({ "path": "/away" }))).await, "failure status 302");
     assert_eq!(told(two(json!({ "path": "/away", "follow_redirects": 1 }))).await, "success 200");
-    assert_eq!(told(two(json!({ "path": "/many" }))).await, "failure protocol");
-    assert_eq!(told(two(json!({ "path": "/large" }))).await, "failure protocol");
+    for path in ["/many", "/large"] {
+        assert_eq!(told(two(json!({ "path": path }))).await, "success 200");
+        assert_eq!(told(two(json!({ "path": path, "strict": true }))).await, "failure protocol");
+    }
 }
 
 #[tokio::test]

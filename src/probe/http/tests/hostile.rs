@@ -70,7 +70,7 @@ async fn a_flood_is_ended_long_before_the_deadline() {
         ("a status line", json!({}), "HTTP/1.1 200 ", "O", "failure protocol"),
         ("interim answers", json!({}), "", "HTTP/1.1 103 x\r\n\r\n", "failure protocol"),
         ("NUL", json!({}), "HTTP/1.1 200 OK\r\na: ", "\0", "failure protocol"),
-        ("line feeds", json!({}), "HTTP/1.1 200 OK\r\n", "\n", "failure protocol"),
+        ("line feeds", json!({ "strict": true }), "HTTP/1.1 200 OK\r\n", "\n", "failure protocol"),
         ("a body", seen(), "HTTP/1.1 200 OK\r\n\r\n", "x", "failure body 200"),
         (
             "10 GiB",
@@ -108,22 +108,24 @@ async fn a_flood_is_ended_long_before_the_deadline() {
     }
 }
 
-/// 64 KiB that gzip turns into 64 MiB would look so.
 #[tokio::test]
-async fn a_bomb_is_not_unpacked() {
-    for encoding in ["gzip", "br", "zstd", "gzip, gzip, gzip"] {
-        let head = format!(
-            "HTTP/1.1 200 OK\r\nContent-Encoding: {encoding}\r\nContent-Length: 65536\r\n\r\n"
-        );
-        let bomb = [head.as_bytes(), &[0x1f, 0x8b, 8, 0], &vec![0; 65_532]].concat();
-        let server = Server::answering(&bomb).await;
+async fn a_bomb_is_unpacked_no_further_than_any_body_is_read() {
+    let once = bodies::gzip(&vec![0; 4 << 20]);
+    let twice = bodies::gzip(&once);
+    let thrice = bodies::gzip(&twice);
+    for (encoding, bomb, text) in [
+        ("gzip", &once, "the first 64 KiB of the body do not contain"),
+        ("gzip, gzip", &twice, "the first 64 KiB of the body do not contain"),
+        ("gzip, gzip, gzip", &thrice, "the body is compressed more than 2 times"),
+        ("br", &once, "the body is compressed with br; only gzip and deflate can be read"),
+        ("zstd", &once, "the body is compressed with zstd"),
+    ] {
+        let server = Server::answering(bodies::encoded(encoding, bomb)).await;
         let suffered = suffer(json!({}), &server, testing::PATIENCE).await;
         assert_eq!(suffered.verdict, "success 200");
-        let server = Server::answering(&bomb).await;
         let suffered = suffer(json!({ "body_contains": "x" }), &server, testing::PATIENCE).await;
         assert_eq!(suffered.verdict, "failure body 200");
-        let text = format!("the body is encoded ({encoding}), which was not requested");
-        assert!(suffered.detail.contains(&text), "{}", suffered.detail);
+        assert!(suffered.detail.contains(text), "{}", suffered.detail);
         assert!(suffered.capacity <= 3 * body::MAX_BODY, "{} bytes", suffered.capacity);
     }
 }

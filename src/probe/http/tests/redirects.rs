@@ -1,7 +1,7 @@
 //! Redirects: which are followed, and what is not sent along.
 
-use super::*;
-use crate::probe::{Network, Prober as _};
+use super::{dialect::consul, *};
+use crate::probe::{Network, Prober as _, tls::testing::Authority};
 
 #[tokio::test]
 async fn a_redirect_is_followed_only_if_asked_for() {
@@ -61,7 +61,10 @@ async fn credentials_that_a_target_sends_back_are_not_shown() {
         format!("you said Basic {encoded}"),
     ] {
         let text = detail(spec.clone(), echo).await;
-        assert!(text.ends_with("Basic (credentials, not shown)"), "{text}");
+        assert!(
+            text.contains("Basic (credentials, not shown)") && !text.contains("b3Bz"),
+            "{text}"
+        );
     }
     let probe = Probe::prepare(&testing::spec(spec.clone())).unwrap();
     assert!(!format!("{probe:?}").contains("s3cr3t"));
@@ -158,4 +161,103 @@ async fn a_loop_of_redirects_ends_with_the_timeout() {
     let told = verdict(&observation);
     let timed_out = ["failure timeout_response", "failure timeout_connect"];
     assert!(timed_out.iter().any(|reason| told.starts_with(reason)), "{observation:?}");
+}
+
+const OK: &str = "HTTP/1.1 200 OK\r\n\r\n";
+
+fn setting(cookies: &[&str], location: &str) -> String {
+    let lines = cookies.join("\r\nSet-Cookie: ");
+    format!("HTTP/1.1 302 x\r\nSet-Cookie: {lines}\r\nLocation: {location}\r\n\r\n")
+}
+
+#[tokio::test]
+async fn cookies_follow_redirects_within_one_probe() {
+    let set = ["id=7; Path=/", "a=new", "deep=1; Path=/x", "gone=1; Max-Age=0", "b=1; Domain=else"];
+    let (server, requests) = Server::recording(setting(&set, "/next")).await;
+    let cookies = async |spec: Value| {
+        let target = http(spec, server.endpoint());
+        ask(&target).await;
+        requests.lock().unwrap().clear();
+        ask(&target).await;
+        let of = |request: &String| {
+            let lines = request.lines().filter_map(|line| line.strip_prefix("Cookie: "));
+            lines.collect::<Vec<_>>().join(" AND ")
+        };
+        requests.lock().unwrap().iter().map(of).collect::<Vec<_>>()
+    };
+    assert_eq!(cookies(json!({ "follow_redirects": 1 })).await, ["", "a=new; id=7"]);
+    assert_eq!(cookies(json!({ "follow_redirects": 1, "cookies": false })).await, ["", ""]);
+    let given = json!({ "follow_redirects": 1, "headers": { "Cookie": "a=old; z=1" } });
+    assert_eq!(cookies(given).await, ["a=old; z=1", "z=1; a=new; id=7"]);
+    let named = json!({ "follow_redirects": 1, "host": "www.else" });
+    assert_eq!(cookies(named).await, ["", "a=new; b=1; id=7"]);
+}
+
+#[tokio::test]
+async fn a_cookie_does_not_go_to_another_host() {
+    let (goal, requests) = Server::recording(OK).await;
+    let start = setting(&["id=7"], &format!("http://localhost:{}/", goal.address.port()));
+    assert_eq!(answer(json!({ "follow_redirects": 1 }), start).await, "success 200");
+    assert!(!requests.lock().unwrap()[0].contains("Cookie"));
+}
+
+#[tokio::test]
+async fn a_location_need_not_be_ascii() {
+    let (server, requests) =
+        Server::recording(b"HTTP/1.1 302 x\r\nLocation: /caf\xe9 1\r\n\r\n").await;
+    ask(&http(json!({ "follow_redirects": 1 }), server.endpoint())).await;
+    assert!(requests.lock().unwrap()[1].starts_with("GET /caf%E9%201 "));
+}
+
+/// The request that follows a redirect to another port of this host, in Consul's form.
+async fn after_in_consuls_form(status: u16, host: &str) -> Option<String> {
+    let (goal, requests) = Server::recording(OK).await;
+    let location = format!("http://{host}:{}/", goal.address.port());
+    let server = Server::answering(redirect(status, &location)).await;
+    let spec = json!({
+        "follow_redirects": 1, "method": "PUT", "body": "b", "host": "first.example",
+        "headers": { "Authorization": "Bearer secret", "X-Key": "secret", "Accept": "a/b" },
+    });
+    ask(&consul(spec, server.endpoint())).await;
+    requests.lock().unwrap().pop()
+}
+
+#[tokio::test]
+async fn consuls_form_trusts_the_host_and_no_other() {
+    let same = after_in_consuls_form(307, "127.0.0.1").await.unwrap();
+    assert!(same.starts_with("PUT / HTTP/1.1\r\nHost: 127.0.0.1:"), "{same}");
+    assert!(same.contains("Bearer secret\r\nX-Key: secret\r\nContent-Length: 1\r\n"), "{same}");
+    let other = after_in_consuls_form(302, "localhost").await.unwrap();
+    assert!(other.starts_with("GET / ") && other.contains("Accept: a/b\r\n"), "{other}");
+    assert!(!other.contains("secret") && !other.contains("first.example"), "{other}");
+    assert_eq!(after_in_consuls_form(307, "localhost").await, None);
+}
+
+#[tokio::test]
+async fn only_consuls_form_leaves_https_for_http() {
+    let (ca, goal) = (Authority::new("ca"), Server::answering(OK).await);
+    let server =
+        ca.serve_saying(&redirect(302, &format!("http://{}/", goal.address)), |_| ()).await;
+    let spec = json!({ "follow_redirects": 1, "https": true, "tls": ca.trust(&json!({})) });
+    assert_eq!(verdict(&ask(&http(spec.clone(), server.endpoint())).await), "failure status 302");
+    assert_eq!(verdict(&ask(&consul(spec, server.endpoint())).await), "success 200");
+}
+
+#[tokio::test]
+async fn in_consuls_form_tls_settings_outlast_a_redirect_but_the_certificate_stays_with_the_host() {
+    let ca = Authority::new("ca");
+    let (_folder, mut tls) = ca.identity();
+    tls["server_name"] = json!("shop.example");
+    let spec = json!({ "follow_redirects": 1, "tls": ca.trust(&tls) });
+    let (open, asking) = (ca.serve_saying(OK, |_| ()).await, ca.serve_asking(OK, &ca).await);
+    for (host, goal, expected) in [
+        ("127.0.0.1", &asking, Outcome::Success),
+        ("localhost", &open, Outcome::Success),
+        ("localhost", &asking, Outcome::Failure(Reason::TlsOther)),
+    ] {
+        let location = format!("https://{host}:{}/", goal.address.port());
+        let server = Server::answering(redirect(301, &location)).await;
+        let seen = ask(&consul(spec.clone(), server.endpoint())).await;
+        assert_eq!(seen.outcome, expected, "{seen:?}");
+    }
 }

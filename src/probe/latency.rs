@@ -1,0 +1,112 @@
+//! Bounds on how long a probe may take, for all probe types.
+
+use std::time::Duration;
+
+use super::{Probe, Target, fault::Fault};
+use crate::model::{Outcome, Phase, Phases, Reason, duration::Period};
+
+/// How long a probe may take before it is a warning, or a failure.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) struct LatencyBounds {
+    pub(crate) warning: Option<Duration>,
+    pub(crate) critical: Option<Duration>,
+}
+
+impl Probe {
+    /// Sets the bounds. No effect on a probe that succeeds by waiting for its timeout.
+    #[must_use]
+    pub(crate) fn bounded(mut self, bounds: LatencyBounds) -> Self {
+        let is_heeded = bounds != LatencyBounds::default() && !self.passes_in_silence();
+        self.1.latency = is_heeded.then(|| Box::new(bounds));
+        self
+    }
+}
+
+impl LatencyBounds {
+    /// The result of a probe that took this long. Only ever makes it worse.
+    #[cold]
+    pub(super) fn judge(
+        &self,
+        target: &Target,
+        result: Result<(), Fault>,
+        phases: &Phases,
+        mut took: Duration,
+    ) -> Result<(), Fault> {
+        if target.protocol().runs_program() {
+            // The wait for a free slot is not the program's fault.
+            took = took.saturating_sub(phases.get(Phase::Resolve));
+        }
+        let beyond = |key: &str, bound: Option<Duration>| {
+            let bound = Period::from(bound.filter(|bound| took > *bound)?);
+            Some(format!("took {took:.1?}, longer than `{key}` ({bound})"))
+        };
+        let critical = beyond("critical_latency", self.critical);
+        match (result, critical, beyond("warning_latency", self.warning)) {
+            (Ok(()) | Err(Fault { outcome: Outcome::Warning(_), .. }), Some(detail), _) => {
+                Err(Fault::new(Reason::TimeoutResponse, detail))
+            }
+            (Ok(()), None, Some(detail)) => Err(Fault::warning(Reason::TimeoutResponse, detail)),
+            (result, _, _) => result,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use serde_json::json;
+
+    use super::*;
+    use crate::{
+        model::clock,
+        probe::{Network, Spec, network, testing},
+    };
+
+    /// The verdict and detail of a probe that ends with this result after this many milliseconds.
+    async fn after(spec: &Spec, millis: u64, result: Result<(), Fault>) -> String {
+        let [warning, critical] = [100, 500].map(|millis| Some(Duration::from_millis(millis)));
+        let probe = Probe::prepare(spec).unwrap().bounded(LatencyBounds { warning, critical });
+        let target = Target::new(Arc::new(probe), testing::endpoint(([127, 0, 0, 1], 9).into()));
+        let mut trace = Network::default().trace(&target, testing::PATIENCE);
+        tokio::time::advance(Duration::from_millis(millis)).await;
+        let seen = network::observe(&target, &mut trace, clock::now(), result);
+        format!("{} {}", testing::verdict(&seen), seen.detail.unwrap_or_default())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_success_is_a_warning_or_a_failure() {
+        let tcp = Spec::Tcp(testing::spec(json!({})));
+        assert_eq!(after(&tcp, 100, Ok(())).await, "success ");
+        assert_eq!(
+            after(&tcp, 101, Ok(())).await,
+            "warning timeout_response TCP 127.0.0.1:9: took 101.0ms, longer than \
+             `warning_latency` (100ms)"
+        );
+        assert!(after(&tcp, 500, Ok(())).await.starts_with("warning"));
+        assert_eq!(
+            after(&tcp, 501, Ok(())).await,
+            "failure timeout_response TCP 127.0.0.1:9: took 501.0ms, longer than \
+             `critical_latency` (500ms)"
+        );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_bound_never_hides_something_worse() {
+        let tcp = Spec::Tcp(testing::spec(json!({})));
+        let busy = || Err(Fault::warning(Reason::Status, "busy"));
+        assert!(after(&tcp, 200, busy()).await.starts_with("warning status"));
+        assert!(after(&tcp, 900, busy()).await.starts_with("failure timeout_response"));
+        let wrong = Err(Fault::new(Reason::Body, "wrong"));
+        assert!(after(&tcp, 900, wrong).await.starts_with("failure body"));
+        assert!(after(&tcp, 900, Err(Fault::ours("x"))).await.starts_with("inconclusive"));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn waiting_that_is_not_the_targets_fault_does_not_count() {
+        let silent = Spec::Udp(testing::spec(json!({})));
+        assert_eq!(after(&silent, 900, Ok(())).await, "success ");
+        let queued = Spec::Exec(testing::spec(json!({ "args": ["/bin/true"] })));
+        assert_eq!(after(&queued, 900, Ok(())).await, "success ");
+    }
+}
