@@ -26,7 +26,9 @@ mod tests;
 
 use std::borrow::Cow;
 
+pub(crate) use self::ask::Context;
 pub use self::{
+    ask::CheckTls,
     assign::{Naming, Programs, add, numbered},
     check::{CheckDefinition, InvalidCheck, Kind, Status, type_word},
     json::{DecodeError, decode_json, same_key},

@@ -1,13 +1,61 @@
 //! Translates Consul's checks to probes and endpoints.
 
-use std::{fmt::Display, str::FromStr};
+use std::{fmt::Display, path::PathBuf, str::FromStr};
 
 use url::Url;
 
 use super::{CheckDefinition, Invalid, Kind, Programs};
 use crate::probe::{
-    Endpoint, Malformed, Protocol, Spec, UrlError, egress::Origin, exec, http, parse_url, tls,
+    Endpoint, Malformed, PrepareError, Probe, Protocol, Spec, UrlError, egress::Origin, exec, http,
+    parse_url, tls,
 };
+
+/// The files that checks in Consul's form use for TLS, which their definitions cannot name: what
+/// Consul calls `enable_agent_tls_for_checks`. They are read again when they change. Every client that
+/// may register a check can have the certificate presented to a target of its choice.
+#[derive(Debug, Clone, PartialEq, Eq, Default, serde::Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+#[schemars(rename = "ConsulCheckTls")]
+pub struct CheckTls {
+    /// PEM file with the authorities to trust instead of the system's. Default: none.
+    #[schemars(with = "Option<String>")]
+    pub ca_file: Option<PathBuf>,
+    /// PEM file with the client certificate, followed by its intermediate certificates. Not presented
+    /// to another host after a redirect. Requires `key_file`. Default: none.
+    #[schemars(with = "Option<String>")]
+    pub cert_file: Option<PathBuf>,
+    /// PEM file with the private key for `cert_file`. Default: none.
+    #[schemars(with = "Option<String>")]
+    pub key_file: Option<PathBuf>,
+}
+
+impl CheckTls {
+    /// No files.
+    pub(crate) const NONE: &'static Self = &Self { ca_file: None, cert_file: None, key_file: None };
+
+    /// Checks whether the files can be used.
+    pub(crate) fn validate(&self) -> Result<(), PrepareError> {
+        if self == Self::NONE {
+            return Ok(());
+        }
+        let spec = http::Spec { tls: Some(self.spec()), ..http::Spec::default() };
+        Probe::prepare(&Spec::Http(spec)).map(drop)
+    }
+
+    fn spec(&self) -> tls::Spec {
+        let Self { ca_file, cert_file, key_file } = self.clone();
+        tls::Spec { ca_file, cert_file, key_file, ..tls::Spec::default() }
+    }
+}
+
+/// What the daemon contributes to the meaning of a definition.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Context<'a> {
+    /// Who defined the check.
+    pub(crate) origin: Origin,
+    pub(crate) programs: Programs,
+    pub(crate) tls: &'a CheckTls,
+}
 
 /// Maximum number of redirects, as in Consul. The egress policy may allow fewer.
 const REDIRECTS: u8 = 10;
@@ -20,7 +68,7 @@ const REDIRECTS: u8 = 10;
 pub(super) fn asked(
     check: &CheckDefinition,
     kind: Kind,
-    (origin, programs): (Origin, Programs),
+    Context { origin, programs, tls }: Context<'_>,
 ) -> Result<Option<(Spec, Option<Endpoint>)>, Invalid> {
     let (address, scheme) = match kind {
         Kind::Script => {
@@ -39,7 +87,7 @@ pub(super) fn asked(
         Kind::Ttl | Kind::Docker | Kind::OsService | Kind::Alias => return Ok(None),
     };
     let Some(address) = address else { return Ok(None) };
-    match (exchange(check, (kind, scheme, address)), Protocol::named(kind.as_str())) {
+    match (exchange(check, (kind, scheme, address), tls), Protocol::named(kind.as_str())) {
         (Ok((spec, endpoint)), _) => Ok(Some((spec, Some(endpoint)))),
         (Err(invalid), Some(protocol)) if origin == Origin::Api => {
             let malformed = Malformed::new(protocol, address, &invalid.message);
@@ -53,6 +101,7 @@ pub(super) fn asked(
 fn exchange(
     check: &CheckDefinition,
     (kind, scheme, address): (Kind, &str, &str),
+    files: &CheckTls,
 ) -> Result<(Spec, Endpoint), Invalid> {
     let Address { url, user } = Address::read(scheme, address);
     let parsed = match parse_url(&url) {
@@ -67,9 +116,13 @@ fn exchange(
         let is_given = check.header.keys().any(|name| name.eq_ignore_ascii_case("authorization"));
         let user = user.filter(|_| !is_given);
         spec.auth = user.map(|user| http::Auth { user: Some(user), ..http::Auth::default() });
+        if !spec.https && spec.follow_redirects > 0 {
+            // A redirect may lead to TLS. A name that no certificate can have matters only then.
+            spec.tls = secure(check, files).ok().filter(|tls| *tls != tls::Spec::default());
+        }
     }
     if let Some(tls) = spec.tls_mut() {
-        verify(check, tls)?;
+        *tls = secure(check, files)?;
     }
     Ok((spec, endpoint))
 }
@@ -108,6 +161,7 @@ fn named<T, E: Display>(field: &'static str, result: Result<T, E>) -> Result<T, 
 /// Applies the settings of an HTTP check other than its URL.
 fn complete(check: &CheckDefinition, spec: &mut http::Spec) -> Result<(), Invalid> {
     spec.follow_redirects = if check.disable_redirects { 0 } else { REDIRECTS };
+    spec.cookies = false;
     spec.body = check.body.clone().unwrap_or_default();
     if let Some(method) = &check.method {
         spec.method = named("method", method.parse())?;
@@ -118,18 +172,20 @@ fn complete(check: &CheckDefinition, spec: &mut http::Spec) -> Result<(), Invali
             spec.host = host.transpose()?;
             continue;
         }
-        let name = named("header", http::HeaderName::from_str(name))?;
+        let name = match http::HeaderName::from_str(name) {
+            // Go, too, frames the request and ends the connection in its own way.
+            Err(http::FieldError::Reserved(_)) => continue,
+            name => named("header", name)?,
+        };
         let values: Result<Vec<http::HeaderValue>, _> = values.iter().map(|v| v.parse()).collect();
         spec.headers.insert(name, named("header", values)?.into());
     }
     Ok(())
 }
 
-/// Applies the settings for verifying certificates.
-fn verify(check: &CheckDefinition, tls: &mut tls::Spec) -> Result<(), Invalid> {
-    tls.insecure_skip_verify = check.tls_skip_verify;
-    if let Some(name) = &check.tls_server_name {
-        tls.server_name = Some(named("tls_server_name", name.parse())?);
-    }
-    Ok(())
+/// The TLS settings of a check.
+fn secure(check: &CheckDefinition, files: &CheckTls) -> Result<tls::Spec, Invalid> {
+    let name = check.tls_server_name.as_ref().map(|name| named("tls_server_name", name.parse()));
+    let (server_name, insecure_skip_verify) = (name.transpose()?, check.tls_skip_verify);
+    Ok(tls::Spec { insecure_skip_verify, server_name, ..files.spec() })
 }

@@ -2,7 +2,7 @@
 
 use std::{collections::HashSet, num::NonZeroU32, sync::Arc, time::Duration};
 
-use super::{CheckDefinition, Invalid, Kind, ask, check::set, prepared};
+use super::{CheckDefinition, CheckTls, Context, Invalid, Kind, ask, check::set, prepared};
 use crate::{
     judge::{Thresholds, Verdict},
     model::{
@@ -76,10 +76,20 @@ impl CheckDefinition {
         naming: &Naming,
         programs: Programs,
     ) -> Result<CheckSpec, Invalid> {
+        self.assigned_in(Context { origin, programs, tls: CheckTls::NONE }, naming)
+    }
+
+    /// Like [`assigned_by`](Self::assigned_by), with the daemon's files for TLS, which it may read.
+    pub(crate) fn assigned_in(
+        &self,
+        context: Context<'_>,
+        naming: &Naming,
+    ) -> Result<CheckSpec, Invalid> {
+        let Context { origin, programs, .. } = context;
         let kind = self.runnable(programs)?;
         let schedule = self.schedule(kind)?;
         let thresholds = self.thresholds(kind)?;
-        let (spec, endpoint) = match ask::asked(self, kind, (origin, programs))? {
+        let (spec, endpoint) = match ask::asked(self, kind, context)? {
             Some(asked) => asked,
             None => (self.told(kind, &schedule), None),
         };

@@ -20,8 +20,8 @@ thread_local! {
     static LATEST: RefCell<VecDeque<(Spec, Origin, Weak<Probe>)>> = RefCell::default();
 }
 
-/// Prepares a probe, or returns an identical one that is in use. This never reads files, since
-/// Consul's definitions refer to none.
+/// Prepares a probe, or returns an identical one that is in use. A probe follows the changes of
+/// its files, so it is never out of date.
 pub(super) fn probe(spec: Spec, origin: Origin) -> Result<Arc<Probe>, PrepareError> {
     LATEST.with_borrow_mut(|latest| {
         let same = latest.iter().position(|(held, by, _)| *by == origin && *held == spec);

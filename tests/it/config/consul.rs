@@ -401,7 +401,7 @@ fn what_cannot_be_sent_is_an_error_at_its_key() {
         r#"{"service": {"name": "web", "checks": [
   {"http": "http://10.0.0.1:0/", "interval": "5s"},
   {"http": "http://10.0.0.1/", "interval": "5s", "method": "G T"},
-  {"http": "http://10.0.0.1/", "interval": "5s", "header": {"Connection": ["close"]}},
+  {"http": "http://10.0.0.1/", "interval": "5s", "header": {"Conn ction": ["close"]}},
   {"http": "https://10.0.0.1/", "interval": "5s", "tls_server_name": "a b"},
   {"http": "http://10.0.0.1/", "interval": "5s", "status": "fine"}
 ]}}"#,
@@ -418,10 +418,10 @@ fn what_cannot_be_sent_is_an_error_at_its_key() {
             3 |   {"http": "http://10.0.0.1/", "interval": "5s", "method": "G T"},
               |                                                            ^^^^^ not allowed
 
-            error: the header `Connection` is set by rollcall itself; remove it
+            error: `Conn ction` is not a valid header name
              --> services.d/a.json:4:60
               |
-            4 |   {"http": "http://10.0.0.1/", "interval": "5s", "header": {"Connection": ["close"]}},
+            4 |   {"http": "http://10.0.0.1/", "interval": "5s", "header": {"Conn ction": ["close"]}},
               |                                                            ^^^^^^^^^^^^^^^^^^^^^^^^^ not allowed
 
             error: a server name must be a DNS name or an IP address, without port or brackets

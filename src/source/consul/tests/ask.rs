@@ -65,3 +65,21 @@ fn an_address_of_a_service_is_any_text() {
          characters",
     );
 }
+
+#[test]
+fn headers_that_go_sets_itself_are_left_out_and_all_others_are_sent() {
+    let (spec, _) = http(
+        r#"{"http":"http://a/","interval":"1s","header":{"Connection":["close"],"Content-Length":["0"],
+            "Accept-Encoding":["gzip"],"X-City":["Z\u00fcrich"]}}"#,
+    );
+    let names: Vec<_> = spec.headers.keys().map(http::HeaderName::as_str).collect();
+    assert_eq!(names, ["Accept-Encoding", "X-City"]);
+    assert!(!spec.cookies);
+}
+
+#[test]
+fn a_plain_url_keeps_its_tls_settings_for_redirects() {
+    let (spec, _) = http(r#"{"http":"http://a/","interval":"1s","TLSSkipVerify":true}"#);
+    assert!(spec.tls.as_ref().unwrap().insecure_skip_verify);
+    assert!(!Spec::Http(spec).uses_tls());
+}
