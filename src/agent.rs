@@ -64,7 +64,10 @@ use crate::{
     },
     probe::egress,
     runtime::metrics,
-    source::{SourceId, consul::Programs},
+    source::{
+        SourceId,
+        consul::{CheckTls, Context, Programs},
+    },
     store::{
         CheckRef, Key, Store, Tables, Tx, WriteError, folded,
         row::{Check, Coordinate, Health, Index, Note, Service, Session, Tombstone},
@@ -105,6 +108,8 @@ pub struct Agent {
     pushed: mpsc::Sender<passive::Heartbeat>,
     /// Whether checks registered through the API may run programs.
     programs: AtomicBool,
+    /// The files that they use for TLS.
+    check_tls: CheckTls,
     /// After how many intervals without a result a check is stale.
     stale_after: AtomicU32,
     /// Writes results into the rows.
@@ -160,6 +165,7 @@ impl Agent {
                 events,
                 pushed,
                 programs: AtomicBool::new(false),
+                check_tls: CheckTls::default(),
                 stale_after: AtomicU32::new(Schedule::STALE_AFTER.get()),
                 publisher,
                 ttl_clock: TtlClock::default(),
@@ -181,6 +187,12 @@ impl Agent {
     pub fn trusting(self, self_health: SelfHealth) -> Self {
         let holds = publish::holds::trusting(self_health);
         Self { publisher: Publisher { holds, ..self.publisher }, ..self }
+    }
+
+    /// Returns the agent with the files that checks registered through the API use for TLS.
+    #[must_use]
+    pub(crate) fn with_check_tls(self, check_tls: CheckTls) -> Self {
+        Self { check_tls, ..self }
     }
 
     /// Allows or forbids checks registered through the API to run programs. For existing checks
@@ -268,6 +280,11 @@ impl Agent {
         stop: CancellationToken,
     ) {
         self.history.run(written, capacity, stop).await;
+    }
+
+    /// What applies to checks registered through the API.
+    fn context(&self) -> Context<'_> {
+        Context { origin: egress::Origin::Api, programs: self.programs(), tls: &self.check_tls }
     }
 
     fn programs(&self) -> Programs {

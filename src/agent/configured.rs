@@ -257,7 +257,7 @@ impl Agent {
         let added = tables.instance_checks(&self.node, instance.id.as_str());
         let added: Vec<_> = added.filter(|row| is_added(row)).collect();
         self.remind(tables, added.iter().copied());
-        for check_spec in added.into_iter().filter_map(|row| again(row, self.programs())) {
+        for check_spec in added.into_iter().filter_map(|row| again(row, self.context())) {
             if checks.iter().all(|check| check.definition.id != check_spec.definition.id) {
                 checks.push(check_spec);
             }

@@ -11,8 +11,7 @@ use super::{Agent, key, known, maintain::taken_out, refused::Refused, rows};
 use crate::{
     model::InstanceId,
     monitor::checks::{self, CheckSpec, Registration, Source},
-    probe::egress::Origin as Wanted,
-    source::consul::{CheckDefinition, Kind, Naming, Programs},
+    source::consul::{CheckDefinition, Context, Kind, Naming, Programs},
     store::{
         CheckRef, Tables, Tx,
         row::{Origin, Stamp},
@@ -139,7 +138,7 @@ impl Agent {
         let existing = LazyCell::new(|| self.check_table.instance(instance.id.as_str()));
         let checks: Vec<CheckSpec> = run_for(tables, &self.node, service)
             .into_iter()
-            .filter_map(|row| again(row, self.programs()).or_else(|| from(existing.as_ref()?, row)))
+            .filter_map(|row| again(row, self.context()).or_else(|| from(existing.as_ref()?, row)))
             .collect();
         drop(existing);
         if service.is_empty() && checks.is_empty() {
@@ -154,24 +153,26 @@ impl Agent {
 pub(super) fn assigned(
     definition: &CheckDefinition,
     naming: &Naming,
-    programs: Programs,
+    context: Context<'_>,
 ) -> Result<CheckSpec, Refused> {
-    if definition.kind() == Some(Kind::Script) && programs == Programs::Refused {
+    if definition.kind() == Some(Kind::Script) && context.programs == Programs::Refused {
         return Err(Refused::Scripts);
     }
     let general = CheckDefinition { id: None, ..definition.clone() };
     general
-        .assigned_by(Wanted::Api, naming, programs)
+        .assigned_in(context, naming)
         .map_err(|invalid| Refused::Invalid(format!("Invalid check: {}", invalid.message)))
 }
 
 /// Restores a registered check from its row. A program that is no longer allowed does not run, and the
 /// check's status becomes stale.
-pub(super) fn again(row: CheckRef<'_>, programs: Programs) -> Option<CheckSpec> {
-    let programs = if programs == Programs::Refused { Programs::Stopped } else { programs };
+pub(super) fn again(row: CheckRef<'_>, mut context: Context<'_>) -> Option<CheckSpec> {
+    if context.programs == Programs::Refused {
+        context.programs = Programs::Stopped;
+    }
     let definition: CheckDefinition = serde_json::from_str(&row.definition()).ok()?;
     let naming = Naming { id: row.id().into_owned(), name: row.name.to_string() };
-    let mut assigned = assigned(&definition, &naming, programs).ok()?;
+    let mut assigned = assigned(&definition, &naming, context).ok()?;
     Arc::get_mut(&mut assigned.definition)?.id = row.run.clone().try_into().ok()?;
     assigned.consul_id = Some(naming.id.into());
     Some(assigned)

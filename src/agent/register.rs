@@ -240,7 +240,7 @@ impl Agent {
         taken: &mut HashSet<ArcStr>,
     ) -> Result<Option<ArcStr>, Refused> {
         let existing = tx.check(&self.node, &given.naming.id);
-        let assigned = assigned(given.definition, given.naming, self.programs())?;
+        let assigned = assigned(given.definition, given.naming, self.context())?;
         validate::destination(&assigned, self.egress.get())?;
         let run = match existing.as_ref().filter(|existing| *existing.service == *service) {
             Some(existing) if !existing.run.is_empty() => existing.run.clone(),

@@ -268,7 +268,7 @@ impl Rig {
                 .iter()
                 .filter(|row| row.service() == of)
                 .map(|row| {
-                    let check_spec = reconcile::again(*row, self.agent.programs()).unwrap();
+                    let check_spec = reconcile::again(*row, self.agent.context()).unwrap();
                     format!("{} {} {}", row.run, row.id(), described(&check_spec.definition))
                 })
                 .collect();

@@ -60,7 +60,7 @@ use crate::{
     },
     runtime::{log, metrics},
     scheduler::{self, canary as own},
-    source::kubernetes,
+    source::{consul::CheckTls, kubernetes},
 };
 
 /// Hash collections for the contents of the file, which may have a hundred thousand entries.
@@ -98,6 +98,8 @@ pub struct File {
     pub egress: egress::Config,
     /// What checks may do besides probing over the network.
     pub checks: exec::Config,
+    /// The authorities and the client certificate of checks in Consul's form.
+    pub consul_check_tls: CheckTls,
     /// How many instances may be published as critical at once.
     pub guard: policy::guard::Config,
     /// How flapping checks are published.
@@ -147,6 +149,7 @@ impl Default for File {
             self_health: own::Config::default(),
             egress: egress::Config::default(),
             checks: exec::Config::default(),
+            consul_check_tls: CheckTls::default(),
             guard: policy::guard::Config::default(),
             damping: policy::damping::Config::default(),
             metrics: metrics::Config::default(),
@@ -188,6 +191,8 @@ pub struct Config {
     pub egress: egress::Config,
     /// What checks may do besides probing over the network.
     pub checks: exec::Config,
+    /// The authorities and the client certificate of checks in Consul's form.
+    pub consul_check_tls: CheckTls,
     /// How many instances may be published as critical at once.
     pub guard: policy::guard::Config,
     /// How flapping checks are published.
@@ -337,7 +342,7 @@ fn assemble(
     let mut root = root?;
     // Everything is allowed until the settings that restrict checks have been read.
     let open = Policy::unrestricted();
-    let may = May { egress: &open, exec: exec::Allowed::Api };
+    let may = May { egress: &open, exec: exec::Allowed::Api, tls: CheckTls::NONE };
     let mut reader = Reader { source, dialect: Dialect::Strict, may, problems };
     let mut roll = Roll::default();
     let services = reader.take_list(&mut root, "services");
@@ -346,7 +351,9 @@ fn assemble(
     let file = reader.read::<File>(root.clone()).map(|reading| reading.value);
     let egress = file.as_ref().map_or(open.clone(), |file| Policy::new(&file.egress));
     let exec = file.as_ref().map_or(exec::Allowed::Api, |file| file.checks.exec);
-    reader.may = May { egress: &egress, exec };
+    // Files that cannot be used are reported once, not for every check.
+    let tls = file.as_ref().map(|file| &file.consul_check_tls).filter(|tls| tls.validate().is_ok());
+    reader.may = May { egress: &egress, exec, tls: tls.unwrap_or(CheckTls::NONE) };
     let tick =
         file.as_ref().map(|file| file.scheduler.tick.get()).filter(|t| validate::TICKS.contains(t));
     let common = Common { defaults: &[&defaults], tick };
@@ -401,6 +408,7 @@ fn mean(mut file: File, overrides: &Overrides, registrations: Vec<Registration>)
         self_health: file.self_health,
         egress: file.egress,
         checks: file.checks,
+        consul_check_tls: file.consul_check_tls,
         guard: file.guard,
         damping: file.damping,
         metrics: file.metrics,

@@ -78,7 +78,7 @@ impl Core {
             Arc::clone(&check_table),
             (metrics.clone(), events.clone()),
         );
-        let agent = agent.trusting(doubt.clone());
+        let agent = agent.trusting(doubt.clone()).with_check_tls(config.consul_check_tls.clone());
         agent.configure_holds(config.guard.clone(), config.damping.clone());
         agent.set_local_clients(config.listen.http.ip().is_loopback());
         let (leases, sessions) = expiry::leases(Arc::clone(&store), metrics.clone());

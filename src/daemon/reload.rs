@@ -267,6 +267,7 @@ fn fixed_settings(old: &Config, new: &Config) -> Vec<&'static str> {
         ("scheduler", old.scheduler != new.scheduler),
         ("self_health", old.self_health != new.self_health),
         ("egress", old.egress != new.egress),
+        ("consul_check_tls", old.consul_check_tls != new.consul_check_tls),
         ("metrics", old.metrics != new.metrics),
         ("grace_period", old.grace_period != new.grace_period),
         ("event_history", old.event_history != new.event_history),

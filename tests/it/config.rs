@@ -7,6 +7,7 @@ mod consul;
 mod dial;
 mod egress;
 mod good;
+mod http;
 mod program;
 mod schema;
 mod self_health;

@@ -1,6 +1,7 @@
 //! A check in the configuration file, and its conversion to a [`Definition`].
 
 mod dial;
+mod latency;
 pub(super) mod warn;
 
 use std::{borrow::Cow, num::NonZeroU32, sync::Arc, time::Duration};
@@ -76,6 +77,13 @@ pub struct Check {
     /// shorter than the interval. 1ms to 7d. Default: 2s, or four fifths of the interval if that is
     /// shorter.
     pub timeout: Option<Period>,
+    /// A probe that succeeds but takes longer than this, including name resolution, is a warning
+    /// with the reason `timeout_response`. No effect on a `udp` check that needs no response.
+    /// Default: none.
+    pub warning_latency: Option<Period>,
+    /// Like `warning_latency`, but such a probe is a failure. Unlike with `timeout`, it runs to its
+    /// end, so its duration is measured. Default: none.
+    pub critical_latency: Option<Period>,
     /// How far a probe may randomly move from its scheduled time, as a share of the interval, to
     /// keep many checks from running in lockstep. `5%` or 0.05, at most 50%. Default: 5%.
     pub jitter: Option<Jitter>,
@@ -219,6 +227,12 @@ pub(super) fn check(reader: &mut Reader<'_>, node: &Node, common: Common<'_>) ->
     warn::settings(reader, node, &spec, &schedule, &thresholds);
     dial::validate(reader, node, merged.dial.as_ref(), spec.protocol())?;
     let probe = prepare(reader, node, &spec)?.dialing(&merged.dial.clone().unwrap_or_default());
+    let probe = probe.bounded(written.latency(reader, schedule.timeout)?);
+    if let Some(proxy) = probe.proxy() {
+        let given = node.get(probe.protocol().as_str()).and_then(|node| node.get("proxy"));
+        let place = reader.place(&given.map_or_else(|| head(node), |node| node.span.clone()));
+        destination::validate(reader, &proxy.host, place);
+    }
     if let Some(elsewhere) = probe.url_endpoint() {
         let url = node.get(probe.protocol().as_str()).and_then(|node| node.get("url"));
         let place = reader.place(&url.map_or_else(|| head(node), |node| node.span.clone()));
@@ -304,6 +318,8 @@ impl Check {
         for other in defaults {
             self.interval = self.interval.or(other.interval);
             self.timeout = self.timeout.or(other.timeout);
+            self.warning_latency = self.warning_latency.or(other.warning_latency);
+            self.critical_latency = self.critical_latency.or(other.critical_latency);
             self.jitter = self.jitter.or(other.jitter);
             self.initial_delay = self.initial_delay.or(other.initial_delay);
             self.success_before_passing =

@@ -70,6 +70,8 @@ pub(super) struct May<'a> {
     pub egress: &'a Policy,
     /// Who may define checks that run a program.
     pub exec: exec::Allowed,
+    /// The files that checks in Consul's form use for TLS.
+    pub tls: &'a crate::source::consul::CheckTls,
 }
 
 /// Reads the trees of one file and collects their problems.

@@ -36,6 +36,10 @@ pub(super) fn file(reader: &mut Reader<'_>, root: &Node, file: &File, overrides:
             &format!("set to {filter:?}"),
         );
     }
+    if let Err(error) = file.consul_check_tls.validate() {
+        let problem = Problem::error(error.with_causes());
+        setting("consul_check_tls", "", false).blame(reader, problem, "cannot be set up");
+    }
     if !file.alertmanagers.is_empty() {
         let problem = Problem::error("pushing alerts to Alertmanager is not supported yet")
             .help("remove the list; the Prometheus rules in `alerts/` raise the same alerts");

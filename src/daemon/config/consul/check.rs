@@ -11,7 +11,8 @@ use crate::{
     },
     model::duration::Period,
     monitor::checks::CheckSpec,
-    source::consul::{CheckDefinition, Kind, Naming, Programs},
+    probe::egress::Origin,
+    source::consul::{CheckDefinition, Context, Kind, Naming, Programs},
 };
 
 /// The key and the kind of a check that is a shell script, which Consul supported before 1.1.
@@ -41,7 +42,9 @@ pub(super) fn check(
     if let Some(kind) = check.kind() {
         validate_kind(reader, node, &check, kind)?;
     }
-    let check_spec = match check.assigned(naming, Programs::Allowed) {
+    let context =
+        Context { origin: Origin::Configuration, programs: Programs::Allowed, tls: reader.may.tls };
+    let check_spec = match check.assigned_in(context, naming) {
         Ok(check_spec) => check_spec,
         Err(invalid) => {
             let place = place(reader, node, invalid.field);
