@@ -58,6 +58,7 @@ nginx nginx-light
 redis-server redis-server
 etcd etcd-server
 gunicorn gunicorn
+tinyproxy tinyproxy-bin
 mariadbd mariadb-server
 mariadb mariadb-client
 prometheus prometheus

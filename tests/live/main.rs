@@ -31,6 +31,7 @@ mod naming;
 mod observing;
 mod operating;
 mod probing;
+mod reaching;
 mod rig;
 mod sink;
 mod stage;
