@@ -109,12 +109,6 @@ pub struct Name(ServerName<'static>);
 #[error("a server name must be a DNS name or an IP address, without port or brackets")]
 pub struct NameError;
 
-impl Name {
-    pub(super) fn host(&self) -> Host {
-        Host::as_written(&self.0.to_str())
-    }
-}
-
 impl FromStr for Name {
     type Err = NameError;
 

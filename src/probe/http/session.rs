@@ -40,11 +40,10 @@ use super::{
 use crate::{
     model::{Certificate, Phase, Reason},
     probe::{
-        endpoint::Endpoint,
+        endpoint::{Endpoint, Host},
         fault::Fault,
         grpc::Permits,
         resolve::{self, Acknowledge, Close},
-        tls,
         trace::Trace,
         url::Scheme,
     },
@@ -182,7 +181,8 @@ impl Connection {
             (Scheme::Https, Some(tls), Origin::Foreign) => {
                 // Go expects the configured name of every host.
                 let named = probe.spec.tls.as_ref().filter(|_| probe.spec.form.is_consuls());
-                let name = named.and_then(|tls| tls.server_name.as_ref()).map(tls::Name::host);
+                let name = named.and_then(|tls| tls.server_name.as_ref());
+                let name = name.map(|name| Host::as_written(&name.get().to_str()));
                 let host = name.as_ref().unwrap_or(host);
                 Either::Right(Box::new(tls.connect_as(host, stream, trace).await?))
             }
