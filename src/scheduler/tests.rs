@@ -172,7 +172,7 @@ impl Rig {
             prober: prober.clone(),
             monitor,
             metrics: metrics.clone(),
-            doubt: doubt.clone(),
+            self_health: doubt.clone(),
             beat: pulse::Beat::default(),
         };
         let (shard, receiver) = mpsc::channel(16);

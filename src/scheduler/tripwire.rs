@@ -304,7 +304,7 @@ impl Wires {
         result: ProbeResult,
         prober: &P,
     ) {
-        let ProbeResult { outcome, status, now, .. } = result;
+        let ProbeResult { outcome, took, status, now } = result;
         let is_listened_to = check.target.is_listened_to();
         if let Some(wire) = self.rows.get_mut(&row) {
             wire.judged(check, result, &self.metrics);

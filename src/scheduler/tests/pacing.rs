@@ -291,7 +291,8 @@ proptest! {
                         ask_again: (what == 3).then_some(Duration::from_secs(1)),
                         machine: &machine,
                     },
-                    (&schedule, &thresholds),
+                    &schedule,
+                    &thresholds,
                 ),
             };
             starts.extend(extra.map(|(start, _)| start));

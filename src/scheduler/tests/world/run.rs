@@ -94,7 +94,7 @@ impl Daemonette {
             prober: stage.clone(),
             monitor: monitor.keeping(kept),
             metrics,
-            doubt: doubt.clone(),
+            self_health: doubt.clone(),
             beat: pulse::Beat::default(),
         };
         let (shard, receiver) = mpsc::channel(16);
