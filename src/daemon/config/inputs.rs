@@ -59,7 +59,10 @@ impl Inputs {
     pub(crate) fn is_service_path(path: &Path) -> bool {
         // A pipe cannot be read twice.
         let source = path.is_file().then(|| text::open(path, &mut Vec::new())).flatten();
-        path.is_dir() || source.is_some_and(|source| consul::is_service_file(&source))
+        path.is_dir()
+            || source.is_some_and(|source| {
+                consul::is_service_file(&source, tree::parse(&source).0.as_ref())
+            })
     }
 
     /// The folder that `service_files` is relative to.
@@ -69,7 +72,8 @@ impl Inputs {
 
     /// Parses the configuration file and expands its variables.
     pub(super) fn tree(&self, source: &Arc<Source>, problems: &mut Vec<Problem>) -> Option<Node> {
-        if consul::is_service_file(source) {
+        let (root, faults) = tree::parse(source);
+        if consul::is_service_file(source, root.as_ref()) {
             let name = source.name();
             problems.push(
                 Problem::error(format!("`{name}` is a file of Consul, not a configuration"))
@@ -77,7 +81,6 @@ impl Inputs {
             );
             return None;
         }
-        let (root, faults) = tree::parse(source);
         problems.extend(faults);
         let mut root = root?;
         root.remove_extensions();

@@ -55,7 +55,8 @@ named after the host. Checks without an `id` are numbered: `http`, `http-2`.
 | `etcd: host` | `etcd://host` | port 2379, unless one is given; `etcds://` adds TLS |
 | `icmp: host` | `icmp://host` | `icmp: {}` with `address` |
 
-A check also takes the URL of the second column as its value.
+A check also takes the URL of the second column as its value. An HTTP URL on the command line follows
+up to 10 redirects; in a file, set `follow_redirects`.
 
 ## Environment variables
 

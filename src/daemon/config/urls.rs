@@ -8,6 +8,11 @@ use super::{
     service::{self, Roll},
     tree::{Entry, Node, Value},
 };
+use crate::probe::Protocol;
+
+/// How many redirects are followed. Many sites answer their bare address with one, and the command
+/// line has no other way to ask for that.
+const REDIRECTS: i64 = 10;
 
 /// Reads the URLs as if each were a check in short form, in a service without instances.
 pub(super) fn read(outer: &mut Reader<'_>, roll: &mut Roll, urls: &[String], common: Common<'_>) {
@@ -28,7 +33,11 @@ pub(super) fn read(outer: &mut Reader<'_>, roll: &mut Roll, urls: &[String], com
                     services.push((node(Value::String(host.into())), Vec::new()));
                     services.len() - 1
                 });
-                let url = node(Value::String(url.as_str().into()));
+                let mut url = node(Value::String(url.as_str().into()));
+                if spec.protocol() == Protocol::Http {
+                    let redirects = Entry::new("follow_redirects", node(Value::Int(REDIRECTS)));
+                    url = node(Value::Map(vec![Entry::new("url", url), redirects]));
+                }
                 let check = node(Value::Map(vec![Entry::new(spec.protocol().as_str(), url)]));
                 services[index].1.push(check);
             }

@@ -1,6 +1,12 @@
 //! What the program makes of URLs, service files and variables.
 
-use std::{fs, process::Command};
+use std::{
+    fs,
+    io::{Read as _, Write as _},
+    net::{SocketAddr, TcpListener},
+    process::Command,
+    thread,
+};
 
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -28,12 +34,28 @@ fn output(folder: &Folder, args: &[&str], variables: &[(&str, &str)]) -> (Option
     (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
 }
 
+/// Starts a server that redirects every request.
+fn redirect_to(target: SocketAddr) -> SocketAddr {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    let response = format!(
+        "HTTP/1.1 302 Found\r\nLocation: http://{target}/\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
+    );
+    thread::spawn(move || {
+        for mut stream in listener.incoming().flatten() {
+            stream.read(&mut [0; 4096]).and_then(|_| stream.write_all(response.as_bytes())).ok();
+        }
+    });
+    address
+}
+
 #[test]
 fn urls_on_the_command_line_are_watched_also_after_a_reload() {
     let (web, closed) = (Web::start(), unused_address().unwrap());
     let folder = Folder::new(&[]);
-    let daemon = start(&folder, &[&format!("http://{}/", web.address), &format!("tcp://{closed}")]);
-    let up = format!("127.0.0.1-{} http", web.address.port());
+    let moved = redirect_to(web.address);
+    let daemon = start(&folder, &[&format!("http://{moved}/"), &format!("tcp://{closed}")]);
+    let up = format!("127.0.0.1-{} http", moved.port());
     let down = format!("127.0.0.1-{} tcp", closed.port());
     for transition in [format!("{up} unknown passing"), format!("{down} unknown critical")] {
         wait_for(&transition, || {
@@ -157,7 +179,7 @@ fn checks_of_the_node_follow_their_file_beside_those_of_the_api() {
 #[test]
 fn a_check_that_cannot_run_is_critical_and_the_rest_runs() {
     let web = Web::start();
-    let listener = std::net::TcpListener::bind("127.0.0.2:0").unwrap();
+    let listener = TcpListener::bind("127.0.0.2:0").unwrap();
     listener.set_nonblocking(true).unwrap();
     let file = json!({"service": {"name": "web", "checks": [
         {"id": "good", "http": format!("http://{}/", web.address), "interval": "1s"},

@@ -3,7 +3,7 @@
 //! They are under `service`, `services`, `check` and `checks`. A file may also be one service, as it
 //! is sent to the API.
 
-use std::{path::Path, sync::Arc};
+use std::path::Path;
 
 use crate::{
     daemon::config::{
@@ -112,14 +112,10 @@ impl Reader<'_> {
 }
 
 /// Whether a file is in Consul's format: HCL, or JSON with keys that a configuration cannot have.
-pub(in crate::daemon::config) fn is_service_file(source: &Arc<Source>) -> bool {
-    if tree::is_hcl(source) {
-        return true;
-    }
-    if Path::new(source.name()).extension().is_none_or(|extension| extension != "json") {
-        return false;
-    }
-    let Some(root) = tree::parse(source).0 else { return false };
+/// `root` is its tree as YAML or JSON, if it has one.
+pub(in crate::daemon::config) fn is_service_file(source: &Source, root: Option<&Node>) -> bool {
+    let is_json = Path::new(source.name()).extension().is_some_and(|extension| extension == "json");
+    let Some(root) = root.filter(|_| is_json) else { return tree::is_hcl(source) };
     let has = |node: &Node, keys: &[&str]| {
         node.entries().iter().any(|entry| keys.iter().any(|key| same_key(key, &entry.key)))
     };
