@@ -27,6 +27,7 @@ use crate::{
     runtime::metrics::Daemon,
 };
 
+pub(crate) mod availability;
 pub mod checks;
 pub mod events;
 pub mod state;
@@ -38,18 +39,30 @@ pub struct Monitor {
     events: Log,
     metrics: Daemon,
     attempts: usize,
+    native_histograms: bool,
 }
 
 impl Monitor {
     /// Creates a monitor that reports to these, and keeps the default number of attempts.
     pub fn new(check_table: Arc<CheckTable>, events: Log, metrics: Daemon) -> Self {
-        Self { check_table, events, metrics, attempts: Kept::default().get() }
+        Self {
+            check_table,
+            events,
+            metrics,
+            attempts: Kept::default().get(),
+            native_histograms: false,
+        }
     }
 
     /// Returns the monitor with another number of attempts to keep for each check.
     #[must_use]
     pub fn keeping(self, attempts: Kept) -> Self {
         Self { attempts: attempts.get(), ..self }
+    }
+
+    /// Sets whether durations are also counted in native histograms.
+    pub(crate) fn with_native_histograms(self, native_histograms: bool) -> Self {
+        Self { native_histograms, ..self }
     }
 
     /// Processes a finished probe. An inconclusive result is counted but not judged, since it says
@@ -73,6 +86,9 @@ impl Monitor {
         let says_otherwise = check.slot.record(&observation, self.attempts);
         if !is_excused {
             check.class.slot.record(&observation);
+            if self.native_histograms {
+                check.class.slot.record_native(observation.duration);
+            }
         }
         recording.add(check, &observation, machine.streak());
         if says_otherwise || machine.verdict() != verdict {
@@ -106,7 +122,8 @@ impl Monitor {
         }
         let consecutive = machine.streak().len();
         let observation = Box::new(observation);
-        self.tell(check, (change, at), Cause::Probe { observation, consecutive }, recording);
+        let cause = Cause::Probe { observation, consecutive };
+        self.report(transition(check, change, at, cause), recording);
     }
 
     /// Lets a check continue from the state of the one it replaces. That state was copied earlier,
@@ -146,27 +163,14 @@ impl Monitor {
             let at = clock::now();
             check.slot.changed(at);
             recording.changed(check);
-            self.tell(check, (change, at), Cause::Operator { reason }, recording);
+            self.report(transition(check, change, at, Cause::Operator { reason }), recording);
         }
     }
 
     /// Reports a change that has been recorded.
-    fn tell(
-        &self,
-        check: &Check,
-        (change, at): (Change, Timestamp),
-        cause: Cause,
-        recording: Recording<'_>,
-    ) {
-        self.metrics.transition(change.from, change.to);
-        let event = self.events.push(Transition {
-            service: check.service.clone(),
-            key: check.key(),
-            from: change.from,
-            to: change.to,
-            at,
-            cause,
-        });
+    fn report(&self, transition: Transition, recording: Recording<'_>) {
+        self.metrics.transition(transition.from, transition.to);
+        let event = self.events.push(transition);
         self.check_table.touch();
         drop(recording);
         let Transition { service, key, from, to, cause, .. } = &event.transition;
@@ -180,4 +184,9 @@ impl Monitor {
             "Status changed"
         );
     }
+}
+
+fn transition(check: &Check, change: Change, at: Timestamp, cause: Cause) -> Transition {
+    let Change { from, to } = change;
+    Transition { service: check.service.clone(), key: check.key(), from, to, at, cause }
 }

@@ -15,14 +15,14 @@ use arcstr::ArcStr;
 pub use super::refused::Refused;
 use super::{
     Agent, notes,
-    reconcile::{assigned, run_for},
+    reconcile::assigned,
     rows::{self, Given},
     sidecar, validate,
 };
 use crate::{
     model::{CheckId, InstanceId},
     probe::Passive,
-    source::consul::{self, CheckDefinition, Naming, ServiceDefinition},
+    source::consul::{CheckDefinition, Naming, ServiceDefinition, UniqueIds},
     store::{Key, Tables, Tx, row::Service},
 };
 
@@ -116,37 +116,38 @@ impl Agent {
         Validated { row, checks }: Validated<'_>,
         terms: Terms,
     ) -> Result<Put, Refused> {
-        let held = tx.instance(&self.node, &row.id).cloned();
+        let existing = tx.instance(&self.node, &row.id).cloned();
         let node = tx.node(&self.node).cloned().unwrap_or_default();
-        let is_other = |held: &&Service| !rows::same_owner(&node, held, &row);
-        let before = held.as_ref().filter(is_other).map(|held| rows::place(&node, held));
+        let is_other = |existing: &&Service| !rows::same_owner(&node, existing, &row);
+        let before =
+            existing.as_ref().filter(is_other).map(|existing| rows::endpoint(&node, existing));
         if let Some(place) = before.clone().filter(|_| terms.respects_owner) {
             self.metrics.registration_conflicts.inc();
             return Err(Refused::Owned { id: row.id.to_string(), place });
         }
         // If it was the configuration's, the next reload that still has it restores it.
-        tx.put(row.clone());
+        tx.put_limited(row.clone())?;
         if terms.replaces_checks {
             let mentioned: HashSet<&str> = checks.iter().map(|c| &*c.1.id).collect();
             self.drop_checks(tx, &row.id, &mentioned);
         }
-        let mut taken = runs(tx, &self.node, &row.id);
+        let mut taken: UniqueIds = runs(tx, &self.node, &row.id).cloned().collect();
         let mut losers = BTreeSet::new();
         for (definition, naming) in &checks {
             let given = Given { definition, naming, unset: "" };
-            losers.extend(self.put_check(tx, given, &row.id, &mut taken)?);
+            losers.extend(self.put_check(tx, given, &row.id, |_, run| taken.take(run))?);
         }
-        let conflict = before.map(|before| [before, rows::place(&node, &row)]);
+        let conflict = before.map(|before| [before, rows::endpoint(&node, &row)]);
         let checks = checks.into_iter().map(|(_, naming)| naming.id).collect();
-        Ok(Put { row, is_new: held.is_none(), checks, conflict, losers })
+        Ok(Put { row, is_new: existing.is_none(), checks, conflict, losers })
     }
 
     /// Reports a registration whose rows have been written. Returns the instances to schedule.
     fn announce(&self, put: Put) -> impl Iterator<Item = ArcStr> + use<> {
         let Put { row, is_new, conflict, losers, .. } = put;
         tracing::debug!(instance = &*row.id, service = &*row.name, is_new, "Registered");
-        if let Some(places) = conflict {
-            self.report_conflict(&row, &places);
+        if let Some(addresses) = conflict {
+            self.report_conflict(&row, &addresses);
         }
         if is_new {
             self.metrics.registrations.with_label_values(&["register"]).inc();
@@ -169,15 +170,20 @@ impl Agent {
                 if !service.is_empty() && instance.is_none() {
                     return Err(Refused::NoSuchService(service.to_owned()));
                 }
-                let mut taken = runs(tx, &self.node, service);
                 let given = Given { definition, naming: &naming, unset: "0s" };
-                self.put_check(tx, given, service, &mut taken)
+                self.put_check(tx, given, service, |tables, run| {
+                    let taken = || runs(tables, &self.node, service);
+                    if taken().all(|taken| *taken != run) {
+                        return run;
+                    }
+                    taken().cloned().collect::<UniqueIds>().take(run)
+                })
             })
             .await?;
         if let Some(loser) = loser {
             self.schedule(&loser).await;
         }
-        self.schedule(service).await;
+        self.schedule_check(service, &naming.id).await;
         self.renew(&[naming.id]).await;
         Ok(())
     }
@@ -214,52 +220,52 @@ impl Agent {
         }) {
             return self.end_maintenance(id).await;
         }
-        let service = self
+        let removed = self
             .store
             .write(|tx| {
                 let existing =
                     tx.check(&self.node, id).filter(|existing| existing.origin.is_local());
                 let existing = existing.ok_or_else(|| Refused::UnknownCheck(id.to_owned()))?;
-                let service = existing.service.clone();
-                self.drops(tx, &service);
+                self.drops_check(tx, &existing);
                 self.drop_check(tx, id);
-                Ok::<_, Refused>(service)
+                Ok::<_, Refused>(existing)
             })
             .await?;
-        self.schedule(&service).await;
+        self.unschedule_check(&removed).await;
         Ok(())
     }
 
     /// Writes a check's row, keeping the status of an existing one with the same id. If that one
-    /// belonged to another instance, returns the instance.
+    /// belonged to another instance, returns the instance. `unique` turns a new check's id in the
+    /// scheduler into one that no other check of the instance has.
     fn put_check(
         &self,
         tx: &mut Tx<'_>,
         given: Given<'_>,
         service: &str,
-        taken: &mut HashSet<ArcStr>,
+        unique: impl FnOnce(&Tables, ArcStr) -> ArcStr,
     ) -> Result<Option<ArcStr>, Refused> {
         let existing = tx.check(&self.node, &given.naming.id);
         let assigned = assigned(given.definition, given.naming, self.context())?;
         validate::destination(&assigned, self.egress.get())?;
         let run = match existing.as_ref().filter(|existing| *existing.service == *service) {
             Some(existing) if !existing.run.is_empty() => existing.run.clone(),
-            _ => free(assigned.definition.id.as_str(), taken),
+            _ => unique(tx, assigned.definition.id.shared()),
         };
-        taken.insert(run.clone());
-        let row = rows::registered_check(&self.node, (service, run), given, tx.now());
-        tx.put(rows::going_on(row, existing.as_ref()));
+        let row = rows::registered_check(&self.node, service, run, given, tx.now());
+        validate::alias(tx, &row)?;
+        tx.put_limited(rows::going_on(row, existing.as_ref()))?;
         if let Some(Passive::Ttl(ttl)) = assigned.definition.probe.pushed() {
             self.store_heard(tx, &given.naming.id, ttl);
         }
         Ok(existing.map(|existing| existing.service.clone()).filter(|before| **before != *service))
     }
 
-    /// Deletes the checks of an instance, except for its maintenance and those in `kept`.
-    pub(super) fn drop_checks(&self, tx: &mut Tx<'_>, service: &str, kept: &HashSet<&str>) {
+    /// Deletes the checks of an instance, but not its maintenance nor those in `except`.
+    pub(super) fn drop_checks(&self, tx: &mut Tx<'_>, service: &str, except: &HashSet<&str>) {
         let ids: Vec<_> = tx
             .instance_checks(&self.node, service)
-            .filter(|check| !kept.contains(&*check.id()) && !check.run.is_empty())
+            .filter(|check| !except.contains(&*check.id()) && !check.run.is_empty())
             .map(|check| check.id().into_owned())
             .collect();
         for id in ids {
@@ -283,15 +289,6 @@ impl Agent {
 }
 
 /// The scheduler ids of an instance's checks, which they keep when registered again.
-fn runs(tables: &Tables, node: &str, service: &str) -> HashSet<ArcStr> {
-    run_for(tables, node, service).into_iter().map(|check| check.run.clone()).collect()
-}
-
-/// An id that is not taken: `base`, with a number appended if necessary.
-pub(super) fn free(base: &str, taken: &HashSet<ArcStr>) -> ArcStr {
-    if !taken.contains(base) {
-        return base.into();
-    }
-    let mut numbered = (2..).map(|n| ArcStr::from(consul::numbered(base, n)));
-    numbered.find(|name| !taken.contains(name)).unwrap_or_else(|| base.into())
+fn runs<'a>(tables: &'a Tables, node: &str, service: &str) -> impl Iterator<Item = &'a ArcStr> {
+    tables.checks_of(node, service).map(|check| &check.packed.run)
 }

@@ -46,6 +46,7 @@ mod grpc;
 mod idempotency;
 mod index;
 mod kv;
+mod limits;
 mod metrics;
 mod mistyped;
 mod probing;
@@ -55,6 +56,7 @@ mod serve;
 mod session;
 mod strange;
 mod txn;
+mod web;
 
 /// A view whose other ends the test holds.
 struct Rig {

@@ -5,12 +5,16 @@
 mod bad;
 mod consul;
 mod dial;
+mod directory;
 mod egress;
 mod good;
 mod http;
+mod limits;
 mod program;
+mod running;
 mod schema;
 mod self_health;
+mod spelling;
 mod validate;
 mod warned;
 

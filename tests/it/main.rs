@@ -3,7 +3,10 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on may panic")]
 
 mod braked;
+mod cli;
 mod config;
+#[cfg(target_os = "linux")]
+mod consumers;
 mod daemon;
 mod dial;
 mod dns;
@@ -14,6 +17,7 @@ mod explain;
 mod exposed;
 mod fixture;
 mod hostile;
+mod limits;
 mod lock;
 mod public_api;
 mod registry;

@@ -40,11 +40,7 @@ pub(super) fn file(reader: &mut Reader<'_>, root: &Node, file: &File, overrides:
         let problem = Problem::error(error.with_causes());
         setting("consul_check_tls", "", false).blame(reader, problem, "cannot be set up");
     }
-    if !file.alertmanagers.is_empty() {
-        let problem = Problem::error("pushing alerts to Alertmanager is not supported yet")
-            .help("remove the list; the Prometheus rules in `alerts/` raise the same alerts");
-        setting("alertmanagers", "", false).blame(reader, problem, "not empty");
-    }
+    super::sinks::validate(reader, root, file);
     if file.kubernetes.enabled && !cfg!(feature = "kubernetes") {
         let problem = Problem::error("this build of rollcall does not include Kubernetes")
             .help("build it with the feature `kubernetes`, which is on by default");
