@@ -53,7 +53,10 @@ pub fn http(data: &[u8]) {
         [
             (json!({}), Dialect::Own),
             (json!({ "keep_alive": true, "body_contains": "well" }), Dialect::Own),
-            (json!({ "expected_headers": { "a": "b" }, "body_matches": "w.ll" }), Dialect::Own),
+            (
+                json!({ "expected_headers": { "a": "b" }, "body_matches": "w.ll", "strict": true }),
+                Dialect::Own,
+            ),
             (json!({ "method": "HEAD" }), Dialect::Own),
             (json!({}), Dialect::Consul { shown: 64 }),
             (json!({ "body_json": [{ "path": "$..a", "equals": 1 }] }), Dialect::Own),

@@ -27,8 +27,10 @@ mod unique;
 
 use std::borrow::Cow;
 
+pub(crate) use self::ask::Context;
 pub(crate) use self::unique::UniqueIds;
 pub use self::{
+    ask::CheckTls,
     assign::{Naming, Programs, add, numbered},
     check::{CheckDefinition, InvalidCheck, Kind, Status, type_word},
     json::{DecodeError, decode_json, same_key},

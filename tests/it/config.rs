@@ -9,6 +9,7 @@ mod dial;
 mod directory;
 mod egress;
 mod good;
+mod http;
 mod limits;
 mod program;
 mod running;

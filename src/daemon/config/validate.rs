@@ -36,6 +36,10 @@ pub(super) fn file(reader: &mut Reader<'_>, root: &Node, file: &File, overrides:
             &format!("set to {filter:?}"),
         );
     }
+    if let Err(error) = file.consul_check_tls.validate() {
+        let problem = Problem::error(error.with_causes());
+        setting("consul_check_tls", "", false).blame(reader, problem, "cannot be set up");
+    }
     super::sinks::validate(reader, root, file);
     if file.kubernetes.enabled && !cfg!(feature = "kubernetes") {
         let problem = Problem::error("this build of rollcall does not include Kubernetes")
