@@ -19,6 +19,8 @@ mod endpoint;
 pub mod etcd;
 pub mod exec;
 mod fault;
+#[cfg(any(test, fuzzing))]
+pub mod fuzz;
 pub mod grpc;
 pub mod h2ping;
 mod hold;
@@ -26,6 +28,7 @@ pub mod http;
 mod http2;
 pub mod icmp;
 pub(crate) mod kubernetes;
+mod latency;
 mod malformed;
 mod network;
 mod passive;
@@ -34,6 +37,7 @@ mod poller;
 mod prepare;
 mod protocol;
 mod resolve;
+mod secrets;
 mod short;
 mod target_cache;
 pub mod tcp;
@@ -67,7 +71,9 @@ pub use self::{
     url::{HttpUrl, UrlError},
 };
 use self::{egress::Origin, fault::Fault, target_cache::TargetCache, trace::Trace};
-pub(crate) use self::{hold::Holding, resolve::ephemeral_ports};
+pub(crate) use self::{
+    hold::Holding, latency::LatencyBounds, pattern::PatternBudget, resolve::ephemeral_ports,
+};
 use crate::model::Observation;
 
 #[doc(hidden)]
@@ -160,6 +166,7 @@ struct Manner {
     origin: Origin,
     /// Whether redirects stay within the origin and no response is a mere warning.
     like_kubelet: bool,
+    latency: Option<Box<LatencyBounds>>,
 }
 
 #[derive(Debug, PartialEq)]
@@ -217,6 +224,20 @@ impl Target {
 
     /// Probes one address; for a name, the first address that accepts the connection.
     async fn ask_one(
+        &self,
+        memory: Option<&TargetCache>,
+        network: &Network,
+        trace: &mut Trace,
+    ) -> Result<(), Fault> {
+        loop {
+            let result = self.attempt(memory, network, trace).await;
+            if result.is_ok() || !trace.falls_back() {
+                return result;
+            }
+        }
+    }
+
+    async fn attempt(
         &self,
         memory: Option<&TargetCache>,
         network: &Network,
@@ -391,6 +412,11 @@ impl Probe {
     /// The endpoint in the check's own URL, if it has one.
     pub fn url_endpoint(&self) -> Option<&Endpoint> {
         self.http()?.url_endpoint()
+    }
+
+    /// The HTTP proxy that probes go through, if there is one.
+    pub(crate) fn proxy(&self) -> Option<&Endpoint> {
+        self.http()?.proxy.as_ref().map(http::Proxy::endpoint)
     }
 
     /// The HTTP settings, if this is an HTTP check.

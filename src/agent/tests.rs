@@ -32,6 +32,7 @@ mod alias;
 mod configured;
 mod heartbeat;
 mod holds;
+mod many;
 mod registration;
 mod restart;
 mod resuming;
@@ -268,7 +269,7 @@ impl Rig {
                 .iter()
                 .filter(|row| row.service() == of)
                 .map(|row| {
-                    let check_spec = reconcile::again(*row, self.agent.programs()).unwrap();
+                    let check_spec = reconcile::again(*row, self.agent.context()).unwrap();
                     format!("{} {} {}", row.run, row.id(), described(&check_spec.definition))
                 })
                 .collect();

@@ -162,6 +162,7 @@ pub(crate) async fn grpc_on(
 ) {
     let room = ConnectionLimit::new(&limits, &view, b"");
     let service = grpc::service(view, &limits, stop.clone());
+    let service = super::reflection::routes(stop.clone()).add_service(service).prepare();
     let mut builder = auto::Builder::new(TokioExecutor::new()).http2_only();
     builder
         .http2()

@@ -22,17 +22,18 @@ mod merge;
 mod output;
 #[cfg(test)]
 mod tests;
+mod visit;
 mod walk;
 
 use crate::{
     judge::{self, Thresholds, Verdict},
     model::{CheckId, CheckKey, InstanceId, Schedule, ServiceName, Status, compact::Pairs},
-    monitor::{checks::checkpoint::log::Recent, state::ClassState},
+    monitor::{availability::Availability, checks::checkpoint::log::Recent, state::ClassState},
     probe::{Endpoint, Probe},
 };
 use arcstr::ArcStr;
-use changes::Bell;
 pub use changes::Changes;
+use changes::Notifier;
 pub use check::{Check, Shape};
 use checkpoint::{Checkpoint, Known, Maintained};
 use command::Outbox;
@@ -41,6 +42,7 @@ pub use dirty::DirtySet;
 use grace::Graces;
 use instances::Held;
 use merge::State;
+pub(crate) use visit::InstanceRef;
 pub use walk::Walk;
 
 /// One registered endpoint of a service.
@@ -173,11 +175,12 @@ impl InstanceView {
 pub struct CheckTable {
     state: RwLock<State>,
     remembered: std::sync::Mutex<Checkpoint>,
-    changed: Bell,
+    changed: Notifier,
     dirty: DirtySet,
     recent: Recent,
     graces: Graces,
     outbox: Outbox,
+    availability: Availability,
 }
 
 impl CheckTable {
@@ -188,11 +191,12 @@ impl CheckTable {
         Self {
             state: RwLock::new(state),
             remembered: std::sync::Mutex::new(remembered),
-            changed: Bell::default(),
+            changed: Notifier::default(),
             dirty: DirtySet::default(),
             recent: Recent::default(),
             graces: Graces::default(),
             outbox: Outbox::new(commands),
+            availability: Availability::default(),
         }
     }
 
@@ -248,10 +252,21 @@ impl CheckTable {
         contains: impl Fn(&str, &Pairs) -> bool,
         registrations: impl IntoIterator<Item = Registration>,
     ) -> Difference {
+        self.replace_among(None, contains, registrations).await
+    }
+
+    /// Like [`CheckTable::replace_within`]. If `only` is given, no other instance is looked at.
+    pub(crate) async fn replace_among(
+        &self,
+        only: Option<&InstanceId>,
+        contains: impl Fn(&str, &Pairs) -> bool,
+        registrations: impl IntoIterator<Item = Registration>,
+    ) -> Difference {
         let difference = {
             let mut remembered = self.remembered.lock().unwrap_or_else(PoisonError::into_inner);
             let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
-            let (difference, commands) = state.replace(contains, registrations, &mut remembered);
+            let (difference, commands) =
+                state.replace(only, contains, registrations, &mut remembered);
             self.recent.begin_afresh(&commands);
             self.outbox.leave(commands);
             difference
@@ -271,6 +286,21 @@ impl CheckTable {
         let commands = state.put(registration, source, &mut remembered);
         self.recent.begin_afresh(&commands);
         self.outbox.leave(commands);
+    }
+
+    /// Like [`CheckTable::put`], for one check of an instance that is registered.
+    pub(crate) fn put_check(&self, instance: &InstanceId, check_spec: CheckSpec) {
+        let mut remembered = self.remembered.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+        let commands = state.put_check(instance, check_spec, &mut remembered);
+        self.recent.begin_afresh(&commands);
+        self.outbox.leave(commands);
+    }
+
+    /// Like [`CheckTable::remove`], for one check.
+    pub(crate) fn remove_check(&self, key: &CheckKey) {
+        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+        self.outbox.leave(state.remove_check(key));
     }
 
     /// Deregisters an instance. Call [`CheckTable::flush`] afterwards to send the resulting commands.
@@ -298,6 +328,11 @@ impl CheckTable {
     /// The results that have not been written to the logs yet.
     pub const fn recent(&self) -> &Recent {
         &self.recent
+    }
+
+    /// How long each service has been up and down.
+    pub(crate) const fn availability(&self) -> &Availability {
+        &self.availability
     }
 
     /// The checks whose failures do not count yet.
@@ -337,13 +372,13 @@ impl CheckTable {
     /// Probes a check immediately, outside its schedule. Returns false if there is no such check,
     /// or if its results are pushed.
     pub async fn recheck(&self, key: &CheckKey) -> bool {
-        let is_asked =
+        let is_probed =
             self.check(key).is_some_and(|check| check.definition.probe.pushed().is_none());
-        if is_asked {
+        if is_probed {
             self.outbox.leave(vec![Command::Recheck(key.clone())]);
             self.flush().await;
         }
-        is_asked
+        is_probed
     }
 
     /// Why the whole node is in maintenance, if it is.
@@ -359,7 +394,7 @@ impl CheckTable {
     /// All instances, ordered by service name and id.
     pub fn list(&self) -> Vec<InstanceView> {
         let state = self.read();
-        state.instances.after(None).map(|existing| state.listed(existing)).collect()
+        state.instances.after(None).map(|existing| state.view(existing)).collect()
     }
 
     /// All checks, ordered by service name, instance and id.
@@ -376,13 +411,13 @@ impl CheckTable {
     pub fn service(&self, name: &str) -> Vec<InstanceView> {
         let Ok(name) = name.parse::<ServiceName>() else { return Vec::new() };
         let state = self.read();
-        state.instances.of(&name).map(|existing| state.listed(existing)).collect()
+        state.instances.of(&name).map(|existing| state.view(existing)).collect()
     }
 
     /// The instance with this id.
     pub fn instance(&self, id: &str) -> Option<InstanceView> {
         let state = self.read();
-        state.instances.get(id).map(|existing| state.listed(existing))
+        state.instances.get(id).map(|existing| state.view(existing))
     }
 
     /// Whether any instance comes from the configuration.
@@ -410,9 +445,12 @@ impl CheckTable {
 
     /// The check with this key.
     pub fn check(&self, key: &CheckKey) -> Option<Arc<Check>> {
-        let state = self.read();
-        let checks = state.instances.get(key.instance.as_str())?.checks();
-        checks.iter().find(|check| check.definition.id == key.check).cloned()
+        self.read().instances.get(key.instance.as_str())?.check(&key.check).cloned()
+    }
+
+    /// The number of checks that an instance has; zero if there is no such instance.
+    pub(crate) fn count_checks(&self, id: &InstanceId) -> usize {
+        self.read().instances.get(id.as_str()).map_or(0, |entry| entry.checks().len())
     }
 
     /// Tells whenever the set of checks or a status has changed.
@@ -422,7 +460,7 @@ impl CheckTable {
 
     /// Announces a change to those who listen to [`CheckTable::changes`].
     pub fn touch(&self) {
-        self.changed.ring();
+        self.changed.notify();
     }
 
     /// Writes everything that must survive a restart to a data directory. `rest` is called between

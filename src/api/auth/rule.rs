@@ -36,6 +36,8 @@ pub(in crate::api) const PROBE: Rule = Rule::new(Write, Scope::Any, &[Probes]);
 pub(in crate::api) const READ_METRICS: Rule = Rule::new(Read, Scope::Any, &[Metrics]);
 pub(in crate::api) const READ_OPERATOR: Rule = Rule::new(Read, Scope::Any, &[Operator]);
 pub(in crate::api) const OPERATE: Rule = Rule::new(Write, Scope::Any, &[Operator]).logged();
+/// What bypasses all other rules, such as a backup.
+pub(in crate::api) const ADMIN: Rule = Rule::new(Write, Scope::All, &Resource::ALL).logged();
 
 /// What a route requires of its callers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,6 +59,8 @@ enum Scope {
     Each,
     /// On the name of our own node, in one of the resources.
     OwnNode,
+    /// On all names of each of the resources.
+    All,
 }
 
 impl Rule {
@@ -76,12 +80,14 @@ impl Rule {
             Scope::Public => (true, ""),
             Scope::Any => (resources.any(|of| caller.may_any(level, *of)), " or "),
             Scope::Each => (resources.all(|of| caller.may_any(level, *of)), " and "),
+            Scope::All => (resources.all(|of| caller.may_all(level, *of, "")), " and "),
             Scope::OwnNode => (resources.any(|of| caller.may(level, *of, node)), " or "),
         };
         if is_met {
             return Ok(());
         }
         let keys: Vec<_> = self.resources.iter().map(|resource| resource.key()).collect();
-        Err(caller.lacks(level, &keys.join(joint)))
+        let all = if self.scope == Scope::All { "all " } else { "" };
+        Err(caller.lacks(level, &format!("{all}{}", keys.join(joint))))
     }
 }

@@ -31,7 +31,6 @@ use crate::{
     store::{
         Tables, Topic,
         expiry::Stopping,
-        folded,
         row::{self, Behavior},
         session::Untenable,
     },
@@ -206,6 +205,7 @@ pub(super) async fn create(
     let is_blank = body.trim_ascii().is_empty();
     let wanted: Option<Wanted> = if is_blank { None } else { decode(&body)? };
     let session = wanted.unwrap_or_default().into_row(&app.view.node_name)?;
+    app.view.store.read().admit(&session.clone().into())?;
     let id = session.id.clone();
     let written = app.view.store.write(|tx| {
         asked.caller.require(Level::Write, Resource::Sessions, &session.node)?;
@@ -278,7 +278,7 @@ pub(super) async fn info(
     Path(id): Path<String>,
     asked: ReadRequest,
 ) -> Result<Response, ApiError> {
-    shown(&app, &asked, |session| *session.id == *id).await
+    shown(&app, &asked, |tables| tables.session(&id).into_iter().cloned().collect()).await
 }
 
 pub(super) async fn of_node(
@@ -286,34 +286,31 @@ pub(super) async fn of_node(
     Path(node): Path<String>,
     asked: ReadRequest,
 ) -> Result<Response, ApiError> {
-    shown(&app, &asked, |session| folded(&session.node) == folded(&node)).await
+    shown(&app, &asked, |tables| tables.sessions_bound_to(&node, &ArcStr::new()).cloned().collect())
+        .await
 }
 
 pub(super) async fn list(
     State(app): State<Arc<App>>,
     asked: ReadRequest,
 ) -> Result<Response, ApiError> {
-    shown(&app, &asked, |_| true).await
+    shown(&app, &asked, |tables| tables.sessions().cloned().collect()).await
 }
 
 async fn shown(
     app: &App,
     asked: &ReadRequest,
-    wanted: impl Fn(&row::Session) -> bool,
+    select: impl Fn(&Tables) -> Vec<Arc<row::Session>>,
 ) -> Result<Response, ApiError> {
-    let wanted = |session: &row::Session| {
-        wanted(session) && asked.caller.reads(Resource::Sessions, &session.node)
+    let gather = |tables: &Tables| {
+        let mut sessions = select(tables);
+        sessions.retain(|session| asked.caller.reads(Resource::Sessions, &session.node));
+        Ok(sessions)
     };
-    read(
-        app,
-        asked,
-        &[Topic::Sessions],
-        |tables| Ok(tables.sessions().filter(|session| wanted(session)).cloned().collect()),
-        |sessions: Vec<Arc<row::Session>>| {
-            let shown: Vec<_> = sessions.iter().map(|session| Shown::from(&**session)).collect();
-            let answer = Answer::json(&asked.params, &shown);
-            Ok(if shown.is_empty() { answer.absent() } else { answer })
-        },
-    )
+    read(app, asked, &[Topic::Sessions], gather, |sessions: Vec<Arc<row::Session>>| {
+        let shown: Vec<_> = sessions.iter().map(|session| Shown::from(&**session)).collect();
+        let answer = Answer::json(&asked.params, &shown);
+        Ok(if shown.is_empty() { answer.absent() } else { answer })
+    })
     .await
 }

@@ -1,20 +1,28 @@
 //! A check in the configuration file, and its conversion to a [`Definition`].
 
 mod dial;
+mod latency;
+pub(super) mod target;
 pub(super) mod warn;
 
-use std::{borrow::Cow, num::NonZeroU32, sync::Arc, time::Duration};
+use std::{
+    borrow::Cow,
+    num::{NonZeroU16, NonZeroU32},
+    sync::Arc,
+    time::Duration,
+};
 
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::Deserialize;
 use serde_json::json;
 
+use self::target::Target;
 use super::{
     destination,
     diagnostic::{Location, Problem},
     program,
     read::{Fidelity, Reader, Reading},
-    scalar::{Id, Jitter, Objective},
+    scalar::{Address, Id, Jitter, Objective},
     tree::Node,
 };
 use crate::{
@@ -35,7 +43,8 @@ const LONGEST_DEFAULT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How to check an instance: how to probe it, how often, and how many results in a row decide.
 /// Exactly one of `http`, `tcp`, `grpc`, `udp`, `h2ping`, `certificate`, `dns`, `etcd`, `icmp` and
-/// `exec` must be given.
+/// `exec` must be given. Except for `exec`, its value can be a string, the
+/// [short form](#short-forms).
 #[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schemars(transform = by_one_protocol)]
@@ -47,6 +56,10 @@ pub struct Check {
     pub name: Option<String>,
     /// Notes for people, shown by the API. Results never change them. Default: none.
     pub notes: Option<String>,
+    /// The host to probe, if not the instance's. Default: the instance's address.
+    pub address: Option<Address>,
+    /// The port to probe, if not the instance's. Default: the instance's port.
+    pub port: Option<NonZeroU16>,
     /// Probe with an HTTP request. Default: none.
     pub http: Option<probe::http::Spec>,
     /// Probe by opening a TCP connection. Default: none.
@@ -76,6 +89,13 @@ pub struct Check {
     /// shorter than the interval. 1ms to 7d. Default: 2s, or four fifths of the interval if that is
     /// shorter.
     pub timeout: Option<Period>,
+    /// A probe that succeeds but takes longer than this, including name resolution, is a warning
+    /// with the reason `timeout_response`. No effect on a `udp` check that needs no response.
+    /// Default: none.
+    pub warning_latency: Option<Period>,
+    /// Like `warning_latency`, but such a probe is a failure. Unlike with `timeout`, it runs to its
+    /// end, so its duration is measured. Default: none.
+    pub critical_latency: Option<Period>,
     /// How far a probe may randomly move from its scheduled time, as a share of the interval, to
     /// keep many checks from running in lockstep. `5%` or 0.05, at most 50%. Default: 5%.
     pub jitter: Option<Jitter>,
@@ -127,10 +147,12 @@ pub struct Check {
 }
 
 /// Keys that cannot be shared through `check_defaults`.
-const OWN_KEYS: [&str; 13] = [
+const OWN_KEYS: [&str; 15] = [
     "id",
     "name",
     "notes",
+    "address",
+    "port",
     "http",
     "tcp",
     "grpc",
@@ -175,6 +197,14 @@ impl JsonSchema for CheckDefaults {
 pub(super) struct Defined {
     pub definition: Arc<Definition>,
     pub place: Location,
+    pub target: Target,
+    /// Whether its id is written, rather than the protocol's name.
+    pub is_named: bool,
+}
+
+/// Whether probes of a protocol go to a port.
+fn uses_port(protocol: probe::Protocol) -> bool {
+    protocol.uses_network() && protocol != probe::Protocol::Icmp
 }
 
 /// What the checks of a service share.
@@ -188,7 +218,8 @@ pub(super) struct Common<'a> {
 
 /// Reads a `check_defaults` section.
 pub(super) fn defaults(reader: &mut Reader<'_>, parent: &mut Node) -> Check {
-    let Some(entry) = parent.take("check_defaults") else { return Check::default() };
+    let Some(mut entry) = parent.take("check_defaults") else { return Check::default() };
+    target::normalize(&mut entry.value);
     for key in OWN_KEYS {
         if let Some(found) = entry.value.entry(key) {
             let location = reader.place(&found.key_span);
@@ -203,10 +234,15 @@ pub(super) fn defaults(reader: &mut Reader<'_>, parent: &mut Node) -> Check {
 
 /// Reads one check.
 pub(super) fn check(reader: &mut Reader<'_>, node: &Node, common: Common<'_>) -> Option<Defined> {
-    let Reading { value, fidelity } = reader.read::<Check>(node.clone())?;
+    let mut node = node.clone();
+    target::normalize(&mut node);
+    let (node, mut rest) = (&node, node.clone());
+    let short = target::take_short_forms(reader, &mut rest);
+    let Reading { value, fidelity } = reader.read::<Check>(rest)?;
+    let (specs, endpoint) = short?;
     let merged = value.over(common.defaults);
     let written = Written { check: &merged, node };
-    let spec = written.spec(reader, fidelity)?;
+    let spec = written.spec(reader, specs, fidelity)?;
     let allowed = validate_program(reader, node, spec.protocol());
     if fidelity == Fidelity::Lossy {
         return None;
@@ -219,11 +255,13 @@ pub(super) fn check(reader: &mut Reader<'_>, node: &Node, common: Common<'_>) ->
     warn::settings(reader, node, &spec, &schedule, &thresholds);
     dial::validate(reader, node, merged.dial.as_ref(), spec.protocol())?;
     let probe = prepare(reader, node, &spec)?.dialing(&merged.dial.clone().unwrap_or_default());
-    if let Some(elsewhere) = probe.url_endpoint() {
-        let url = node.get(probe.protocol().as_str()).and_then(|node| node.get("url"));
-        let place = reader.place(&url.map_or_else(|| head(node), |node| node.span.clone()));
-        destination::validate(reader, &elsewhere.host, place);
+    let probe = probe.bounded(written.latency(reader, schedule.timeout)?);
+    if let Some(proxy) = probe.proxy() {
+        let given = node.get(probe.protocol().as_str()).and_then(|node| node.get("proxy"));
+        let place = reader.place(&given.map_or_else(|| head(node), |node| node.span.clone()));
+        destination::validate(reader, &proxy.host, place);
     }
+    let target = Target::of(reader, &written, &probe, endpoint)?;
     let id = match &merged.id {
         Some(id) => id.get().clone(),
         None => probe.protocol().as_str().parse().ok()?,
@@ -239,7 +277,8 @@ pub(super) fn check(reader: &mut Reader<'_>, node: &Node, common: Common<'_>) ->
         slo_objective: merged.slo_objective.map_or(Definition::DEFAULT_OBJECTIVE, Objective::get),
     };
     let span = node.entry("id").map_or_else(|| head(node), |entry| entry.value.span.clone());
-    Some(Defined { definition: Arc::new(definition), place: reader.place(&span) })
+    let (place, is_named) = (reader.place(&span), merged.id.is_some());
+    Some(Defined { definition: Arc::new(definition), place, target, is_named })
 }
 
 fn validate_program(reader: &mut Reader<'_>, node: &Node, protocol: probe::Protocol) -> Option<()> {
@@ -304,6 +343,8 @@ impl Check {
         for other in defaults {
             self.interval = self.interval.or(other.interval);
             self.timeout = self.timeout.or(other.timeout);
+            self.warning_latency = self.warning_latency.or(other.warning_latency);
+            self.critical_latency = self.critical_latency.or(other.critical_latency);
             self.jitter = self.jitter.or(other.jitter);
             self.initial_delay = self.initial_delay.or(other.initial_delay);
             self.success_before_passing =
@@ -337,9 +378,14 @@ impl Written<'_> {
         reader.place(&span)
     }
 
-    fn spec(&self, reader: &mut Reader<'_>, fidelity: Fidelity) -> Option<probe::Spec> {
+    /// The one protocol among those in short form, `specs`, and the others.
+    fn spec(
+        &self,
+        reader: &mut Reader<'_>,
+        mut specs: Vec<probe::Spec>,
+        fidelity: Fidelity,
+    ) -> Option<probe::Spec> {
         let check = self.check;
-        let mut specs = Vec::new();
         specs.extend(check.http.clone().map(probe::Spec::Http));
         specs.extend(check.tcp.clone().map(probe::Spec::Tcp));
         specs.extend(check.grpc.clone().map(probe::Spec::Grpc));

@@ -18,19 +18,19 @@ use tokio::{
     net::TcpStream,
     time::Instant,
 };
-use tokio_rustls::client::TlsStream;
 use tokio_util::either::Either;
 
 use super::{
     Probe,
     answer::{Answer, MAX_HEADERS, Reply},
-    request::Request,
+    request::{Fields, Request},
 };
 use crate::{
     model::{Certificate, Phase, Reason},
     probe::{
         endpoint::Endpoint,
-        fault::Fault,
+        fault::{Fault, NO_HTTP2, expect_http2},
+        http::CredentialSource,
         http2::{
             self, ACK, HEAD_LEN, HEADER_TABLE_SIZE, Head, INITIAL_WINDOW_SIZE, Meaning, PING,
             SETTINGS, WINDOW_UPDATE, hpack::Decoder, protocol,
@@ -58,7 +58,7 @@ const GIVE_BACK: u32 = 16 * 1024;
 /// The last stream of a connection; far below the highest possible number.
 const LAST_STREAM: u32 = 1 << 30;
 
-type Stream = Either<TcpStream, Box<TlsStream<TcpStream>>>;
+type Stream = Either<TcpStream, Box<tls::Stream>>;
 
 /// An open connection.
 #[derive(Debug)]
@@ -341,10 +341,13 @@ impl State {
         }
         self.calls += 1;
         let (request, stream) = (&probe.request, self.stream());
-        match &probe.spec.authority {
-            Some(authority) => request.write(stream, authority.as_str(), self.forgets, out),
-            None => request.write(stream, &endpoint.to_string(), self.forgets, out),
-        }
+        let credentials = probe.credentials.as_ref().map(CredentialSource::current);
+        let authorization = credentials.as_ref().map(|credentials| credentials.header());
+        let authority = match &probe.spec.authority {
+            Some(authority) => authority.as_str(),
+            None => &endpoint.to_string(),
+        };
+        request.write(stream, Fields { authority, authorization }, self.forgets, out);
         self.credit -= i64::try_from(request.size()).unwrap_or(i64::MAX);
         Answer::new(stream)
     }
@@ -357,6 +360,9 @@ impl State {
         answer: &mut Answer,
         frames: &mut usize,
     ) -> Result<(usize, Option<Reply>), Fault> {
+        if !self.has_settings {
+            expect_http2(bytes)?;
+        }
         let mut used = 0;
         while let Some((head, payload)) = http2::first(&bytes[used..])? {
             used += HEAD_LEN + payload.len();
@@ -381,7 +387,7 @@ impl State {
     ) -> Result<Option<Reply>, Fault> {
         let meaning = head.meaning(payload)?;
         if !self.has_settings && !matches!(meaning, Meaning::Settings(_)) {
-            return Err(protocol("the target's first frame is not SETTINGS"));
+            return Err(protocol(format!("{NO_HTTP2}: its first frame is not SETTINGS")));
         }
         if answer.is_amid_headers() && meaning != Meaning::OfStream {
             return Err(head.misplaced());

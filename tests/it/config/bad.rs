@@ -21,7 +21,7 @@ fn an_unknown_key_is_named_with_the_key_meant() {
               | ^^^^^^^^ not a valid key here
               |
               = help: did you mean `data_dir`?
-              = help: valid keys: `node_name`, `data_dir`, `listen`, `insecure`, `limits`, `dns`, `log`, `scheduler`, `self_health`, `egress`, `checks`, `guard`, `damping`, `metrics`, `grace_period`, `event_history`, `explain_attempts`, `kubernetes`, `watch_files`, `service_files`, `check_defaults`, `services`, `alertmanagers`
+              = help: valid keys: `node_name`, `data_dir`, `listen`, `insecure`, `auth`, `allowed_hosts`, `limits`, `dns`, `log`, `scheduler`, `self_health`, `egress`, `checks`, `guard`, `damping`, `metrics`, `grace_period`, `event_history`, `explain_attempts`, `kubernetes`, `watch_files`, `service_files`, `check_defaults`, `services`, `alertmanagers`
 
             error: 1 error, 0 warnings
         "#]],
@@ -57,7 +57,7 @@ fn all_problems_of_a_file_are_said_at_once() {
         "\
 node_name: 7
 listen:
-  http: localhost:8500
+  http: myserver:8500
   grcp: 127.0.0.1:1
 log: { format: xml }
 grace_period: 10
@@ -261,7 +261,7 @@ fn a_place_is_right_after_letters_of_many_bytes() {
             1 | meta: { Größe: ☃ }
               | ^^^^ not a valid key here
               |
-              = help: valid keys: `node_name`, `data_dir`, `listen`, `insecure`, `limits`, `dns`, `log`, `scheduler`, `self_health`, `egress`, `checks`, `guard`, `damping`, `metrics`, `grace_period`, `event_history`, `explain_attempts`, `kubernetes`, `watch_files`, `service_files`, `check_defaults`, `services`, `alertmanagers`
+              = help: valid keys: `node_name`, `data_dir`, `listen`, `insecure`, `auth`, `allowed_hosts`, `limits`, `dns`, `log`, `scheduler`, `self_health`, `egress`, `checks`, `guard`, `damping`, `metrics`, `grace_period`, `event_history`, `explain_attempts`, `kubernetes`, `watch_files`, `service_files`, `check_defaults`, `services`, `alertmanagers`
 
             error: unknown key `über`
              --> rollcall.yaml:3:1
@@ -269,7 +269,7 @@ fn a_place_is_right_after_letters_of_many_bytes() {
             3 | über: 1
               | ^^^^ not a valid key here
               |
-              = help: valid keys: `node_name`, `data_dir`, `listen`, `insecure`, `limits`, `dns`, `log`, `scheduler`, `self_health`, `egress`, `checks`, `guard`, `damping`, `metrics`, `grace_period`, `event_history`, `explain_attempts`, `kubernetes`, `watch_files`, `service_files`, `check_defaults`, `services`, `alertmanagers`
+              = help: valid keys: `node_name`, `data_dir`, `listen`, `insecure`, `auth`, `allowed_hosts`, `limits`, `dns`, `log`, `scheduler`, `self_health`, `egress`, `checks`, `guard`, `damping`, `metrics`, `grace_period`, `event_history`, `explain_attempts`, `kubernetes`, `watch_files`, `service_files`, `check_defaults`, `services`, `alertmanagers`
 
             error: 2 errors, 0 warnings
         "#]],
@@ -363,7 +363,7 @@ fn the_traps_of_yaml_are_named() {
             1 | base: &b { x: 1 }
               | ^^^^ not a valid key here
               |
-              = help: valid keys: `node_name`, `data_dir`, `listen`, `insecure`, `limits`, `dns`, `log`, `scheduler`, `self_health`, `egress`, `checks`, `guard`, `damping`, `metrics`, `grace_period`, `event_history`, `explain_attempts`, `kubernetes`, `watch_files`, `service_files`, `check_defaults`, `services`, `alertmanagers`
+              = help: valid keys: `node_name`, `data_dir`, `listen`, `insecure`, `auth`, `allowed_hosts`, `limits`, `dns`, `log`, `scheduler`, `self_health`, `egress`, `checks`, `guard`, `damping`, `metrics`, `grace_period`, `event_history`, `explain_attempts`, `kubernetes`, `watch_files`, `service_files`, `check_defaults`, `services`, `alertmanagers`
 
             error: merge keys are not supported
              --> rollcall.yaml:2:11
@@ -727,20 +727,26 @@ fn dns_is_vetted() {
 }
 
 #[test]
-fn alertmanagers_come_later() {
+fn receivers_of_alerts_are_checked() {
     check(
-        "alertmanagers: [\"http://am:9093\"]\n",
-        &expect![[r#"
-        error: pushing alerts to Alertmanager is not supported yet
-         --> rollcall.yaml:1:16
-          |
-        1 | alertmanagers: ["http://am:9093"]
-          |                ^^^^^^^^^^^^^^^^^^ not empty
-          |
-          = help: remove the list; the Prometheus rules in `alerts/` raise the same alerts
+        "alertmanagers: [\"am:9093\"]\n\
+         alerting: { labels: { a-b: c, target: d }, resend_interval: 2h, external_url: here }\n\
+         webhooks: [{ url: \"http://hook\", auth: { bearer_file: /missing } }]\n",
+        &expect![[r#""#]],
+    );
+}
 
-        error: 1 error, 0 warnings
-    "#]],
+#[test]
+fn lists_of_targets_are_checked() {
+    check(
+        "discovery:\n\
+         - { name: a, files: [a.json] }\n\
+         - { name: b, checks: [{ tcp: {} }] }\n\
+         - { name: c/d, files: [a.json], checks: [{ tcp: {} }] }\n\
+         - { name: e, url: \"http://e\", refresh: 1h, checks: [{ tcp: {} }] }\n\
+         - { name: f, files: [a.json], checks: [{ tcp: {} }] }\n\
+         - { name: f, files: [b.json], checks: [{ tcp: {} }] }\n",
+        &expect![[r#""#]],
     );
 }
 
@@ -914,7 +920,7 @@ fn a_long_line_is_not_quoted() {
             error: unknown key `zzz`
             --> rollcall.yaml:1:17
              = note: not a valid key here
-             = help: valid keys: `node_name`, `data_dir`, `listen`, `insecure`, `limits`, `dns`, `log`, `scheduler`, `self_health`, `egress`, `checks`, `guard`, `damping`, `metrics`, `grace_period`, `event_history`, `explain_attempts`, `kubernetes`, `watch_files`, `service_files`, `check_defaults`, `services`, `alertmanagers`
+             = help: valid keys: `node_name`, `data_dir`, `listen`, `insecure`, `auth`, `allowed_hosts`, `limits`, `dns`, `log`, `scheduler`, `self_health`, `egress`, `checks`, `guard`, `damping`, `metrics`, `grace_period`, `event_history`, `explain_attempts`, `kubernetes`, `watch_files`, `service_files`, `check_defaults`, `services`, `alertmanagers`
 
             error: 1 error, 0 warnings
         "#]],
