@@ -28,19 +28,6 @@ auth:
     - { name: admin, token_file: admin.token, role: admin }
     - { name: reader, token_file: reader.token, role: reader }";
 
-/// As much of `grpc.health.v1` as grpcurl needs.
-const HEALTH: &str = r#"syntax = "proto3";
-package grpc.health.v1;
-message HealthCheckRequest { string service = 1; }
-message HealthCheckResponse {
-  enum ServingStatus { UNKNOWN = 0; SERVING = 1; NOT_SERVING = 2; SERVICE_UNKNOWN = 3; }
-  ServingStatus status = 1;
-}
-service Health {
-  rpc Check(HealthCheckRequest) returns (HealthCheckResponse);
-  rpc Watch(HealthCheckRequest) returns (stream HealthCheckResponse);
-}"#;
-
 /// A daemon with a certificate from the authority `old`, in a folder of its own.
 struct Secured {
     clients: Clients,
@@ -196,11 +183,10 @@ scrape_configs:
 pub(super) fn grpcurl(clients: &Clients) {
     let secured = Secured::start(clients, "grpcurl");
     secured.register("web");
-    fs::write(secured.clients.folder.join("health.proto"), HEALTH).unwrap();
     let call = |authority: &str, token: &str, method: &str| {
         let mut command = secured.command(clients.installed.join("grpcurl/grpcurl"));
         command.args(["-cacert", authority, "-cert", "client.pem", "-key", "client.key"]);
-        command.args(["-proto", "health.proto", "-d", r#"{"service": "web"}"#]);
+        command.args(["-d", r#"{"service": "web"}"#]);
         command.args(["-H", &format!("authorization: Bearer {token}")]);
         command.arg(format!("127.0.0.1:{}", secured.daemon.grpc));
         command.arg(format!("grpc.health.v1.Health/{method}"));
