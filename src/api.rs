@@ -7,7 +7,7 @@
 //!
 //! [`serve::http`] and [`serve::grpc`] each run one listener until told to stop.
 
-use std::{net::IpAddr, num::NonZeroU32, sync::Arc};
+use std::{collections::BTreeMap, net::IpAddr, num::NonZeroU32, sync::Arc};
 
 use arc_swap::ArcSwap;
 use arcstr::ArcStr;
@@ -26,6 +26,7 @@ use crate::{
 };
 
 mod accept;
+pub mod auth;
 mod clients;
 mod consul;
 pub mod dns;
@@ -40,6 +41,7 @@ mod middleware;
 pub mod native;
 mod offload;
 mod on_demand;
+pub mod overload;
 mod params;
 mod reflection;
 mod route;
@@ -49,6 +51,8 @@ mod socket;
 mod state;
 #[cfg(test)]
 mod tests;
+pub mod tls;
+mod traced;
 mod web;
 
 #[cfg(any(test, fuzzing))]
@@ -69,10 +73,10 @@ pub struct Limits {
     /// address may not hold more of them than are still free, so a single one gets half. Default: a
     /// quarter of the open-files limit, at most 32,768.
     pub max_connections: Option<NonZeroU32>,
-    /// Average number of requests per second allowed per client address; excess requests are
-    /// answered with 429.
+    /// Average number of reads and writes per second allowed per client, which is an identity of
+    /// `auth` or else an address; excess requests are answered with 429.
     pub requests_per_second: NonZeroU32,
-    /// Number of requests a client address may make in a burst before the average rate applies; at
+    /// Number of reads and writes a client may make in a burst before the average rate applies; at
     /// least a tenth of that rate.
     pub request_burst: NonZeroU32,
     /// Maximum number of concurrent blocking queries; further ones are answered with 429. Never more
@@ -81,6 +85,11 @@ pub struct Limits {
     /// Maximum number of concurrent blocking queries per client address; further ones are answered
     /// with 429. Never more than a quarter of `max_connections`.
     pub max_waiters_per_client: NonZeroU32,
+    /// Limits of each client by kind of request.
+    pub kinds: overload::Kinds,
+    /// Limits that replace those of `kinds` for single identities, by the name of their token or
+    /// certificate in `auth`.
+    pub identities: BTreeMap<String, overload::Kinds>,
 }
 
 const fn nonzero(n: u32) -> NonZeroU32 {
@@ -95,6 +104,8 @@ impl Default for Limits {
             request_burst: nonzero(20_000),
             max_waiters: nonzero(20_000),
             max_waiters_per_client: nonzero(4096),
+            kinds: overload::Kinds::default(),
+            identities: BTreeMap::new(),
         }
     }
 }
@@ -154,6 +165,10 @@ pub struct View {
     pub leave: CancellationToken,
     /// Requests a configuration reload.
     pub reload: ReloadHandle,
+    /// Who may do what.
+    pub access: auth::Access,
+    /// Traces requests, if traces are on.
+    pub tracer: Option<crate::runtime::traces::Tracer>,
     /// When the daemon started.
     pub started: Timestamp,
 }

@@ -36,6 +36,7 @@ mod schema;
 mod snapshot;
 #[cfg(test)]
 mod testing;
+mod token;
 mod validate;
 mod watch;
 
@@ -105,6 +106,8 @@ enum Command {
     /// is 69 if the lock was not free in time, and 75 if the lock was lost and the command was
     /// stopped.
     Lock(lock::Args),
+    /// Make tokens for access control.
+    Token(token::Args),
     /// Back up the registry of a running daemon, or restore it.
     Snapshot(snapshot::Args),
     /// Print the script that completes commands and options in a shell.
@@ -185,6 +188,7 @@ impl Command {
             Self::Maint(args) => asynchronously(maint::run(args, out)),
             Self::Kv(args) => asynchronously(kv::run(args, out)),
             Self::Lock(args) => asynchronously(lock::run(args)),
+            Self::Token(args) => token::run(&args, out),
             Self::Snapshot(args) => asynchronously(snapshot::run(args, out)),
             Self::Completions(args) => args.run(out),
             Self::Man(args) => args.run(out),

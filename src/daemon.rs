@@ -24,6 +24,7 @@ mod core;
 mod dns;
 #[cfg(feature = "kubernetes")]
 mod kubernetes;
+mod listeners;
 mod reload;
 pub(crate) mod restore;
 mod signal;
@@ -35,7 +36,7 @@ mod systemd;
 
 use self::core::{Core, Receivers};
 use crate::{
-    api::{self, Binding, Readiness},
+    api::{self, Binding, Readiness, tls::Port},
     daemon::config::Config,
     monitor::{
         availability::sampler,
@@ -185,7 +186,8 @@ impl Daemon {
         let DataDir { store, mut store_writer, _lock } = data;
         let stops = Stops::default();
         let mut tasks = Tasks::default();
-        let (core, commands) = Core::new(&config, store).await?;
+        let (mut core, commands) = Core::new(&config, store).await?;
+        sinks::start(&mut core, &config, &stops.listening, &mut tasks)?;
         if let Ok((http, grpc, dns)) = listeners {
             core.agent.set_listeners(crate::agent::Listeners { http, grpc, dns: dns.address() });
         }
@@ -193,18 +195,19 @@ impl Daemon {
         let pulse = core.start_scheduler(&config, probed, &stops, &mut tasks)?;
         core.start_canary(&config, stops.listening.clone(), &mut tasks)?;
         core.start_agent(&config, (pushed, heard), &mut store_writer, (&stops, &mut tasks)).await?;
-        sinks::start(&core, &config, &stops.listening, &mut tasks)?;
         let (reload, requests) = api::reload_channel();
         reloader.supply_status_page(&reload, &config);
         let (view, limits) =
             (core.view(&config, reloader.streams(), reload), config.limits.clone());
         let end = || stops.listening.clone();
-        tasks.spawn("http", api::serve::http(http, view.clone(), limits.clone(), end()));
-        if let Some(open) = metrics {
+        let tls = listeners::Tls::start(&config, &core.metrics, end(), &mut tasks)?;
+        let (http, grpc) = (tls.on(Port::Http, http), tls.on(Port::Grpc, grpc));
+        tasks.spawn("http", api::serve::http_on(http, view.clone(), limits.clone(), end()));
+        if let Some(open) = metrics.map(|socket| tls.on(Port::Metrics, socket)) {
             tasks.spawn("metrics", api::serve::metrics(open, view.clone(), limits.clone(), end()));
         }
         if let Some(sockets) = dns {
-            let responder = dns::responder(&config, &core.store, &core.metrics);
+            let responder = dns::responder(&config, &core);
             sockets.start(responder, config.limits.connections(), &mut tasks, &end());
         }
         tasks.spawn("sessions", sessions.run(end()));
@@ -212,11 +215,12 @@ impl Daemon {
         let saver = saver.map_err(Fault::Saved)?;
         tasks.spawn("results", saver.clone().log_results());
         core.resume(&config.data_dir, (&stops, &mut tasks)).await?;
-        tasks.spawn("grpc", api::serve::grpc(grpc, view, limits, end()));
+        tasks.spawn("grpc", api::serve::grpc_on(grpc, view, limits, end()));
         tasks.spawn("saver", saver.clone().run());
         tasks.spawn("watchdog", systemd::watchdog(pulse, end()));
         let grace = config.grace_period;
         let mut sources = Sources::start(&core, &config, metrics_port, &end(), &mut tasks).await?;
+        reloader.control(core.access.clone());
         reloader.share_by(sources.sharding.take(), core.leave.clone());
         let sampling = sampler::run(Arc::clone(&core.check_table), config.data_dir.clone(), end());
         reloader.begin((&core.agent, &core.check_table), &core.metrics, config).await;

@@ -59,6 +59,7 @@ nginx nginx-light
 redis-server redis-server
 etcd etcd-server
 gunicorn gunicorn
+tinyproxy tinyproxy-bin
 mariadbd mariadb-server
 mariadb mariadb-client
 prometheus prometheus
@@ -93,10 +94,10 @@ install_all() {
     if ((${#packages[@]})); then
         install_packages "${packages[@]}"
     fi
-    if ! "$venv/bin/python" -c 'import grpc, grpc_health' 2>/dev/null; then
+    if ! "$venv/bin/python" -c 'import grpc, grpc_health, opentelemetry.proto' 2>/dev/null; then
         rm -rf "$venv"
         python3 -m venv "$venv"
-        "$venv/bin/python" -m pip install -q 'grpcio>=1.60' 'grpcio-health-checking>=1.60'
+        "$venv/bin/python" -m pip install -q 'grpcio>=1.60' 'grpcio-health-checking>=1.60' opentelemetry-proto
     fi
     tests/live/clients/install.sh "$clients" "$venv/bin/python"
     conda_install target/conda/grpcurl grpcurl || untested+=("grpcurl: it could not be installed")
@@ -137,6 +138,15 @@ fi
 heading "documentation"
 RUSTDOCFLAGS='-D warnings' cargo doc "${features[@]}" --no-deps
 
+heading "licences, sources and bans of dependencies (cargo deny)"
+denied=0
+tests/deny.sh || denied=$?
+case $denied in
+    0) ;;
+    77) untested+=("cargo deny: it cannot be installed") ;;
+    *) exit "$denied" ;;
+esac
+
 heading "what earlier releases offered and stored"
 if [[ -d ../shared ]]; then
     compat=(env ROLLCALL_BIN="$PWD/target/debug/rollcall" PYTHONDONTWRITEBYTECODE=1 python3)
@@ -166,7 +176,7 @@ RUST_BACKTRACE=0 cargo test "${features[@]}" --test live the_daemon -- --nocaptu
 heading "etcd (clusters that are probed, and the store beside it)"
 RUST_BACKTRACE=0 cargo test "${features[@]}" --test live etcd -- --nocapture
 
-heading "clients of Consul (py-consul, Node.js, Go, Prometheus' discovery, curl)"
+heading "clients of Consul (py-consul, Node.js, Go, Prometheus' discovery, grpcurl, curl)"
 RUST_BACKTRACE=0 cargo test "${features[@]}" --test live clients_of_consul -- --nocapture
 
 heading "demo"

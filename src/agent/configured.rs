@@ -263,7 +263,7 @@ impl Agent {
             return;
         }
         let mut ids: HashSet<_> = checks.iter().map(|check| check.definition.id.clone()).collect();
-        let added = added.into_iter().filter_map(|row| again(row, self.programs()));
+        let added = added.into_iter().filter_map(|row| again(row, self.context()));
         checks.extend(added.filter(|check| ids.insert(check.definition.id.clone())));
     }
 

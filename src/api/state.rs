@@ -2,12 +2,15 @@
 
 use super::{
     Limits, View,
+    auth::Gate,
     consul::{
         event::Fired,
         read::{ResponseCache, Waiters},
     },
-    idempotency, middleware,
+    idempotency,
     offload::Offload,
+    overload::Limiter,
+    route::Rules,
 };
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
@@ -16,7 +19,8 @@ use tokio_util::sync::CancellationToken;
 #[derive(Debug)]
 pub(super) struct App {
     pub(super) view: View,
-    pub(super) rate: middleware::Rate,
+    pub(super) gate: Gate,
+    pub(super) limiter: Limiter,
     pub(super) waiters: Waiters,
     pub(super) kept: ResponseCache,
     pub(super) offload: Offload,
@@ -26,11 +30,12 @@ pub(super) struct App {
 }
 
 impl App {
-    pub(super) fn new(view: View, limits: &Limits, stop: CancellationToken) -> Self {
+    pub(super) fn new(view: View, rules: Rules, limits: &Limits, stop: CancellationToken) -> Self {
         Self {
             waiters: Waiters::new(limits, &view.metrics),
+            gate: Gate::new(&view, rules),
+            limiter: Limiter::new(limits, &view.metrics),
             view,
-            rate: middleware::Rate::new(limits),
             kept: ResponseCache::default(),
             offload: Offload::default(),
             fired: Fired::default(),

@@ -35,6 +35,7 @@ use crate::{
 };
 
 mod accepted;
+mod access;
 mod agent;
 mod catalog;
 mod consul;
@@ -131,6 +132,8 @@ impl Rig {
             readiness: ready,
             leave: CancellationToken::new(),
             reload,
+            access: auth::Access::default(),
+            tracer: None,
             started: Timestamp::from_seconds(1_795_183_200),
         };
         let monitor = Monitor::new(registry, view.events.clone(), view.metrics.clone());

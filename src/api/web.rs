@@ -8,18 +8,17 @@
 use std::{sync::Arc, time::Duration};
 
 use axum::{
-    Router,
     extract::{RawQuery, State},
     response::Redirect,
-    routing,
 };
-use http::{HeaderMap, header};
+use http::{HeaderMap, Method, header};
 use tokio::time::timeout;
 
 use super::{
+    auth::rule::{PROBE, PUBLIC, READ_CHECKS, WRITE_SERVICES},
     error::ApiError,
     params::Params,
-    route::{get, only},
+    route::{Routes, get, on},
     state::App,
 };
 
@@ -45,24 +44,24 @@ pub use status::StatusPage;
 const REFRESH: Duration = Duration::from_secs(4);
 
 /// The routes for operators.
-pub(super) fn routes() -> Router<Arc<App>> {
-    Router::new()
-        .route("/ui", get(async || Redirect::to("ui/")))
-        .route("/ui/", get(overview::show))
-        .route("/ui/service", get(service::show))
-        .route("/ui/instance", get(instance::show))
-        .route("/ui/badge.svg", get(badge::of_visible))
-        .route("/ui/changes", get(changes))
-        .route("/ui/recheck", only("OPTIONS,POST", routing::post(action::recheck)))
-        .route("/ui/maintenance", only("OPTIONS,POST", routing::post(action::maintain)))
+pub(super) fn routes() -> Routes {
+    Routes::new()
+        .route("/ui", get(READ_CHECKS, async || Redirect::to("ui/")))
+        .route("/ui/", get(READ_CHECKS, overview::show))
+        .route("/ui/service", get(READ_CHECKS, service::show))
+        .route("/ui/instance", get(READ_CHECKS, instance::show))
+        .route("/ui/badge.svg", get(READ_CHECKS, badge::of_visible))
+        .route("/ui/changes", get(READ_CHECKS, changes))
+        .route("/ui/recheck", on(Method::POST, PROBE, action::recheck))
+        .route("/ui/maintenance", on(Method::POST, WRITE_SERVICES.logged(), action::maintain))
 }
 
 /// The routes for everybody.
-pub(super) fn public_routes() -> Router<Arc<App>> {
-    Router::new()
-        .route("/ui/status", get(status::show))
-        .route("/ui/status.svg", get(badge::of_public))
-        .route("/ui/assets/{name}", get(asset::show))
+pub(super) fn public_routes() -> Routes {
+    Routes::new()
+        .route("/ui/status", get(PUBLIC, status::show))
+        .route("/ui/status.svg", get(PUBLIC, badge::of_public))
+        .route("/ui/assets/{name}", get(PUBLIC, asset::show))
 }
 
 /// Where to send a request for `/`, if it comes from a browser. Some HTTP libraries accept

@@ -11,6 +11,7 @@ pub mod scalar;
 pub mod schema;
 pub mod tree;
 
+mod auth;
 pub mod budget;
 pub mod check;
 mod consul;
@@ -19,6 +20,7 @@ mod destination;
 pub mod detection_time;
 pub mod discovery;
 mod expand;
+mod exposure;
 pub(crate) mod files;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
@@ -69,10 +71,10 @@ use crate::{
         egress::{self, Policy},
         exec,
     },
-    runtime::{log, metrics},
+    runtime::{log, metrics, traces},
     scheduler::{self, canary as own},
     sink,
-    source::{kubernetes, sd},
+    source::{consul::CheckTls, kubernetes, sd},
 };
 
 /// Hash collections for the contents of the file, which may have a hundred thousand entries.
@@ -90,9 +92,19 @@ pub struct File {
     pub data_dir: PathBuf,
     /// The addresses that the daemon listens on.
     pub listen: api::Listen,
-    /// Allows listening on addresses other than loopback without TLS and without a token. Anyone
-    /// who can reach the port can then read and change everything.
+    /// TLS on the listeners. Default: none.
+    pub tls: Option<api::tls::Config>,
+    /// Allows listening on addresses other than loopback without `tls` or without `auth`. Without
+    /// `auth`, anyone who can reach the port can read and change everything.
     pub insecure: bool,
+    /// Access control by tokens, client certificates and roles. Default: off, so that whoever
+    /// reaches a port may do everything.
+    pub auth: Option<api::auth::Config>,
+    /// Host names under which browsers may use the HTTP API and the page, besides IP addresses,
+    /// `localhost` and `node_name`. `*.example.com` stands for all names below that domain. Other
+    /// programs may use any name.
+    #[schemars(with = "Vec<String>")]
+    pub allowed_hosts: Vec<api::auth::AllowedHost>,
     /// Limits for connections and requests.
     pub limits: api::Limits,
     /// How DNS answers queries for services and nodes.
@@ -107,6 +119,8 @@ pub struct File {
     pub egress: egress::Config,
     /// What checks may do besides probing over the network.
     pub checks: exec::Config,
+    /// The authorities and the client certificate of checks in Consul's form.
+    pub consul_check_tls: CheckTls,
     /// How many instances may be published as critical at once.
     pub guard: policy::guard::Config,
     /// How flapping checks are published.
@@ -149,6 +163,8 @@ pub struct File {
     pub alerting: sink::Alerting,
     /// URLs that every change of status is posted to.
     pub webhooks: Vec<sink::Webhook>,
+    /// Where traces are sent, and how many.
+    pub traces: traces::Config,
 }
 
 impl Default for File {
@@ -157,7 +173,10 @@ impl Default for File {
             node_name: None,
             data_dir: PathBuf::from("./rollcall-data"),
             listen: api::Listen::default(),
+            tls: None,
             insecure: false,
+            auth: None,
+            allowed_hosts: Vec::new(),
             limits: api::Limits::default(),
             dns: dns::Config::default(),
             log: log::Config::default(),
@@ -165,6 +184,7 @@ impl Default for File {
             self_health: own::Config::default(),
             egress: egress::Config::default(),
             checks: exec::Config::default(),
+            consul_check_tls: CheckTls::default(),
             guard: policy::guard::Config::default(),
             damping: policy::damping::Config::default(),
             metrics: metrics::Config::default(),
@@ -181,6 +201,7 @@ impl Default for File {
             alertmanagers: Vec::new(),
             alerting: sink::Alerting::default(),
             webhooks: Vec::new(),
+            traces: traces::Config::default(),
         }
     }
 }
@@ -194,8 +215,14 @@ pub struct Config {
     pub data_dir: PathBuf,
     /// The addresses that the daemon listens on.
     pub listen: api::Listen,
+    /// TLS on the listeners.
+    pub tls: Option<api::tls::Config>,
     /// Whether open listeners beyond loopback are allowed.
     pub insecure: bool,
+    /// Who may do what; `None` if everybody may do everything.
+    pub auth: Option<api::auth::Policy>,
+    /// Further host names that browsers may use.
+    pub allowed_hosts: Vec<api::auth::AllowedHost>,
     /// Limits for connections and requests.
     pub limits: api::Limits,
     /// How DNS answers queries for services and nodes.
@@ -210,6 +237,8 @@ pub struct Config {
     pub egress: egress::Config,
     /// What checks may do besides probing over the network.
     pub checks: exec::Config,
+    /// The authorities and the client certificate of checks in Consul's form.
+    pub consul_check_tls: CheckTls,
     /// How many instances may be published as critical at once.
     pub guard: policy::guard::Config,
     /// How flapping checks are published.
@@ -234,6 +263,8 @@ pub struct Config {
     pub alertmanagers: Vec<String>,
     /// How alerts are sent to them.
     pub alerting: sink::Alerting,
+    /// Where traces are sent.
+    pub traces: traces::Config,
     /// Where changes of status are posted.
     pub webhooks: Vec<sink::Webhook>,
     /// The instances and their checks, in file order, with unique ids.
@@ -315,7 +346,7 @@ fn assemble(source: &Arc<Source>, inputs: &Inputs, problems: &mut Vec<Problem>) 
     let mut root = inputs.tree(source, problems)?;
     // Everything is allowed until the settings that restrict checks have been read.
     let open = Policy::unrestricted();
-    let may = May { egress: &open, exec: exec::Allowed::Api };
+    let may = May { egress: &open, exec: exec::Allowed::Api, tls: CheckTls::NONE };
     let mut reader = Reader { source, dialect: Dialect::Strict, may, problems };
     let mut roll = Roll::default();
     let services = reader.take_list(&mut root, "services");
@@ -325,7 +356,9 @@ fn assemble(source: &Arc<Source>, inputs: &Inputs, problems: &mut Vec<Problem>) 
     let file = reader.read::<File>(root.clone()).map(|reading| reading.value);
     let egress = file.as_ref().map_or(open.clone(), |file| Policy::new(&file.egress));
     let exec = file.as_ref().map_or(exec::Allowed::Api, |file| file.checks.exec);
-    reader.may = May { egress: &egress, exec };
+    // Files that cannot be used are reported once, not for every check.
+    let tls = file.as_ref().map(|file| &file.consul_check_tls).filter(|tls| tls.validate().is_ok());
+    reader.may = May { egress: &egress, exec, tls: tls.unwrap_or(CheckTls::NONE) };
     let tick =
         file.as_ref().map(|file| file.scheduler.tick.get()).filter(|t| validate::TICKS.contains(t));
     let common = Common { defaults: &[&defaults], tick };
@@ -350,7 +383,8 @@ fn assemble(source: &Arc<Source>, inputs: &Inputs, problems: &mut Vec<Problem>) 
         }
         destination::warn(&mut reader, &root);
     }
-    file.map(|file| Config { discovery, ..mean(file, overrides, roll) })
+    let auth = file.as_ref().and_then(|file| auth::policy(&mut reader, &root, file));
+    file.map(|file| Config { auth, discovery, ..mean(file, overrides, roll) })
 }
 
 /// The address that represents a node whose HTTP API listens at `http`.
@@ -377,7 +411,10 @@ fn mean(mut file: File, overrides: &Overrides, roll: Roll) -> Config {
             dns: over.dns.unwrap_or(file.listen.dns),
             metrics: file.listen.metrics,
         },
+        tls: file.tls,
         insecure: over.insecure.unwrap_or(file.insecure),
+        auth: None,
+        allowed_hosts: file.allowed_hosts,
         limits: file.limits,
         dns: file.dns,
         log: log::Config {
@@ -388,6 +425,7 @@ fn mean(mut file: File, overrides: &Overrides, roll: Roll) -> Config {
         self_health: file.self_health,
         egress: file.egress,
         checks: file.checks,
+        consul_check_tls: file.consul_check_tls,
         guard: file.guard,
         damping: file.damping,
         metrics: file.metrics,
@@ -401,6 +439,7 @@ fn mean(mut file: File, overrides: &Overrides, roll: Roll) -> Config {
         alertmanagers: file.alertmanagers,
         alerting: file.alerting,
         webhooks: file.webhooks,
+        traces: file.traces,
         registrations: roll.registrations,
         file_definitions: roll.definitions,
     }

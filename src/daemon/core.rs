@@ -11,7 +11,7 @@ use crate::{
         Agent,
         passive::{Engine, Heartbeat},
     },
-    api::{OnDemand, Readiness, ReloadHandle, View},
+    api::{OnDemand, Readiness, ReloadHandle, View, auth::Access},
     daemon::config::Config,
     judge::self_health::SelfHealth,
     model::clock,
@@ -56,8 +56,10 @@ pub(super) struct Core {
     pub(super) readiness: watch::Sender<Readiness>,
     /// Cancelled by the API to stop the daemon.
     pub(super) leave: CancellationToken,
+    pub(super) access: Access,
     attempts: crate::monitor::state::Kept,
     native_histograms: bool,
+    pub(super) tracer: Option<crate::runtime::traces::Tracer>,
     network: Network,
 }
 
@@ -80,7 +82,7 @@ impl Core {
             Arc::clone(&check_table),
             (metrics.clone(), events.clone()),
         );
-        let agent = agent.trusting(doubt.clone());
+        let agent = agent.trusting(doubt.clone()).with_check_tls(config.consul_check_tls.clone());
         agent.configure_holds(config.guard.clone(), config.damping.clone());
         agent.set_local_clients(config.listen.http.ip().is_loopback());
         let (leases, sessions) = expiry::leases(Arc::clone(&store), metrics.clone());
@@ -99,7 +101,9 @@ impl Core {
             doubt,
             readiness: watch::Sender::new(Readiness::Recalling),
             leave: CancellationToken::new(),
+            access: Access::new(config.auth.as_ref(), &config.allowed_hosts),
             attempts: config.explain_attempts,
+            tracer: None,
             native_histograms: config.metrics.native_histograms,
             network,
         };
@@ -110,6 +114,7 @@ impl Core {
         Monitor::new(Arc::clone(&self.check_table), self.events.clone(), self.metrics.clone())
             .keeping(self.attempts)
             .with_native_histograms(self.native_histograms)
+            .with_tracer(self.tracer.clone())
     }
 
     pub(super) fn start_scheduler(
@@ -222,6 +227,8 @@ impl Core {
             readiness: self.readiness.subscribe(),
             leave: self.leave.clone(),
             reload,
+            access: self.access.clone(),
+            tracer: self.tracer.clone(),
             started: clock::now(),
         }
     }

@@ -21,7 +21,7 @@ use tracing::{error, info, warn};
 
 use crate::{
     agent::Agent,
-    api::{ReloadHandle, ReloadRequests, StatusPage},
+    api::{ReloadHandle, ReloadRequests, StatusPage, auth::Access},
     daemon::config::{Config, Inputs, Loaded, Overrides, Rejected, files::Files},
     model::clock,
     monitor::checks::{CheckTable, Difference, Registration},
@@ -48,6 +48,7 @@ pub struct Reloader {
     /// The files as they were when they were last read, if they are watched.
     files: Option<Arc<Files>>,
     shared: Option<Shared>,
+    access: Access,
     status_page: Arc<ArcSwap<StatusPage>>,
 }
 
@@ -76,7 +77,20 @@ impl Reloader {
 
     /// The same for everything that the command line can say about a configuration.
     pub(crate) fn of(inputs: Inputs, log: Option<log::Handle>) -> Self {
-        Self { inputs, log, current: None, files: None, shared: None, status_page: Arc::default() }
+        Self {
+            inputs,
+            log,
+            current: None,
+            files: None,
+            shared: None,
+            status_page: Arc::default(),
+            access: Access::default(),
+        }
+    }
+
+    /// Has reloads apply their tokens, roles and host names to this.
+    pub(super) fn control(&mut self, access: Access) {
+        self.access = access;
     }
 
     /// Has the daemon probe only its share of the configured instances, if there is a sharding.
@@ -226,6 +240,8 @@ impl Reloader {
         metrics: &metrics::Daemon,
         Loaded { mut config, warnings }: Loaded,
     ) -> String {
+        // First, since a revocation must not wait for the disk.
+        self.access.reload(config.auth.as_ref(), &config.allowed_hosts);
         warnings.log();
         let registrations = self.own(&mut config);
         agent.define(std::mem::take(&mut config.file_definitions));
@@ -279,12 +295,15 @@ fn fixed_settings(old: &Config, new: &Config) -> Vec<&'static str> {
         ("node_name", old.node_name != new.node_name),
         ("data_dir", old.data_dir != new.data_dir),
         ("listen", old.listen != new.listen),
+        ("auth", old.auth.is_some() != new.auth.is_some()),
+        ("tls", old.tls != new.tls),
         ("dns", old.dns != new.dns),
         ("limits", old.limits != new.limits),
         ("log.format", old.log.format != new.log.format),
         ("scheduler", old.scheduler != new.scheduler),
         ("self_health", old.self_health != new.self_health),
         ("egress", old.egress != new.egress),
+        ("consul_check_tls", old.consul_check_tls != new.consul_check_tls),
         ("metrics", old.metrics != new.metrics),
         ("grace_period", old.grace_period != new.grace_period),
         ("event_history", old.event_history != new.event_history),
@@ -293,6 +312,7 @@ fn fixed_settings(old: &Config, new: &Config) -> Vec<&'static str> {
         ("discovery", old.discovery != new.discovery),
         ("alertmanagers", old.alertmanagers != new.alertmanagers),
         ("alerting", old.alerting != new.alerting),
+        ("traces", old.traces != new.traces),
         ("webhooks", old.webhooks != new.webhooks),
         ("watch_files", old.watch_files != new.watch_files),
     ];

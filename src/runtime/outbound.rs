@@ -13,6 +13,8 @@ use hyper_util::{
     client::legacy,
     rt::{TokioExecutor, TokioTimer},
 };
+use tonic::transport::{Channel, Endpoint};
+use tower::{ServiceExt as _, service_fn};
 use url::Url;
 
 mod breaker;
@@ -81,6 +83,10 @@ impl Destination {
         format!("{}:{port}", self.url.host_str().unwrap_or_default())
     }
 
+    pub(crate) const fn url(&self) -> &Url {
+        &self.url
+    }
+
     /// The same with `suffix` at the end of the path, unless it is there already.
     pub(crate) fn ending_in(mut self, suffix: &str) -> Self {
         let path = self.url.path().trim_end_matches('/');
@@ -105,7 +111,7 @@ impl Client {
         let http = legacy::Client::builder(TokioExecutor::new())
             .pool_timer(TokioTimer::new())
             .pool_max_idle_per_host(1)
-            .build(Connector(Arc::new(destination.tls.clone())));
+            .build(Connector { tls: Arc::new(destination.tls.clone()), is_http2: false });
         let breaker = Breaker::new(metrics.of(&name));
         Self { destination, name, http, breaker }
     }
@@ -127,13 +133,33 @@ impl Client {
         headers: HeaderMap,
         body: Bytes,
     ) -> Result<Response<Bytes>, Error> {
-        let timeout = self.destination.timeout;
-        retry::run(&self.breaker, || async {
-            let request = self.request(method.clone(), headers.clone(), body.clone())?;
-            let attempt = tokio::time::timeout(timeout, self.attempt(request));
-            attempt.await.unwrap_or(Err(Error::Timeout(timeout)))
+        self.call(|| async {
+            self.attempt(self.request(method.clone(), headers.clone(), body.clone())?).await
         })
         .await
+    }
+
+    /// Makes any call to the destination, with the timeout, the retries and the circuit breaker.
+    pub(crate) async fn call<T, F>(&self, attempt: impl Fn() -> F) -> Result<T, Error>
+    where
+        F: Future<Output = Result<T, Error>>,
+    {
+        let timeout = self.destination.timeout;
+        retry::run(&self.breaker, || async {
+            tokio::time::timeout(timeout, attempt()).await.unwrap_or(Err(Error::Timeout(timeout)))
+        })
+        .await
+    }
+
+    /// A channel for gRPC calls to the destination, which connects when it is first used.
+    pub(crate) fn grpc_channel(&self) -> Channel {
+        let uri: Uri = self.destination.url.as_str().parse().expect("a destination has a URI");
+        let connector = Connector { tls: Arc::new(self.destination.tls.clone()), is_http2: true };
+        // tonic would want to do TLS itself for `https`, so its own address is a placeholder.
+        let endpoint = Endpoint::from_static("http://localhost").origin(uri.clone());
+        endpoint.connect_with_connector_lazy(service_fn(move |_: Uri| {
+            connector.clone().oneshot(uri.clone())
+        }))
     }
 
     /// Posts a JSON document.

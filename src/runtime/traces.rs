@@ -28,11 +28,9 @@ use tokio::sync::mpsc;
 mod config;
 mod export;
 
+use self::config::Settings;
 pub use self::config::{Config, Protocol};
-pub(crate) use self::{
-    config::Settings,
-    export::{Exporter, start},
-};
+pub(crate) use self::export::start;
 use super::build;
 use crate::{
     model::{clock::Timestamp, share::Share},
@@ -207,7 +205,10 @@ mod tests {
 
     #[test]
     fn a_caller_decides_for_its_own_trace() {
-        assert_eq!(tracer(0, 1).sample(parent("01").as_ref()).map(|ids| ids.trace_id()), Some(0xab));
+        assert_eq!(
+            tracer(0, 1).sample(parent("01").as_ref()).map(|ids| ids.trace_id()),
+            Some(0xab)
+        );
         assert_eq!(tracer(100, 1).sample(parent("00").as_ref()), None);
         assert!(parent("nonsense").is_none());
     }

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on may panic")]
 
+mod access;
 mod braked;
 mod cli;
 mod config;
@@ -9,6 +10,7 @@ mod config;
 mod consumers;
 mod daemon;
 mod dial;
+mod discovery;
 mod dns;
 mod doubt;
 mod durable;
@@ -30,3 +32,4 @@ mod support;
 #[path = "../../src/testing.rs"]
 mod testing;
 mod tidy;
+mod tls;

@@ -86,6 +86,14 @@ impl Daemon {
         result.map_err(|error| format!("GET {path}: {error}").into())
     }
 
+    /// Stops it in order.
+    #[track_caller]
+    pub(crate) fn stop(self) {
+        self.process.signal(rustix::process::Signal::TERM);
+        let exit = self.ended();
+        assert!(exit.status.success(), "{}", exit.log);
+    }
+
     /// Waits for it to exit by itself.
     #[track_caller]
     pub(crate) fn ended(mut self) -> Exit {

@@ -3,11 +3,15 @@
 use std::{convert::Infallible, fmt, sync::Arc};
 
 use axum::extract::FromRequestParts;
-use http::{StatusCode, request::Parts};
+use http::request::Parts;
 
 use super::page::Problem;
 use crate::{
-    api::{Readiness, View, state::App},
+    api::{
+        Readiness, View,
+        auth::{Caller, Level, Resource},
+        state::App,
+    },
     model::ServiceName,
     monitor::checks::{InstanceRef, InstanceView},
 };
@@ -15,14 +19,10 @@ use crate::{
 /// About the cost of looking at an instance, in bytes of a response that cost as much.
 const INSTANCE_COST: usize = 32;
 
-/// Decides by the name of a service.
-type Rule = Box<dyn Fn(&str) -> bool + Send + Sync>;
-
 /// The check table, as far as one caller may see it. What is hidden looks as if it did not exist.
 pub(in crate::api) struct Directory {
     app: Arc<App>,
-    visible: Rule,
-    operable: Rule,
+    caller: Caller,
 }
 
 impl fmt::Debug for Directory {
@@ -34,22 +34,22 @@ impl fmt::Debug for Directory {
 impl FromRequestParts<Arc<App>> for Directory {
     type Rejection = Infallible;
 
-    async fn from_request_parts(_: &mut Parts, app: &Arc<App>) -> Result<Self, Infallible> {
+    async fn from_request_parts(parts: &mut Parts, app: &Arc<App>) -> Result<Self, Infallible> {
         // After a restart, the check table is incomplete at first.
         let is_complete = |now: &_| !matches!(now, Readiness::Recalling | Readiness::Resuming);
         drop(app.view.readiness.clone().wait_for(is_complete).await);
-        Ok(Self::new(Arc::clone(app), |_| true, |_| true))
+        Ok(Self::new(Arc::clone(app), Caller::of(&parts.extensions)))
     }
 }
 
 impl Directory {
-    /// For a caller who may read the `visible` services, and use the buttons of the `operable` ones.
-    pub(in crate::api) fn new(
-        app: Arc<App>,
-        visible: impl Fn(&str) -> bool + Send + Sync + 'static,
-        operable: impl Fn(&str) -> bool + Send + Sync + 'static,
-    ) -> Self {
-        Self { app, visible: Box::new(visible), operable: Box::new(operable) }
+    pub(in crate::api) const fn new(app: Arc<App>, caller: Caller) -> Self {
+        Self { app, caller }
+    }
+
+    fn is_visible(&self, service: &str) -> bool {
+        // The service of the node's own checks is named like their instance.
+        self.caller.reads_observed(self.view(), service, service)
     }
 
     /// For the details of what this directory has returned.
@@ -67,7 +67,7 @@ impl Directory {
     pub(super) fn each_instance(&self, mut look: impl FnMut(InstanceRef<'_>)) {
         let mut visit = self.view().registry.visit();
         while visit.advance(|instance| {
-            if (self.visible)(instance.service().as_str()) {
+            if self.is_visible(instance.service().as_str()) {
                 look(instance);
             }
         }) {}
@@ -77,7 +77,7 @@ impl Directory {
     pub(super) fn service(&self, name: &str) -> Result<ServiceName, Problem> {
         let service = name.parse().ok();
         service
-            .filter(|service| (self.visible)(name) && self.view().registry.has_service(service))
+            .filter(|service| self.is_visible(name) && self.view().registry.has_service(service))
             .ok_or_else(|| Problem::not_found(format!("There is no service “{name}”.")))
     }
 
@@ -87,7 +87,7 @@ impl Directory {
         service: &ServiceName,
         look: impl FnMut(InstanceRef<'_>),
     ) {
-        if (self.visible)(service.as_str()) {
+        if self.is_visible(service.as_str()) {
             self.view().registry.each_instance_of(service, look);
         }
     }
@@ -96,23 +96,23 @@ impl Directory {
     pub(super) fn instance(&self, id: &str) -> Result<InstanceView, Problem> {
         let listed = self.view().registry.instance(id);
         listed
-            .filter(|listed| (self.visible)(listed.instance.service.as_str()))
+            .filter(|listed| self.is_visible(listed.instance.service.as_str()))
             .ok_or_else(|| Problem::not_found(format!("There is no instance “{id}”.")))
     }
 
-    /// Whether the caller may use the buttons of a service.
-    pub(super) fn may_operate(&self, service: &ServiceName) -> bool {
-        (self.operable)(service.as_str())
+    /// Whether the caller may use those buttons of a service that take write on `resource`.
+    pub(super) fn may_operate(&self, resource: Resource, service: &ServiceName) -> bool {
+        self.caller.may(Level::Write, resource, service.as_str())
     }
 
-    /// The instance that a button is to act on.
-    pub(super) fn instance_to_operate(&self, id: &str) -> Result<InstanceView, Problem> {
+    /// The instance that such a button is to act on.
+    pub(super) fn instance_to_operate(
+        &self,
+        resource: Resource,
+        id: &str,
+    ) -> Result<InstanceView, Problem> {
         let listed = self.instance(id)?;
-        let service = &listed.instance.service;
-        if self.may_operate(service) {
-            return Ok(listed);
-        }
-        let text = format!("Permission denied: you may not change the service “{service}”.");
-        Err(Problem::new(StatusCode::FORBIDDEN, text))
+        self.caller.require(Level::Write, resource, listed.instance.service.as_str())?;
+        Ok(listed)
     }
 }

@@ -6,7 +6,7 @@ use http::{StatusCode, header};
 
 use super::format;
 use crate::{
-    api::{View, error::ApiError},
+    api::{View, auth::Denied, error::ApiError},
     model::clock,
     runtime::build,
 };
@@ -71,6 +71,8 @@ pub(super) fn html(page: &impl Template) -> Response {
 pub(in crate::api) struct Problem {
     status: StatusCode,
     text: String,
+    /// Passed on in the response's extensions, for the log.
+    denied: Option<Denied>,
 }
 
 #[derive(Template)]
@@ -82,7 +84,7 @@ struct ProblemPage {
 
 impl Problem {
     pub(super) fn new(status: StatusCode, text: impl Into<String>) -> Self {
-        Self { status, text: text.into() }
+        Self { status, text: text.into(), denied: None }
     }
 
     pub(super) fn bad(text: impl Into<String>) -> Self {
@@ -94,9 +96,20 @@ impl Problem {
     }
 }
 
+impl From<Denied> for Problem {
+    fn from(denied: Denied) -> Self {
+        Self { status: StatusCode::FORBIDDEN, text: denied.to_string(), denied: Some(denied) }
+    }
+}
+
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
         let frame = Frame::public(self.status.canonical_reason().unwrap_or_default());
-        (self.status, html(&ProblemPage { frame, text: self.text })).into_response()
+        (
+            self.status,
+            self.denied.map(axum::Extension),
+            html(&ProblemPage { frame, text: self.text }),
+        )
+            .into_response()
     }
 }

@@ -8,7 +8,7 @@ use super::{
     format::{self, Moment},
 };
 use crate::{
-    api::View,
+    api::{View, auth::Resource},
     model::{InstanceId, Outcome, Status, clock::Timestamp},
     monitor::checks::{Check, Instance, InstanceView},
 };
@@ -67,7 +67,7 @@ impl Expiry {
 
 /// Whether the caller may have an instance probed now, and it has a check that can be.
 pub(super) fn can_recheck(directory: &Directory, listed: &InstanceView) -> bool {
-    directory.may_operate(&listed.instance.service)
+    directory.may_operate(Resource::Probes, &listed.instance.service)
         && listed.checks.iter().any(|check| check.definition.probe.protocol().is_probed())
 }
 

@@ -20,10 +20,15 @@ pub enum Traceparent {
 
 /// The trace IDs of one probe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::probe) struct Ids {
+pub(crate) struct Ids {
     trace: u128,
     parent: u64,
     sampled: bool,
+}
+
+tokio::task_local! {
+    /// The IDs of the daemon's own span around the probe that this task makes.
+    static CURRENT: Ids;
 }
 
 impl Traceparent {
@@ -45,13 +50,37 @@ impl Ids {
         Self { trace: Uuid::new_v4().as_u128(), parent, sampled }
     }
 
+    /// The IDs of a new span that is recorded, in this trace or in a new one.
+    pub(crate) fn sampled(trace: Option<u128>) -> Self {
+        let ids = Self::new(true);
+        Self { trace: trace.unwrap_or(ids.trace), ..ids }
+    }
+
+    /// Has a probe send these IDs, whatever its own setting.
+    pub(crate) fn scope<F: Future>(self, probe: F) -> impl Future<Output = F::Output> {
+        CURRENT.scope(self, probe)
+    }
+
+    /// The IDs of the enclosing [`Ids::scope`].
+    pub(in crate::probe) fn current() -> Option<Self> {
+        CURRENT.try_get().ok()
+    }
+
+    pub(crate) const fn trace_id(&self) -> u128 {
+        self.trace
+    }
+
+    pub(crate) const fn span_id(&self) -> u64 {
+        self.parent
+    }
+
     /// The trace ID, as shown in logs.
-    pub(in crate::probe) fn trace(&self) -> String {
+    pub(crate) fn trace(&self) -> String {
         format!("{:032x}", self.trace)
     }
 
     /// The header's value.
-    pub(super) fn header(&self) -> String {
+    pub(in crate::probe) fn header(&self) -> String {
         let flags = if self.sampled { "01" } else { "00" };
         format!("00-{:032x}-{:016x}-{flags}", self.trace, self.parent)
     }

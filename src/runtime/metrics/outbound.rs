@@ -27,6 +27,7 @@ pub(crate) struct Outbound {
     latency: HistogramVec,
     queue_length: IntGaugeVec,
     queue_capacity: IntGaugeVec,
+    pub(crate) spans: IntCounterVec,
     pub(crate) alerts: IntGaugeVec,
     pub(crate) alerts_direct: IntGaugeVec,
 }
@@ -71,6 +72,7 @@ impl Outbound {
             latency: add(registry, latency)?,
             queue_length: gauges(&catalogue::NOTIFICATIONS_QUEUE_LENGTH)?,
             queue_capacity: gauges(&catalogue::NOTIFICATIONS_QUEUE_CAPACITY)?,
+            spans: counters(registry, &catalogue::TRACE_SPANS)?,
             alerts: gauges(&catalogue::ALERTS)?,
             alerts_direct: gauges(&catalogue::ALERTS_DIRECT)?,
         })

@@ -17,7 +17,10 @@ use crate::probe::tls;
 
 /// Reads the TLS files for every new connection, so that they may rotate.
 #[derive(Debug, Clone)]
-pub(super) struct Connector(pub(super) Arc<tls::Spec>);
+pub(super) struct Connector {
+    pub(super) tls: Arc<tls::Spec>,
+    pub(super) is_http2: bool,
+}
 
 impl Service<Uri> for Connector {
     type Response = MaybeHttpsStream<TokioIo<TcpStream>>;
@@ -29,7 +32,7 @@ impl Service<Uri> for Connector {
     }
 
     fn call(&mut self, uri: Uri) -> Self::Future {
-        let spec = Arc::clone(&self.0);
+        let Self { tls: spec, is_http2 } = self.clone();
         Box::pin(async move {
             let mut tcp = HttpConnector::new();
             tcp.enforce_http(false);
@@ -41,7 +44,12 @@ impl Service<Uri> for Connector {
                 let name = FixedServerNameResolver::new(name.get().clone());
                 builder = builder.with_server_name_resolver(name);
             }
-            builder.enable_http1().wrap_connector(tcp).oneshot(uri).await
+            let connector = if is_http2 {
+                builder.enable_http2().wrap_connector(tcp)
+            } else {
+                builder.enable_http1().wrap_connector(tcp)
+            };
+            connector.oneshot(uri).await
         })
     }
 }

@@ -102,7 +102,8 @@ impl Config {
         }
         let mut destination = Destination::new(&endpoint, None, &tls)?;
         // The variable for traces alone is used as it is.
-        let is_whole = self.endpoint.is_none() && env("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT").is_some();
+        let is_whole =
+            self.endpoint.is_none() && env("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT").is_some();
         if protocol == Protocol::Http && !is_whole {
             destination = destination.ending_in("/v1/traces");
         }
@@ -153,7 +154,8 @@ mod tests {
     #[test]
     fn the_standard_variables_stand_in_for_the_file() {
         let base = ("EXPORTER_OTLP_ENDPOINT", "http://a:1");
-        let ratio = [base, ("TRACES_SAMPLER", "parentbased_traceidratio"), ("TRACES_SAMPLER_ARG", "0.25")];
+        let ratio =
+            [base, ("TRACES_SAMPLER", "parentbased_traceidratio"), ("TRACES_SAMPLER_ARG", "0.25")];
         let cases: [(&[_], _); 7] = [
             (&[], "off"),
             (&[base], "http://a:1/v1/traces Http 1%"),

@@ -76,7 +76,8 @@ pub(crate) fn start(
     let mut otlp = otlp.map_err(|error| error.to_string())?;
     otlp.set_resource(&resource(node));
     let (sender, queue) = mpsc::channel(QUEUE);
-    let [exported, dropped] = ["exported", "dropped"].map(|it| metrics.spans.with_label_values(&[it]));
+    let [exported, dropped] =
+        ["exported", "dropped"].map(|it| metrics.spans.with_label_values(&[it]));
     let tracer = Tracer::new(settings, sender, dropped.clone());
     Ok((tracer, Exporter { otlp, protocol: settings.protocol, client, queue, exported, dropped }))
 }

@@ -9,12 +9,13 @@ use tracing::error;
 use crate::{
     model::Observation,
     monitor::checks::Check,
-    probe::{Poller, Prober, Target, Ticket},
+    probe::{Poller, Prober, Target, Ticket, http::Ids},
+    runtime::traces::Tracer,
 };
 
 use super::{
     super::{plan::Micros, row::FlightId},
-    Departure,
+    Departure, traced,
 };
 
 /// A probe in flight.
@@ -26,6 +27,7 @@ pub(super) struct Flight {
     pub(super) check: Arc<Check>,
     pub(super) started: Micros,
     pub(super) departure: Departure,
+    pub(super) is_traced: bool,
 }
 
 impl Ticket for Flight {
@@ -51,11 +53,19 @@ pub(super) struct Flights {
     /// Whether plain probes may have made progress.
     has_events: bool,
     landed: Vec<Landing>,
+    tracer: Option<Tracer>,
 }
 
 impl Flights {
-    pub(super) fn new(most: usize) -> Self {
-        Self { most, poller: None, tasks: JoinSet::new(), has_events: false, landed: Vec::new() }
+    pub(super) fn new(most: usize, tracer: Option<Tracer>) -> Self {
+        Self {
+            most,
+            poller: None,
+            tasks: JoinSet::new(),
+            has_events: false,
+            landed: Vec::new(),
+            tracer,
+        }
     }
 
     /// Prepares for plain probes. Call it on the prober thread, inside its runtime.
@@ -84,6 +94,11 @@ impl Flights {
     }
 
     pub(super) fn start<P: Prober>(&mut self, prober: &P, flight: Flight, timeout: Duration) {
+        if let Some(tracer) = &self.tracer
+            && let Some(ids) = traced::sample(tracer, &flight.check)
+        {
+            return self.start_traced(prober, flight, timeout, ids);
+        }
         let room = self.most.saturating_sub(self.len() + 1);
         let flight = match &mut self.poller {
             Some(poller) => {
@@ -99,6 +114,17 @@ impl Flights {
             let probe = AssertUnwindSafe(prober.probe(flight.target(), timeout)).catch_unwind();
             let observation = probe.await.ok();
             (flight, observation)
+        });
+    }
+
+    /// A traced probe is a task: the poller sends prepared bytes, without ids.
+    #[cold]
+    fn start_traced<P: Prober>(&mut self, prober: &P, flight: Flight, timeout: Duration, ids: Ids) {
+        let (prober, Some(tracer)) = (prober.clone(), self.tracer.clone()) else { return };
+        self.tasks.spawn(async move {
+            let probe = traced::probe(&prober, &tracer, ids, &flight.check, timeout);
+            let observation = AssertUnwindSafe(probe).catch_unwind().await.ok();
+            (Flight { is_traced: true, ..flight }, observation)
         });
     }
 
@@ -129,6 +155,13 @@ impl Flights {
                 poller.turn(&mut self.landed);
                 for detour in poller.detours() {
                     self.tasks.spawn(detour.follow());
+                }
+            }
+        }
+        if let Some(tracer) = &self.tracer {
+            for (flight, observation) in &mut self.landed {
+                if let Some(observation) = observation.as_mut().filter(|_| !flight.is_traced) {
+                    traced::catch_failure(tracer, &flight.check, observation);
                 }
             }
         }

@@ -60,7 +60,8 @@ fn record(tracer: &Tracer, ids: Ids, check: &Check, observation: &mut Observatio
         attributes.push(KeyValue::new("http.response.status_code", i64::from(code)));
     }
     attributes.extend(reason.map(|reason| KeyValue::new("error.type", reason.as_str())));
-    let phases = protocol.phases().iter().map(|(phase, name)| (*name, observation.phases.get(*phase)));
+    let phases =
+        protocol.phases().iter().map(|(phase, name)| (*name, observation.phases.get(*phase)));
     let detail = observation.detail.as_deref().unwrap_or_default();
     tracer.record(Span {
         ids,

@@ -185,8 +185,8 @@ impl Rules {
     /// The page of the check's service.
     fn link(&self, check: &Check) -> Option<String> {
         let mut url = self.external_url.clone()?;
-        let page = ["ui", "services", check.service.as_str()];
-        url.path_segments_mut().ok()?.pop_if_empty().extend(page);
+        url.path_segments_mut().ok()?.pop_if_empty().extend(["ui", "service"]);
+        url.query_pairs_mut().append_pair("name", check.service.as_str());
         Some(url.into())
     }
 }

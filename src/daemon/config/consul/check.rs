@@ -12,7 +12,7 @@ use crate::{
     model::duration::Period,
     monitor::checks::CheckSpec,
     probe::egress::Origin,
-    source::consul::{CheckDefinition, Kind, Naming, Programs},
+    source::consul::{CheckDefinition, Context, Kind, Naming, Programs},
 };
 
 /// The key and the kind of a check that is a shell script, which Consul supported before 1.1.
@@ -64,7 +64,8 @@ pub(super) fn check(
             programs = Programs::Stopped;
         }
     }
-    let check_spec = match check.assigned(naming, programs) {
+    let context = Context { origin: Origin::Configuration, programs, tls: reader.may.tls };
+    let check_spec = match check.assigned_in(context, naming) {
         Ok(check_spec) => check_spec,
         Err(invalid) => {
             let place = place(reader, node, invalid.field);

@@ -45,7 +45,11 @@ impl Requests {
 
     fn add(&mut self, source: &Arc<Source>, problems: &mut Vec<Problem>) -> Option<()> {
         let egress = Policy::unrestricted();
-        let may = May { egress: &egress, exec: exec::Allowed::Api };
+        let may = May {
+            egress: &egress,
+            exec: exec::Allowed::Api,
+            tls: crate::source::consul::CheckTls::NONE,
+        };
         let reader = &mut Reader { source, dialect: Dialect::Consul, may, problems };
         let root = parse(reader)?;
         let Contents { services, checks, .. } = Contents::of(reader, root)?;
