@@ -49,7 +49,7 @@ fn compare(
 
 /// An HTTP/1 response, after a byte that selects the check and one for the size of reads.
 pub fn http(data: &[u8]) {
-    static TARGETS: LazyLock<[Target; 6]> = LazyLock::new(|| {
+    static TARGETS: LazyLock<[Target; 7]> = LazyLock::new(|| {
         [
             (json!({}), Dialect::Own),
             (json!({ "keep_alive": true, "body_contains": "well" }), Dialect::Own),
@@ -60,6 +60,7 @@ pub fn http(data: &[u8]) {
             (json!({ "method": "HEAD" }), Dialect::Own),
             (json!({}), Dialect::Consul { shown: 64 }),
             (json!({ "body_json": [{ "path": "$..a", "equals": 1 }] }), Dialect::Own),
+            (json!({ "strict": true, "body_contains": "well" }), Dialect::Own),
         ]
         .map(|(json, form)| target(&Spec::Http(http::Spec { form, ..settings(json) })))
     });

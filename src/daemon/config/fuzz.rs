@@ -7,14 +7,16 @@ use super::{
     tree,
 };
 
-/// YAML, up to its tree and the report of its problems; settings are not read, as they name other
-/// files. Panics if it finds a fault.
+/// A file as YAML, JSON and HCL, up to its tree and the report of its problems; settings are not
+/// read, as they name other files. Panics if it finds a fault.
 pub fn yaml(data: &[u8]) {
     let Ok(text) = str::from_utf8(data) else { return };
-    let (root, problems) = tree::parse(&Source::new("fuzz.yml", text));
-    drop(root.map(|root| root.to_json()));
-    let report = Report::new(problems).render(Paint::Plain);
-    assert!(!report.contains('\x1b'), "{report:?}");
+    for name in ["fuzz.yml", "fuzz.json", "fuzz.hcl"] {
+        let (root, problems) = tree::parse_service_file(&Source::new(name, text));
+        drop(root.map(|root| root.to_json()));
+        let report = Report::new(problems).render(Paint::Plain);
+        assert!(!report.contains('\x1b'), "{report:?}");
+    }
 }
 
 #[cfg(test)]
