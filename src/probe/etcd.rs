@@ -284,14 +284,14 @@ async fn through_learner(
     let Cluster { probe, instance } = cluster;
     let mut own = trace.apart(part(end, 2));
     let mut report = Member::at(instance.clone()).ask(cluster, &mut own).await;
-    // If it demands a token, only a voter could issue that.
-    if !matches!(Refusal::of(&own), Some(Refusal::Learner | Refusal::NoValidToken)) {
-        report.role = Role::Voter;
-    }
-    let own_result = if report.role == Role::Voter {
-        verdict::judge(&probe.spec, &[report]).result
-    } else {
-        Ok(())
+    // Its view is the only one there is.
+    report.role = Role::Voter;
+    let own_result = match Refusal::of(&own) {
+        // Only a voter could issue a token.
+        Some(Refusal::Learner | Refusal::NoValidToken) => Ok(()),
+        Some(Refusal::NoPermission | Refusal::WrongPassword | Refusal::CommonName) | None => {
+            verdict::judge(&probe.spec, &[report]).result
+        }
     };
     if own_result.as_ref().is_err_and(|fault| matches!(fault.outcome, Outcome::Failure(_))) {
         return own_result;
