@@ -22,7 +22,9 @@ struct Keys(tempfile::TempDir);
 impl Keys {
     fn new() -> Self {
         let keys = Self(tempfile::tempdir().unwrap());
-        keys.run(&format!("req -x509 -nodes {P256} -days 400 -subj /CN=ca -keyout ca.key -out ca.crt"));
+        keys.run(&format!(
+            "req -x509 -nodes {P256} -days 400 -subj /CN=ca -keyout ca.key -out ca.crt"
+        ));
         keys
     }
 
