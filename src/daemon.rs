@@ -180,15 +180,15 @@ impl Daemon {
     /// Runs until the daemon is told to stop or a part fails.
     pub async fn run(self) -> Result<Stopped, Fault> {
         self.announce();
-        let listeners = self.addresses();
+        let bound = self.addresses();
         let metrics_port = self.metrics_address().map(|address| address.port());
         let Self { config, mut reloader, http, grpc, dns, metrics, data, mut stop, hang_up } = self;
         let DataDir { store, mut store_writer, _lock } = data;
         let stops = Stops::default();
         let mut tasks = Tasks::default();
         let (core, commands) = Core::new(&config, store).await?;
-        if let Ok((http, grpc, dns)) = listeners {
-            core.agent.set_listeners(crate::agent::Listeners { http, grpc, dns: dns.address() });
+        if let Ok(bound) = bound {
+            core.agent.set_listeners(listeners::described(&config, bound));
         }
         let Receivers { probed, pushed, heard, sessions } = commands;
         let pulse = core.start_scheduler(&config, probed, &stops, &mut tasks)?;

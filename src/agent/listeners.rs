@@ -10,6 +10,8 @@ pub(crate) struct Listeners {
     pub(crate) http: SocketAddr,
     pub(crate) grpc: SocketAddr,
     pub(crate) dns: Option<SocketAddr>,
+    pub(crate) http_has_tls: bool,
+    pub(crate) grpc_has_tls: bool,
 }
 
 impl Agent {

@@ -1,11 +1,15 @@
 //! Puts TLS on the listeners that are configured to use it.
 
+use std::net::SocketAddr;
+
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use super::{Fault, config::Config};
 use crate::{
+    agent::Listeners,
     api::{
+        Binding,
         serve::Listener,
         tls::{Certificates, Port},
     },
@@ -35,4 +39,14 @@ impl Tls {
     pub(super) fn on(&self, port: Port, socket: TcpListener) -> Listener {
         Listener { socket, tls: self.0.as_ref().and_then(|own| own.acceptor(port)) }
     }
+}
+
+/// The listeners at these addresses, as the agent tells of them.
+pub(super) fn described(
+    config: &Config,
+    (http, grpc, dns): (SocketAddr, SocketAddr, Binding),
+) -> Listeners {
+    let has_tls = |port| config.tls.as_ref().is_some_and(|tls| tls.covers(port));
+    let (http_has_tls, grpc_has_tls) = (has_tls(Port::Http), has_tls(Port::Grpc));
+    Listeners { http, grpc, dns: dns.address(), http_has_tls, grpc_has_tls }
 }

@@ -27,7 +27,15 @@ fn the_agent_tells_where_it_listens() {
     assert_eq!(own["DNSAddrs"], json!([format!("tcp://{dns}"), format!("udp://{dns}")]));
     assert_eq!(own["GRPCPort"], daemon.grpc.port());
     assert_eq!(own["ConnectEnabled"], false);
-    let own = &Daemon::temporary("").unwrap().json("/v1/agent/self")["DebugConfig"];
+    assert_eq!(own["GRPCTLSPort"], -1);
+
+    let signed = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
+    let pem = folder.path().join("own.pem");
+    std::fs::write(&pem, signed.cert.pem() + &signed.signing_key.serialize_pem()).unwrap();
+    let tls = json!({ "cert_file": pem, "key_file": pem, "listeners": ["grpc"] });
+    let daemon = Daemon::temporary(&format!("tls: {tls}")).unwrap();
+    let own = &daemon.json("/v1/agent/self")["DebugConfig"];
+    assert_eq!((&own["GRPCPort"], &own["GRPCTLSPort"]), (&json!(-1), &json!(daemon.grpc.port())));
     assert_eq!((&own["DNSPort"], &own["DNSAddrs"]), (&json!(-1), &json!([])));
 }
 

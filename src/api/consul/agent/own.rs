@@ -125,22 +125,21 @@ async fn own(State(app): State<Arc<App>>, asked: ReadRequest) -> Response {
 /// The settings that clients read: Nomad the ports and addresses, others the address to join.
 fn debug_config(app: &App, node: &Node) -> Value {
     let listeners = app.view.agent.listeners();
-    let (http, grpc) = (listeners.map(|all| all.http), listeners.map(|all| all.grpc));
+    let http = |tls| listeners.filter(|all| all.http_has_tls == tls).map(|all| all.http);
+    let grpc = |tls| listeners.filter(|all| all.grpc_has_tls == tls).map(|all| all.grpc);
     let dns = listeners.and_then(|all| all.dns);
     // Consul's number for a listener that is off.
     let port = |address: Option<SocketAddr>| address.map_or(-1, |at| i32::from(at.port()));
-    let urls = |address: Option<SocketAddr>, schemes: &[&str]| -> Vec<String> {
-        schemes.iter().filter_map(|scheme| Some(format!("{scheme}://{}", address?))).collect()
-    };
+    let urls = dns.iter().flat_map(|dns| [format!("tcp://{dns}"), format!("udp://{dns}")]);
     json!({
         "ConnectEnabled": false,
-        "DNSAddrs": urls(dns, &["tcp", "udp"]),
+        "DNSAddrs": urls.collect::<Vec<_>>(),
         "DNSPort": port(dns),
         "EnableDebug": false,
-        "GRPCAddrs": urls(grpc, &["tcp"]),
-        "GRPCPort": port(grpc),
-        "HTTPAddrs": urls(http, &["tcp"]),
-        "HTTPPort": port(http),
+        "GRPCPort": port(grpc(false)),
+        "GRPCTLSPort": port(grpc(true)),
+        "HTTPPort": port(http(false)),
+        "HTTPSPort": port(http(true)),
         "SerfAdvertiseAddrLAN": format!("tcp://{}:{SERF_PORT}", node.address),
     })
 }
