@@ -10,6 +10,7 @@ mod network;
 
 /// Arguments of `rollcall doctor`.
 #[derive(Debug, clap::Args)]
+#[group(skip)]
 pub(super) struct Args {
     #[command(flatten)]
     run: run::Args,

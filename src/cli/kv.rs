@@ -161,18 +161,26 @@ impl Pair {
 
     fn detailed(&self) -> anyhow::Result<String> {
         let rows = [
-            ("Key", self.key.clone()),
-            ("Value", String::from_utf8_lossy(&self.value()?).into_owned()),
+            ("Key", printable::line(&self.key).into_owned()),
+            ("Value", indented(&String::from_utf8_lossy(&self.value()?))),
             ("Flags", self.flags.to_string()),
             ("Session", self.session.clone().unwrap_or_else(|| "-".to_owned())),
             ("LockIndex", self.lock_index.to_string()),
             ("CreateIndex", self.create_index.to_string()),
             ("ModifyIndex", self.modify_index.to_string()),
         ];
-        let line = |(name, value): &(&str, String)| format!("{name:<13}{}", printable::line(value));
-        let lines: Vec<_> = rows.iter().map(line).collect();
+        let lines: Vec<_> = rows.iter().map(|(name, value)| format!("{name:<13}{value}")).collect();
         Ok(lines.join("\n") + "\n")
     }
+}
+
+/// A value whose further lines cannot be taken for other fields.
+fn indented(value: &str) -> String {
+    let line = |(at, line): (usize, &str)| {
+        let indent = if at == 0 || line.is_empty() { 0 } else { 13 };
+        format!("{:indent$}{}", "", printable::line(line))
+    };
+    value.split('\n').enumerate().map(line).collect::<Vec<_>>().join("\n")
 }
 
 impl Get {

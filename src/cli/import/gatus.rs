@@ -23,6 +23,9 @@ mod tests;
 /// The keys of a mapping that have no field.
 type Others = BTreeMap<String, Option<IgnoredAny>>;
 
+/// A mapping to texts as they are written; a missing one is empty.
+type Texts = BTreeMap<String, Option<String>>;
+
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "kebab-case", expecting = "the settings of Gatus")]
 struct File {
@@ -44,14 +47,14 @@ struct Endpoint {
     method: Option<String>,
     body: Option<String>,
     graphql: Option<bool>,
-    headers: Option<BTreeMap<String, String>>,
+    headers: Option<Texts>,
     interval: Option<String>,
     conditions: Option<Vec<String>>,
     dns: Option<Dns>,
-    ssh: Option<BTreeMap<String, Option<String>>>,
+    ssh: Option<Texts>,
     client: Option<Client>,
     alerts: Option<Vec<Alert>>,
-    extra_labels: Option<BTreeMap<String, String>>,
+    extra_labels: Option<Texts>,
     #[serde(flatten)]
     others: Others,
 }

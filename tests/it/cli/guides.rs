@@ -19,7 +19,8 @@ fn every_example_is_valid() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
     fs::create_dir(folder.join("consul.d")).unwrap();
-    fs::write(folder.join("consul.d/a.hcl"), "service { name = \"a\" }").unwrap();
+    fs::write(folder.join("consul.d/a.hcl"), "service {\nname = \"a\"\ncheck { ttl = \"1h\" }\n}")
+        .unwrap();
     fs::write(folder.join("api.token"), "token").unwrap();
     for (name, page) in GUIDES {
         assert!(examples(page).count() > 0, "{name}");

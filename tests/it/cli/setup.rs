@@ -14,7 +14,11 @@ fn init_writes_a_valid_file_whose_examples_are_valid_too() {
     let written = fs::read_to_string(&file).unwrap();
     let examples = regex::Regex::new("(?m)^( *)# ").unwrap().replace_all(&written, "$1");
     fs::create_dir(folder.join("consul.d")).unwrap();
-    fs::write(folder.join("consul.d/a.json"), r#"{"service": {"name": "a"}}"#).unwrap();
+    fs::write(
+        folder.join("consul.d/a.json"),
+        r#"{"service": {"name": "a", "check": {"ttl": "1h"}}}"#,
+    )
+    .unwrap();
     fs::write(&file, examples.replace("/etc/consul.d", "consul.d")).unwrap();
     run(folder, "validate --strict rollcall.yml").says(0, "5 services");
 
@@ -33,7 +37,7 @@ fn reload_reports_what_has_changed_or_what_is_wrong() {
     let daemon = Daemon::start(folder.path(), Some(&file));
     fs::write(&file, "services: [{ name: a, instances: [{ address: 127.0.0.1, port: 1 }] }]")
         .unwrap();
-    ask(&daemon, folder.path(), "reload").says(0, "1 ");
+    ask(&daemon, folder.path(), "reload").says(0, "instances registered: 1,");
     fs::write(&file, "servces: []").unwrap();
     ask(&daemon, folder.path(), "reload").says(1, "the reload failed").says(1, "servces");
     assert_eq!(daemon.json("/v1/rollcall/services")[0]["name"], "a");

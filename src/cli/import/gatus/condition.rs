@@ -2,7 +2,7 @@
 //!
 //! Gatus compares text: `[BODY].id == 1` holds for the number and for the string.
 
-use std::{collections::BTreeSet, fmt::Write as _, time::Duration};
+use std::{collections::BTreeSet, fmt::Write as _, ops::Range, time::Duration};
 
 use serde_json::{Map, Value, json};
 
@@ -11,6 +11,9 @@ use crate::model::duration::Period;
 
 /// In the order in which Gatus looks for them.
 const OPERATORS: [&str; 6] = ["==", "!=", "<=", ">=", ">", "<"];
+
+/// The statuses that a response can end with.
+const STATUSES: Range<u16> = 200..1000;
 
 /// Most values of `body_json`.
 const MAX_JSON: usize = 16;
@@ -35,7 +38,7 @@ impl Conditions {
     pub(super) fn of(kind: Kind, all: impl Iterator<Item = String>) -> Result<Self, String> {
         let mut conditions = Self {
             kind,
-            statuses: (200..=999).collect(),
+            statuses: STATUSES.collect(),
             probe: Map::new(),
             json: Vec::new(),
             latency: None,
@@ -63,7 +66,9 @@ impl Conditions {
     /// The settings of the protocol.
     pub(super) fn settings(&self) -> Map<String, Value> {
         let mut settings = self.probe.clone();
-        if matches!(self.kind, Kind::Http | Kind::Https) {
+        // With a condition missing, a check that accepts any status might accept anything.
+        let is_open = self.statuses.len() == STATUSES.len() && !self.notes.is_empty();
+        if matches!(self.kind, Kind::Http | Kind::Https) && !is_open {
             settings.insert("expected_status".to_owned(), ranges(&self.statuses));
         }
         if self.kind == Kind::Dns && !settings.contains_key("answer_matches") {

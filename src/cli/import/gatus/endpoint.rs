@@ -6,7 +6,7 @@ use base64::{Engine as _, prelude::BASE64_STANDARD};
 use hickory_proto::rr::Name;
 use serde_json::{Map, Value, json};
 
-use super::{Client, Endpoint, condition::Conditions, variables};
+use super::{Client, Endpoint, Texts, condition::Conditions, variables};
 use crate::{
     cli::import::{Check, Entry, Service},
     model::duration::Period,
@@ -94,6 +94,10 @@ fn set(settings: &mut Settings, key: &str, value: Option<impl Into<Value>>) {
     settings.extend(value.map(|value| (key.to_owned(), value.into())));
 }
 
+fn texts(all: Option<&Texts>) -> impl Iterator<Item = (&String, &str)> {
+    all.into_iter().flatten().map(|(key, value)| (key, value.as_deref().unwrap_or_default()))
+}
+
 fn period(duration: Duration) -> Value {
     Period::from(duration).to_string().into()
 }
@@ -102,8 +106,8 @@ impl Converter<'_> {
     fn service(&mut self, name: &str) -> Result<Service, String> {
         let endpoint = self.endpoint;
         let conditions = endpoint.conditions.iter().flatten().map(|text| variables(text));
-        let mut conditions = Conditions::of(self.kind, conditions)?;
-        self.notes.append(&mut conditions.notes);
+        let conditions = Conditions::of(self.kind, conditions)?;
+        self.notes.extend_from_slice(&conditions.notes);
         let (mut settings, interval) = self.schedule(conditions.latency);
         set(&mut settings, "dial", self.dial());
         let instance = self.instance(name);
@@ -127,7 +131,7 @@ impl Converter<'_> {
         }
         self.note_others();
         let group = endpoint.group.as_deref().filter(|group| !group.is_empty()).map(variables);
-        let labels = endpoint.extra_labels.iter().flatten();
+        let labels = texts(endpoint.extra_labels.as_ref());
         Ok(Service {
             name: name.to_owned(),
             tags: group.into_iter().collect(),
@@ -248,8 +252,7 @@ impl Converter<'_> {
                 "tcp"
             }
             Kind::Ssh => {
-                let mut credentials = self.endpoint.ssh.iter().flat_map(|it| it.values()).flatten();
-                if credentials.any(|value| !value.is_empty()) {
+                if texts(self.endpoint.ssh.as_ref()).any(|(_, value)| !value.is_empty()) {
                     self.notes.push("`ssh`: only the greeting is checked, without a login".into());
                 }
                 set(&mut probe, "expect", Some("SSH-"));
@@ -280,7 +283,7 @@ impl Converter<'_> {
         set(&mut http, "url", url.split('#').next());
         let method = endpoint.method.as_deref().filter(|it| !matches!(*it, "" | "GET"));
         set(&mut http, "method", method.map(variables));
-        for (name, value) in endpoint.headers.iter().flatten() {
+        for (name, value) in texts(endpoint.headers.as_ref()) {
             if name.eq_ignore_ascii_case("host") {
                 set(&mut http, "host", Some(variables(value)));
             } else {

@@ -53,6 +53,8 @@ fn what_has_no_equivalent_is_named() {
         assert_eq!(notes, [format!("the condition `{condition}`")]);
         assert_eq!(service, with_conditions(&["[STATUS] == 204"]).0);
     }
+    let (service, _) = with_conditions(&["[BODY].a != down"]);
+    assert_eq!(service["checks"][0]["http"].get("expected_status"), None, "not any status");
     let (_, notes) = with_conditions(&["[BODY] == pat(*a*)"; 3]);
     assert_eq!(notes, ["the condition `[BODY] == pat(*a*)`"], "there is room for two");
     let (_, notes) = converted("url: 'tcp://a:1', ui: {}, client: { oauth2: { client-id: x } }");
@@ -74,7 +76,7 @@ fn a_request_keeps_its_settings() {
     let (service, notes) = converted(
         "group: Core, url: 'https://u:p%40@a.example:8443/x?y=1#z', method: POST, interval: 5m, \
          graphql: true, body: '{ [ENDPOINT_NAME] }', extra-labels: { team: shop }, \
-         headers: { Host: b.example, X-Version: 1.10, X-Key: $KEY, X-Price: $$5 }, \
+         headers: { Host: b.example, X-Version: 1.10, X-Key: $KEY, X-Price: $$5, X-No: }, \
          client: { insecure: true, ignore-redirect: yes, timeout: 3s, network: ip6, \
                    dns-resolver: 'tcp://10.0.0.53:53', proxy-url: 'http://proxy:3128' }, \
          alerts: [{ type: slack, failure-threshold: 5 }, { failure-threshold: 1, enabled: false }], \
@@ -88,7 +90,7 @@ fn a_request_keeps_its_settings() {
         "proxy": { "url": "http://proxy:3128", "resolve": "proxy" },
         "headers": {
             "Authorization": "Basic dTpwQA==", "Content-Type": "application/json",
-            "X-Version": "1.10", "X-Key": "${KEY}", "X-Price": "$5",
+            "X-Version": "1.10", "X-Key": "${KEY}", "X-Price": "$5", "X-No": "",
         },
     });
     let certificate = json!({ "warning_before": "2d", "critical_before": "2d", "tls": tls });
