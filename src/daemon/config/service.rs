@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     agent::FileDefinitions,
-    model::{CheckId, InstanceId, ServiceName, compact::Pairs},
+    model::{CheckId, InstanceId, ServiceName, compact::Pairs, limits},
     monitor::checks::{CheckSpec, Instance, Registration},
     probe::Endpoint,
 };
@@ -244,6 +244,11 @@ pub(super) fn service(
         checks: shared,
         common,
     };
+    // Before every instance that adds to them gets a copy.
+    let shared = limits::list("tags", &*template.tags);
+    if let Err(exceeded) = shared.and_then(|()| limits::map("metadata pairs", &*template.meta)) {
+        return reader.report(Problem::error(exceeded.to_string()).at(name_place, "this service"));
+    }
     for node in instances {
         template.instance(reader, roll, node);
     }

@@ -95,8 +95,8 @@ services:
             error: expected an address and a port
              --> rollcall.yaml:3:9
               |
-            3 |   http: localhost:8500
-              |         ^^^^^^^^^^^^^^ found the string `localhost:8500`
+            3 |   http: myserver:8500
+              |         ^^^^^^^^^^^^^ found the string `myserver:8500`
               |
               = help: for example, write "127.0.0.1:8500" or "[::1]:8500"
 
@@ -343,16 +343,16 @@ fn the_traps_of_yaml_are_named() {
     check(
         "a: 1\n---\nb: 2\n",
         &expect![[r#"
-        error: only one YAML document per file is allowed
-         --> rollcall.yaml:2:1
-          |
-        2 | ---
-          | ^^^ the second one starts here
-          |
-          = help: move it to its own file
+            error: rollcall reads one YAML document per file
+             --> rollcall.yaml:2:1
+              |
+            2 | ---
+              | ^^^ a second one starts here
+              |
+              = help: join the documents: remove this line, and list all services under one `services`
 
-        error: 1 error, 0 warnings
-    "#]],
+            error: 1 error, 0 warnings
+        "#]],
     );
     check(
         "base: &b { x: 1 }\nlisten: { <<: *b }\n",
@@ -365,13 +365,13 @@ fn the_traps_of_yaml_are_named() {
               |
               = help: valid keys: `node_name`, `data_dir`, `listen`, `insecure`, `auth`, `allowed_hosts`, `limits`, `dns`, `log`, `scheduler`, `self_health`, `egress`, `checks`, `guard`, `damping`, `metrics`, `grace_period`, `event_history`, `explain_attempts`, `kubernetes`, `watch_files`, `service_files`, `check_defaults`, `services`, `alertmanagers`
 
-            error: merge keys are not supported
-             --> rollcall.yaml:2:11
+            error: unknown key `x`
+             --> rollcall.yaml:1:12
               |
-            2 | listen: { <<: *b }
-              |           ^^ merges another mapping
+            1 | base: &b { x: 1 }
+              |            ^ not a valid key here
               |
-              = help: write the keys out, or put settings shared by checks into `check_defaults`
+              = help: valid keys: `http`, `grpc`, `dns`, `metrics`
 
             error: 2 errors, 0 warnings
         "#]],
@@ -888,7 +888,7 @@ fn an_address_is_a_name_or_an_address() {
     check(
         "services: [{ name: a, instances: [{ address: \"10.0.0.1:80\", port: 80 }, { address: 10.0.0, port: 65536 }] }]\n",
         &expect![[r#"
-            error: `10.0.0.1:80` is not an IPv6 address; specify a port separately; zones such as %eth0 are not supported
+            error: `10.0.0.1:80` is a host with a port; put the port in `port`
              --> rollcall.yaml:1:46
               |
             1 | services: [{ name: a, instances: [{ address: "10.0.0.1:80", port: 80 }, { address: 10.0.0, port: 65536 }] }]

@@ -115,19 +115,19 @@ fn kinds_of_check_that_are_not_run_are_named() {
             2 |   {"ttl": "1m"}, {"docker_container_id": "x", "args": ["y"], "interval": "1s"}, {"alias_service": "b"},
               |                   ^^^^^^^^^^^^^^^^^^^^^ the service is loaded without this check
 
+            warning: `h2ping` has no effect
+             --> services.d/a.json:3:4
+              |
+            3 |   {"h2ping": "h:1", "args": ["y"], "interval": "1s"}, {"os_service": "s", "interval": "1s"}
+              |    ^^^^^^^^ this is a check of the kind `script`
+              |
+              = help: split it into two checks
+
             warning: OS service checks are not supported
              --> services.d/a.json:3:56
               |
             3 |   {"h2ping": "h:1", "args": ["y"], "interval": "1s"}, {"os_service": "s", "interval": "1s"}
               |                                                        ^^^^^^^^^^^^ the service is loaded without this check
-
-            warning: checks of the node itself are not supported
-             --> services.d/a.json:4:17
-              |
-            4 | ]}, "checks": [{"name": "disk", "args": ["df"], "interval": "1m"}, {"name": "lost", "service_id": "q", "tcp": "h:1", "interval": "1m"},
-              |                 ^^^^^^ has no `service_id`
-              |
-              = help: move it into the service it belongs to, or set `service_id`
 
             warning: no instance has the id `q`
              --> services.d/a.json:4:69
@@ -135,15 +135,7 @@ fn kinds_of_check_that_are_not_run_are_named() {
             4 | ]}, "checks": [{"name": "disk", "args": ["df"], "interval": "1m"}, {"name": "lost", "service_id": "q", "tcp": "h:1", "interval": "1m"},
               |                                                                     ^^^^^^ this check is ignored
 
-            warning: checks of the node itself are not supported
-             --> services.d/a.json:5:4
-              |
-            5 |   {"name": "node", "tcp": "h:1", "interval": "1m"}]}
-              |    ^^^^^^ has no `service_id`
-              |
-              = help: move it into the service it belongs to, or set `service_id`
-
-            warning: 0 errors, 5 warnings
+            warning: 0 errors, 4 warnings
         "#]],
     );
 }
@@ -222,8 +214,8 @@ fn wrong_types_and_values_are_errors_with_their_place() {
             error: expected an integer from 0 to 65535
              --> services.d/a.json:3:11
               |
-            3 |   "port": "80",
-              |           ^^^^ found the string `80`
+            3 |   "port": "8o",
+              |           ^^^^ found the string `8o`
 
             error: expected a string
              --> services.d/a.json:4:17
@@ -245,11 +237,13 @@ fn wrong_types_and_values_are_errors_with_their_place() {
             10 |     {"tcp": "10.0.0.1:80"},
                |      ^^^^^ has none
 
-            error: the URL needs a port from 1 to 65535, as in tcp://10.0.0.1:6379
+            warning: the URL needs a port from 1 to 65535, as in tcp://10.0.0.1:6379
               --> services.d/a.json:11:13
                |
             11 |     {"tcp": "10.0.0.1", "interval": "1s"},
                |             ^^^^^^^^^^ not allowed
+               |
+               = help: the check is loaded, but cannot pass
 
             error: a check needs one of `http`, `tcp`, `udp`, `grpc`, `args`, `h2ping`, `ttl`, `alias_service` and `alias_node`
               --> services.d/a.json:12:6
@@ -275,7 +269,7 @@ fn wrong_types_and_values_are_errors_with_their_place() {
             15 | }, "services": [{"port": 1}, 5]}
                |                              ^ found the number 5
 
-            error: 9 errors, 0 warnings
+            error: 8 errors, 1 warning
         "#]],
     );
     check(
@@ -304,15 +298,24 @@ fn an_id_in_two_files_is_shown_in_both() {
     ]);
     let rejected = folder.load().unwrap_err();
     expect![[r#"
-        error: `b.hcl` is HCL, which is not supported
-         |
-         = help: convert it to JSON, or restrict the pattern to `*.json`
-
         error: the instance id `w` is used twice
          --> a.json:1:20
           |
         1 | {"service": {"id": "w", "name": "web", "port": 2}}
           |                    ^^^ used again
+          |
+          = help: ids must be unique across all services and files; set a different `id`
+        note: first used here
+         --> rollcall.yaml:4:21
+          |
+        4 |   instances: [{ id: w, address: ::1, port: 1 }]
+          |                     ^
+
+        error: the instance id `w` is used twice
+         --> b.hcl:1:18
+          |
+        1 | service { name = "w" }
+          |                  ^^^ used again
           |
           = help: ids must be unique across all services and files; set a different `id`
         note: first used here
@@ -368,7 +371,7 @@ fn an_address_that_nothing_can_ask_is_shown_with_a_warning() {
         &expect![[r#"
             web web 10.0.0.1:80:0 [] Pairs([])
               tcp "Service 'web' check" tcp at localhost:80 as service:web: every 5s ±0 within 10s after 0ns, 1/1/1, 0.99
-            warning: this address cannot be probed: `10.0.0.1:80` is not an IPv6 address; specify a port separately; zones such as %eth0 are not supported
+            warning: this address cannot be probed: `10.0.0.1:80` is a host with a port; put the port in `port`
              --> services.d/a.json:1:22
               |
             1 | {"service": {"name": "web", "address": "10.0.0.1:80", "check": {"tcp": ":80", "interval": "5s"}}}
@@ -406,29 +409,37 @@ fn what_cannot_be_sent_is_reported_at_its_key() {
   {"http": "http://10.0.0.1/", "interval": "5s", "status": "fine"}
 ]}}"#,
         &expect![[r#"
-            error: the URL needs a port from 1 to 65535, as in tcp://10.0.0.1:6379
+            warning: the URL needs a port from 1 to 65535, as in tcp://10.0.0.1:6379
              --> services.d/a.json:2:12
               |
             2 |   {"http": "http://10.0.0.1:0/", "interval": "5s"},
               |            ^^^^^^^^^^^^^^^^^^^^ not allowed
+              |
+              = help: the check is loaded, but cannot pass
 
-            error: `G T` is not a supported method; use GET, HEAD, POST …
+            warning: `G T` is not a supported method; use GET, HEAD, POST …
              --> services.d/a.json:3:60
               |
             3 |   {"http": "http://10.0.0.1/", "interval": "5s", "method": "G T"},
               |                                                            ^^^^^ not allowed
+              |
+              = help: the check is loaded, but cannot pass
 
-            error: `Conn ction` is not a valid header name
+            warning: `Conn ction` is not a valid header name
              --> services.d/a.json:4:60
               |
             4 |   {"http": "http://10.0.0.1/", "interval": "5s", "header": {"Conn ction": ["close"]}},
               |                                                            ^^^^^^^^^^^^^^^^^^^^^^^^^ not allowed
+              |
+              = help: the check is loaded, but cannot pass
 
-            error: a server name must be a DNS name or an IP address, without port or brackets
+            warning: a server name must be a DNS name or an IP address, without port or brackets
              --> services.d/a.json:5:70
               |
             5 |   {"http": "https://10.0.0.1/", "interval": "5s", "tls_server_name": "a b"},
               |                                                                      ^^^^^ not allowed
+              |
+              = help: the check is loaded, but cannot pass
 
             error: unknown value `fine`
              --> services.d/a.json:6:60
@@ -438,7 +449,7 @@ fn what_cannot_be_sent_is_reported_at_its_key() {
               |
               = help: valid values: `passing`, `warning`, `critical`
 
-            error: 5 errors, 0 warnings
+            error: 1 error, 4 warnings
         "#]],
     );
 }

@@ -89,8 +89,8 @@ service {
 }
 check = { name = "disk", ttl = "1m" }"#;
     assert_eq!(read("a.hcl", hcl), read("a.json", json));
-    let simple = "service {\r\n  name = \"web\"\r\n  port = 80\r\n}\r\n";
-    assert_eq!(read("a.hcl", simple), read("a.json", r#"{"name": "web", "port": 80}"#));
+    let simple = "service {\r\n  name = \"web\"\r\n  check {\r\n ttl = \"5s\"\r\n }\r\n}\r\n";
+    assert_eq!(read("a.hcl", simple), read("a.json", r#"{"name": "web", "check": {"ttl": "5s"}}"#));
 }
 
 #[test]

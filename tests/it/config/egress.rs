@@ -79,23 +79,25 @@ fn a_denied_check_of_a_consul_file_is_a_warning() {
   { "http": "http://[::]:8080/", "interval": "10s", "timeout": "1s" } ] } }"#;
     let files = [("rollcall.yaml", "service_files: [a.json]\n"), ("a.json", json)];
     expect![[r#"
-        error: probes may not connect to `100.100.100.200`: cloud metadata (100.100.100.200/32)
+        warning: probes may not connect to `100.100.100.200`: cloud metadata (100.100.100.200/32)
          --> a.json:2:12
           |
         2 |   { "tcp": "100.100.100.200:80", "interval": "10s", "timeout": "1s" },
           |            ^^^^^^^^^^^^^^^^^^^^ every probe would be denied
           |
           = help: if this is intended, add 100.100.100.200/32 to `egress.allow`
+          = help: the check is loaded, but cannot pass
 
-        error: probes may not connect to `::`: unspecified (::/128)
+        warning: probes may not connect to `::`: unspecified (::/128)
          --> a.json:3:13
           |
         3 |   { "http": "http://[::]:8080/", "interval": "10s", "timeout": "1s" } ] } }
           |             ^^^^^^^^^^^^^^^^^^^ every probe would be denied
           |
           = help: if this is intended, add ::/128 to `egress.allow`
+          = help: the check is loaded, but cannot pass
 
-        error: 2 errors, 0 warnings
+        warning: 0 errors, 2 warnings
     "#]]
     .assert_eq(&report(&files));
 }

@@ -61,35 +61,59 @@ fn a_program_of_a_consul_file_does_not_run_but_refuses_nothing_else() {
     check_loaded(
         &[("rollcall.yaml", config), ("a.json", CONSUL)],
         &expect![[r#"
-        error: this check runs a program, which `checks.exec` does not allow
-         --> a.json:2:5
-          |
-        2 |   { "args": ["check_disk", "-w", "10%"], "interval": "1m" },
-          |     ^^^^^^ would run with the daemon's privileges
-          |
-          = help: to allow it, set `checks: { exec: files }` in the configuration
-          = help: otherwise remove the check
+            disk d 127.0.0.1:0 [] Pairs([])
+              exec "Service 'disk' check" exec as service:d:1: every 60s ±0 within 30s after 0ns, 1/1/1, 0.99
+              exec-2 "Service 'disk' check" exec as service:d:2: every 60s ±0 within 5s after 0ns, 1/1/1, 0.99
+              exec-3 "Service 'disk' check" exec as service:d:3: every 60s ±0 within 5s after 0ns, 1/1/1, 0.99
+              http "Service 'disk' check" http at 10.0.0.1:80 as service:d:4: every 60s ±0 within 5s after 0ns, 1/1/1, 0.99
+            warning: this check runs a program, which `checks.exec` does not allow
+             --> a.json:2:5
+              |
+            2 |   { "args": ["check_disk", "-w", "10%"], "interval": "1m" },
+              |     ^^^^^^ would run with the daemon's privileges
+              |
+              = help: to allow it, set `checks: { exec: files }` in the configuration
+              = help: otherwise remove the check
+              = help: the check is loaded, but cannot pass
 
-        error: this check runs a program, which `checks.exec` does not allow
-         --> a.json:3:5
-          |
-        3 |   { "ScriptArgs": ["check_disk"], "interval": "1m", "timeout": "5s" },
-          |     ^^^^^^^^^^^^ would run with the daemon's privileges
-          |
-          = help: to allow it, set `checks: { exec: files }` in the configuration
-          = help: otherwise remove the check
+            warning: this check runs a program, which `checks.exec` does not allow
+             --> a.json:3:5
+              |
+            3 |   { "ScriptArgs": ["check_disk"], "interval": "1m", "timeout": "5s" },
+              |     ^^^^^^^^^^^^ would run with the daemon's privileges
+              |
+              = help: to allow it, set `checks: { exec: files }` in the configuration
+              = help: otherwise remove the check
+              = help: the check is loaded, but cannot pass
 
-        error: this check runs a program, which `checks.exec` does not allow
-         --> a.json:4:29
-          |
-        4 |   { "h2ping": "10.0.0.1:1", "args": ["check_disk"], "interval": "1m", "timeout": "5s" },
-          |                             ^^^^^^ would run with the daemon's privileges
-          |
-          = help: to allow it, set `checks: { exec: files }` in the configuration
-          = help: otherwise remove the check
+            warning: `h2ping` has no effect
+             --> a.json:4:5
+              |
+            4 |   { "h2ping": "10.0.0.1:1", "args": ["check_disk"], "interval": "1m", "timeout": "5s" },
+              |     ^^^^^^^^ this is a check of the kind `script`
+              |
+              = help: split it into two checks
 
-        error: 3 errors, 0 warnings
-    "#]],
+            warning: this check runs a program, which `checks.exec` does not allow
+             --> a.json:4:29
+              |
+            4 |   { "h2ping": "10.0.0.1:1", "args": ["check_disk"], "interval": "1m", "timeout": "5s" },
+              |                             ^^^^^^ would run with the daemon's privileges
+              |
+              = help: to allow it, set `checks: { exec: files }` in the configuration
+              = help: otherwise remove the check
+              = help: the check is loaded, but cannot pass
+
+            warning: `args` has no effect
+             --> a.json:5:33
+              |
+            5 |   { "http": "http://10.0.0.1/", "args": ["check_disk"], "interval": "1m", "timeout": "5s" } ] } }
+              |                                 ^^^^^^ this is a check of the kind `http`
+              |
+              = help: split it into two checks
+
+            warning: 0 errors, 5 warnings
+        "#]],
     );
 }
 
@@ -119,6 +143,23 @@ fn programs_of_consul_files_come_after_the_kinds_that_consul_prefers() {
               exec-2 "Service 'disk' check" exec as service:d:2: every 60s ±0 within 5s after 0ns, 1/1/1, 0.99
               exec-3 "Service 'disk' check" exec as service:d:3: every 60s ±0 within 5s after 0ns, 1/1/1, 0.99
               http "Service 'disk' check" http at 10.0.0.1:80 as service:d:4: every 60s ±0 within 5s after 0ns, 1/1/1, 0.99
+            warning: `h2ping` has no effect
+             --> a.json:4:5
+              |
+            4 |   { "h2ping": "10.0.0.1:1", "args": ["check_disk"], "interval": "1m", "timeout": "5s" },
+              |     ^^^^^^^^ this is a check of the kind `script`
+              |
+              = help: split it into two checks
+
+            warning: `args` has no effect
+             --> a.json:5:33
+              |
+            5 |   { "http": "http://10.0.0.1/", "args": ["check_disk"], "interval": "1m", "timeout": "5s" } ] } }
+              |                                 ^^^^^^ this is a check of the kind `http`
+              |
+              = help: split it into two checks
+
+            warning: 0 errors, 2 warnings
         "#]],
     );
 }

@@ -74,8 +74,9 @@ fn urls_on_the_command_line_are_watched_also_after_a_reload() {
 fn a_check_goes_to_its_own_port_and_an_hourly_one_fails_at_once() {
     let (web, closed) = (Web::start(), unused_address().unwrap());
     let config = format!(
-        "log: {{ filter: 'warning,rollcall::daemon=info' }}
+        "log: {{ filter: 'warning,rollcall::daemon=info,rollcall::daemon::config=warning' }}
 services:
+- name: unused
 - name: site
   instances: [{{ id: s, address: 127.0.0.1, port: {} }}]
   checks: [{{ certificate: {{}}, interval: 1h }}, {{ http: /, port: {}, interval: 1s }}]",
@@ -87,7 +88,7 @@ services:
     for transition in ["s certificate unknown critical", "s http unknown passing"] {
         wait_for(transition, || daemon.transitions().iter().any(|one| one.starts_with(transition)));
     }
-    wait_for("warnings are logged", || daemon.process.log().contains(r#""level":"WARN""#));
+    wait_for("warnings are logged", || daemon.process.log().contains("`unused` has no instances"));
 }
 
 /// What Consul's API shows of all services and checks, without indexes and times.
@@ -185,7 +186,7 @@ fn a_check_that_cannot_run_is_critical_and_the_rest_runs() {
         {"id": "good", "http": format!("http://{}/", web.address), "interval": "1s"},
         {"id": "odd", "http": format!("{}/health", web.address), "interval": "1s"},
         {"id": "denied", "tcp": listener.local_addr().unwrap().to_string(), "interval": "1s"},
-        {"id": "program", "args": ["touch", "ran"], "interval": "1s"},
+        {"id": "program", "args": ["touch", "ran"], "status": "passing", "interval": "1s"},
     ]}});
     let config = "egress: { deny: [127.0.0.2] }\nservice_files: [web.json]";
     let folder = Folder::new(&[("c.yml", config), ("web.json", &file.to_string())]);

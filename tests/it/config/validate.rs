@@ -29,11 +29,11 @@ fn a_good_file_shows_what_would_run() {
     let (code, out, err) = validate(EXAMPLE, &["--strict"]);
     assert_eq!((code, err.as_str()), (Some(0), ""));
     expect![[r#"
-        SERVICE  CHECK  TYPE  INSTANCES  INTERVAL  TIMEOUT  FAILURES  DETECTION P50        P99  FALSE/YEAR
-        web      http   http          2        5s       1s         3        4s500ms    7s100ms        12.5
-        web      port   tcp           2       10s       2s         3             8s   13s200ms         6.2
-        cart     grpc   grpc          1       10s       2s         3             8s   13s700ms         3.1
-        cart     own    tcp           1        1m       1s         3            32s  1m2s900ms         0.5
+        SERVICE  CHECK  TYPE  INSTANCES  INTERVAL  TIMEOUT  FAILURES  DETECTION P50        P99
+        web      http   http          2        5s       1s         3        4s500ms    7s100ms
+        web      port   tcp           2       10s       2s         3             8s   13s200ms
+        cart     grpc   grpc          1       10s       2s         3             8s   13s700ms
+        cart     own    tcp           1        1m       1s         3            32s  1m2s900ms
         2 services, 3 instances, 6 checks: 0.7 probes and 0.6 new connections per second
     "#]]
     .assert_eq(&out);
@@ -102,13 +102,13 @@ services:
     let (code, out, _) = validate(text, &[]);
     assert_eq!(code, Some(0));
     expect![[r#"
-        SERVICE  CHECK    TYPE  INSTANCES  INTERVAL  TIMEOUT  FAILURES  DETECTION P50         P99  FALSE/YEAR
-        web      default  tcp           1        1s    800ms         3        3s300ms     3s800ms        31.2
-        web      short    tcp           1       10s       8s         3            33s    38s200ms         3.1
-        web      jitter   tcp           1       10s       9s         3            34s    59s700ms         3.1
-        web      equal    tcp           1       10s      10s         3            55s    59s900ms         3.1
-        web      long     tcp           1       10s      25s         3          1m30s  1m35s200ms         3.1
-        web      once     tcp           1       10s      25s         1            30s    35s200ms     31242.0
+        SERVICE  CHECK    TYPE  INSTANCES  INTERVAL  TIMEOUT  FAILURES  DETECTION P50         P99
+        web      default  tcp           1        1s    800ms         3        3s300ms     3s800ms
+        web      short    tcp           1       10s       8s         3            33s    38s200ms
+        web      jitter   tcp           1       10s       9s         3            34s    59s700ms
+        web      equal    tcp           1       10s      10s         3            55s    59s900ms
+        web      long     tcp           1       10s      25s         3          1m30s  1m35s200ms
+        web      once     tcp           1       10s      25s         1            30s    35s200ms
         1 service, 1 instance, 6 checks: 1.5 probes and 1.5 new connections per second
     "#]]
     .assert_eq(&out);
@@ -122,6 +122,7 @@ fn json_holds_problems_checks_and_the_budget() {
     assert_eq!((&plan["services"], &plan["instances"]), (&2.into(), &3.into()));
     let web = &plan["checks"][0];
     assert_eq!((&web["service"], &web["interval_seconds"]), (&"web".into(), &5.0.into()));
+    assert_eq!(format!("{:.1}", web["false_alarms_a_year"].as_f64().unwrap()), "12.5");
     let silent = &web["noticed_seconds"]["silent"];
     assert!(silent["p50"].as_f64().unwrap() < silent["p99"].as_f64().unwrap(), "{web}");
     assert!(plan["budget"]["max_in_flight"].as_u64().unwrap() >= 16, "{plan}");

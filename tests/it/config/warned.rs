@@ -400,7 +400,7 @@ fn what_nothing_is_asked_of() {
         3 | - { name: web, checks: [{ tcp: {} }] }
           |           ^^^ nothing to probe
           |
-          = help: add `instances`, or remove the service
+          = help: add `instances`, or give its checks a URL or an `address`
 
         warning: 0 errors, 2 warnings
     "#]];

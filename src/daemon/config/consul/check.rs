@@ -1,5 +1,7 @@
 //! Reads one check of a service file and reports problems with their positions.
 
+use std::sync::Arc;
+
 use crate::{
     daemon::config::{
         check::{head, warn},
@@ -9,6 +11,7 @@ use crate::{
         read::{Fidelity, Ignored, Reader, Reading},
         tree::{Entry, Node},
     },
+    judge::Verdict,
     model::duration::Period,
     monitor::checks::CheckSpec,
     probe::egress::Origin,
@@ -51,7 +54,7 @@ pub(super) fn check(
         });
         return None;
     }
-    let mut programs = Programs::Allowed;
+    let (mut programs, before) = (Programs::Allowed, reader.problems.len());
     if let Some(kind) = check.kind() {
         validate_kind(reader, node, &check, kind)?;
         warn_of_other_kinds(reader, node, kind);
@@ -65,7 +68,7 @@ pub(super) fn check(
         }
     }
     let context = Context { origin: Origin::Configuration, programs, tls: reader.may.tls };
-    let check_spec = match check.assigned_in(context, naming) {
+    let mut check_spec = match check.assigned_in(context, naming) {
         Ok(check_spec) => check_spec,
         Err(invalid) => {
             let place = place(reader, node, invalid.field);
@@ -80,6 +83,13 @@ pub(super) fn check(
         }
     };
     validate(reader, node, &check, &check_spec);
+    let mut notes = reader.problems[before..].iter().flat_map(|problem| &problem.help);
+    if notes.any(|note| note == NEVER_PASSES)
+        && let Some(definition) = Arc::get_mut(&mut check_spec.definition)
+    {
+        // No result would correct a `status` of passing.
+        definition.initial = Verdict::Unknown;
+    }
     Some((check, check_spec))
 }
 
