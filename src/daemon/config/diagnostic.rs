@@ -320,7 +320,11 @@ impl Report {
             Paint::Colour => Renderer::styled(),
         };
         let mut out = String::new();
-        for problem in self.problems.iter().take(MAX_SHOWN) {
+        // Warnings get only the room that errors leave.
+        let mut warnings = 0..MAX_SHOWN.saturating_sub(self.count(Severity::Error));
+        let has_room =
+            |one: &&Problem| one.severity == Severity::Error || warnings.next().is_some();
+        for problem in self.problems.iter().filter(has_room).take(MAX_SHOWN) {
             out.push_str(&renderer.render(&problem.groups()));
             out.push_str("\n\n");
         }

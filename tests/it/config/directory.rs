@@ -154,6 +154,15 @@ fn nothing_is_dropped_without_a_warning() {
 }
 
 #[test]
+fn an_error_is_shown_however_many_warnings_come_before_it() {
+    let keys = (0..150).map(|n| format!("key{n} = 1\n")).collect::<Vec<_>>().concat();
+    let text = format!("service {{\nname = \"a\"\n{keys}port = true\n}}");
+    let said = report(&[CONFIG, ("d/a.hcl", &text)]);
+    assert!(said.contains("error: expected an integer"), "{said}");
+    assert_eq!(said.matches("warning: unknown key").count(), 99);
+}
+
+#[test]
 fn a_directory_has_each_of_its_visible_files_once() {
     let service = |name: &str| format!(r#"{{"name": "{name}", "check": {{"ttl": "5s"}}}}"#);
     // As kubelet mounts a ConfigMap.
