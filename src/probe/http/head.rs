@@ -6,7 +6,7 @@
 
 use std::{mem::MaybeUninit, sync::LazyLock};
 
-use memchr::{memchr, memmem::Finder};
+use memchr::{memchr, memchr_iter, memmem::Finder};
 use percent_encoding::{CONTROLS, percent_encode};
 
 use super::{
@@ -27,6 +27,9 @@ const MAX_STRICT_HEAD: usize = 32 * 1024;
 /// Maximum number of headers in a head, and that for a strict check.
 const MAX_HEADERS: usize = 1000;
 const MAX_STRICT_HEADERS: usize = 100;
+
+/// Maximum number of lines in a head, with the first and the empty last one.
+const MAX_LINES: usize = MAX_HEADERS + 2;
 
 /// How the end of a body is recognised.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -86,6 +89,7 @@ pub(super) enum Body {
 #[derive(Debug, Default)]
 pub(super) struct Scan {
     seen: usize,
+    lines: usize,
 }
 
 impl Scan {
@@ -106,6 +110,10 @@ impl Scan {
         while let Some(offset) = memchr(b'\n', &buffer[self.seen..]) {
             let at = self.seen + offset;
             self.seen = at + 1;
+            self.lines += 1;
+            if self.lines > MAX_LINES {
+                return Err(too_many(strict));
+            }
             let line = match buffer[..at].strip_suffix(b"\r") {
                 Some(line) => line,
                 None if !strict => &buffer[..at],
@@ -159,6 +167,9 @@ pub(super) fn parse(bytes: &[u8], terms: Terms<'_>) -> Result<Head, Fault> {
 /// Parses a head that is large or breaks the rules. Lines that are no headers are skipped.
 #[cold]
 fn parse_irregular(bytes: &[u8], terms: Terms<'_>) -> Result<Head, Fault> {
+    if memchr_iter(b'\n', bytes).count() > MAX_LINES {
+        return Err(too_many(terms.strict));
+    }
     let repaired = repair(bytes);
     let mut headers = vec![httparse::EMPTY_HEADER; MAX_HEADERS];
     let mut response = httparse::Response::new(&mut headers);
@@ -177,7 +188,7 @@ fn refused(error: Option<httparse::Error>, terms: Terms<'_>) -> Fault {
     use httparse::Error;
     malformed(match error {
         None => "the response headers are incomplete",
-        Some(Error::TooManyHeaders) => return too_many(terms),
+        Some(Error::TooManyHeaders) => return too_many(terms.strict),
         Some(Error::Version) => "the status line names no known version of HTTP",
         Some(Error::Status | Error::Token) => "the status line is malformed",
         Some(Error::HeaderName) => "a header line is folded, or has a malformed name",
@@ -202,7 +213,7 @@ pub(super) fn of_http2(
     terms: Terms<'_>,
 ) -> Result<Head, Fault> {
     if fields.len() > max_headers(terms.strict) {
-        return Err(too_many(terms));
+        return Err(too_many(terms.strict));
     }
     let headers: Vec<_> = fields
         .iter()
@@ -356,6 +367,6 @@ fn too_large(most: usize) -> Fault {
     malformed(format!("the response headers are larger than {} KiB", most / 1024))
 }
 
-fn too_many(terms: Terms<'_>) -> Fault {
-    malformed(format!("the response has more than {} headers", max_headers(terms.strict)))
+fn too_many(strict: bool) -> Fault {
+    malformed(format!("the response has more than {} headers", max_headers(strict)))
 }

@@ -8,7 +8,10 @@ use std::{
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use crate::probe::{fault::printable, tls};
+use crate::probe::{
+    fault::{NO_HTTP2, printable},
+    tls,
+};
 
 const SPEAKS_TLS: &str = "the target speaks TLS, not plain HTTP; use https";
 
@@ -32,9 +35,9 @@ fn not_http2(start: &[u8]) -> Option<String> {
         [] | [0, ..] => return None,
         [0x15 | 0x16] | [0x15 | 0x16, 3, ..] => SPEAKS_TLS.to_owned(),
         [b'H', b'T', b'T', b'P', b'/', ..] => {
-            "the target does not speak HTTP/2; it answered in HTTP/1".to_owned()
+            format!("{NO_HTTP2}: it answers in HTTP/1")
         }
-        _ => format!("the target does not speak HTTP/2; it sent \"{}\"", printable(start, 48)),
+        _ => format!("{NO_HTTP2}: it sent \"{}\"", printable(start, 48)),
     })
 }
 

@@ -51,8 +51,7 @@ fn each_mistake_gets_one_message() {
         ("consul_check_tls: { ca_file: /nowhere }", "tcp: {}", "error: cannot read the PEM file"),
     ] {
         let said = said(settings, check);
-        assert!(said.first().is_some_and(|first| first.starts_with(expected)), "{check}: {said:?}");
-        let others = said.iter().skip(1).filter(|line| !line.contains("configuration"));
-        assert_eq!(others.count(), 0, "{check}: {said:?}");
+        // The last line is the summary.
+        assert!(matches!(&said[..], [only, _] if only.starts_with(expected)), "{check}: {said:?}");
     }
 }

@@ -291,10 +291,10 @@ async fn metadata_too_long_for_one_frame_arrives() {
     let running = start().await;
     let long = "x".repeat(15_000);
     let spec =
-        json!({ "service": "token", "metadata": { "a": long, "x-token": "here", "te": "no" } });
+        json!({ "service": "token", "metadata": { "a": long, "x-token": "yes", "te": "no" } });
     let observation = ask(&grpc(spec, running.server.endpoint())).await;
     assert!(
-        observation.detail.as_ref().unwrap().contains("Unauthenticated: here"),
+        observation.detail.as_ref().unwrap().contains("Unauthenticated: yes"),
         "{observation:?}"
     );
 }

@@ -63,8 +63,8 @@ async fn what_cannot_be_read_is_named() {
         (1.1, "\0\0\u{12}\u{4}\0\0", "the target speaks HTTP/2, not HTTP/1.1; set `version: 2`"),
         (1.1, "SSH-2.0", "the target does not speak HTTP; it sent \"SSH-2.0\""),
         (2.0, "\u{15}\u{3}\u{3}\0\u{2}\u{2}\u{a}", tls),
-        (2.0, "HTTP/1.1 400 x\r\n\r\n", "the target does not speak HTTP/2; it answered in HTTP/1"),
-        (2.0, "SSH-2.0", "the target does not speak HTTP/2; it sent \"SSH-2.0\""),
+        (2.0, "HTTP/1.1 400 x\r\n\r\n", "the target does not speak HTTP/2: it answers in HTTP/1"),
+        (2.0, "SSH-2.0", "the target does not speak HTTP/2: it sent \"SSH-2.0\""),
     ] {
         let text = detail(json!({ "version": version }), response).await;
         assert_eq!(text, format!("GET http://127.0.0.1:PORT/: {expected}"));
