@@ -89,8 +89,8 @@ service {
 }
 check = { name = "disk", ttl = "1m" }"#;
     assert_eq!(read("a.hcl", hcl), read("a.json", json));
-    let simple = "service {\r\n  name = \"web\"\r\n  port = 80\r\n}\r\n";
-    assert_eq!(read("a.hcl", simple), read("a.json", r#"{"name": "web", "port": 80}"#));
+    let simple = "service {\r\n  name = \"web\"\r\n  check {\r\n ttl = \"5s\"\r\n }\r\n}\r\n";
+    assert_eq!(read("a.hcl", simple), read("a.json", r#"{"name": "web", "check": {"ttl": "5s"}}"#));
 }
 
 #[test]
@@ -151,6 +151,15 @@ fn nothing_is_dropped_without_a_warning() {
         assert!(said.contains(warning), "{text}: {said}");
         assert!(said.ends_with("warning: 0 errors, 1 warning\n"), "{text}: {said}");
     }
+}
+
+#[test]
+fn an_error_is_shown_however_many_warnings_come_before_it() {
+    let keys = (0..150).map(|n| format!("key{n} = 1\n")).collect::<Vec<_>>().concat();
+    let text = format!("service {{\nname = \"a\"\n{keys}port = true\n}}");
+    let said = report(&[CONFIG, ("d/a.hcl", &text)]);
+    assert!(said.contains("error: expected an integer"), "{said}");
+    assert_eq!(said.matches("warning: unknown key").count(), 99);
 }
 
 #[test]
