@@ -54,6 +54,7 @@ use ttl_clock::TtlClock;
 
 #[doc(hidden)]
 pub use self::Hold as Standstill;
+pub(crate) use self::rows::NODE_INSTANCE;
 use crate::{
     judge::{
         Change, Verdict,
@@ -67,7 +68,10 @@ use crate::{
     },
     probe::egress,
     runtime::metrics,
-    source::{SourceId, consul::Programs},
+    source::{
+        SourceId,
+        consul::{CheckTls, Context, Programs},
+    },
     store::{
         CheckRef, Key, Store, Tables, Tx, WriteError, folded,
         row::{Check, Coordinate, Health, Note, Service, Session, Tombstone},
@@ -109,6 +113,8 @@ pub struct Agent {
     pushed: mpsc::Sender<passive::Heartbeat>,
     /// Whether checks registered through the API may run programs.
     programs: AtomicBool,
+    /// The files that they use for TLS.
+    check_tls: CheckTls,
     /// After how many intervals without a result a check is stale.
     stale_after: AtomicU32,
     /// Writes results into the rows.
@@ -167,6 +173,7 @@ impl Agent {
                 events,
                 pushed,
                 programs: AtomicBool::new(false),
+                check_tls: CheckTls::default(),
                 stale_after: AtomicU32::new(Schedule::STALE_AFTER.get()),
                 publisher,
                 ttl_clock: TtlClock::default(),
@@ -190,6 +197,12 @@ impl Agent {
     pub fn trusting(self, self_health: SelfHealth) -> Self {
         let holds = publish::holds::trusting(self_health);
         Self { publisher: Publisher { holds, ..self.publisher }, ..self }
+    }
+
+    /// Returns the agent with the files that checks registered through the API use for TLS.
+    #[must_use]
+    pub(crate) fn with_check_tls(self, check_tls: CheckTls) -> Self {
+        Self { check_tls, ..self }
     }
 
     /// Allows or forbids checks registered through the API to run programs. For existing checks
@@ -277,6 +290,11 @@ impl Agent {
         stop: CancellationToken,
     ) {
         self.history.run(written, capacity, stop).await;
+    }
+
+    /// What applies to checks registered through the API.
+    fn context(&self) -> Context<'_> {
+        Context { origin: egress::Origin::Api, programs: self.programs(), tls: &self.check_tls }
     }
 
     fn programs(&self) -> Programs {
@@ -416,7 +434,7 @@ impl Agent {
 fn key(check: CheckRef<'_>) -> Option<CheckKey> {
     Some(CheckKey {
         instance: match &**check.service() {
-            "" => rows::NODE_INSTANCE.parse().ok()?,
+            "" => NODE_INSTANCE.parse().ok()?,
             _ => check.service().clone().try_into().ok()?,
         },
         check: check.run.clone().try_into().ok()?,

@@ -24,7 +24,7 @@ use crate::{
         events::Log,
         state::Kept,
     },
-    runtime::metrics::Daemon,
+    runtime::{metrics::Daemon, traces::Tracer},
 };
 
 pub(crate) mod availability;
@@ -40,6 +40,7 @@ pub struct Monitor {
     metrics: Daemon,
     attempts: usize,
     native_histograms: bool,
+    tracer: Option<Tracer>,
 }
 
 impl Monitor {
@@ -51,6 +52,7 @@ impl Monitor {
             metrics,
             attempts: Kept::default().get(),
             native_histograms: false,
+            tracer: None,
         }
     }
 
@@ -63,6 +65,15 @@ impl Monitor {
     /// Sets whether durations are also counted in native histograms.
     pub(crate) fn with_native_histograms(self, native_histograms: bool) -> Self {
         Self { native_histograms, ..self }
+    }
+
+    /// Has the probes that are reported to this monitor traced.
+    pub(crate) fn with_tracer(self, tracer: Option<Tracer>) -> Self {
+        Self { tracer, ..self }
+    }
+
+    pub(crate) fn tracer(&self) -> Option<Tracer> {
+        self.tracer.clone()
     }
 
     /// Processes a finished probe. An inconclusive result is counted but not judged, since it says

@@ -7,3 +7,4 @@ pub mod metrics;
 pub(crate) mod outbound;
 pub(crate) mod printable;
 pub mod tasks;
+pub mod traces;

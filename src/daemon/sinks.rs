@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
+use tracing::warn;
 
 use super::{Fault, core::Core};
 use crate::{
@@ -13,6 +14,7 @@ use crate::{
     runtime::{
         outbound::{Client, Destination},
         tasks::Tasks,
+        traces,
     },
     sink::{
         alertmanager::{Alerter, Rules},
@@ -26,6 +28,25 @@ const ALERTS: &str = "alerts.json";
 
 /// Call it before the first probe, so that no transition is missed.
 pub(super) fn start(
+    core: &mut Core,
+    config: &Config,
+    stop: &CancellationToken,
+    tasks: &mut Tasks,
+) -> Result<(), Fault> {
+    let start = |settings| traces::start(&settings, &config.node_name, &core.outbound);
+    match config.traces.settings().and_then(|settings| settings.map(start).transpose()) {
+        Ok(None) => {}
+        Ok(Some((tracer, exporter))) => {
+            core.tracer = Some(tracer);
+            tasks.spawn("traces", Box::pin(exporter.run(stop.clone())));
+        }
+        // The variables may have been meant for another program.
+        Err(error) => warn!(error, "Nothing is traced: the OTEL_ variables cannot be used"),
+    }
+    notify(core, config, stop, tasks)
+}
+
+fn notify(
     core: &Core,
     config: &Config,
     stop: &CancellationToken,

@@ -49,14 +49,18 @@ fn compare(
 
 /// An HTTP/1 response, after a byte that selects the check and one for the size of reads.
 pub fn http(data: &[u8]) {
-    static TARGETS: LazyLock<[Target; 6]> = LazyLock::new(|| {
+    static TARGETS: LazyLock<[Target; 7]> = LazyLock::new(|| {
         [
             (json!({}), Dialect::Own),
             (json!({ "keep_alive": true, "body_contains": "well" }), Dialect::Own),
-            (json!({ "expected_headers": { "a": "b" }, "body_matches": "w.ll" }), Dialect::Own),
+            (
+                json!({ "expected_headers": { "a": "b" }, "body_matches": "w.ll", "strict": true }),
+                Dialect::Own,
+            ),
             (json!({ "method": "HEAD" }), Dialect::Own),
             (json!({}), Dialect::Consul { shown: 64 }),
             (json!({ "body_json": [{ "path": "$..a", "equals": 1 }] }), Dialect::Own),
+            (json!({ "strict": true, "body_contains": "well" }), Dialect::Own),
         ]
         .map(|(json, form)| target(&Spec::Http(http::Spec { form, ..settings(json) })))
     });

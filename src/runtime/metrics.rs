@@ -18,6 +18,7 @@ mod process;
 mod protobuf;
 mod self_health;
 pub mod text;
+pub(crate) mod tls;
 
 pub use daemon::{Daemon, Skip};
 pub use self_health::{SelfHealthMetrics, Void};

@@ -48,6 +48,7 @@ use super::{
 
 mod extra;
 mod flights;
+mod traced;
 
 use flights::{Flight, Flights, Landing};
 
@@ -108,6 +109,7 @@ pub(super) struct Shard<P> {
 impl<P: Prober> Shard<P> {
     pub(super) fn new(settings: Settings, partners: Partners<P>, anchor: Anchor) -> Self {
         Self {
+            flights: Flights::new(settings.max_in_flight, partners.monitor.tracer()),
             wires: Wires::new(settings.max_tripwires, partners.metrics.clone()),
             settings,
             partners,
@@ -116,7 +118,6 @@ impl<P: Prober> Shard<P> {
             wheel: Wheel::default(),
             rows: Rows::default(),
             hosts: HashMap::default(),
-            flights: Flights::new(settings.max_in_flight),
             last_flight: FlightId::MIN,
             fired: Vec::new(),
             extras: BinaryHeap::new(),
@@ -407,7 +408,7 @@ impl<P: Prober> Shard<P> {
         self.partners.metrics.lag.observe(lag.as_secs_f64());
         let timeout = self.partners.self_health.stretch(timeout, room);
         let departure = self.stall.depart(timeout);
-        let flight = Flight { row: index, id, check, started, departure };
+        let flight = Flight { row: index, id, check, started, departure, is_traced: false };
         self.flights.start(&self.partners.prober, flight, timeout);
     }
 
@@ -430,7 +431,7 @@ impl<P: Prober> Shard<P> {
     }
 
     fn land(&mut self, (flight, observation): Landing, now: Micros) {
-        let Flight { row, id, check, started, departure } = flight;
+        let Flight { row, id, check, started, departure, .. } = flight;
         self.partners.metrics.in_flight(check.target.protocol()).dec();
         if let Some(Endpoint { host, .. }) = check.target.destination()
             && let Some(count) = self.hosts.get_mut(host)

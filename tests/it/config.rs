@@ -2,12 +2,14 @@
 
 #![expect(clippy::needless_raw_string_hashes, reason = "expect-test writes them")]
 
+mod auth;
 mod bad;
 mod consul;
 mod dial;
 mod directory;
 mod egress;
 mod good;
+mod http;
 mod limits;
 mod program;
 mod running;

@@ -10,11 +10,20 @@ use crate::monitoring::{Monitoring, Series, dashboards};
 type Excuse = (&'static str, &'static str, &'static str);
 
 /// Queries that have no data here although nothing is wrong.
-const EMPTY_OK: &[Excuse] = &[(
-    "rollcall-daemon",
-    "Firing alerts",
-    "an annotation; the daemon of the stage is well, so no alert is about it",
-)];
+const EMPTY_OK: &[Excuse] = &[
+    (
+        "rollcall-daemon",
+        "Firing alerts",
+        "an annotation; the daemon of the stage is well, so no alert is about it",
+    ),
+    ("rollcall-daemon", "Notifications sent", NOTIFIES),
+    ("rollcall-daemon", "Notification errors", NOTIFIES),
+    ("rollcall-daemon", "Notification queue fill", NOTIFIES),
+    ("rollcall-daemon", "Open circuits", NOTIFIES),
+];
+
+/// Why a panel is empty here. [`crate::direct`] shows that it has data otherwise.
+const NOTIFIES: &str = "this daemon sends no notifications itself";
 
 /// Queries that may answer "not a number" for some of their series.
 const NAN_OK: &[Excuse] = &[

@@ -24,6 +24,7 @@ mod clients;
 mod cluster;
 mod daemon;
 mod dashboards;
+mod direct;
 mod harmless;
 mod http;
 mod monitoring;
@@ -31,12 +32,14 @@ mod naming;
 mod observing;
 mod operating;
 mod probing;
+mod reaching;
 mod rig;
 mod sink;
 mod stage;
 #[path = "../support/lib.rs"]
 mod support;
 mod targets;
+mod telemetry;
 #[path = "../../src/testing.rs"]
 mod testing;
 

@@ -107,8 +107,13 @@ impl Monitoring {
     pub(crate) fn types(&self) -> BTreeMap<String, String> {
         let families = self.api("metadata");
         let families = families.as_object().unwrap().iter();
-        let word = |family: &Value| family[0]["type"].as_str().unwrap().to_owned();
-        families.map(|(name, family)| (name.clone(), word(family))).collect()
+        let typed = |(name, family): (&String, &Value)| {
+            let word = family[0]["type"].as_str().unwrap();
+            // OpenMetrics declares a counter without its suffix.
+            let suffix = if word == "counter" && !name.ends_with("_total") { "_total" } else { "" };
+            (format!("{name}{suffix}"), word.to_owned())
+        };
+        families.map(typed).collect()
     }
 
     /// What Prometheus scrapes.
@@ -159,7 +164,7 @@ fn replace(text: &str, old: &str, new: &str) -> String {
 }
 
 /// Rewrites the values of some keys, which stand on lines of their own.
-fn rewrite(text: &str, value: impl Fn(&str, &str) -> Option<&'static str>) -> String {
+pub(crate) fn rewrite(text: &str, value: impl Fn(&str, &str) -> Option<&'static str>) -> String {
     text.lines().fold(String::new(), |mut out, line| {
         let new = line.trim_start().split_once(": ").and_then(|(key, old)| {
             value(key, old)
@@ -171,7 +176,7 @@ fn rewrite(text: &str, value: impl Fn(&str, &str) -> Option<&'static str>) -> St
     })
 }
 
-fn write_rules(folder: &Path) {
+pub(crate) fn write_rules(folder: &Path) {
     for name in [
         "rollcall.rules.yml",
         "rollcall.alerts.yml",
@@ -262,7 +267,13 @@ fn start_prometheus(folder: &Path, port: u16) -> Process {
     start(folder, "prometheus", port, "/-/ready", &args)
 }
 
-fn start(folder: &Path, program: &str, port: u16, ready: &str, args: &[&str]) -> Process {
+pub(crate) fn start(
+    folder: &Path,
+    program: &str,
+    port: u16,
+    ready: &str,
+    args: &[&str],
+) -> Process {
     let mut command = Command::new(program);
     command.args(args).arg(format!("--web.listen-address=127.0.0.1:{port}"));
     let mut process = Process::start(folder, program, &command);

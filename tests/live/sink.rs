@@ -22,7 +22,8 @@ pub(crate) struct Notification {
 /// A webhook that remembers.
 #[derive(Debug)]
 pub(crate) struct Sink {
-    heard: Arc<Mutex<Vec<Notification>>>,
+    /// Every request: the last part of its URL, and its body.
+    heard: Arc<Mutex<Vec<(String, Value)>>>,
 }
 
 impl Notification {
@@ -58,12 +59,23 @@ impl Sink {
 
     /// All so far, oldest first.
     pub(crate) fn heard(&self) -> Vec<Notification> {
-        self.heard.lock().unwrap().clone()
+        let mut all = Vec::new();
+        for (receiver, body) in self.heard.lock().unwrap().iter() {
+            let alerts = body["alerts"].as_array().into_iter().flatten().cloned();
+            all.extend(alerts.map(|alert| Notification { receiver: receiver.clone(), alert }));
+        }
+        all
+    }
+
+    /// The bodies that one receiver has got.
+    pub(crate) fn posts(&self, receiver: &str) -> Vec<Value> {
+        let heard = self.heard.lock().unwrap();
+        heard.iter().filter(|(name, _)| name == receiver).map(|(_, body)| body.clone()).collect()
     }
 }
 
 /// Takes one request in.
-fn take(mut stream: &TcpStream, kept: &Mutex<Vec<Notification>>) -> std::io::Result<()> {
+fn take(mut stream: &TcpStream, kept: &Mutex<Vec<(String, Value)>>) -> std::io::Result<()> {
     let mut reader = BufReader::new(stream);
     let mut request = String::new();
     reader.read_line(&mut request)?;
@@ -84,9 +96,6 @@ fn take(mut stream: &TcpStream, kept: &Mutex<Vec<Notification>>) -> std::io::Res
     let body: Value = serde_json::from_slice(&body)?;
     let path = request.split(' ').nth(1).unwrap_or_default();
     let receiver = path.rsplit('/').next().unwrap_or_default();
-    let alerts = body["alerts"].as_array().into_iter().flatten();
-    kept.lock().unwrap().extend(
-        alerts.map(|alert| Notification { receiver: receiver.to_owned(), alert: alert.clone() }),
-    );
+    kept.lock().unwrap().push((receiver.to_owned(), body));
     stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
 }

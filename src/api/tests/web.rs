@@ -175,8 +175,17 @@ async fn read(response: impl IntoResponse) -> (u16, String) {
 #[tokio::test]
 async fn a_service_that_is_not_visible_leaves_no_trace() {
     let rig = outage().await;
-    let app = Arc::new(App::new(rig.view.clone(), &rig.limits, rig.stop.clone()));
-    let reader = || Directory::new(Arc::clone(&app), |service| service == "api", |_| false);
+    let app = Arc::new(App::new(
+        rig.view.clone(),
+        route::Rules::default(),
+        &rig.limits,
+        rig.stop.clone(),
+    ));
+    let settings = r#"{"roles": {"api": {"services": {"api": "read"}}}, "anonymous_role": "api"}"#;
+    let policy = auth::Policy::new(&serde_json::from_str(settings).unwrap()).unwrap();
+    let access = auth::Access::new(Some(&policy), &[]);
+    let caller = access.identify(None, &http::HeaderMap::new(), &http::Extensions::new()).unwrap();
+    let reader = || Directory::new(Arc::clone(&app), caller.clone());
     let query = |text: &str| RawQuery(Some(text.to_owned()));
     let (_, page) = read(overview::show(reader(), query("")).await).await;
     assert!(page.contains("1 service, 1 instance") && page.contains("1 service is up"), "{page}");

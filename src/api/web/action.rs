@@ -10,7 +10,7 @@ use url::form_urlencoded;
 use super::{Directory, filter::Filter, page::Problem};
 use crate::{
     agent::maintain::{NO_SERVICE_REASON, Unmaintained},
-    api::{consul::maintenance_reason, error::ApiError, params::Params},
+    api::{auth::Resource, consul::maintenance_reason, error::ApiError, params::Params},
     model::Status,
     monitor::checks::InstanceView,
 };
@@ -36,7 +36,7 @@ pub(super) async fn recheck(
     headers: HeaderMap,
     body: String,
 ) -> Result<Redirect, Problem> {
-    let (form, listed) = submitted(&directory, &headers, &body)?;
+    let (form, listed) = submitted(&directory, Resource::Probes, &headers, &body)?;
     let mut asked = Vec::new();
     for check in &listed.checks {
         let before = check.slot.read_numbers().probes;
@@ -58,7 +58,7 @@ pub(in crate::api) async fn maintain(
     headers: HeaderMap,
     body: String,
 ) -> Result<Redirect, Problem> {
-    let (form, listed) = submitted(&directory, &headers, &body)?;
+    let (form, listed) = submitted(&directory, Resource::Services, &headers, &body)?;
     let reason = maintenance_reason(&form, NO_SERVICE_REASON);
     let reason = reason.map_err(|error| Problem::bad(error.text()))?;
     let (view, begins) = (directory.view(), reason.is_some());
@@ -79,6 +79,7 @@ pub(in crate::api) async fn maintain(
 /// The fields of a form, and the instance that it names, if the caller may act on that.
 fn submitted(
     directory: &Directory,
+    resource: Resource,
     headers: &HeaderMap,
     body: &str,
 ) -> Result<(Params, InstanceView), Problem> {
@@ -87,7 +88,7 @@ fn submitted(
         return Err(Problem::new(StatusCode::FORBIDDEN, text));
     }
     let form = Params::parse(Some(body));
-    let listed = directory.instance_to_operate(form.get("id").unwrap_or_default())?;
+    let listed = directory.instance_to_operate(resource, form.get("id").unwrap_or_default())?;
     Ok((form, listed))
 }
 

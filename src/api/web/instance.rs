@@ -15,6 +15,7 @@ use super::{
 use crate::{
     api::{
         View,
+        auth::Resource,
         native::{Attempt, Certificate, Explanation},
     },
     model::{
@@ -85,7 +86,7 @@ pub(in crate::api) async fn show(
         maintenance: listed.maintenance.as_deref(),
         is_out: view.registry.maintenance(&instance.id).is_some(),
         can_recheck: row::can_recheck(&directory, &listed),
-        can_maintain: is_registered && directory.may_operate(&instance.service),
+        can_maintain: is_registered && directory.may_operate(Resource::Services, &instance.service),
         checks: listed.checks.iter().map(|check| CheckCard::new(view, check, now)).collect(),
     });
     view.agent.flushed().await;

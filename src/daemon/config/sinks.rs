@@ -1,4 +1,4 @@
-//! Validates `alertmanagers`, `alerting` and `webhooks`.
+//! Validates `alertmanagers`, `alerting`, `webhooks` and `traces`.
 
 use std::{ops::RangeInclusive, time::Duration};
 
@@ -25,6 +25,11 @@ pub(super) fn validate(reader: &mut Reader<'_>, root: &Node, file: &File) {
         if let Err(problem) = webhook.destination() {
             report("webhooks", "", format!("cannot use webhook {number}: {problem}"));
         }
+    }
+    if file.traces.endpoint.is_some()
+        && let Err(problem) = file.traces.settings()
+    {
+        report("traces", "endpoint", format!("cannot send traces: {problem}"));
     }
     if !RESEND.contains(&alerting.resend_interval.get()) {
         report("alerting", "resend_interval", "`resend_interval` must be between 1s and 1h".into());

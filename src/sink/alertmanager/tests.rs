@@ -164,7 +164,7 @@ fn an_alert_has_the_labels_of_the_rule_and_the_evidence() {
         },
         "startsAt": "1970-01-01T00:01:00.000Z",
         "endsAt": "1970-01-01T00:05:00.000Z",
-        "generatorURL": "https://example.org/rollcall/ui/services/web.shop",
+        "generatorURL": "https://example.org/rollcall/ui/service?name=web.shop",
     });
     assert_eq!(posted.unwrap(), expected);
     assert!(

@@ -15,6 +15,7 @@ use super::local_health;
 use crate::{
     agent::{NODE_MAINTENANCE, SERVICE_MAINTENANCE},
     api::{
+        auth::{Level, Resource},
         consul::{
             encode,
             read::ReadRequest,
@@ -38,21 +39,22 @@ pub(super) async fn by_id(
     Path(id): Path<String>,
     asked: ReadRequest,
     headers: HeaderMap,
-) -> Response {
+) -> Result<Response, ApiError> {
     let is_text = wants_text(&asked, &headers);
     let node = &app.view.node_name;
     let mut found = local_health(&app, |tables| Vec::from_iter(tables.instance(node, &id))).await;
     let Some(entry) = found.pop() else {
         let health = ServiceHealth { aggregated_status: "critical", service: None, checks: None };
         let reason = format!("ServiceId {id} not found");
-        return told(StatusCode::NOT_FOUND, reason, is_text, encode(&asked.params, &health));
+        return Ok(told(StatusCode::NOT_FOUND, reason, is_text, encode(&asked.params, &health)));
     };
+    asked.caller.require(Level::Read, Resource::Services, &entry.placed.service.name)?;
     let answer = || {
         let health = health(&entry);
         let status = health.aggregated_status;
         told(code(status), status.to_owned(), is_text, encode(&asked.params, &health))
     };
-    app.offload.run(entry.size(), answer).await
+    Ok(app.offload.run(entry.size(), answer).await)
 }
 
 pub(super) async fn by_name(
@@ -60,25 +62,24 @@ pub(super) async fn by_name(
     Path(name): Path<String>,
     asked: ReadRequest,
     headers: HeaderMap,
-) -> Response {
+) -> Result<Response, ApiError> {
     let is_text = wants_text(&asked, &headers);
+    asked.caller.require(Level::Read, Resource::Services, &name)?;
     let services =
         local_health(&app, |tables| tables.service(&name).filter(|row| row.name == name).collect())
             .await;
     if services.is_empty() {
         let reason = format!("ServiceName {name} Not Found");
-        return told(StatusCode::NOT_FOUND, reason, is_text, b"[]".to_vec());
+        return Ok(told(StatusCode::NOT_FOUND, reason, is_text, b"[]".to_vec()));
     }
-    if let Err(exceeded) = shape::limit_repetition(&services) {
-        return ApiError::from(exceeded).into_response();
-    }
+    shape::limit_repetition(&services)?;
     let answer = || {
         let all: Vec<_> = services.iter().map(health).collect();
         let worst = all.iter().map(|health| health.aggregated_status).max_by_key(|s| rank(s));
         let worst = worst.unwrap_or(RANKS[0]);
         told(code(worst), worst.to_owned(), is_text, encode(&asked.params, &all))
     };
-    app.offload.run(services.size(), answer).await
+    Ok(app.offload.run(services.size(), answer).await)
 }
 
 fn health(entry: &Entry) -> ServiceHealth<'_> {

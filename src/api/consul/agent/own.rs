@@ -2,17 +2,18 @@
 
 use std::{net::SocketAddr, sync::Arc};
 
-use axum::{Router, extract::State, response::Response};
+use axum::{extract::State, response::Response};
 use http::{HeaderMap, header};
 use serde_json::{Value, json};
 
 use crate::{
     agent::{CONSUL_VERSION, SERVER_PORT},
     api::{
+        auth::rule::{ANY_ROLE, PUBLIC, READ_METRICS, READ_OPERATOR, READ_OWN_NODE},
         consul::{DATACENTER, coordinate, filter::field, filter_of, json, read::ReadRequest},
         error::ApiError,
         exposition,
-        route::get,
+        route::{Routes, get},
         state::App,
     },
     model::clock,
@@ -23,15 +24,15 @@ use crate::{
 /// Consul's build date, which has no equivalent here. Clients only need it to be a valid time.
 const BUILD_DATE: &str = "1970-01-01T00:00:00Z";
 
-pub(super) fn routes() -> Router<Arc<App>> {
-    Router::new()
-        .route("/v1/agent/self", get(own))
-        .route("/v1/agent/members", get(members))
-        .route("/v1/agent/metrics", get(metrics))
-        .route("/v1/agent/version", get(version))
-        .route("/v1/agent/host", get(host))
-        .route("/v1/status/leader", get(leader))
-        .route("/v1/status/peers", get(peers))
+pub(super) fn routes() -> Routes {
+    Routes::new()
+        .route("/v1/agent/self", get(READ_OWN_NODE, own))
+        .route("/v1/agent/members", get(READ_OWN_NODE, members))
+        .route("/v1/agent/metrics", get(READ_METRICS, metrics))
+        .route("/v1/agent/version", get(ANY_ROLE, version))
+        .route("/v1/agent/host", get(READ_OPERATOR, host))
+        .route("/v1/status/leader", get(PUBLIC, leader))
+        .route("/v1/status/peers", get(PUBLIC, peers))
 }
 
 /// The port for gossip between members. Nothing listens on it.
@@ -124,22 +125,21 @@ async fn own(State(app): State<Arc<App>>, asked: ReadRequest) -> Response {
 /// The settings that clients read: Nomad the ports and addresses, others the address to join.
 fn debug_config(app: &App, node: &Node) -> Value {
     let listeners = app.view.agent.listeners();
-    let (http, grpc) = (listeners.map(|all| all.http), listeners.map(|all| all.grpc));
+    let http = |tls| listeners.filter(|all| all.http_has_tls == tls).map(|all| all.http);
+    let grpc = |tls| listeners.filter(|all| all.grpc_has_tls == tls).map(|all| all.grpc);
     let dns = listeners.and_then(|all| all.dns);
     // Consul's number for a listener that is off.
     let port = |address: Option<SocketAddr>| address.map_or(-1, |at| i32::from(at.port()));
-    let urls = |address: Option<SocketAddr>, schemes: &[&str]| -> Vec<String> {
-        schemes.iter().filter_map(|scheme| Some(format!("{scheme}://{}", address?))).collect()
-    };
+    let urls = dns.iter().flat_map(|dns| [format!("tcp://{dns}"), format!("udp://{dns}")]);
     json!({
         "ConnectEnabled": false,
-        "DNSAddrs": urls(dns, &["tcp", "udp"]),
+        "DNSAddrs": urls.collect::<Vec<_>>(),
         "DNSPort": port(dns),
         "EnableDebug": false,
-        "GRPCAddrs": urls(grpc, &["tcp"]),
-        "GRPCPort": port(grpc),
-        "HTTPAddrs": urls(http, &["tcp"]),
-        "HTTPPort": port(http),
+        "GRPCPort": port(grpc(false)),
+        "GRPCTLSPort": port(grpc(true)),
+        "HTTPPort": port(http(false)),
+        "HTTPSPort": port(http(true)),
         "SerfAdvertiseAddrLAN": format!("tcp://{}:{SERF_PORT}", node.address),
     })
 }

@@ -1,0 +1,52 @@
+//! Puts TLS on the listeners that are configured to use it.
+
+use std::net::SocketAddr;
+
+use tokio::net::TcpListener;
+use tokio_util::sync::CancellationToken;
+
+use super::{Fault, config::Config};
+use crate::{
+    agent::Listeners,
+    api::{
+        Binding,
+        serve::Listener,
+        tls::{Certificates, Port},
+    },
+    runtime::{metrics, tasks::Tasks},
+};
+
+/// The certificates of the listeners, if any uses TLS.
+#[derive(Debug)]
+pub(super) struct Tls(Option<Certificates>);
+
+impl Tls {
+    /// Reads the certificates, and follows their files until `stop`.
+    pub(super) fn start(
+        config: &Config,
+        metrics: &metrics::Daemon,
+        stop: CancellationToken,
+        tasks: &mut Tasks,
+    ) -> Result<Self, Fault> {
+        let Some(config) = &config.tls else { return Ok(Self(None)) };
+        let certificates = Certificates::load(config, metrics)
+            .map_err(|error| Fault::Failed { name: "tls", said: error.to_string() })?;
+        let follow = stop.run_until_cancelled_owned(certificates.clone().follow());
+        tasks.spawn("tls", async { _ = follow.await });
+        Ok(Self(Some(certificates)))
+    }
+
+    pub(super) fn on(&self, port: Port, socket: TcpListener) -> Listener {
+        Listener { socket, tls: self.0.as_ref().and_then(|own| own.acceptor(port)) }
+    }
+}
+
+/// The listeners at these addresses, as the agent tells of them.
+pub(super) fn described(
+    config: &Config,
+    (http, grpc, dns): (SocketAddr, SocketAddr, Binding),
+) -> Listeners {
+    let has_tls = |port| config.tls.as_ref().is_some_and(|tls| tls.covers(port));
+    let (http_has_tls, grpc_has_tls) = (has_tls(Port::Http), has_tls(Port::Grpc));
+    Listeners { http, grpc, dns: dns.address(), http_has_tls, grpc_has_tls }
+}
