@@ -103,7 +103,7 @@ pub(crate) async fn http_on(
     http1(listener, room, router::router(view, &limits, stop.clone()), stop).await;
 }
 
-/// Like [`http_on`], but serves only `/metrics`, `/-/healthy` and `/-/ready`.
+/// Like [`http_on`], but serves only `/metrics`, `/-/healthy`, `/-/ready` and the status page.
 pub(crate) async fn metrics(
     listener: Listener,
     view: View,

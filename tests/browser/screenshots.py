@@ -98,13 +98,17 @@ def main(out):
             shoot(browser, daemon, out / "healthy", VIEWS)
             targets["payments-1"].die()
             targets["payments-2"].die()
-            targets["checkout-2"].status, targets["checkout-2"].delay = 503, 0.08
+            ill = targets["checkout-2"]
+            ill.status, ill.body, ill.delay = 503, "no connection to the database", 0.08
             daemon.call("/v1/agent/service/maintenance/search-3?enable=true&reason=Reindexing", "PUT")
             for instance in ["payments-1", "payments-2", "checkout-2"]:
                 daemon.wait_for(instance, "critical")
             time.sleep(2)
             more = {"maintenance": "instance?id=search-3", "filter": "?q=search&window=7d"}
             shoot(browser, daemon, out / "outage", VIEWS | more)
+            page = browser.new_page(viewport={"width": 300, "height": 20})
+            page.goto(f"{daemon.url}/ui/status.svg?service=checkout&window=30d")
+            page.screenshot(path=out / "badge.png")
         finally:
             daemon.stop()
 

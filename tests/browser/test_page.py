@@ -214,6 +214,7 @@ class WithScript(Either, unittest.TestCase):
         self.daemon.wait_for("web-1", "maintenance")
 
     def test_another_site_can_neither_press_a_button_nor_frame_it(self):
+        self.reconfigure(allowed_hosts=[PLAIN_HOST])
         for url in [self.daemon.url, self.daemon.url.replace("127.0.0.1", PLAIN_HOST)]:
             self.other.body = f"""<iframe src="{url}/ui/instance?id=web-1"></iframe>
                 <form method=post action="{url}/ui/maintenance"><input name=id value=web-1>
@@ -225,8 +226,35 @@ class WithScript(Either, unittest.TestCase):
             self.assertEqual(answer.value.status, 403)
             self.page.wait_for_load_state()
         self.assertEqual(self.daemon.observed("web-1")["status"], "passing")
-        self.assertTrue(any("frame-ancestors" in error for error in self.errors), self.errors)
         self.errors = []
+        self.page.goto(f"{url}/ui/instance?id=web-1")
+        self.button("Start maintenance").click()
+        self.daemon.wait_for("web-1", "maintenance")
+
+    def test_another_site_can_show_a_public_badge(self):
+        self.other.body = f'<img src="{self.daemon.public_url}/ui/status.svg?service=web">'
+        self.page.goto(f"http://{PLAIN_HOST}:{self.other.port}/")
+        expect(self.page.locator("img")).to_have_js_property("naturalHeight", 20)
+
+    def test_with_a_token_as_the_password(self):
+        token = self.folder / "token"
+        token.write_text("a-token-for-this-test")
+        self.daemon.stop()
+        auth = {
+            "roles": {"web": {"services": {"web": "write"}, "nodes": "read"}},
+            "tokens": [{"name": "web", "token_file": str(token), "role": "web"}],
+        }
+        self.daemon.configure(auth=auth)
+        self.daemon.start()
+        credentials = {"username": "anybody", "password": token.read_text()}
+        page = browser.new_page(http_credentials=credentials)
+        self.addCleanup(page.close)
+        page.goto(self.daemon.url)
+        expect(page.locator(".services .name")).to_have_text(["web"])
+        self.target.status = 500
+        page.get_by_role("link", name="web-1").click()
+        page.get_by_role("button", name="Start maintenance").click()
+        expect(page.locator(".title .state")).to_have_text("maintenance")
 
     def test_the_status_page_outlasts_a_restart(self):
         self.page.goto(f"{self.daemon.public_url}/ui/status?window=24h")

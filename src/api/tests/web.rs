@@ -73,8 +73,11 @@ async fn only_browsers_are_sent_to_the_page() {
 async fn what_is_wrong_comes_first_and_filters_narrow_both_lists() {
     let rig = outage().await;
     let page = rig.get("/ui/").await;
-    assert!(page.body.contains("<title>1 service is down"), "{}", page.body);
-    assert!(page.header("content-security-policy").starts_with("default-src 'none';"));
+    assert!(page.body.contains("<title>1 service is down, 1 degraded"), "{}", page.body);
+    let policy = page.header("content-security-policy");
+    assert!(
+        policy.starts_with("default-src 'none';") && policy.ends_with("frame-ancestors 'none'")
+    );
     for (uri, wanted) in [
         ("/ui/", &["shop-2", "zoo-1", "zoo", "shop", "api"][..]),
         ("/ui/?status=passing", &["api-1", "shop-1", "shop", "api"]),

@@ -154,14 +154,20 @@ fn facts(check: &Check, explained: &Explanation) -> Vec<(&'static str, String)> 
     let schedule = check.definition.probe.protocol().is_probed().then(|| {
         let [interval, timeout] = [schedule.interval, schedule.timeout].map(Period::from);
         let next = explained.next_probe_seconds.zip(explained.next_probe_reason.as_deref());
-        let next = next.map(|(seconds, why)| format!("; next in {seconds:.1}s ({why})"));
+        let next = next.map(|(seconds, why)| match why {
+            "schedule" => format!("; next in {seconds:.1}s"),
+            why => format!("; next in {seconds:.1}s ({why})"),
+        });
         format!("every {interval}, timeout {timeout}{}", next.unwrap_or_default())
     });
+    let (warning, critical) =
+        (thresholds.failures_before_warning, thresholds.failures_before_critical);
+    let warning = (warning < critical).then(|| format!(", warning after {warning}"));
     let thresholds = format!(
-        "passing after {}, warning after {}, critical after {}",
+        "passing after {}, critical after {}{}",
         format::many(thresholds.success_before_passing, "success"),
-        format::many(thresholds.failures_before_warning, "failure"),
-        thresholds.failures_before_critical,
+        format::many(critical, "failure"),
+        warning.unwrap_or_default(),
     );
     let totals = format!(
         "{}, {} failed, {} inconclusive; {}",
@@ -172,7 +178,7 @@ fn facts(check: &Check, explained: &Explanation) -> Vec<(&'static str, String)> 
     );
     let facts = [
         ("Verdict", format!("{}: {streak}", observed.verdict)),
-        ("Turns", ahead.collect::<Vec<_>>().join(", ")),
+        ("Next status", ahead.collect::<Vec<_>>().join(", ")),
         ("Schedule", schedule.unwrap_or_default()),
         ("Thresholds", thresholds),
         ("Totals", totals),

@@ -66,17 +66,20 @@ impl Headline {
     /// `None` if there are no services.
     pub(super) fn new(conditions: &[Condition]) -> Option<Self> {
         let worst = *conditions.iter().min()?;
-        let count = conditions.iter().filter(|condition| **condition == worst).count();
+        let count = |wanted| conditions.iter().filter(|condition| **condition == wanted).count();
         let state = match worst {
             Condition::Unknown => "of unknown status",
             Condition::Maintenance => "in maintenance",
             Condition::Down | Condition::Degraded | Condition::Up => worst.as_str(),
         };
-        let text = match (count, worst) {
+        let mut text = match (count(worst), worst) {
             (1, _) => format!("1 service is {state}"),
             (_, Condition::Up) => "All services are up".to_owned(),
-            _ => format!("{} services are {state}", format::number(count)),
+            _ => format!("{} services are {state}", format::number(count(worst))),
         };
+        if let (Condition::Down, degraded @ 1..) = (worst, count(Condition::Degraded)) {
+            text = format!("{text}, {} degraded", format::number(degraded));
+        }
         Some(Self { condition: worst.as_str(), text })
     }
 }

@@ -89,4 +89,5 @@ if (notice) {
   history.replaceState(null, "", url);
   setTimeout(() => notice.remove(), 5000);
 }
-follow();
+// The address of an error page may be that of a button.
+if (!live.querySelector(".problem")) follow();
