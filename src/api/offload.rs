@@ -61,9 +61,7 @@ impl Default for Offload {
 
 /// Memory for a large response.
 #[derive(Debug)]
-pub(super) struct Reservation(
-    #[expect(dead_code, reason = "free again when dropped")] [OwnedSemaphorePermit; 2],
-);
+pub(super) struct Reservation([OwnedSemaphorePermit; 2]);
 
 /// A body that keeps its room until it is sent.
 struct Roomed {
@@ -78,6 +76,15 @@ impl AsRef<[u8]> for Roomed {
 }
 
 impl Reservation {
+    /// Gives back what a body of this size does not need. A selection may have left little of what was
+    /// expected, and a cached body keeps its room.
+    pub(super) fn shrunk_to(mut self, size: usize) -> Self {
+        for permit in &mut self.0 {
+            drop(permit.split(permit.num_permits().saturating_sub(size >> 10)));
+        }
+        self
+    }
+
     /// Keeps the room for as long as the body exists.
     pub(super) fn of(self, body: Bytes) -> Bytes {
         Bytes::from_owner(Roomed { body, _room: self })

@@ -329,7 +329,7 @@ async fn look<T: Shown>(
     let room = app.offload.room(client, size).await?;
     let mut answer = app.offload.run(size.saturating_mul(effort), || shape(gathered)).await?;
     if let Some(room) = room {
-        answer.body = room.of(answer.body);
+        answer.body = room.shrunk_to(answer.body.len()).of(answer.body);
     }
     Ok((indexes, seen, answer))
 }

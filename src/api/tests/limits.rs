@@ -235,6 +235,21 @@ async fn what_is_stored_beyond_a_limit_can_be_read_updated_and_removed() {
     rig.refuses(CATALOG, &on_node("Check", json!({"Name": "new"})), "checks of one node").await;
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_small_selection_from_much_leaves_room_for_the_next_response() {
+    let rig = Rig::new(&[]).await;
+    rig.catalog(on_node("Check", json!({"Name": "large", "Output": text(500_000)}))).await;
+    for id in words(300) {
+        rig.catalog(on_node("Service", json!({"ID": id, "Service": "web", "Tags": [id]}))).await;
+    }
+    let router = rig.router();
+    for tag in words(3) {
+        let request = Request::get(format!("/v1/health/service/web?tag={tag}"));
+        let answer = answered(router.clone(), request.body(Body::empty()).unwrap()).await;
+        assert_eq!(answer.json()[0]["Service"]["ID"], tag);
+    }
+}
+
 #[tokio::test]
 async fn a_response_that_repeats_too_much_is_refused_and_a_narrower_one_is_not() {
     let rig = Rig::new(&[]).await;

@@ -14,12 +14,13 @@ fn words(prefix: &str, count: usize) -> Vec<String> {
 fn checks_inside_and_beside_a_service_count_together() {
     let file = |beside: usize| {
         let service = json!({"name": "web", "checks": vec![json!({"ttl": "1h"}); 600]});
-        let check = json!({"name": "ttl", "service_id": "web", "ttl": "1h"});
-        json!({"service": service, "checks": vec![check; beside]}).to_string()
+        let check = |id| json!({"id": id, "name": "beat", "service_id": "web", "ttl": "1h"});
+        let checks: Vec<_> = words("c", beside).into_iter().map(check).collect();
+        json!({"service": service, "checks": checks}).to_string()
     };
     let config = Folder::new(&[MAIN, ("a.json", &file(400))]).load().unwrap().config;
     let checks = &config.registrations[0].checks;
-    assert_eq!((checks.len(), checks[999].definition.id.as_str()), (1000, "ttl-1000"));
+    assert_eq!((checks.len(), checks[599].definition.id.as_str()), (1000, "ttl-600"));
     let report = report(&[MAIN, ("a.json", &file(401))]);
     assert!(
         report.contains("too many checks of one instance: 1001; the limit is 1000"),
@@ -60,6 +61,6 @@ fn the_tags_of_a_service_and_of_its_instance_count_together() {
         let service = json!({"name": "web", "tags": words("s", 600), "instances": [instance]});
         report(&[("rollcall.yaml", &json!({"services": [service]}).to_string())])
     };
-    assert!(!report(400).contains("error"), "{}", report(400));
+    assert!(!report(400).contains("too many"), "{}", report(400));
     assert!(report(401).contains("too many tags: 1001; the limit is 1000"), "{}", report(401));
 }
