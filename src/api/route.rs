@@ -12,7 +12,11 @@ use axum::{
 };
 use http::{HeaderValue, Method, StatusCode, header};
 
-use super::{auth::rule::Rule, error::ApiError, state::App};
+use super::{
+    auth::rule::{ADMIN, Rule},
+    error::ApiError,
+    state::App,
+};
 
 /// Routes with their rules.
 #[derive(Debug, Default)]
@@ -59,6 +63,7 @@ impl Routes {
     /// Answers every method on a path with the same error, whoever asks.
     pub(super) fn unsupported(mut self, path: &str, error: fn() -> ApiError) -> Self {
         self.router = self.router.route(path, routing::any(move || std::future::ready(error())));
+        self.rules.0.insert(path.to_owned(), Vec::new());
         self
     }
 
@@ -74,11 +79,13 @@ impl Routes {
 }
 
 impl Rules {
-    /// The rule for a method of a route; `None` if no handler takes it.
+    /// The rule for a method of a route; `None` if no handler takes it. A route that has got into
+    /// the router some other way is for administrators only.
     pub(super) fn of(&self, route: &str, method: &Method) -> Option<Rule> {
         // The handler of `GET` also answers `HEAD`.
         let method = if method == Method::HEAD { &Method::GET } else { method };
-        self.0.get(route)?.iter().find(|(own, _)| own == method).map(|(_, rule)| *rule)
+        let Some(methods) = self.0.get(route) else { return Some(ADMIN) };
+        methods.iter().find(|(own, _)| own == method).map(|(_, rule)| *rule)
     }
 
     /// Every route and method with its rule.

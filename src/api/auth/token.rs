@@ -42,7 +42,8 @@ impl Digest {
         File::open(path)
             .and_then(|file| file.take(2 * longest as u64).read_to_end(&mut bytes))
             .map_err(|error| format!("cannot read `{}`: {error}", path.display()))?;
-        let token = bytes.trim_ascii();
+        // Some editors add a byte order mark.
+        let token = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes).trim_ascii();
         if !LENGTH.contains(&token.len()) || !token.iter().all(u8::is_ascii_graphic) {
             return Err(format!(
                 "`{}` must contain only the token: {shortest} to {longest} printable ASCII \

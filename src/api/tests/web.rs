@@ -144,15 +144,15 @@ async fn an_instance_shows_its_evidence() {
 #[tokio::test(start_paused = true)]
 async fn buttons_work_only_from_our_own_pages() {
     let rig = outage().await;
-    let host = ("host", "rollcall.test:8500");
-    let own = ("origin", "http://rollcall.test:8500");
+    let host = ("host", "node-1:8500");
+    let own = ("origin", "http://node-1:8500");
     let post = async |path, headers: &[_]| {
         send(&rig, Request::post(path), headers, "id=api-1&enable=true&reason=new+disk").await
     };
     for headers in [
         &[host][..],
         &[host, ("origin", "null")],
-        &[host, ("origin", "http://rollcall.test:8501")],
+        &[host, ("origin", "http://node-1:8501")],
         &[host, own, ("sec-fetch-site", "same-site")],
         &[host, own, ("sec-fetch-site", "cross-site")],
     ] {

@@ -11,7 +11,7 @@ fn access_control_is_on_as_soon_as_the_section_is_there() {
 
 #[test]
 fn a_token_file_and_its_hash_are_the_same_token() {
-    let folder = Folder::new(&[("token", " 0123456789abcdef\r\n")]);
+    let folder = Folder::new(&[("token", "\u{feff} 0123456789abcdef\r\n")]);
     let policy = |source: &str| {
         let text = format!("auth: {{ tokens: [{{ name: a, role: admin, {source} }}] }}");
         load(&text).unwrap().config.auth.unwrap()
