@@ -71,14 +71,22 @@ pub(super) async fn examine(config: &Config) -> Vec<Finding> {
 }
 
 /// The first checks that go to different places, with their timeouts, and how many places there are.
-/// Programs are not run.
+/// Programs are not run, and the daemon's own ports are not open yet.
 fn targets(config: &Config) -> (Vec<(Target, Duration)>, usize) {
     let (mut targets, mut seen) = (Vec::new(), HashSet::new());
+    let listen = &config.listen;
+    let own =
+        [Some(listen.http), Some(listen.grpc), listen.dns.address(), listen.metrics.address()];
     for registration in &config.registrations {
         for check in &registration.checks {
             let (probe, schedule) = (&check.definition.probe, &check.definition.schedule);
             let endpoint = check.endpoint.as_ref().unwrap_or(&registration.instance.endpoint);
             let Some(destination) = probe.destination(endpoint) else { continue };
+            if let Host::Ip(ip) = destination.host
+                && own.contains(&Some((ip, destination.port).into()))
+            {
+                continue;
+            }
             if probe.pushed().is_none() && seen.insert(destination) && targets.len() < MAX_TARGETS {
                 targets.push((Target::new(Arc::clone(probe), endpoint.clone()), schedule.timeout));
             }

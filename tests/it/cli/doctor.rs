@@ -29,6 +29,16 @@ fn ports_that_are_taken_are_named() {
 }
 
 #[test]
+fn the_file_of_init_draws_no_warning_of_its_target() {
+    let folder = tempfile::tempdir().unwrap();
+    let own = unused_address().unwrap().to_string();
+    let file = run(folder.path(), "init -").out.replace("127.0.0.1:8500", &own);
+    fs::write(folder.path().join("c.yml"), file).unwrap();
+    let ran = run(folder.path(), "doctor -c c.yml --grpc 127.0.0.1:0 --dns off");
+    assert!(!ran.says(0, "with 1 instance").out.contains("refused"), "{}", ran.out);
+}
+
+#[test]
 fn a_data_directory_that_cannot_be_used_is_named() {
     let folder = tempfile::tempdir().unwrap();
     let daemon = Daemon::start(folder.path(), None);

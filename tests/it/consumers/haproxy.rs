@@ -21,11 +21,12 @@ fn start(folder: &Path, settings: &str, resolver: &str) -> (Daemon, Process) {
     }
     fs::write(folder.join("rollcall.yml"), config).unwrap();
     let daemon = Daemon::start(folder, Some(Path::new("rollcall.yml")));
+    // Without resolvers named `default`, HAProxy makes them from /etc/resolv.conf.
     let config = format!(
         "global\n maxconn 50\n stats socket {}/stats\n\
          defaults\n timeout connect 1s\n timeout server 1s\n\
-         resolvers rollcall\n nameserver one {}\n {resolver}\n\
-         backend web\n server-template web {INSTANCES} web.service.consul:80 resolvers rollcall \
+         resolvers default\n nameserver one {}\n {resolver}\n\
+         backend web\n server-template web {INSTANCES} web.service.consul:80 resolvers default \
          resolve-prefer ipv4 init-addr none\n",
         folder.display(),
         daemon.dns.unwrap(),
