@@ -9,6 +9,7 @@ use std::{
     collections::HashMap,
     fmt::Write as _,
     net::IpAddr,
+    pin::pin,
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
@@ -17,6 +18,7 @@ use axum::{
     response::{IntoResponse as _, Response},
 };
 use bytes::Bytes;
+use futures_util::FutureExt as _;
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header, request::Parts};
 use serde::Serialize;
 use tokio::time::{Instant, sleep_until};
@@ -204,6 +206,10 @@ impl ResponseCache {
         }
     }
 
+    fn clear(&self) {
+        *self.lock() = Shelf::default();
+    }
+
     fn lock(&self) -> MutexGuard<'_, Shelf> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -326,7 +332,14 @@ async fn look<T: Shown>(
         (indexes, seen, gather(&tables)?)
     };
     let size = gathered.size();
-    let room = app.offload.room(client, size).await?;
+    let mut room = pin!(app.offload.room(client, size));
+    let room = if let Some(room) = room.as_mut().now_or_never() {
+        room?
+    } else {
+        // Cached responses keep their room, and nothing else may ever free it.
+        app.kept.clear();
+        room.await?
+    };
     let mut answer = app.offload.run(size.saturating_mul(effort), || shape(gathered)).await?;
     if let Some(room) = room {
         answer.body = room.shrunk_to(answer.body.len()).of(answer.body);

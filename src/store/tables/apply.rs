@@ -66,7 +66,7 @@ impl Tables {
                 self.apply_check(index, OnNode { node, id }, row!(Check).as_deref(), trace);
             }
             Key::Pair(key) => self.apply_pair(index, key, row!(Pair), trace),
-            Key::Session(id) => self.apply_session(index, id, row!(Session), trace),
+            Key::Session(id) => self.apply_session(index, id, row!(Session).as_ref(), trace),
             Key::Tombstone(id) => drop(set(&mut self.tombstones, id.clone(), row!(Tombstone))),
             Key::Note(name) => drop(set(&mut self.notes, name.clone(), row!(Note))),
             Key::Coordinate(node, segment) => {
@@ -99,13 +99,13 @@ impl Tables {
         &mut self,
         index: Index,
         id: &ArcStr,
-        after: Option<Arc<Session>>,
+        after: Option<&Arc<Session>>,
         trace: &mut Trace,
     ) {
         self.indexes.sessions = index;
         trace.topics.push(Topic::Sessions);
-        let before = set(&mut self.sessions, id.clone(), after.clone());
-        self.bindings.replace(before.as_deref(), after.as_deref());
+        let before = set(&mut self.sessions, id.clone(), after.cloned());
+        self.bindings.replace(before.as_deref(), after.map(Arc::as_ref));
     }
 
     fn apply_pair(
