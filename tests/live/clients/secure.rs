@@ -183,6 +183,8 @@ scrape_configs:
 pub(super) fn grpcurl(clients: &Clients) {
     let secured = Secured::start(clients, "grpcurl");
     secured.register("web");
+    // gRPC calls a check unknown until it has a result.
+    secured.put("/v1/agent/check/pass/service:web", "");
     let call = |authority: &str, token: &str, method: &str| {
         let mut command = secured.command(clients.installed.join("grpcurl/grpcurl"));
         command.args(["-cacert", authority, "-cert", "client.pem", "-key", "client.key"]);
