@@ -19,7 +19,10 @@ use arcstr::ArcStr;
 
 pub(super) use self::contents::is_service_file;
 pub(crate) use self::requests::Requests;
-use self::{check::check, contents::Contents};
+use self::{
+    check::check,
+    contents::{Contents, take_items},
+};
 use super::{
     HashMap, HashSet,
     check::head,
@@ -117,7 +120,7 @@ impl Files<'_> {
     }
 
     fn service(&mut self, reader: &mut Reader<'_>, mut node: Node, is_sidecar: bool) -> Option<()> {
-        let checks = reader.take_items(&mut node, &["check", "checks"]);
+        let checks = take_items(&mut node, &["check", "checks"]);
         let key = reader.find(&node, "id").or_else(|| reader.find(&node, "name"));
         let location = reader.place(&key.map_or_else(|| head(&node), |key| key.value.span.clone()));
         let connect = reader.find(&node, "connect");

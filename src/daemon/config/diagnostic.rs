@@ -65,6 +65,11 @@ impl Source {
         &self.name
     }
 
+    /// Whether its name has this extension, in any case.
+    pub(super) fn has_extension(&self, extension: &str) -> bool {
+        self.name.rsplit_once('.').is_some_and(|(_, own)| own.eq_ignore_ascii_case(extension))
+    }
+
     /// The content of the file.
     pub fn text(&self) -> &str {
         &self.text

@@ -90,12 +90,12 @@ service {
 check = { name = "disk", ttl = "1m" }"#;
     assert_eq!(read("a.hcl", hcl), read("a.json", json));
     let simple = "service {\r\n  name = \"web\"\r\n  check {\r\n ttl = \"5s\"\r\n }\r\n}\r\n";
-    assert_eq!(read("a.hcl", simple), read("a.json", r#"{"name": "web", "check": {"ttl": "5s"}}"#));
+    assert_eq!(read("A.HCL", simple), read("a.json", r#"{"name": "web", "check": {"ttl": "5s"}}"#));
 }
 
 #[test]
 fn a_file_that_cannot_be_read_says_why_and_where() {
-    let keys: String = (0..1001).map(|n| format!("k{n} = 1\n")).collect();
+    let keys = (0..1001).map(|n| format!("k{n} = 1\n")).collect::<Vec<_>>().concat();
     for (name, text, parts) in [
         (
             "a.json",

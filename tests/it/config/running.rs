@@ -173,7 +173,7 @@ fn checks_of_the_node_follow_their_file_beside_those_of_the_api() {
     fs::remove_file(folder.path("d/node.hcl")).unwrap();
     assert_eq!(daemon.request("PUT", "/-/reload").status, 200);
     let checks = daemon.json("/v1/agent/checks");
-    assert_eq!(Vec::from_iter(checks.as_object().unwrap().keys()), ["own"]);
+    assert_eq!(checks.as_object().unwrap().keys().collect::<Vec<_>>(), ["own"]);
     assert_eq!(daemon.request("PUT", "/v1/agent/check/pass/own").status, 200);
 }
 
@@ -240,7 +240,7 @@ fn validate_takes_a_configuration_a_service_file_or_a_directory() {
         ("c.json", r#"{"services": [{"name": "ours", "checks": [{"tcp": "h:1"}]}]}"#),
         ("d/a.json", r#"{"services": [{"name": "a", "port": 1, "checks": [{"ttl": "5s"}]}]}"#),
         ("d/b.hcl", r#"check { name = "disk" ttl = "5s" }"#),
-        ("odd.json", r#"{"name": "odd", "prot": 1, "check": {"ttl": "5s"}}"#),
+        ("odd.JSON", r#"{"name": "odd", "prot": 1, "check": {"ttl": "5s"}}"#),
     ]);
     for (args, code, part) in [
         ("validate c.json --strict", 0, "ours "),
@@ -248,14 +248,14 @@ fn validate_takes_a_configuration_a_service_file_or_a_directory() {
         ("validate d/a.json --strict", 0, "1 service, 1 instance, 1 check"),
         ("validate d/b.hcl --strict", 0, "_node "),
         ("validate d --strict", 0, "1 service, 1 instance, 2 checks"),
-        ("validate odd.json", 0, "did you mean `port`?"),
-        ("validate odd.json --strict", 2, "did you mean `port`?"),
+        ("validate odd.JSON", 0, "did you mean `port`?"),
+        ("validate odd.JSON --strict", 2, "did you mean `port`?"),
         ("validate --config d/b.hcl", 2, "pass it with `--config-dir`"),
         ("validate --config-dir nowhere", 2, "cannot read `nowhere`"),
         ("validate", 2, "required"),
-        ("run --config-dir odd.json --strict --http localhost:0", 2, "must have no warnings"),
+        ("run --config-dir odd.JSON --strict --http localhost:0", 2, "must have no warnings"),
     ] {
-        let (exit, said) = output(&folder, &Vec::from_iter(args.split(' ')), &[]);
+        let (exit, said) = output(&folder, &args.split(' ').collect::<Vec<_>>(), &[]);
         assert!(exit == Some(code) && said.contains(part), "{args}: {exit:?} {said}");
     }
 }

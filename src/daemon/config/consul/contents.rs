@@ -3,8 +3,6 @@
 //! They are under `service`, `services`, `check` and `checks`. A file may also be one service, as it
 //! is sent to the API.
 
-use std::path::Path;
-
 use crate::{
     daemon::config::{
         diagnostic::{Problem, Severity, Source},
@@ -40,11 +38,11 @@ impl Contents {
             );
             return None;
         }
-        let services = reader.take_items(&mut root, &KEYS[..2]);
+        let services = take_items(&mut root, &KEYS[..2]);
         if services.is_empty() && reader.find(&root, "name").is_some() {
             return Some(Self { services: vec![root], checks: Vec::new(), is_request: true });
         }
-        let checks = reader.take_items(&mut root, &KEYS[2..]);
+        let checks = take_items(&mut root, &KEYS[2..]);
         let before = reader.problems.len();
         warn_of_rest(reader, &root);
         if services.is_empty() && checks.is_empty() && reader.problems.len() == before {
@@ -82,7 +80,7 @@ fn warn_of_rest(reader: &mut Reader<'_>, root: &Node) {
 /// Warns about the unknown keys of a service and its checks, whose errors are found elsewhere.
 pub(super) fn warn_of_unknown_keys(reader: &mut Reader<'_>, mut service: Node) {
     let before = reader.problems.len();
-    for check in reader.take_items(&mut service, &KEYS[2..]) {
+    for check in take_items(&mut service, &KEYS[2..]) {
         reader.read::<CheckDefinition>(check);
     }
     reader.read::<ServiceDefinition>(service);
@@ -90,31 +88,27 @@ pub(super) fn warn_of_unknown_keys(reader: &mut Reader<'_>, mut service: Node) {
     reader.problems.extend(found.filter(|problem| problem.severity == Severity::Warning));
 }
 
-impl Reader<'_> {
-    /// Removes keys from a mapping that hold either one item or a list of items.
-    pub(super) fn take_items(&mut self, node: &mut Node, keys: &[&str]) -> Vec<Node> {
-        let Value::Map(entries) = &mut node.value else { return Vec::new() };
-        let mut all = Vec::new();
-        for key in keys {
-            for Entry { value: node, .. } in
-                entries.extract_if(.., |entry| same_key(key, &entry.key))
-            {
-                if let Value::Seq(items) = node.value {
-                    all.extend(items);
-                } else {
-                    all.push(node);
-                }
+/// Removes keys from a mapping that hold either one item or a list of items.
+pub(super) fn take_items(node: &mut Node, keys: &[&str]) -> Vec<Node> {
+    let Value::Map(entries) = &mut node.value else { return Vec::new() };
+    let mut all = Vec::new();
+    for key in keys {
+        for Entry { value: node, .. } in entries.extract_if(.., |entry| same_key(key, &entry.key)) {
+            if let Value::Seq(items) = node.value {
+                all.extend(items);
+            } else {
+                all.push(node);
             }
         }
-        all.retain(|item| item.value != Value::Null);
-        all
     }
+    all.retain(|item| item.value != Value::Null);
+    all
 }
 
 /// Whether a file is in Consul's format: HCL, or JSON with keys that a configuration cannot have.
 /// `root` is its tree as YAML or JSON, if it has one.
 pub(in crate::daemon::config) fn is_service_file(source: &Source, root: Option<&Node>) -> bool {
-    let is_json = Path::new(source.name()).extension().is_some_and(|extension| extension == "json");
+    let is_json = source.has_extension("json");
     let Some(root) = root.filter(|_| is_json) else { return tree::is_hcl(source) };
     let has = |node: &Node, keys: &[&str]| {
         node.entries().iter().any(|entry| keys.iter().any(|key| same_key(key, &entry.key)))
@@ -126,7 +120,7 @@ pub(in crate::daemon::config) fn is_service_file(source: &Source, root: Option<&
             && (has(service, &["id", "address", "port", "check"])
                 || checks.iter().any(has_consuls_kind))
     };
-    has(&root, &["service", "check", "name"])
+    has(root, &["service", "check", "name"])
         || root.get("Services").is_some()
         || root.get("checks").is_some_and(|checks| !checks.items().is_empty())
         || root.get("services").is_some_and(|services| services.items().iter().any(is_consuls))

@@ -92,7 +92,7 @@ pub(in crate::daemon::config) fn at(path: &Path) -> Result<Found, String> {
     let is_hidden = |name: &OsStr| name.as_encoded_bytes().starts_with(b".");
     let mut found = Found::default();
     for path in paths {
-        match path.extension().and_then(OsStr::to_str) {
+        match path.extension().and_then(OsStr::to_str).map(str::to_ascii_lowercase).as_deref() {
             _ if path.file_name().is_some_and(is_hidden) || path.is_dir() => {}
             Some("json" | "hcl") => found.files.push(path),
             Some("yml" | "yaml") => found.skipped.push(path),

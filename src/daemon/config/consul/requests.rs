@@ -5,7 +5,7 @@ use std::{io, path::Path, sync::Arc};
 use serde_json::Value as Json;
 
 use super::{
-    contents::{Contents, warn_of_unknown_keys},
+    contents::{Contents, take_items, warn_of_unknown_keys},
     paths,
 };
 use crate::{
@@ -100,11 +100,11 @@ fn parse(reader: &mut Reader<'_>) -> Option<Node> {
 }
 
 /// Moves all checks to `checks` if there are several under `check`, or a single one under `checks`.
-fn gather_checks(reader: &mut Reader<'_>, service: &mut Node) {
+fn gather_checks(reader: &Reader<'_>, service: &mut Node) {
     let is_list =
         |key| reader.find(service, key).map(|key| matches!(key.value.value, Value::Seq(_)));
     if is_list("check") == Some(true) || is_list("checks") == Some(false) {
-        let checks = Value::Seq(reader.take_items(service, &["check", "checks"]));
+        let checks = Value::Seq(take_items(service, &["check", "checks"]));
         let checks = Entry::new("checks", Node { value: checks, span: service.span.clone() });
         if let Value::Map(entries) = &mut service.value {
             entries.push(checks);

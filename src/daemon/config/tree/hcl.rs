@@ -2,7 +2,7 @@
 
 mod upgrade;
 
-use std::{path::Path, sync::Arc};
+use std::sync::Arc;
 
 use hcl_edit::{
     Span as _,
@@ -40,7 +40,7 @@ pub(in crate::daemon::config) fn is_hcl(source: &Source) -> bool {
         |line: &&str| line.is_empty() || line.starts_with('#') || line.starts_with("//");
     let first = source.text().lines().map(str::trim).find(|line| !is_remark(line));
     let rest = ITEMS.iter().find_map(|word| first?.strip_prefix(word));
-    Path::new(source.name()).extension().is_some_and(|extension| extension == "hcl")
+    source.has_extension("hcl")
         || rest.is_some_and(|rest| rest.trim_start_matches(['s', ' ']).starts_with(['{', '=']))
 }
 

@@ -2,7 +2,6 @@
 
 use std::{
     borrow::Cow,
-    path::Path,
     sync::{Arc, LazyLock},
 };
 
@@ -26,7 +25,7 @@ static TOKEN: LazyLock<Regex> = LazyLock::new(|| {
 pub(super) fn is_json(source: &Source) -> bool {
     let is_comment = |text: &str| text.starts_with("//") || text.starts_with("/*");
     let text = source.text().trim_start();
-    if Path::new(source.name()).extension().is_some_and(|extension| extension == "json") {
+    if source.has_extension("json") {
         return is_comment(text) || text.starts_with(['{', '[']);
     }
     let body = if is_comment(text) { text.find('{').map_or("", |at| &text[at..]) } else { text };
