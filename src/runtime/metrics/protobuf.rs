@@ -232,7 +232,9 @@ mod tests {
         #[test]
         fn labels_come_back_as_they_were(values in prop::collection::vec("[a\"\\\\n\n,=é]{0,6}", 0..4)) {
             let mut text = String::new();
-            values.iter().for_each(|value| push_label(&mut text, "x", value));
+            for value in &values {
+                push_label(&mut text, "x", value);
+            }
             let labels = unescaped(&[&text]);
             prop_assert!(labels.iter().all(|label| label.name == "x"));
             prop_assert_eq!(labels.into_iter().map(|label| label.value).collect::<Vec<_>>(), values);

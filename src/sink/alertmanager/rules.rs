@@ -12,7 +12,7 @@ use url::Url;
 
 use super::alert::{Alert, Labels};
 use crate::{
-    model::{Status, clock::Timestamp},
+    model::{Outcome, Status, clock::Timestamp},
     monitor::checks::{Check, InstanceView, discovered},
     sink::Alerting,
 };
@@ -161,7 +161,7 @@ impl Rules {
     /// An alert with the evidence of a check's last result.
     fn alert(&self, name: &str, check: &Check, now: Timestamp) -> Alert {
         let stats = check.slot.read();
-        let reason = stats.last_outcome.and_then(|outcome| outcome.reason());
+        let reason = stats.last_outcome.and_then(Outcome::reason);
         let address = check.target.destination().unwrap_or(check.target.endpoint());
         let annotations = [
             ("runbook_url", Some(format!("{}/{name}.md", self.runbook_base))),

@@ -86,7 +86,9 @@ async fn alerts_begin_and_end_at_once_and_are_repeated_every_minute() {
     let folder = tempfile::tempdir().unwrap();
     let rig = Rig::new(folder.path(), &["a", "b", "c"]);
     rig.run(async {
-        ["a", "b", "c"].map(|id| rig.observe(id, Outcome::Success));
+        for id in ["a", "b", "c"] {
+            rig.observe(id, Outcome::Success);
+        }
         assert_eq!(rig.sent_within(5_500).await, "");
         rig.observe("a", FAILS);
         assert_eq!(rig.sent_within(5).await, "+a");
@@ -118,7 +120,9 @@ async fn the_first_failure_of_a_start_does_not_page_for_the_whole_service() {
 async fn a_restart_resolves_what_is_over_and_only_that() {
     let folder = tempfile::tempdir().unwrap();
     let before = Rig::new(folder.path(), &["a", "b", "c"]);
-    ["a", "b", "c"].map(|id| before.observe(id, FAILS));
+    for id in ["a", "b", "c"] {
+        before.observe(id, FAILS);
+    }
     before.run(async { assert_eq!(before.sent_within(3_000).await, "+* +a +b +c") }).await;
 
     let rig = Rig::new(folder.path(), &[]);

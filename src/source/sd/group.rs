@@ -54,7 +54,7 @@ impl Template {
                 match self.instance(service, target, &meta) {
                     Ok(instance) if !ids.insert(instance.id.clone()) => {}
                     Ok(instance) => {
-                        found.push(Registration { instance, checks: self.checks.clone() })
+                        found.push(Registration { instance, checks: self.checks.clone() });
                     }
                     Err(problem) => problems.push(format!("{target:?}: {problem}")),
                 }

@@ -41,7 +41,7 @@ impl Reader {
         };
         let (mut contents, mut first) = (Contents::new(), None);
         for (name, part) in parts {
-            let groups = part.map_err(|problem| drop(first.get_or_insert(problem))).ok();
+            let groups = part.map_err(|problem| _ = first.get_or_insert(problem)).ok();
             if let Some(groups) = groups.or_else(|| last.get(&name).cloned()) {
                 contents.insert(name, groups);
             }
