@@ -29,7 +29,7 @@ mod config;
 mod export;
 
 use self::config::Settings;
-pub use self::config::{Config, Protocol};
+pub use self::config::{Config, Transport};
 pub(crate) use self::export::start;
 use super::build;
 use crate::{

@@ -19,7 +19,7 @@ pub struct Config {
     /// `OTEL_EXPORTER_OTLP_ENDPOINT`; without either, nothing is traced.
     pub endpoint: Option<String>,
     /// `http` or `grpc`. Default: `OTEL_EXPORTER_OTLP_PROTOCOL`, else `http`.
-    pub protocol: Option<Protocol>,
+    pub protocol: Option<Transport>,
     /// The share of probes and requests that are traced. Default: `OTEL_TRACES_SAMPLER`, else 1%.
     pub sample: Option<Share>,
     /// At most this many of them a second.
@@ -35,7 +35,7 @@ pub struct Config {
 #[serde(rename_all = "lowercase")]
 #[schemars(rename = "TraceProtocol")]
 #[non_exhaustive]
-pub enum Protocol {
+pub enum Transport {
     /// Protobuf over HTTP, usually on port 4318.
     Http,
     /// gRPC, usually on port 4317.
@@ -60,7 +60,7 @@ impl Default for Config {
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Settings {
     pub(super) destination: Destination,
-    pub(super) protocol: Protocol,
+    pub(super) protocol: Transport,
     pub(super) sample: Share,
     pub(super) max_per_second: NonZeroU32,
     pub(super) max_failures_per_second: NonZeroU32,
@@ -86,8 +86,8 @@ impl Config {
         let Some(endpoint) = endpoint.filter(|_| !is_off) else { return Ok(None) };
         let protocol = match (self.protocol, otlp("PROTOCOL").as_deref()) {
             (Some(protocol), _) => protocol,
-            (None, Some("grpc")) => Protocol::Grpc,
-            (None, Some("http/protobuf") | None) => Protocol::Http,
+            (None, Some("grpc")) => Transport::Grpc,
+            (None, Some("http/protobuf") | None) => Transport::Http,
             (None, Some(other)) => {
                 return Err(format!("the protocol `{other}` is not `grpc` or `http/protobuf`"));
             }
@@ -104,7 +104,7 @@ impl Config {
         // The variable for traces alone is used as it is.
         let is_whole =
             self.endpoint.is_none() && env("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT").is_some();
-        if protocol == Protocol::Http && !is_whole {
+        if protocol == Transport::Http && !is_whole {
             destination = destination.ending_in("/v1/traces");
         }
         if let Some(millis) = otlp("TIMEOUT").and_then(|it| it.parse().ok()).filter(|it| *it > 0) {

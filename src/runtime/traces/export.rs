@@ -7,7 +7,7 @@ use http::{Request, Response};
 use opentelemetry::KeyValue;
 use opentelemetry_http::{HttpClient, HttpError};
 use opentelemetry_otlp::{
-    RetryPolicy, SpanExporter, WithExportConfig as _, WithHttpConfig as _, WithTonicConfig as _,
+    Protocol as Otlp, RetryPolicy, SpanExporter, WithExportConfig as _, WithHttpConfig as _, WithTonicConfig as _,
 };
 use opentelemetry_sdk::{
     Resource,
@@ -22,7 +22,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use super::{Protocol, Settings, Tracer};
+use super::{Transport, Settings, Tracer};
 use crate::runtime::{
     build,
     metrics::outbound::Outbound as Metrics,
@@ -42,7 +42,7 @@ const GATHER: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(crate) struct Exporter {
     otlp: SpanExporter,
-    protocol: Protocol,
+    protocol: Transport,
     client: Arc<Client>,
     queue: mpsc::Receiver<Vec<SpanData>>,
     exported: IntCounter,
@@ -59,16 +59,16 @@ pub(crate) fn start(
     // The client makes the retries.
     let (builder, once) = (SpanExporter::builder(), RetryPolicy::disabled());
     let otlp = match settings.protocol {
-        Protocol::Http => builder
+        Transport::Http => builder
             .with_http()
-            .with_protocol(opentelemetry_otlp::Protocol::HttpBinary)
+            .with_protocol(Otlp::HttpBinary)
             .with_endpoint(settings.destination.url().as_str())
             .with_http_client(Http(Arc::clone(&client)))
             .with_retry_policy(once)
             .build(),
-        Protocol::Grpc => builder
+        Transport::Grpc => builder
             .with_tonic()
-            .with_protocol(opentelemetry_otlp::Protocol::Grpc)
+            .with_protocol(Otlp::Grpc)
             .with_channel(client.grpc_channel())
             .with_retry_policy(once)
             .build(),
@@ -127,8 +127,8 @@ impl Exporter {
             self.otlp.export(spans.clone()).await.map_err(|it| Error::Transport(it.to_string()))
         };
         let result = match self.protocol {
-            Protocol::Http => attempt().await,
-            Protocol::Grpc => self.client.call(attempt).await,
+            Transport::Http => attempt().await,
+            Transport::Grpc => self.client.call(attempt).await,
         };
         let counter = if result.is_ok() { &self.exported } else { &self.dropped };
         counter.inc_by(spans.len() as u64);

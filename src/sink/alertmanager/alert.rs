@@ -13,7 +13,7 @@ pub(super) type Labels = Arc<BTreeMap<String, String>>;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Alert {
     pub(super) labels: Labels,
-    pub(super) annotations: BTreeMap<&'static str, String>,
+    pub(super) annotations: BTreeMap<String, String>,
     pub(super) link: Option<String>,
     pub(super) since: Timestamp,
     /// When it was resolved.
@@ -24,7 +24,7 @@ pub(super) struct Alert {
 #[serde(rename_all = "camelCase")]
 pub(super) struct Postable<'a> {
     labels: &'a BTreeMap<String, String>,
-    annotations: &'a BTreeMap<&'static str, String>,
+    annotations: &'a BTreeMap<String, String>,
     starts_at: String,
     ends_at: String,
     #[serde(rename = "generatorURL", skip_serializing_if = "Option::is_none")]

@@ -22,10 +22,11 @@ pub(super) struct Ledger {
     counts: BTreeMap<String, usize>,
 }
 
-/// A firing alert in the file. Its annotations are made again from the state of its check.
+/// A firing alert in the file.
 #[derive(Debug, Serialize, Deserialize)]
 struct Saved {
     labels: Labels,
+    annotations: BTreeMap<String, String>,
     since_ms: i64,
 }
 
@@ -42,11 +43,11 @@ impl Ledger {
             Vec::new()
         });
         let mut ledger = Self::default();
-        for Saved { labels, since_ms } in saved {
+        for Saved { labels, annotations, since_ms } in saved {
             let Some(Ok(service)) = labels.get("service_name").map(|name| name.parse()) else {
                 continue;
             };
-            let (since, annotations) = (Timestamp::from_millis(since_ms), BTreeMap::new());
+            let since = Timestamp::from_millis(since_ms);
             let alert = Alert { labels, annotations, link: None, since, ended: None };
             *ledger.counts.entry(alert.severity().to_owned()).or_default() += 1;
             ledger
@@ -61,6 +62,7 @@ impl Ledger {
     pub(super) fn to_json(&self) -> Vec<u8> {
         let saved = |alert: &Arc<Alert>| Saved {
             labels: Arc::clone(&alert.labels),
+            annotations: alert.annotations.clone(),
             since_ms: alert.since.millis(),
         };
         let all: Vec<_> = self.firing.values().flat_map(BTreeMap::values).map(saved).collect();
@@ -93,12 +95,9 @@ impl Ledger {
             let since = known.as_ref().map_or(alert.since, |known| known.since);
             let alert = Arc::new(Alert { since, ..alert });
             if known.is_none() {
+                changed.push(Arc::clone(&alert));
                 self.resolved.remove(&alert.labels);
                 *self.counts.entry(alert.severity().to_owned()).or_default() += 1;
-            }
-            // One that was loaded has no annotations, and has not been sent by this process.
-            if known.is_none_or(|known| known.annotations.is_empty()) {
-                changed.push(Arc::clone(&alert));
             }
             after.insert(Arc::clone(&alert.labels), alert);
         }

@@ -128,7 +128,9 @@ async fn a_restart_resolves_what_is_over_and_only_that() {
     let rig = Rig::new(folder.path(), &[]);
     rig.complete.send_replace(false);
     rig.run(async {
-        assert_eq!(rig.sent_within(5_000).await, "", "no source has listed");
+        sleep(Duration::from_secs(5)).await;
+        assert_eq!(rig.sent.borrow()[0].annotations["detail"], "refused");
+        assert_eq!(rig.sent_within(0).await, "+* +a +b +c", "no source has listed");
         for id in ["a", "b"] {
             let registration = discovered(SourceId("test"), id, "").registration;
             rig.alerter.check_table.put(registration, Source::Config);
@@ -137,7 +139,7 @@ async fn a_restart_resolves_what_is_over_and_only_that() {
         assert_eq!(rig.sent_within(2_000).await, "-c", "the others have no status yet");
         rig.observe("a", FAILS);
         rig.observe("b", Outcome::Success);
-        assert_eq!(rig.sent_within(2_000).await, "+a -* -b");
+        assert_eq!(rig.sent_within(2_000).await, "-* -b");
     })
     .await;
 }
