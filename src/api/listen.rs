@@ -19,8 +19,8 @@ pub struct Listen {
     /// disables DNS.
     pub dns: Binding,
     /// Address and port of a listener that serves only `/metrics`, `/-/healthy`, `/-/ready` and the
-    /// status page, and so may be open to other hosts without `insecure`; or `off`. `[::]` stands for all addresses
-    /// of both families, or of IPv4 on a host without IPv6.
+    /// status page, and so may be open to other hosts without `insecure`; or `off`. `[::]` stands for
+    /// all addresses of both families, or of IPv4 on a host without IPv6.
     pub metrics: Binding,
 }
 

@@ -155,7 +155,9 @@ impl Availability {
         if uptime.advance(now) {
             let oldest = uptime.oldest();
             services.retain(|_, history| history.is_present || history.changed() > oldest);
-            services.values_mut().for_each(|history| history.forget_before(oldest));
+            for history in services.values_mut() {
+                history.forget_before(oldest);
+            }
         }
     }
 
@@ -167,7 +169,9 @@ impl Availability {
         let mut edges: Vec<_> = starts.map(|hour| uptime.at(hour)).collect();
         edges.sort_unstable();
         edges.dedup();
-        services.values_mut().for_each(|history| history.is_present = false);
+        for history in services.values_mut() {
+            history.is_present = false;
+        }
         for (service, condition) in conditions {
             let history = services.entry(service).or_insert_with(|| History::new(at));
             history.is_present = true;

@@ -4,7 +4,7 @@
 use super::{filter::WINDOWS, format};
 use crate::{
     api::{View, native},
-    model::{Observation, Outcome, Phase, ServiceName, clock::Timestamp},
+    model::{Observation, Outcome, Phase, Reason, ServiceName, clock::Timestamp},
     monitor::availability::{Bucket, Window},
     probe::Protocol,
 };
@@ -106,7 +106,7 @@ impl Plot {
             let seconds = attempt.duration.as_secs_f64();
             let x = (real(at) + 0.5) * 100.0 / real(attempts.len());
             let y = 100.0 - seconds / slowest * 100.0;
-            let result = attempt.outcome.reason().map_or("ok", |reason| reason.as_str());
+            let result = attempt.outcome.reason().map_or("ok", Reason::as_str);
             Point {
                 x,
                 y,

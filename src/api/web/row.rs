@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     api::{View, auth::Resource},
-    model::{InstanceId, Outcome, Status, clock::Timestamp},
+    model::{InstanceId, Outcome, Reason, Status, clock::Timestamp},
     monitor::checks::{Check, Instance, InstanceView},
 };
 
@@ -113,7 +113,7 @@ impl CheckRow {
             (Some(detail), _) if reason.is_some() || stats.status != Status::Passing => {
                 Some(detail)
             }
-            (_, reason) => reason.map(|reason| reason.as_str()),
+            (_, reason) => reason.map(Reason::as_str),
         };
         let is_probed = check.definition.probe.protocol().is_probed();
         let attempts = if is_probed { check.slot.attempts() } else { Vec::new() };

@@ -2,21 +2,25 @@
 
 use std::{
     collections::BTreeMap,
-    fs,
+    fmt, fs,
     io::{self, Write as _},
     path::Path,
 };
 
-use arcstr::ArcStr;
-use serde::{Deserialize, Serialize, Serializer};
+use serde::{
+    Deserialize, Deserializer, Serialize, Serializer,
+    de::{Error as _, MapAccess, Visitor},
+};
 use tracing::error;
 
 use super::{Availability, Condition, History, Ledger, Uptime, history::Point};
-use crate::model::clock;
+use crate::model::{ServiceName, clock};
 
 pub(super) const NAME: &str = "availability.json";
 
 const VERSION: u32 = 1;
+
+const DISORDER: &str = "its times are out of order";
 
 #[derive(Deserialize)]
 struct Head {
@@ -72,7 +76,7 @@ pub(super) fn save(availability: &Availability, directory: &Path) -> io::Result<
 /// Reads the file. One that cannot be used is set aside and reported, and the history starts anew.
 pub(super) fn load(directory: &Path) -> Ledger {
     let path = directory.join(NAME);
-    match fs::read(&path).and_then(|bytes| parse(&bytes)) {
+    match read(&path) {
         Ok(ledger) => ledger,
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ledger::default(),
         Err(error) => {
@@ -84,26 +88,51 @@ pub(super) fn load(directory: &Path) -> Ledger {
     }
 }
 
-fn parse(bytes: &[u8]) -> io::Result<Ledger> {
-    let Head { version } = serde_json::from_slice(bytes)?;
+fn read(path: &Path) -> io::Result<Ledger> {
+    let open = || fs::File::open(path).map(io::BufReader::new);
+    let Head { version } = serde_json::from_reader(open()?)?;
     if version != VERSION {
         let text = format!("it has version {version}; this release reads version {VERSION}");
         return Err(io::Error::other(text));
     }
-    restore(serde_json::from_slice(bytes)?)
-        .ok_or_else(|| io::Error::other("it has an invalid name, or times that are out of order"))
+    let Saved::<Histories> { uptime, hours, services: Histories(services), .. } =
+        serde_json::from_reader(open()?)?;
+    let uptime = Uptime::restore(uptime, hours)
+        .filter(|_| services.values().all(|history| history.changed() <= uptime))
+        .ok_or_else(|| io::Error::other(DISORDER))?;
+    Ok(Ledger { uptime, services })
 }
 
-fn restore(saved: Saved<BTreeMap<ArcStr, Service>>) -> Option<Ledger> {
-    let uptime = Uptime::restore(saved.uptime, saved.hours)?;
-    let services = saved.services.into_iter().map(|(name, Service { up, points })| {
-        let condition = match up {
-            Some(true) => Condition::Up,
-            Some(false) => Condition::Down,
-            None => Condition::Unknown,
-        };
-        let points = points.into_iter().map(|[at, up, down]| Point { at, up, down }).collect();
-        Some((name.try_into().ok()?, History::restore(points, condition, saved.uptime)?))
-    });
-    Some(Ledger { uptime, services: services.collect::<Option<_>>()? })
+/// Reads one service after the other. A copy of all would leave its memory scattered among them.
+#[derive(Default)]
+struct Histories(BTreeMap<ServiceName, History>);
+
+impl<'de> Deserialize<'de> for Histories {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_map(Self::default())
+    }
+}
+
+impl<'de> Visitor<'de> for Histories {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("services by name")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Self, A::Error> {
+        while let Some((name, Service { up, points })) = map.next_entry::<String, Service>()? {
+            let condition = match up {
+                Some(true) => Condition::Up,
+                Some(false) => Condition::Down,
+                None => Condition::Unknown,
+            };
+            let points: Vec<_> =
+                points.into_iter().map(|[at, up, down]| Point { at, up, down }).collect();
+            let history = History::restore(&points, condition);
+            let history = history.ok_or_else(|| A::Error::custom(DISORDER))?;
+            self.0.insert(name.parse::<ServiceName>().map_err(A::Error::custom)?, history);
+        }
+        Ok(self)
+    }
 }

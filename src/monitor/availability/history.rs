@@ -31,12 +31,12 @@ impl History {
         Self { earlier: Box::default(), last, condition: Condition::Unknown, is_present: false }
     }
 
-    /// `None` unless these can be the points of a service by the running time `now`.
-    pub(super) fn restore(mut points: Vec<Point>, condition: Condition, now: u32) -> Option<Self> {
+    /// `None` unless these can be the points of a service.
+    pub(super) fn restore(points: &[Point], condition: Condition) -> Option<Self> {
         let is_sound = points.is_sorted_by(|a, b| a.at < b.at && a.up <= b.up && a.down <= b.down)
             && points.iter().all(|point| point.up.saturating_add(point.down) <= point.at);
-        let last = points.pop().filter(|last| is_sound && last.at <= now)?;
-        Some(Self { earlier: points.into(), last, condition, is_present: false })
+        let (&last, earlier) = points.split_last().filter(|_| is_sound)?;
+        Some(Self { earlier: earlier.into(), last, condition, is_present: false })
     }
 
     pub(super) fn points(&self) -> impl Iterator<Item = Point> {
