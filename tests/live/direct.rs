@@ -22,13 +22,14 @@ const SOON: Duration = Duration::from_secs(40);
 /// Longer than the shortened rules take to fire and Alertmanager takes to pass that on.
 const QUIET: Duration = Duration::from_secs(10);
 
-/// Two Alertmanagers with the shipped routes, which gossip with each other.
+/// Two Alertmanagers with the shipped routes and no wait for pages, which gossip with each other.
 fn start_pair(folder: &Path, ports: [u16; 2], sink: u16) -> [Process; 2] {
     let config = rewrite(&shipped("alertmanager.yml"), |key, _| match key {
-        "group_wait" => Some("0s"),
+        "group_wait" => Some("2s"),
         "group_interval" => Some("3s"),
         _ => None,
     });
+    let config = config.replace("  receiver: page\n", "  receiver: page\n      group_wait: 0s\n");
     let config = config.replace("127.0.0.1:9099", &format!("127.0.0.1:{sink}"));
     fs::write(folder.join("alertmanager.yml"), config).unwrap();
     let gossip: [u16; 2] = free_ports();

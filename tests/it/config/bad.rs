@@ -21,7 +21,7 @@ fn an_unknown_key_is_named_with_the_key_meant() {
               | ^^^^^^^^ not a valid key here
               |
               = help: did you mean `data_dir`?
-              = help: valid keys: `node_name`, `data_dir`, `listen`, `insecure`, `auth`, `allowed_hosts`, `limits`, `dns`, `log`, `scheduler`, `self_health`, `egress`, `checks`, `guard`, `damping`, `metrics`, `grace_period`, `event_history`, `explain_attempts`, `kubernetes`, `watch_files`, `service_files`, `check_defaults`, `services`, `alertmanagers`
+              = help: valid keys: `node_name`, `data_dir`, `listen`, `tls`, `insecure`, `auth`, `allowed_hosts`, `limits`, `dns`, `log`, `scheduler`, `self_health`, `egress`, `checks`, `consul_check_tls`, `guard`, `damping`, `metrics`, `status_page`, `grace_period`, `event_history`, `explain_attempts`, `kubernetes`, `watch_files`, `service_files`, `check_defaults`, `services`, `discovery`, `alertmanagers`, `alerting`, `webhooks`, `traces`
 
             error: 1 error, 0 warnings
         "#]],
@@ -171,7 +171,7 @@ services:
                |                                 ^^^^^^^^^^^^^^^ not a valid key here
                |
                = help: did you mean `expected_status`?
-               = help: valid keys: `method`, `path`, `url`, `https`, `host`, `headers`, `auth`, `body`, `expected_status`, `expected_headers`, `body_contains`, `body_matches`, `body_json`, `follow_redirects`, `tls`, `close`, `version`, `keep_alive`, `traceparent`
+               = help: valid keys: `method`, `path`, `url`, `https`, `host`, `headers`, `auth`, `body`, `expected_status`, `expected_headers`, `body_contains`, `body_matches`, `body_json`, `follow_redirects`, `cookies`, `proxy`, `unix_socket`, `strict`, `tls`, `close`, `version`, `keep_alive`, `traceparent`
 
             error: unknown key `intervall`
               --> rollcall.yaml:19:9
@@ -180,7 +180,7 @@ services:
                |         ^^^^^^^^^ not a valid key here
                |
                = help: did you mean `interval`?
-               = help: valid keys: `id`, `name`, `notes`, `http`, `tcp`, `grpc`, `udp`, `h2ping`, `certificate`, `dns`, `etcd`, `icmp`, `exec`, `interval`, `timeout`, `jitter`, `initial_delay`, `success_before_passing`, `failures_before_warning`, `failures_before_critical`, `confirm_probes`, `confirm_within`, `max_backoff`, `tripwire`, `slo_objective`, `allow_fast_interval`, `dial`
+               = help: valid keys: `id`, `name`, `notes`, `address`, `port`, `http`, `tcp`, `grpc`, `udp`, `h2ping`, `certificate`, `dns`, `etcd`, `icmp`, `exec`, `interval`, `timeout`, `warning_latency`, `critical_latency`, `jitter`, `initial_delay`, `success_before_passing`, `failures_before_warning`, `failures_before_critical`, `confirm_probes`, `confirm_within`, `max_backoff`, `tripwire`, `slo_objective`, `allow_fast_interval`, `dial`
 
             error: `sec` is not a unit of time; use ms, s, m, h or d
               --> rollcall.yaml:21:19
@@ -261,7 +261,7 @@ fn a_place_is_right_after_letters_of_many_bytes() {
             1 | meta: { Größe: ☃ }
               | ^^^^ not a valid key here
               |
-              = help: valid keys: `node_name`, `data_dir`, `listen`, `insecure`, `auth`, `allowed_hosts`, `limits`, `dns`, `log`, `scheduler`, `self_health`, `egress`, `checks`, `guard`, `damping`, `metrics`, `grace_period`, `event_history`, `explain_attempts`, `kubernetes`, `watch_files`, `service_files`, `check_defaults`, `services`, `alertmanagers`
+              = help: valid keys: `node_name`, `data_dir`, `listen`, `tls`, `insecure`, `auth`, `allowed_hosts`, `limits`, `dns`, `log`, `scheduler`, `self_health`, `egress`, `checks`, `consul_check_tls`, `guard`, `damping`, `metrics`, `status_page`, `grace_period`, `event_history`, `explain_attempts`, `kubernetes`, `watch_files`, `service_files`, `check_defaults`, `services`, `discovery`, `alertmanagers`, `alerting`, `webhooks`, `traces`
 
             error: unknown key `über`
              --> rollcall.yaml:3:1
@@ -269,7 +269,7 @@ fn a_place_is_right_after_letters_of_many_bytes() {
             3 | über: 1
               | ^^^^ not a valid key here
               |
-              = help: valid keys: `node_name`, `data_dir`, `listen`, `insecure`, `auth`, `allowed_hosts`, `limits`, `dns`, `log`, `scheduler`, `self_health`, `egress`, `checks`, `guard`, `damping`, `metrics`, `grace_period`, `event_history`, `explain_attempts`, `kubernetes`, `watch_files`, `service_files`, `check_defaults`, `services`, `alertmanagers`
+              = help: valid keys: `node_name`, `data_dir`, `listen`, `tls`, `insecure`, `auth`, `allowed_hosts`, `limits`, `dns`, `log`, `scheduler`, `self_health`, `egress`, `checks`, `consul_check_tls`, `guard`, `damping`, `metrics`, `status_page`, `grace_period`, `event_history`, `explain_attempts`, `kubernetes`, `watch_files`, `service_files`, `check_defaults`, `services`, `discovery`, `alertmanagers`, `alerting`, `webhooks`, `traces`
 
             error: 2 errors, 0 warnings
         "#]],
@@ -363,7 +363,7 @@ fn the_traps_of_yaml_are_named() {
             1 | base: &b { x: 1 }
               | ^^^^ not a valid key here
               |
-              = help: valid keys: `node_name`, `data_dir`, `listen`, `insecure`, `auth`, `allowed_hosts`, `limits`, `dns`, `log`, `scheduler`, `self_health`, `egress`, `checks`, `guard`, `damping`, `metrics`, `grace_period`, `event_history`, `explain_attempts`, `kubernetes`, `watch_files`, `service_files`, `check_defaults`, `services`, `alertmanagers`
+              = help: valid keys: `node_name`, `data_dir`, `listen`, `tls`, `insecure`, `auth`, `allowed_hosts`, `limits`, `dns`, `log`, `scheduler`, `self_health`, `egress`, `checks`, `consul_check_tls`, `guard`, `damping`, `metrics`, `status_page`, `grace_period`, `event_history`, `explain_attempts`, `kubernetes`, `watch_files`, `service_files`, `check_defaults`, `services`, `discovery`, `alertmanagers`, `alerting`, `webhooks`, `traces`
 
             error: unknown key `x`
              --> rollcall.yaml:1:12
@@ -644,17 +644,17 @@ fn an_open_listener_must_be_meant() {
     check(
         "listen:\n  http: 0.0.0.0:8500\n",
         &expect![[r#"
-        error: `listen.http` would be open to other hosts, without TLS or authentication
-         --> rollcall.yaml:2:9
-          |
-        2 |   http: 0.0.0.0:8500
-          |         ^^^^^^^^^^^^ set to 0.0.0.0:8500
-          |
-          = help: listen on 127.0.0.1 or [::1] and put a proxy in front of it
-          = help: if this is intended, set `insecure: true`
+            error: `listen.http` would be open to other hosts, without TLS or authentication
+             --> rollcall.yaml:2:9
+              |
+            2 |   http: 0.0.0.0:8500
+              |         ^^^^^^^^^^^^ set to 0.0.0.0:8500
+              |
+              = help: configure `tls` and `auth`, or listen on 127.0.0.1 or [::1]
+              = help: if this is intended, set `insecure: true`
 
-        error: 1 error, 0 warnings
-    "#]],
+            error: 1 error, 0 warnings
+        "#]],
     );
     check(
         "listen: { http: \"[::1]:9\", grpc: \"[::1]:9\" }\n",
@@ -694,17 +694,17 @@ fn dns_is_vetted() {
     check(
         "listen: { dns: 0.0.0.0:8600 }\n",
         &expect![[r#"
-        error: `listen.dns` would be open to other hosts, without TLS or authentication
-         --> rollcall.yaml:1:16
-          |
-        1 | listen: { dns: 0.0.0.0:8600 }
-          |                ^^^^^^^^^^^^ set to 0.0.0.0:8600
-          |
-          = help: listen on 127.0.0.1 or [::1] and put a proxy in front of it
-          = help: if this is intended, set `insecure: true`
+            error: `listen.dns` would be open to other hosts, without access control
+             --> rollcall.yaml:1:16
+              |
+            1 | listen: { dns: 0.0.0.0:8600 }
+              |                ^^^^^^^^^^^^ set to 0.0.0.0:8600
+              |
+              = help: configure `auth` with a `dns_role`, or listen on 127.0.0.1 or [::1]
+              = help: if this is intended, set `insecure: true`
 
-        error: 1 error, 0 warnings
-    "#]],
+            error: 1 error, 0 warnings
+        "#]],
     );
     check(
         "listen: { dns: yes }\ndns: { domain: a..b }\n",
@@ -732,7 +732,45 @@ fn receivers_of_alerts_are_checked() {
         "alertmanagers: [\"am:9093\"]\n\
          alerting: { labels: { a-b: c, target: d }, resend_interval: 2h, external_url: here }\n\
          webhooks: [{ url: \"http://hook\", auth: { bearer_file: /missing } }]\n",
-        &expect![[r#""#]],
+        &expect![[r#"
+            error: cannot use Alertmanager 1: expected a URL that begins with `http://` or `https://`
+             --> rollcall.yaml:1:16
+              |
+            1 | alertmanagers: ["am:9093"]
+              |                ^^^^^^^^^^^ set here
+
+            error: `a-b` is not a label name: use letters, digits and `_`
+             --> rollcall.yaml:2:21
+              |
+            2 | alerting: { labels: { a-b: c, target: d }, resend_interval: 2h, external_url: here }
+              |                     ^^^^^^^^^^^^^^^^^^^^^ set here
+
+            error: the label `target` is set by rollcall
+             --> rollcall.yaml:2:21
+              |
+            2 | alerting: { labels: { a-b: c, target: d }, resend_interval: 2h, external_url: here }
+              |                     ^^^^^^^^^^^^^^^^^^^^^ set here
+
+            error: `resend_interval` must be between 1s and 1h
+             --> rollcall.yaml:2:61
+              |
+            2 | alerting: { labels: { a-b: c, target: d }, resend_interval: 2h, external_url: here }
+              |                                                             ^^ set here
+
+            error: `external_url` must be a URL such as `https://rollcall.example.org`
+             --> rollcall.yaml:2:79
+              |
+            2 | alerting: { labels: { a-b: c, target: d }, resend_interval: 2h, external_url: here }
+              |                                                                               ^^^^ set here
+
+            error: cannot use webhook 1: cannot read the credentials in /missing: No such file or directory (os error 2)
+             --> rollcall.yaml:3:11
+              |
+            3 | webhooks: [{ url: "http://hook", auth: { bearer_file: /missing } }]
+              |           ^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^ set here
+
+            error: 6 errors, 0 warnings
+        "#]],
     );
 }
 
@@ -746,7 +784,39 @@ fn lists_of_targets_are_checked() {
          - { name: e, url: \"http://e\", refresh: 1h, checks: [{ tcp: {} }] }\n\
          - { name: f, files: [a.json], checks: [{ tcp: {} }] }\n\
          - { name: f, files: [b.json], checks: [{ tcp: {} }] }\n",
-        &expect![[r#""#]],
+        &expect![[r#"
+            error: a list needs `checks`, or nothing is probed
+             --> rollcall.yaml:2:5
+              |
+            2 | - { name: a, files: [a.json] }
+              |     ^^^^ in this list
+
+            error: a list needs either `files` or `url`
+             --> rollcall.yaml:3:5
+              |
+            3 | - { name: b, checks: [{ tcp: {} }] }
+              |     ^^^^ in this list
+
+            error: `name` may only have letters, digits, `-` and `_`
+             --> rollcall.yaml:4:5
+              |
+            4 | - { name: c/d, files: [a.json], checks: [{ tcp: {} }] }
+              |     ^^^^ in this list
+
+            error: `refresh` must be between 1s and 10m
+             --> rollcall.yaml:5:5
+              |
+            5 | - { name: e, url: "http://e", refresh: 1h, checks: [{ tcp: {} }] }
+              |     ^^^^ in this list
+
+            error: the name `f` is used by another list
+             --> rollcall.yaml:7:5
+              |
+            7 | - { name: f, files: [b.json], checks: [{ tcp: {} }] }
+              |     ^^^^ in this list
+
+            error: 5 errors, 0 warnings
+        "#]],
     );
 }
 
@@ -876,7 +946,7 @@ services:
               |                  ^^^^ not a valid key here
               |
               = help: did you mean `http`?
-              = help: valid keys: `id`, `name`, `notes`, `http`, `tcp`, `grpc`, `udp`, `h2ping`, `certificate`, `dns`, `etcd`, `icmp`, `exec`, `interval`, `timeout`, `jitter`, `initial_delay`, `success_before_passing`, `failures_before_warning`, `failures_before_critical`, `confirm_probes`, `confirm_within`, `max_backoff`, `tripwire`, `slo_objective`, `allow_fast_interval`, `dial`
+              = help: valid keys: `id`, `name`, `notes`, `address`, `port`, `http`, `tcp`, `grpc`, `udp`, `h2ping`, `certificate`, `dns`, `etcd`, `icmp`, `exec`, `interval`, `timeout`, `warning_latency`, `critical_latency`, `jitter`, `initial_delay`, `success_before_passing`, `failures_before_warning`, `failures_before_critical`, `confirm_probes`, `confirm_within`, `max_backoff`, `tripwire`, `slo_objective`, `allow_fast_interval`, `dial`
 
             error: 10 errors, 0 warnings
         "#]],
@@ -920,7 +990,7 @@ fn a_long_line_is_not_quoted() {
             error: unknown key `zzz`
             --> rollcall.yaml:1:17
              = note: not a valid key here
-             = help: valid keys: `node_name`, `data_dir`, `listen`, `insecure`, `auth`, `allowed_hosts`, `limits`, `dns`, `log`, `scheduler`, `self_health`, `egress`, `checks`, `guard`, `damping`, `metrics`, `grace_period`, `event_history`, `explain_attempts`, `kubernetes`, `watch_files`, `service_files`, `check_defaults`, `services`, `alertmanagers`
+             = help: valid keys: `node_name`, `data_dir`, `listen`, `tls`, `insecure`, `auth`, `allowed_hosts`, `limits`, `dns`, `log`, `scheduler`, `self_health`, `egress`, `checks`, `consul_check_tls`, `guard`, `damping`, `metrics`, `status_page`, `grace_period`, `event_history`, `explain_attempts`, `kubernetes`, `watch_files`, `service_files`, `check_defaults`, `services`, `discovery`, `alertmanagers`, `alerting`, `webhooks`, `traces`
 
             error: 1 error, 0 warnings
         "#]],

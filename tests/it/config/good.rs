@@ -108,7 +108,7 @@ fn a_flag_that_is_wrong_is_blamed() {
     expect![[r#"
         error: `listen.http` would be open to other hosts, without TLS or authentication
          |
-         = help: listen on 127.0.0.1 or [::1] and put a proxy in front of it
+         = help: configure `tls` and `auth`, or listen on 127.0.0.1 or [::1]
          = help: if this is intended, set `insecure: true`
          = help: it is set to 0.0.0.0:1 on the command line
 
@@ -346,7 +346,7 @@ fn the_schema_describes_what_is_read() {
     let text = schema.to_string();
     assert_eq!(schema["$schema"], "https://json-schema.org/draft/2020-12/schema");
     let names: Vec<_> = schema["$defs"].as_object().unwrap().keys().map(String::as_str).collect();
-    expect!["AccessControl Auth Basic Certificate Check CheckDefaults Checks ClientCertificate Damping Dial Dns DnsQuery Duration Egress EgressApi Etcd Exec Format Grpc Guard H2ping HeaderExpectation Http Icmp Instance JsonExpectation Kubernetes Limits Listen Log Metrics PerTarget Permission Pods Role Scheduler SelfHealth Service Tcp TcpStep Tls Token Udp"].assert_eq(&names.join(" "));
+    expect!["AccessControl Alerting Auth Basic Certificate Check CheckDefaults Checks ClientCertificate ConsulCheckTls Damping Dial Discovery Dns DnsQuery Duration Egress EgressApi Etcd Exec Format Grpc Guard H2ping HeaderExpectation Http Icmp Instance JsonExpectation Kubernetes Limits Listen Log Metrics PerTarget Permission Pods Proxy RequestKinds RequestLimit Role Scheduler SelfHealth ServerTls Service StatusPage Tcp TcpStep Tls Token TraceProtocol Traces Udp Webhook"].assert_eq(&names.join(" "));
     let check = &schema["$defs"]["Check"];
     let ways = rollcall::probe::Protocol::probed().count();
     assert_eq!(check["oneOf"].as_array().map(Vec::len), Some(ways));
