@@ -136,7 +136,9 @@ impl Rules {
             check.definition.id,
         );
         let mut alert = self.alert(TARGET_DOWN, check, now);
-        alert.annotations.insert("summary".into(), "A target is failing its health check.".to_owned());
+        alert
+            .annotations
+            .insert("summary".into(), "A target is failing its health check.".to_owned());
         alert.annotations.insert("description".into(), description);
         alert.since = check.slot.read_numbers().changed.unwrap_or(now);
         alert
@@ -154,7 +156,9 @@ impl Rules {
         );
         let summary = "Fewer than half of the targets of a check are healthy.".to_owned();
         let mut alert = self.alert(CHECK_DOWN, check, now);
-        alert.annotations.extend([("summary".into(), summary), ("description".into(), description)]);
+        alert
+            .annotations
+            .extend([("summary".into(), summary), ("description".into(), description)]);
         alert
     }
 
@@ -175,7 +179,10 @@ impl Rules {
         ];
         Alert {
             labels: self.labels(name, check),
-            annotations: annotations.into_iter().filter_map(|(k, v)| Some((k.into(), v?))).collect(),
+            annotations: annotations
+                .into_iter()
+                .filter_map(|(k, v)| Some((k.into(), v?)))
+                .collect(),
             link: self.link(check),
             since: now,
             ended: None,
