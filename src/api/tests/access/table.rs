@@ -192,6 +192,9 @@ async fn a_services_token_neither_sees_nor_changes_another_service() {
                 guarded.attempt("admin", &case, uri).await;
             }
             let (status, text) = guarded.attempt("web", &case, uri).await;
+            // The page's links repeat its query.
+            let asked = uri.split('&').filter(|pair| pair.contains("=vault"));
+            let text = asked.fold(text, |text, pair| text.replace(pair, ""));
             // An error may repeat the name that it was given.
             let may_name = status >= 400 && (uri.contains("vault") || case.body.is_string());
             assert!(
