@@ -16,11 +16,12 @@ use crate::{
     support::{daemon::program, process::Process},
 };
 
-/// Bytes of a database here; three large values fill it.
+/// Bytes of a database here; eight large values fill it.
 const QUOTA: u32 = 4 << 20;
 
-/// A value of a mebibyte, as JSON has bytes: three of four are written.
-const LARGE: usize = (1 << 20) / 3 * 4;
+/// A value of half a mebibyte, as JSON has bytes: three of four are written. etcd refuses the one that
+/// would not fit, so the database is then above `db_warning`.
+const LARGE: usize = (1 << 19) / 3 * 4;
 
 /// A member of the cluster.
 #[derive(Debug)]
@@ -171,7 +172,8 @@ fn a_full_cluster_fails(cluster: &mut Cluster) {
         let body = json!({ "key": key, "value": value });
         post_json(cluster.members[0].client, "/v3/kv/put", &body).status
     };
-    let taken = ["YQ==", "Yg==", "Yw==", "ZA==", "ZQ==", "Zg=="].map(put);
+    // Any four letters are base64.
+    let taken: Vec<_> = ('a'..='p').map(|letter| put(&format!("key{letter}"))).collect();
     assert!(taken.contains(&200) && taken.iter().any(|status| *status != 200), "{taken:?}");
     let said = ["failure: status", "alarm NOSPACE", "of its quota"];
     cluster.is_judged(2, &said);
