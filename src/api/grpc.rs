@@ -52,6 +52,7 @@ pub(super) fn service(
         limiter: Limiter::new(limits, &view.metrics),
         view: Arc::new(view),
         watches: Arc::new(Semaphore::new(MAX_WATCHES)),
+        own_watches: Arc::new(Semaphore::new(MAX_WATCHES)),
         stop,
     })
     .max_decoding_message_size(MAX_REQUEST)
@@ -63,6 +64,8 @@ pub(super) struct Answers {
     view: Arc<View>,
     limiter: Limiter,
     watches: Arc<Semaphore>,
+    /// Those of the daemon itself, which need no token and so must not crowd out the others.
+    own_watches: Arc<Semaphore>,
     stop: CancellationToken,
 }
 
@@ -90,7 +93,9 @@ impl Health for Answers {
         mut request: Request<HealthCheckRequest>,
     ) -> Result<Response<Self::WatchStream>, Refused> {
         let caller = self.authorize(&mut request, "Watch").await?;
-        let place = Arc::clone(&self.watches).try_acquire_owned();
+        let pool =
+            if request.get_ref().service.is_empty() { &self.own_watches } else { &self.watches };
+        let place = Arc::clone(pool).try_acquire_owned();
         let place = place.map_err(|_| Refused::resource_exhausted("too many watches"))?;
         let watcher = Watcher {
             name: request.into_inner().service,

@@ -132,7 +132,8 @@ impl Limiter {
         let Some(client) = Client::of(request.extensions()) else { return Ok(Permit::default()) };
         let kind = Kind::of(handler, request.method());
         let allowance = self.allowance(&client, kind);
-        if kind == Kind::Read && request.uri().query().is_some_and(kind::is_blocking) {
+        let can_block = handler.starts_with("/v1/") && !handler.starts_with("/v1/rollcall/");
+        if kind == Kind::Read && can_block && request.uri().query().is_some_and(kind::is_blocking) {
             return allowance.take(&client).map(|()| Permit::default());
         }
         allowance.enter(&client)

@@ -22,7 +22,7 @@ use crate::{
 const MAX_ROWS: usize = 50;
 
 /// What stands in place of a service for the checks of the node.
-const NODE: &str = "_node";
+const NODE: &str = crate::monitor::checks::NODE_INSTANCE;
 
 /// The share of probes assumed to fail by chance when estimating false alarms.
 const BY_CHANCE: f64 = 0.01;
@@ -49,7 +49,12 @@ pub(super) fn run(args: &Args, out: &mut impl Write) -> anyhow::Result<Exit> {
     let mut inputs = Inputs::from(args.files.clone());
     match args.file.clone() {
         Some(path) if Inputs::is_service_path(&path) => inputs.service_paths.push(path),
-        Some(path) => inputs.path = Some(path),
+        Some(path) => {
+            let of_environment = std::env::var_os("ROLLCALL_CONFIG").map(Into::into);
+            let other = inputs.path.replace(path);
+            let is_alone = other.is_none() || other == inputs.path || other == of_environment;
+            anyhow::ensure!(is_alone, "give one configuration: either PATH or --config");
+        }
         None => {}
     }
     // There are more warnings here than at a start.

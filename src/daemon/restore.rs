@@ -50,7 +50,10 @@ pub(crate) fn restore(
         bail!("{shown} already has data; --force replaces it, and keeps it in a folder there");
     }
     let (registry, unfinished) = (directory.join(REGISTRY), directory.join(UNFINISHED));
-    let reached = registry.exists().then(|| index_of(&registry).ok());
+    // After an interrupted restore, only the unfinished registry may know how far the index has got.
+    let interrupted =
+        || unfinished.exists().then(|| index_of(&unfinished).ok()).flatten().map(Some);
+    let reached = registry.exists().then(|| index_of(&registry).ok()).or_else(interrupted);
     if unfinished.exists() {
         fs::remove_dir_all(&unfinished).with_context(cannot_use)?;
     }

@@ -60,6 +60,9 @@ pub struct Instance {
     pub meta: Arc<Pairs>,
 }
 
+/// The id and the service of the instance that has the checks of the node itself.
+pub(crate) const NODE_INSTANCE: &str = "_node";
+
 /// What is probed, how, how often and with which thresholds. Shared by all instances it applies to.
 #[derive(Debug, PartialEq)]
 pub struct Definition {

@@ -464,7 +464,9 @@ impl Pending {
     fn failed(&self, error: &io::Error, trace: &mut Trace) -> Fault {
         let fault = explain::handshake(error, &self.verifier);
         if self.presented.get().is_none() && fallback::is_refusal(error) {
-            return fallback::refused(&self.peer, self.library, fault, trace);
+            let has_them =
+                self.session.as_ref().is_some_and(|it| it.is_checked_at(self.peer.address));
+            return fallback::refused(&self.peer, self.library, has_them, fault, trace);
         }
         fault
     }

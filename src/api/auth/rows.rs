@@ -158,11 +158,13 @@ impl Caller {
                 self.lacks(Level::Write, "operator, which a check that runs a program takes")
             );
         }
-        if let Some(node) = &definition.alias_node {
-            self.require(Level::Read, Resource::Nodes, node)?;
+        if definition.alias_node.is_none() && definition.alias_service.is_none() {
+            return Ok(());
         }
-        let Some(id) = &definition.alias_service else { return Ok(()) };
+        // An alias of an instance shows the output of its node's checks too.
         let node = definition.alias_node.as_deref().unwrap_or(&check.node);
+        self.require(Level::Read, Resource::Nodes, node)?;
+        let Some(id) = &definition.alias_service else { return Ok(()) };
         match tables.instance(node, id.as_str()) {
             Some(instance) => self.require(Level::Read, Resource::Services, &instance.name),
             // Any service may take the id later.

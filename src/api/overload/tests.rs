@@ -77,13 +77,14 @@ async fn only_so_many_run_at_once_but_blocking_queries_do_not_count() {
     for query in ["", "index=", "myindex=7"] {
         assert_eq!(read(query).unwrap_err().retry_after, BUSY_RETRY, "{query}");
     }
+    assert!(limiter.ask("10.0.0.1", (Method::GET, "/ui/"), "index=7").is_err());
     assert!(limiter.ask("10.0.0.2", READ, "").is_ok());
     drop((waiting, first));
     // The refused ones have taken nothing from the rate.
     assert_eq!(limiter.flood(&READ), 2);
     assert!(read("index=7").is_err());
     drop(second);
-    assert_eq!(limiter.common[Kind::Read as usize].too_many.get(), 3);
+    assert_eq!(limiter.common[Kind::Read as usize].too_many.get(), 4);
     let _write = limiter.ask("10.0.0.1", WRITE, "index=7").unwrap();
     assert!(limiter.ask("10.0.0.1", WRITE, "index=7").is_err());
 }

@@ -278,3 +278,15 @@ async fn availability_follows_the_checks_and_survives_a_restart() {
     let badge = rig.get("/ui/badge.svg?service=api&window=30d").await.body;
     assert!(badge.contains("<title>api: unknown, 90.00% in 30d</title>"), "{badge}");
 }
+
+#[tokio::test]
+async fn a_critical_check_of_the_node_takes_its_services_down_and_is_not_public() {
+    let rig =
+        Rig::new(&["api api-1 http http://10.0.0.1/", "_node _node http http://10.0.0.2/"]).await;
+    rig.pass("api-1");
+    rig.fail("_node");
+    sampler::sample(&rig.view.registry).await;
+    show_publicly(&rig, &["*"]);
+    let page = rig.get("/ui/status").await.body;
+    assert!(page.contains("1 service is down") && !page.contains("_node"), "{page}");
+}

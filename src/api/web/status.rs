@@ -56,7 +56,11 @@ impl StatusPage {
     /// One that is named in full is listed even if it has no instance.
     fn list(&self, availability: &Availability) -> Vec<ServiceName> {
         let expand = |chosen: &String| match chosen.strip_suffix('*') {
-            Some(prefix) => availability.services(prefix),
+            Some(prefix) => {
+                let mut all = availability.services(prefix);
+                all.retain(|name| name.as_str() != crate::monitor::checks::NODE_INSTANCE);
+                all
+            }
             None => chosen.parse().into_iter().collect(),
         };
         let mut seen = HashSet::new();

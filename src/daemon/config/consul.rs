@@ -64,6 +64,8 @@ struct Files<'a> {
     context: Context,
     /// The checks outside the services, whose service may come from a file that is read later.
     loose: Vec<Assigned>,
+    /// The bodies of registrations, which give way to definitions with the same id.
+    requests: Vec<(Arc<Source>, Node)>,
     /// The services with a sidecar proxy, whose port must differ from those in all files.
     with_sidecar: Vec<(ServiceDefinition, Location)>,
     /// Where each id of a check in Consul's API was first used.
@@ -78,9 +80,23 @@ pub(super) fn read_all(
     context: Context,
 ) {
     let check_ids = HashMap::default();
-    let mut files = Files { roll, context, loose: Vec::new(), with_sidecar: Vec::new(), check_ids };
+    let mut files = Files {
+        roll,
+        context,
+        loose: Vec::new(),
+        requests: Vec::new(),
+        with_sidecar: Vec::new(),
+        check_ids,
+    };
     for path in paths {
         files.read(reader, path);
+    }
+    for (source, node) in std::mem::take(&mut files.requests) {
+        // Any JSON with a `name` looks like this.
+        let note = "the file is read as the body of a registration, without this part";
+        reader
+            .of_service_file(&source)
+            .leniently(note, |reader| files.service(reader, node, false));
     }
     files.add_sidecars(reader);
     files.attach_loose(reader);
@@ -104,9 +120,7 @@ impl Files<'_> {
         let Contents { services, checks, is_request } = Contents::of(reader, root)?;
         for node in services {
             if is_request {
-                // Any JSON with a `name` looks like this.
-                let note = "the file is read as the body of a registration, without this part";
-                reader.leniently(note, |reader| self.service(reader, node, false));
+                self.requests.push((Arc::clone(&source), node));
             } else {
                 self.service(reader, node, false);
             }
@@ -123,6 +137,7 @@ impl Files<'_> {
         let checks = take_items(&mut node, &["check", "checks"]);
         let key = reader.find(&node, "id").or_else(|| reader.find(&node, "name"));
         let location = reader.place(&key.map_or_else(|| head(&node), |key| key.value.span.clone()));
+        contents::warn_of_mesh(reader, &node);
         let connect = reader.find(&node, "connect");
         let sidecar = connect.and_then(|connect| reader.find(&connect.value, "sidecar_service"));
         let sidecar = sidecar.map(|entry| (reader.place(&entry.key_span), entry.value.clone()));

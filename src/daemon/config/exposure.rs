@@ -39,11 +39,12 @@ pub(super) fn limits(reader: &mut Reader<'_>, root: &Node, file: &File) {
 }
 
 /// What speaks against opening the listener with this key of `listen` to other hosts, if anything.
-/// DNS has no TLS, and the metrics listener changes nothing.
+/// DNS has no TLS, and the metrics listener changes nothing, but would get tokens in clear.
 pub(super) fn unprotected(file: &File, key: &str) -> Option<Problem> {
     let lacks_tls = |port| !file.tls.as_ref().is_some_and(|tls| tls.covers(port));
     let lacks_tls = match key {
-        "metrics" => return None,
+        "metrics" if file.auth.is_none() => return None,
+        "metrics" => lacks_tls(Port::Metrics),
         "dns" => false,
         "grpc" => lacks_tls(Port::Grpc),
         _ => lacks_tls(Port::Http),

@@ -9,10 +9,10 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use super::{Counts, file};
+use super::{Condition, Counts, file};
 use crate::{
     model::{ServiceName, clock},
-    monitor::checks::CheckTable,
+    monitor::checks::{CheckTable, NODE_INSTANCE},
 };
 
 /// How often the running time is counted, and a changed check table is sampled.
@@ -86,7 +86,13 @@ pub(crate) async fn sample(check_table: &CheckTable) -> usize {
         yield_now().await;
     }
     let instances = services.iter().map(|(_, counts)| counts.total()).sum();
-    let conditions = services.into_iter().map(|(name, counts)| (name, counts.condition()));
+    let node = services.iter().find(|(name, _)| name.as_str() == NODE_INSTANCE);
+    let is_node_down = node.is_some_and(|(_, counts)| counts.condition() == Condition::Down);
+    let conditions = services.into_iter().map(|(name, counts)| {
+        let condition = counts.condition();
+        let is_affected = is_node_down && condition.is_available() == Some(true);
+        (name, if is_affected { Condition::Down } else { condition })
+    });
     let (availability, now) = (check_table.availability(), clock::now());
     availability.advance(now);
     availability.record(now, conditions.collect());

@@ -115,7 +115,7 @@ impl Policy {
 
     /// Whether `host`, with or without a port, names a metadata service or is a literal, in any
     /// spelling, of an address that probes may not connect to.
-    fn denies_name(&self, host: &str) -> bool {
+    pub(in crate::probe) fn denies_name(&self, host: &str) -> bool {
         let authority = host.parse::<::http::uri::Authority>();
         let name = authority.as_ref().map_or(host, |authority| authority.host());
         match Host::parse(name) {

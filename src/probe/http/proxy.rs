@@ -145,6 +145,12 @@ impl Proxy {
     async fn validate(&self, target: &Host, trace: &mut Trace) -> Result<(), Fault> {
         let name = match (target, self.0.resolve) {
             (Host::Ip(ip), _) => return resolve::validate(*ip, trace),
+            (Host::Name(name), Resolve::Proxy) if trace.gate.egress.denies_name(name) => {
+                return Err(Fault::new(
+                    Reason::Denied,
+                    format!("`egress` does not allow `{name}`"),
+                ));
+            }
             (Host::Name(_), Resolve::Proxy) => return Ok(()),
             (Host::Name(name), Resolve::Local) => name,
         };

@@ -118,14 +118,18 @@ pub(super) fn is_refusal(error: &io::Error) -> bool {
 }
 
 /// Notes that the target has refused a library. Returns the fault to report: if it has refused both,
-/// that of the modern one.
-pub(super) fn refused(peer: &Peer, library: Library, fault: Fault, trace: &mut Trace) -> Fault {
+/// that of the modern one. A target whose last handshake succeeded `has_them`: our ciphers.
+pub(super) fn refused(
+    peer: &Peer,
+    library: Library,
+    has_them: bool,
+    fault: Fault,
+    trace: &mut Trace,
+) -> Fault {
     if let Some(first) = Refusal::of(peer, trace).filter(|first| first.library == Library::Modern) {
         let (outcome, detail) = first.fault.clone();
         return Fault { outcome, detail };
     }
-    // A target whose last handshake succeeded has our ciphers.
-    let has_them = trace.session.as_ref().is_some_and(|session| session.checked().is_some());
     if trace.refusal.is_none() && (library == Library::Legacy || !has_them) {
         let fault = (fault.outcome, fault.detail.clone());
         let refusal = Refusal { peer: peer.clone(), library, fault, is_retried: false };

@@ -149,6 +149,11 @@ impl Session {
         self.state().full.as_ref().map(|full| full.at)
     }
 
+    /// Whether the last full handshake, which succeeded, was with this address.
+    pub(super) fn is_checked_at(&self, peer: Option<SocketAddr>) -> bool {
+        self.state().full.as_ref().is_some_and(|full| full.peer == peer)
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }

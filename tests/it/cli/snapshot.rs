@@ -85,6 +85,14 @@ fn nothing_is_replaced_without_being_asked() {
     let daemon = Daemon::start(folder, None);
     assert_eq!((value(&daemon, "a"), daemon.get("/v1/kv/b").status), ("first".to_owned(), 404));
     assert!(daemon.index("/v1/kv/a") > index, "whoever waits for a change reads again");
+    put(&daemon, "c", "latest");
+    let index = daemon.index("/v1/kv/c");
+    drop(daemon);
+    // As if a restore had been killed before its last step.
+    let data = folder.join("rollcall-data");
+    fs::rename(data.join("registry"), data.join("registry.restoring")).unwrap();
+    run(folder, &format!("{restore} --force")).says(0, "restored");
+    assert!(Daemon::start(folder, None).index("/v1/kv/a") > index);
     let aside = tempfile::tempdir().unwrap();
     fs::rename(folder.join(former.trim()), aside.path().join("rollcall-data")).unwrap();
     assert_eq!(value(&Daemon::start(aside.path(), None), "b"), "later");

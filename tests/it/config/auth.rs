@@ -64,3 +64,11 @@ fn what_is_wrong_is_told_with_its_line() {
         assert!(!told.contains("hunter2"), "{told}");
     }
 }
+
+#[test]
+fn the_metrics_listener_takes_no_token_in_clear_from_other_hosts() {
+    for (more, loads) in [("", true), ("auth: {}", false), ("auth: {}\ninsecure: true", true)] {
+        let text = format!("listen: {{ metrics: '0.0.0.0:9500' }}\n{more}");
+        assert_eq!(load(&text).is_ok(), loads, "{more}");
+    }
+}

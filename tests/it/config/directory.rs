@@ -204,3 +204,27 @@ proptest::proptest! {
         proptest::prop_assert!(!report(&[CONFIG, ("d/a.hcl", &parts.concat())]).is_empty());
     }
 }
+
+#[test]
+fn a_file_with_a_name_takes_nothing_from_the_definitions_beside_it() {
+    let extra = r#"{ "name": "extra", "checks": [
+        { "name": "c", "service_id": "web", "tcp": "10.0.0.1:1", "interval": "5s" }] }"#;
+    let folder = Folder::new(&[
+        CONFIG,
+        ("d/extra.json", extra),
+        ("d/payload.json", r#"{ "name": "web", "port": 80 }"#),
+        ("d/web.json", r#"{ "service": { "name": "web", "port": 81 } }"#),
+    ]);
+    let loaded = folder.load().unwrap_or_else(|error| panic!("{error}"));
+    assert_eq!(ids(&loaded), ["web"]);
+    let web = &loaded.config.registrations[0];
+    assert_eq!((web.instance.endpoint.port, web.checks.len()), (81, 1));
+}
+
+#[test]
+fn a_misspelt_key_of_the_mesh_is_named() {
+    let text = r#"{ "service": { "name": "web", "port": 80,
+        "connect": { "sidecar_servce": {} }, "proxy": { "upstrems": [] } } }"#;
+    let said = report(&[CONFIG, ("d/web.json", text)]);
+    assert!(said.contains("`sidecar_service`") && said.contains("`upstreams`"), "{said}");
+}

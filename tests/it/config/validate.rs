@@ -152,3 +152,9 @@ fn what_cannot_be_on_any_host_is_refused_with_what_to_change() {
         assert_eq!(reuse.trim(), "1");
     }
 }
+
+#[test]
+fn a_second_configuration_is_not_ignored() {
+    let (code, _, said) = validate("", &["--config", "other.yaml"]);
+    assert!(code != Some(0) && said.contains("either PATH or --config"), "{said}");
+}

@@ -50,7 +50,7 @@ pub(super) async fn by_id(
     };
     asked.caller.require(Level::Read, Resource::Services, &entry.placed.service.name)?;
     let answer = || {
-        let health = health(&entry);
+        let health = health(&entry, &asked.caller);
         let status = health.aggregated_status;
         told(code(status), status.to_owned(), is_text, encode(&asked.params, &health))
     };
@@ -74,7 +74,7 @@ pub(super) async fn by_name(
     }
     shape::limit_repetition(&services)?;
     let answer = || {
-        let all: Vec<_> = services.iter().map(health).collect();
+        let all: Vec<_> = services.iter().map(|entry| health(entry, &asked.caller)).collect();
         let worst = all.iter().map(|health| health.aggregated_status).max_by_key(|s| rank(s));
         let worst = worst.unwrap_or(RANKS[0]);
         told(code(worst), worst.to_owned(), is_text, encode(&asked.params, &all))
@@ -82,7 +82,10 @@ pub(super) async fn by_name(
     Ok(app.offload.run(services.size(), answer).await)
 }
 
-fn health(entry: &Entry) -> ServiceHealth<'_> {
+/// The node's checks count for the status, also for a caller who may not see them.
+fn health<'a>(entry: &'a Entry, caller: &crate::api::auth::Caller) -> ServiceHealth<'a> {
+    let sees_node = caller.reads(Resource::Nodes, &entry.placed.node.name);
+    let visible = entry.checks().filter(|check| sees_node || check.service.is_some());
     let status = |told: &Told| match (&*told.view().id(), &told.check.status) {
         (id, _) if id == NODE_MAINTENANCE || id.starts_with(SERVICE_MAINTENANCE) => MAINTENANCE,
         (_, Health::Passing) => "passing",
@@ -92,7 +95,7 @@ fn health(entry: &Entry) -> ServiceHealth<'_> {
     ServiceHealth {
         aggregated_status: entry.checks().map(status).max_by_key(|s| rank(s)).unwrap_or(RANKS[0]),
         service: Some(shape::agent_service(&entry.placed.service)),
-        checks: Some(entry.checks().map(shape::agent_check).collect()),
+        checks: Some(visible.map(shape::agent_check).collect()),
     }
 }
 

@@ -178,3 +178,19 @@ async fn an_instance_is_listed_only_with_a_node_that_may_be_read() {
     let refused = guarded.get("web", "/v1/health/service/web").await;
     assert_eq!(refused.body, "Permission denied: \"web\" lacks read on services and nodes");
 }
+
+#[tokio::test]
+async fn the_checks_of_a_node_are_not_shown_by_way_of_a_service() {
+    let mut settings = super::settings();
+    settings["roles"]["web"]["nodes"] = json!({});
+    let guarded = Guarded::with(&settings).await;
+    let of_node = json!({"Name": "disk", "TTL": "1h"});
+    guarded.must("admin", "/v1/agent/check/register", &of_node).await;
+    for uri in ["/v1/agent/health/service/name/web", "/v1/agent/health/service/id/web-1"] {
+        assert!(guarded.get("admin", uri).await.body.contains("disk"), "{uri}");
+        let answer = guarded.get("web", uri).await;
+        assert!(answer.status == 503 && !answer.body.contains("disk"), "{uri}: {}", answer.body);
+    }
+    let alias = json!({"Name": "a", "ServiceID": "web-1", "AliasService": "web-2"});
+    guarded.must_not("/v1/agent/check/register", &alias).await;
+}

@@ -39,7 +39,10 @@ impl Contents {
             return None;
         }
         let services = take_items(&mut root, &KEYS[..2]);
-        if services.is_empty() && reader.find(&root, "name").is_some() {
+        let checks = KEYS[2..].iter().filter_map(|key| reader.find(&root, key));
+        let mut checks = checks.flat_map(|entry| entry.value.items().iter().chain([&entry.value]));
+        let is_for_others = checks.any(|check| reader.find(check, "service_id").is_some());
+        if services.is_empty() && !is_for_others && reader.find(&root, "name").is_some() {
             return Some(Self { services: vec![root], checks: Vec::new(), is_request: true });
         }
         let checks = take_items(&mut root, &KEYS[2..]);
@@ -53,6 +56,36 @@ impl Contents {
             );
         }
         Some(Self { services, checks, is_request: false })
+    }
+}
+
+/// Warns about unknown keys in the parts of a service that are kept without being interpreted.
+pub(super) fn warn_of_mesh(reader: &mut Reader<'_>, service: &Node) {
+    const CONNECT: &[&str] = &["native", "sidecar_service"];
+    const PROXY: &[&str] = &[
+        "access_logs",
+        "config",
+        "destination_service_id",
+        "destination_service_name",
+        "envoy_extensions",
+        "expose",
+        "local_service_address",
+        "local_service_port",
+        "local_service_socket_path",
+        "mesh_gateway",
+        "mode",
+        "transparent_proxy",
+        "upstreams",
+    ];
+    for (name, keys) in [("connect", CONNECT), ("proxy", PROXY)] {
+        let Some(part) = reader.find(service, name) else { continue };
+        for entry in part.value.entries() {
+            if !keys.iter().any(|key| crate::source::consul::same_key(key, &entry.key))
+                && let Some(ignored) = Ignored::of(entry, keys)
+            {
+                reader.report(ignored.into_problem(reader.source));
+            }
+        }
     }
 }
 

@@ -38,7 +38,8 @@ pub(super) fn instances(
     }
 }
 
-/// Groups checks by host and port, in the order of the file.
+/// Groups checks by host and port, in the order of the file. One without a port, a ping, joins the
+/// others of its host: by itself it would be an instance that keeps a dead service available.
 fn by_destination(aimed: Vec<Defined>) -> Vec<(Endpoint, Vec<Defined>)> {
     let mut groups: Vec<(Endpoint, Vec<Defined>)> = Vec::new();
     let mut known = HashMap::default();
@@ -50,6 +51,14 @@ fn by_destination(aimed: Vec<Defined>) -> Vec<(Endpoint, Vec<Defined>)> {
             groups.len() - 1
         });
         groups[index].1.push(defined);
+    }
+    let with_port = groups.iter().filter(|(at, _)| at.port != 0);
+    let hosts: crate::daemon::config::HashSet<_> =
+        with_port.map(|(at, _)| at.host.clone()).collect();
+    let joining = groups.extract_if(.., |(at, _)| at.port == 0 && hosts.contains(&at.host));
+    let joining: HashMap<_, _> = joining.map(|(at, checks)| (at.host, checks)).collect();
+    for (at, checks) in &mut groups {
+        checks.extend(joining.get(&at.host).into_iter().flatten().cloned());
     }
     groups
 }

@@ -117,6 +117,7 @@ async fn the_egress_policy_judges_the_proxy_and_what_lies_behind_it() {
         (&deny, "shop.example", "local", OK, "success 200", 1),
         (&only, "shop.example", "local", OK, "failure denied", 0),
         (&only, "shop.example", "proxy", OK, "success 200", 1),
+        (&deny, "metadata.google.internal", "proxy", OK, "failure denied", 0),
     ] {
         let proxy = Server::answering(response).await;
         let spec =
