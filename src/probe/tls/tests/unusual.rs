@@ -307,3 +307,15 @@ async fn forge(client: &mut TcpStream, server: &mut TcpStream) {
         }
     }
 }
+
+#[tokio::test]
+async fn a_redirect_from_a_modern_server_reaches_one_with_cbc_only() {
+    let keys = Keys::new();
+    keys.issue("own", P256);
+    let old = keys.serve("own", CBC);
+    let away = format!("HTTP/1.1 302 Found\r\nLocation: https://{}/\r\n\r\n", old.address);
+    let modern = crate::probe::tls::testing::Authority::new("ca").serve_saying(&away, |_| ()).await;
+    let json = json!({ "tls": { "insecure_skip_verify": true }, "follow_redirects": 1 });
+    let target = target(&AnySpec::Http(testing::spec(json)), testing::endpoint(modern.address));
+    assert_eq!(testing::verdict(&ask(&target).await), "success 200");
+}
