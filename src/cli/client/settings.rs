@@ -25,9 +25,10 @@ pub(super) fn environment(name: &str) -> Option<OsString> {
 #[group(skip)]
 #[expect(clippy::doc_markdown, reason = "these comments are help texts")]
 pub(super) struct Options {
-    /// Address and port of the daemon's HTTP API, after https:// for TLS [default: $CONSUL_HTTP_ADDR,
-    /// or 127.0.0.1:8500].
+    // The line break keeps clap's note on the variable in one piece.
     #[arg(
+        help = "Address and port of the daemon's HTTP API, after https:// for TLS; by default \
+                $CONSUL_HTTP_ADDR, else\n127.0.0.1:8500",
         id = "http_addr",
         long = "http-addr",
         value_name = "ADDR:PORT",
