@@ -124,11 +124,18 @@ impl Listener {
 /// What a listener with TLS answers to clients without: the daemon's own health, because kubelet
 /// and load balancers have no client certificate, and otherwise what went wrong.
 fn health_only(router: &Router) -> Router {
-    let text = "this port needs TLS; use https://\n";
-    Router::new()
-        .route_service("/-/healthy", router.clone().into_service::<axum::body::Body>())
-        .route_service("/-/ready", router.clone().into_service::<axum::body::Body>())
-        .fallback(async move || ApiError::bad(text).closing())
+    // A layer, because a router around this one would add its own path to the matched one.
+    router.clone().layer(axum::middleware::from_fn(refuse_all_but_health))
+}
+
+async fn refuse_all_but_health(
+    request: axum::extract::Request,
+    next: axum::middleware::Next,
+) -> Result<axum::response::Response, ApiError> {
+    if !matches!(request.uri().path(), "/-/healthy" | "/-/ready") {
+        return Err(ApiError::bad("this port needs TLS; use https://\n").closing());
+    }
+    Ok(next.run(request).await)
 }
 
 async fn http1(listener: Listener, room: ConnectionLimit, router: Router, stop: CancellationToken) {
