@@ -12,7 +12,7 @@ use url::Url;
 
 use super::alert::{Alert, Labels};
 use crate::{
-    model::{Status, clock::Timestamp},
+    model::{Outcome, Status, clock::Timestamp},
     monitor::checks::{Check, InstanceView, discovered},
     sink::Alerting,
 };
@@ -136,8 +136,10 @@ impl Rules {
             check.definition.id,
         );
         let mut alert = self.alert(TARGET_DOWN, check, now);
-        alert.annotations.insert("summary", "A target is failing its health check.".to_owned());
-        alert.annotations.insert("description", description);
+        alert
+            .annotations
+            .insert("summary".into(), "A target is failing its health check.".to_owned());
+        alert.annotations.insert("description".into(), description);
         alert.since = check.slot.read_numbers().changed.unwrap_or(now);
         alert
     }
@@ -154,14 +156,16 @@ impl Rules {
         );
         let summary = "Fewer than half of the targets of a check are healthy.".to_owned();
         let mut alert = self.alert(CHECK_DOWN, check, now);
-        alert.annotations.extend([("summary", summary), ("description", description)]);
+        alert
+            .annotations
+            .extend([("summary".into(), summary), ("description".into(), description)]);
         alert
     }
 
     /// An alert with the evidence of a check's last result.
     fn alert(&self, name: &str, check: &Check, now: Timestamp) -> Alert {
         let stats = check.slot.read();
-        let reason = stats.last_outcome.and_then(|outcome| outcome.reason());
+        let reason = stats.last_outcome.and_then(Outcome::reason);
         let address = check.target.destination().unwrap_or(check.target.endpoint());
         let annotations = [
             ("runbook_url", Some(format!("{}/{name}.md", self.runbook_base))),
@@ -175,7 +179,10 @@ impl Rules {
         ];
         Alert {
             labels: self.labels(name, check),
-            annotations: annotations.into_iter().filter_map(|(k, v)| Some((k, v?))).collect(),
+            annotations: annotations
+                .into_iter()
+                .filter_map(|(k, v)| Some((k.into(), v?)))
+                .collect(),
             link: self.link(check),
             since: now,
             ended: None,

@@ -86,7 +86,9 @@ async fn alerts_begin_and_end_at_once_and_are_repeated_every_minute() {
     let folder = tempfile::tempdir().unwrap();
     let rig = Rig::new(folder.path(), &["a", "b", "c"]);
     rig.run(async {
-        ["a", "b", "c"].map(|id| rig.observe(id, Outcome::Success));
+        for id in ["a", "b", "c"] {
+            rig.observe(id, Outcome::Success);
+        }
         assert_eq!(rig.sent_within(5_500).await, "");
         rig.observe("a", FAILS);
         assert_eq!(rig.sent_within(5).await, "+a");
@@ -118,13 +120,17 @@ async fn the_first_failure_of_a_start_does_not_page_for_the_whole_service() {
 async fn a_restart_resolves_what_is_over_and_only_that() {
     let folder = tempfile::tempdir().unwrap();
     let before = Rig::new(folder.path(), &["a", "b", "c"]);
-    ["a", "b", "c"].map(|id| before.observe(id, FAILS));
+    for id in ["a", "b", "c"] {
+        before.observe(id, FAILS);
+    }
     before.run(async { assert_eq!(before.sent_within(3_000).await, "+* +a +b +c") }).await;
 
     let rig = Rig::new(folder.path(), &[]);
     rig.complete.send_replace(false);
     rig.run(async {
-        assert_eq!(rig.sent_within(5_000).await, "", "no source has listed");
+        sleep(Duration::from_secs(5)).await;
+        assert_eq!(rig.sent.borrow()[0].annotations["detail"], "refused");
+        assert_eq!(rig.sent_within(0).await, "+* +a +b +c", "no source has listed");
         for id in ["a", "b"] {
             let registration = discovered(SourceId("test"), id, "").registration;
             rig.alerter.check_table.put(registration, Source::Config);
@@ -133,7 +139,7 @@ async fn a_restart_resolves_what_is_over_and_only_that() {
         assert_eq!(rig.sent_within(2_000).await, "-c", "the others have no status yet");
         rig.observe("a", FAILS);
         rig.observe("b", Outcome::Success);
-        assert_eq!(rig.sent_within(2_000).await, "+a -* -b");
+        assert_eq!(rig.sent_within(2_000).await, "-* -b");
     })
     .await;
 }
