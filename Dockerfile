@@ -12,7 +12,7 @@ RUN if command -v apk; then apk add --no-cache gcc musl-dev; fi
 WORKDIR /src
 
 # The target is the machine's own architecture. Rust brings musl and its start files; C is needed
-# for two dependencies only, and on Alpine the plain compiler is the one for musl.
+# for a few dependencies, and on Alpine the plain compiler is the one for musl.
 RUN target="$(uname -m)-unknown-linux-musl" \
  && mkdir -p .cargo \
  && printf '[build]\ntarget = "%s"\n' "$target" >.cargo/config.toml \

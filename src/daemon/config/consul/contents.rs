@@ -39,9 +39,11 @@ impl Contents {
             return None;
         }
         let services = take_items(&mut root, &KEYS[..2]);
-        let checks = KEYS[2..].iter().filter_map(|key| reader.find(&root, key));
-        let mut checks = checks.flat_map(|entry| entry.value.items().iter().chain([&entry.value]));
-        let is_for_others = checks.any(|check| reader.find(check, "service_id").is_some());
+        let is_for_others = KEYS[2..]
+            .iter()
+            .filter_map(|key| reader.find(&root, key))
+            .flat_map(|entry| entry.value.items().iter().chain([&entry.value]))
+            .any(|check| reader.find(check, "service_id").is_some());
         if services.is_empty() && !is_for_others && reader.find(&root, "name").is_some() {
             return Some(Self { services: vec![root], checks: Vec::new(), is_request: true });
         }
