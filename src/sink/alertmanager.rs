@@ -100,7 +100,8 @@ impl Alerter {
         loop {
             let (mut services, mut is_resend) = (BTreeSet::new(), false);
             tokio::select! {
-                Some(event) = events.next() => self.note(event, &mut services),
+                // In this order, a start sends each alert once.
+                biased;
                 _ = resend.tick() => is_resend = true,
                 _ = review.tick() => {
                     if changes.are_there() || !was_complete {
@@ -115,6 +116,7 @@ impl Alerter {
                         is_saved = self.save(&ledger).await;
                     }
                 }
+                Some(event) = events.next() => self.note(event, &mut services),
             }
             while let Some(event) = events.try_next() {
                 self.note(event, &mut services);
