@@ -25,7 +25,7 @@ use crate::{
 pub(super) const NODE_ID: &str = "node-id";
 
 /// The id under which the check table keeps checks of the node itself.
-pub(crate) const NODE_INSTANCE: &str = crate::monitor::checks::NODE_INSTANCE;
+pub(crate) const NODE_INSTANCE: &str = checks::NODE_INSTANCE;
 
 /// The kind of the checks that represent maintenance.
 pub(super) const MAINTENANCE: &str = "maintenance";

@@ -357,7 +357,7 @@ fn the_schema_describes_what_is_read() {
 #[test]
 fn a_ping_belongs_to_the_instances_of_its_host() {
     let text = "services: [{ name: db, checks: [{ icmp: a }, { tcp: 'a:1' }, { icmp: b }] }]";
-    let all = super::load(text).unwrap().config.registrations;
+    let all = load(text).unwrap().config.registrations;
     let found = all.iter().map(|one| (one.instance.id.as_str(), one.checks.len()));
     assert_eq!(found.collect::<Vec<_>>(), [("db-a-1", 2), ("db-b", 1)]);
 }

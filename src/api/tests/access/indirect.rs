@@ -181,7 +181,7 @@ async fn an_instance_is_listed_only_with_a_node_that_may_be_read() {
 
 #[tokio::test]
 async fn the_checks_of_a_node_are_not_shown_by_way_of_a_service() {
-    let mut settings = super::settings();
+    let mut settings = settings();
     settings["roles"]["web"]["nodes"] = json!({});
     let guarded = Guarded::with(&settings).await;
     let of_node = json!({"Name": "disk", "TTL": "1h"});

@@ -82,7 +82,7 @@ pub(super) fn warn_of_mesh(reader: &mut Reader<'_>, service: &Node) {
     for (name, keys) in [("connect", CONNECT), ("proxy", PROXY)] {
         let Some(part) = reader.find(service, name) else { continue };
         for entry in part.value.entries() {
-            if !keys.iter().any(|key| crate::source::consul::same_key(key, &entry.key))
+            if !keys.iter().any(|key| same_key(key, &entry.key))
                 && let Some(ignored) = Ignored::of(entry, keys)
             {
                 reader.report(ignored.into_problem(reader.source));

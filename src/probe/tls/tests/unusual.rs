@@ -314,8 +314,8 @@ async fn a_redirect_from_a_modern_server_reaches_one_with_cbc_only() {
     keys.issue("own", P256);
     let old = keys.serve("own", CBC);
     let away = format!("HTTP/1.1 302 Found\r\nLocation: https://{}/\r\n\r\n", old.address);
-    let modern = crate::probe::tls::testing::Authority::new("ca").serve_saying(&away, |_| ()).await;
+    let modern = Authority::new("ca").serve_saying(&away, |_| ()).await;
     let json = json!({ "tls": { "insecure_skip_verify": true }, "follow_redirects": 1 });
     let target = target(&AnySpec::Http(testing::spec(json)), testing::endpoint(modern.address));
-    assert_eq!(testing::verdict(&ask(&target).await), "success 200");
+    assert_eq!(verdict(&ask(&target).await), "success 200");
 }
