@@ -56,11 +56,15 @@ class Either:
         self.addCleanup(self.daemon.stop)
         context = browser.new_context(java_script_enabled=self.has_script, base_url=self.daemon.url)
         self.addCleanup(context.close)
-        self.page, self.errors = context.new_page(), []
-        self.page.on("console", lambda line: line.type == "error" and self.errors.append(line.text))
-        self.page.on("pageerror", lambda error: self.errors.append(error.message))
+        self.open_page(context)
         for instance in ["web-1", "api-1"]:
             self.daemon.wait_for(instance, "passing")
+
+    def open_page(self, context):
+        errors = []
+        self.page, self.errors = context.new_page(), errors
+        self.page.on("console", lambda line: line.type == "error" and errors.append(line.text))
+        self.page.on("pageerror", lambda error: errors.append(error.message))
 
     def tearDown(self):
         self.assertEqual(self.errors, [])
@@ -226,7 +230,8 @@ class WithScript(Either, unittest.TestCase):
             self.assertEqual(answer.value.status, 403)
             self.page.wait_for_load_state()
         self.assertEqual(self.daemon.observed("web-1")["status"], "passing")
-        self.errors = []
+        # The refusals were errors, and Chromium may still be asking for their /favicon.ico.
+        self.open_page(self.page.context)
         self.page.goto(f"{url}/ui/instance?id=web-1")
         self.button("Start maintenance").click()
         self.daemon.wait_for("web-1", "maintenance")
