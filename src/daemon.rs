@@ -206,10 +206,7 @@ impl Daemon {
         if let Some(open) = metrics.map(|socket| tls.on(Port::Metrics, socket)) {
             tasks.spawn("metrics", api::serve::metrics(open, view.clone(), limits.clone(), end()));
         }
-        if let Some(sockets) = dns {
-            let responder = dns::responder(&config, &core);
-            sockets.start(responder, config.limits.connections(), &mut tasks, &end());
-        }
+        dns::start(dns, &config, &core, &mut tasks, &end());
         tasks.spawn("sessions", sessions.run(end()));
         let saver = Saver::new(&config.data_dir, &core.check_table, &core.metrics);
         let saver = saver.map_err(Fault::Saved)?;

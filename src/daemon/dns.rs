@@ -70,8 +70,21 @@ impl Sockets {
     }
 }
 
+/// Answers on these sockets, unless DNS is off.
+pub(super) fn start(
+    sockets: Option<Sockets>,
+    config: &Config,
+    core: &Core,
+    tasks: &mut Tasks,
+    stop: &CancellationToken,
+) {
+    if let Some(sockets) = sockets {
+        sockets.start(responder(config, core), config.limits.connections(), tasks, stop);
+    }
+}
+
 /// Creates the responder, which answers from the store.
-pub(super) fn responder(config: &Config, core: &Core) -> Responder {
+fn responder(config: &Config, core: &Core) -> Responder {
     let zone = Zone::new(config.dns.clone(), DATACENTER, config.node_name.as_str().into());
     let directory = Registered(Arc::clone(&core.store));
     let directory = Permitted { directory, access: core.access.clone() };

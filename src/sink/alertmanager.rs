@@ -27,7 +27,7 @@ use self::{alert::Alert, ledger::Ledger, peer::Peer};
 use crate::{
     model::{ServiceName, Status, clock},
     monitor::{
-        checks::CheckTable,
+        checks::{Changes, CheckTable},
         events::{Event, Missed, Subscription},
     },
     runtime::{
@@ -104,13 +104,7 @@ impl Alerter {
                 biased;
                 _ = resend.tick() => is_resend = true,
                 _ = review.tick() => {
-                    if changes.are_there() || !was_complete {
-                        changes.look();
-                        services.extend(ledger.services());
-                    }
-                    if !was_complete {
-                        services.extend(self.check_table.services());
-                    }
+                    services = self.to_review(&ledger, &mut changes, was_complete);
                     was_complete = *self.is_complete.borrow();
                     if !is_saved {
                         is_saved = self.save(&ledger).await;
@@ -129,6 +123,25 @@ impl Alerter {
             is_saved &= news.is_empty();
             send(&if is_resend { ledger.due(clock::now()) } else { news });
             sleep(started.elapsed() * REST).await;
+        }
+    }
+
+    /// The services whose alerts may have changed without an event: all until every source has
+    /// listed, then those that may have lost a target.
+    fn to_review(
+        &self,
+        ledger: &Ledger,
+        changes: &mut Changes,
+        was_complete: bool,
+    ) -> BTreeSet<ServiceName> {
+        let has_changed = changes.are_there();
+        if has_changed {
+            changes.look();
+        }
+        match (was_complete, has_changed) {
+            (false, _) => ledger.services().chain(self.check_table.services()).collect(),
+            (true, true) => ledger.services().collect(),
+            (true, false) => BTreeSet::new(),
         }
     }
 
