@@ -1,6 +1,6 @@
 //! Access control: who is asking, and what they may do.
 //!
-//! [`Access`] identifies the [`Caller`] of a request by its token or client certificate. Every
+//! [`Access`] identifies the `Caller` of a request by its token or client certificate. Every
 //! decision is a question to the caller's role, asked at three points:
 //!
 //! 1. Before the handler runs, the caller must meet the rule of the route (`rule`, `gate`).
