@@ -1,6 +1,8 @@
-//! Tells the crate which compiler builds it, for `rollcall_build_info`.
+//! Generates the gRPC code, and tells the crate which compiler builds it, for `rollcall_build_info`.
 
-use std::{env, error::Error, process::Command};
+use std::{env, error::Error, fs, path::PathBuf, process::Command};
+
+use protox::prost::Message as _;
 
 fn main() -> Result<(), Box<dyn Error>> {
     // Such as `rustc 1.95.0 (59807616e 2026-04-14)`.
@@ -11,5 +13,19 @@ fn main() -> Result<(), Box<dyn Error>> {
     // Set by `cargo fuzz`.
     println!("cargo::rustc-check-cfg=cfg(fuzzing)");
     println!("cargo::rerun-if-changed=build.rs");
-    Ok(())
+    println!("cargo::rerun-if-changed=proto");
+    generate()
+}
+
+/// Compiles `proto/` with protox, so that the build needs no `protoc`.
+fn generate() -> Result<(), Box<dyn Error>> {
+    let generator = || tonic_prost_build::configure().build_transport(false);
+    generator()
+        .build_server(false)
+        .compile_fds(protox::compile(["etcd/etcd.proto"], ["proto"])?)?;
+
+    let own = protox::compile(["rollcall/v1/registry.proto"], ["proto"])?;
+    // For server reflection.
+    fs::write(PathBuf::from(env::var("OUT_DIR")?).join("rollcall.v1.bin"), own.encode_to_vec())?;
+    Ok(generator().build_client(false).compile_fds(own)?)
 }
