@@ -24,19 +24,21 @@ RUN target="$(uname -m)-unknown-linux-musl" \
 # and benches stay outside, so the manifest must not name them.
 ARG PROFILE=release
 COPY Cargo.toml Cargo.lock build.rs ./
+COPY proto proto
+COPY client/Cargo.toml client/
 RUN awk 'BEGIN { keep = 1 } /^\[/ { keep = !/^\[\[(bench|example|test)]]/ } keep' Cargo.toml >slim.toml \
  && mv slim.toml Cargo.toml \
- && mkdir src \
+ && mkdir src client/src \
  && echo 'fn main() {}' >src/main.rs \
- && touch src/lib.rs \
- && cargo build --locked --profile "$PROFILE"
+ && touch src/lib.rs client/src/lib.rs \
+ && cargo build --locked --package rollcall --profile "$PROFILE"
 
 # Cargo goes by modification times, and the empty crate above is younger than what is copied here.
 ARG REVISION=unknown
 ENV ROLLCALL_REVISION=${REVISION}
 COPY src src
 RUN find src -name '*.rs' -exec touch {} + \
- && cargo build --locked --profile "$PROFILE" \
+ && cargo build --locked --package rollcall --profile "$PROFILE" \
  && directory="$PROFILE" \
  && if [ "$PROFILE" = dev ]; then directory=debug; fi \
  && mkdir -p /out/binary /out/volume/data \

@@ -333,7 +333,7 @@ fn address_record(name: &Name, ttl: u32, address: IpAddr) -> Record {
 /// Metadata in the form of RFC 1464: `key=value`, with the key escaped. For keys that start with
 /// `rfc1035-`, only the value is written.
 fn txt(meta: &Pairs) -> impl Iterator<Item = TXT> {
-    meta.iter().map(|(key, value)| {
+    meta.iter().filter_map(|(key, value)| {
         let text = if key.to_ascii_lowercase().starts_with("rfc1035-") {
             value.to_string()
         } else {
@@ -343,7 +343,7 @@ fn txt(meta: &Pairs) -> impl Iterator<Item = TXT> {
             [] => vec![&[]],
             bytes => bytes.chunks(MAX_STRING).collect(),
         };
-        TXT::from_bytes(strings)
+        TXT::try_new(strings.into_iter()).ok()
     })
 }
 

@@ -225,9 +225,10 @@ async fn texts_are_written_as_in_a_zone_file_or_without_quotes() {
     let texts: Script = |query| {
         let mut answer = response(query);
         let name = query.queries[0].name();
-        let long = TXT::new(vec!["v=DKIM1; p=MI".to_owned(), "GfMA".to_owned()]);
-        let odd = TXT::from_bytes(vec![b"a \"b\" \\ \xff"]);
-        for data in [TXT::new(vec!["v=spf1 -all".to_owned()]), long, odd] {
+        let txt = |strings: &[&[u8]]| TXT::try_new(strings.iter().copied()).unwrap();
+        let long = txt(&[b"v=DKIM1; p=MI", b"GfMA"]);
+        let odd = txt(&[b"a \"b\" \\ \xff"]);
+        for data in [txt(&[b"v=spf1 -all"]), long, odd] {
             answer.add_answer(Record::from_rdata(name.clone(), 300, RData::TXT(data)));
         }
         vec![answer.to_vec().unwrap()]
