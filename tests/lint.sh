@@ -92,10 +92,12 @@ fi
 if ((${#python[@]})); then
     "$venv/bin/ruff" check --quiet --no-cache "${python[@]}" || status=1
 fi
-# One at a time: scripts in different folders may have the same name. The benchmark of Kubernetes
-# imports the modules of its tests, whose own errors are not reported.
+# One at a time: scripts in different folders may have the same name. Benchmarks
+# import the modules of tests, whose own errors are not reported.
 for file in "${typed[@]}"; do
-    MYPYPATH=tests/kubernetes "$venv/bin/mypy" --strict --follow-imports silent --no-error-summary \
+    modules=tests/kubernetes
+    [[ $file != benches/cluster.py ]] || modules=tests/cluster
+    MYPYPATH=$modules "$venv/bin/mypy" --strict --follow-imports silent --no-error-summary \
         --cache-dir target/mypy "$file" || status=1
 done
 echo "shellcheck: ${#shell[@]} files, ruff: ${#python[@]}, mypy: ${#typed[@]}"

@@ -180,6 +180,15 @@ RUST_BACKTRACE=0 cargo test "${features[@]}" --test live etcd -- --nocapture
 heading "clients of Consul (py-consul, Node.js, Go, Prometheus' discovery, grpcurl, curl)"
 RUST_BACKTRACE=0 cargo test "${features[@]}" --test live clients_of_consul -- --nocapture
 
+heading "a cluster under faults (three etcd members, five daemons, Alertmanager)"
+faulted=0
+tests/cluster/run.sh target/debug/rollcall || faulted=$?
+case $faulted in
+    0) ;;
+    77) untested+=("a cluster under faults: this machine allows no network namespace") ;;
+    *) exit "$faulted" ;;
+esac
+
 heading "web page (Chromium)"
 tests/browser/run.sh target/debug/rollcall
 
@@ -198,7 +207,7 @@ heading "what a probe costs, in instructions and system calls"
 optimised=(target/image/cargo/*/fast/rollcall)
 if [[ ! -x ${optimised[0]} ]]; then
     # There was no image to be built here.
-    cargo build --locked --profile fast
+    cargo build --locked --package rollcall --profile fast
     optimised=(target/fast/rollcall)
 fi
 tests/cost.sh "${optimised[0]}"

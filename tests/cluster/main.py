@@ -1,0 +1,161 @@
+"""The schedule of faults. During each, targets go down and those of the one before come back."""
+
+import argparse
+import itertools
+import json
+import random
+import shutil
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+import checker
+import faults
+import lab
+from clients import Clients
+from history import History
+from servers import PORT, RELAY, TARGETS, Relay, World
+
+DIRECTORY = Path(__file__).resolve().parents[2] / "target/tmp/cluster"
+
+
+class Stage:
+    def __init__(self, arguments):
+        self.chance = random.Random(arguments.seed)
+        shutil.rmtree(DIRECTORY, ignore_errors=True)
+        lab.make_bridge(RELAY, *TARGETS)
+        self.etcd = lab.start_etcd(3, DIRECTORY)
+        self.history, self.relay, self.world = History(self.etcd), Relay(self.etcd), World(100)
+        self.world.serve()
+        start_alertmanager()
+        self.daemons = [lab.Daemon(n, arguments.binary.resolve(), DIRECTORY) for n in range(1, 6)]
+        agree, of = map(int, arguments.quorum.split("/"))
+        for daemon, zone in zip(self.daemons, itertools.cycle("abc")):
+            etcd = {"endpoints": self.relay.endpoints}
+            daemon.configure(
+                cluster={"etcd": etcd, "zone": zone, "quorum": {"agree": agree, "of": of}},
+                alertmanagers=[f"http://{lab.BRIDGE}:9093"],
+                webhooks=[{"url": f"http://{lab.BRIDGE}:{PORT}/webhook"}],
+                # Either would hide a false verdict from the checker.
+                guard={"enabled": False},
+                damping={"enabled": False},
+            )
+            daemon.start()
+        first = self.daemons[0]
+        lab.wait("a write succeeds", lambda: first.call("PUT", "/v1/kv/counter", 0).json())
+        for n, name in enumerate(self.world.names):
+            how = {"HTTP": self.world.url(name), "Interval": "2s", "Timeout": "2s"}
+            first.call(
+                "PUT", "/v1/catalog/register", lab.external(name, f"s{n % 7}", {"up": how})
+            ).json()
+        self.settle()
+        lab.wait("all are probed", lambda: all(map(self.world.probes.get, self.world.names)))
+        self.clients = Clients(self.daemons, arguments.seed)
+        self.began = time.monotonic()
+
+    def fresh_targets(self, count, owner=None):
+        """Targets that are up and have had the fewest outages, first those that `owner` probes."""
+        world = self.world
+        names = [name for name in world.names if not world.is_down(name)]
+        self.chance.shuffle(names)
+        names.sort(key=lambda name: len(world.outages[name]))
+        if owner:
+            names.sort(key=lambda name: world.owner(name) != owner.address)
+        return names[:count]
+
+    def wrong(self):
+        """The targets whose status or last notification is not the truth."""
+        world = self.world
+        return {
+            name: told
+            for name in world.names
+            for told in [(self.history.statuses.get(name), (world.pages[name] or ["resolved"])[-1])]
+            if told != (("critical", "firing") if world.is_down(name) else ("passing", "resolved"))
+        }
+
+    def published(self):
+        try:
+            lab.wait("statuses and alerts are true", lambda: not self.wrong(), 40)
+        except TimeoutError as error:
+            raise TimeoutError(f"{error}: {self.wrong()}") from None
+
+    def settle(self):
+        for member in self.etcd:
+            lab.wait(f"{member.name} answers", member.revision)
+        count = len(self.world.names)
+        lab.wait("the checks are divided", lambda: lab.is_steady(self.daemons, count), pause=0.5)
+        self.published()
+
+    def recover(self):
+        for name in filter(self.world.is_down, self.world.names):
+            self.world.start(name)
+
+    def suffer(self, fault):
+        victim = self.chance.choice(self.daemons)
+        print(f"{time.monotonic() - self.began:5.0f} s  {fault} ({victim.name})")
+        going = {*self.fresh_targets(2, victim), *self.fresh_targets(2)}
+        self.recover()
+        for name in going:
+            self.world.stop(name)
+        # So that the fault strikes before, during or after the vote.
+        time.sleep(self.chance.uniform(0, 1.5))
+        faults.ALL[fault](self, victim)
+        self.settle()
+
+
+def start_alertmanager():
+    hook = {"url": f"http://{lab.BRIDGE}:{PORT}/alertmanager", "send_resolved": True}
+    route = {"matchers": ["alertname=RollcallTargetDown"], "receiver": "test"}
+    route |= {"group_by": ["target"], "group_wait": "0s", "group_interval": "1s"}
+    config = {
+        "route": {"receiver": "nobody", "routes": [route]},
+        "receivers": [{"name": "nobody"}, {"name": "test", "webhook_configs": [hook]}],
+    }
+    (DIRECTORY / "alertmanager.yml").write_text(json.dumps(config))
+    command = "prometheus-alertmanager --config.file=alertmanager.yml --storage.path=alertmanager"
+    with (DIRECTORY / "alertmanager.log").open("w") as log:
+        subprocess.Popen(
+            lab.tied([*command.split(), "--cluster.listen-address="]), cwd=DIRECTORY, stderr=log
+        )
+
+
+def main():
+    parser = argparse.ArgumentParser()
+    parser.add_argument("binary", type=Path)
+    parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--seconds", type=int, default=180, help="at least; every fault comes once")
+    parser.add_argument("--faults", default=",".join(faults.ALL))
+    parser.add_argument("--quorum", default="2/3")
+    arguments = parser.parse_args()
+    names = arguments.faults.split(",")
+    if unknown := set(names) - set(faults.ALL):
+        parser.error(f"unknown faults: {', '.join(unknown)}; there are {', '.join(faults.ALL)}")
+
+    stage = Stage(arguments)
+    stage.chance.shuffle(names)
+    settled = True
+    try:
+        for n, fault in enumerate(itertools.cycle(names)):
+            if n >= len(names) and time.monotonic() - stage.began > arguments.seconds:
+                break
+            stage.suffer(fault)
+        stage.recover()
+        stage.settle()
+    except TimeoutError as error:
+        print(f"FAILED {error}")
+        settled = False
+    stage.clients.stop()
+    # A registration reaches the catalog a moment after its daemon has reached etcd.
+    time.sleep(2)
+    with (DIRECTORY / "history").open("w") as file:
+        for write in stage.history.writes:
+            print(
+                write.revision, f"{write.at - stage.began:.2f}", write.key, write.value, file=file
+            )
+    if not (checker.check(stage) and settled):
+        sys.exit(f"seed {arguments.seed} failed; the logs and etcd's history are in {DIRECTORY}")
+
+
+if __name__ == "__main__":
+    main()
