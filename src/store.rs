@@ -9,7 +9,8 @@
 //! Higher layers use the store as the source of what is registered, as the sink of statuses, and for
 //! coordination, and rely on nothing that etcd does not offer too: indexes and stamps correspond to
 //! its revisions, a write to a transaction that compares what it has read, deltas to a watch, and
-//! sessions to leases. `tests/live/backend.rs` holds the store to that.
+//! sessions to leases. `tests/live/backend.rs` holds the store to that. In a cluster, the catalog
+//! is a second store that mirrors etcd: see `etcd`.
 
 use std::{
     error::Error,
@@ -26,6 +27,7 @@ use tokio::sync::{broadcast, oneshot, watch};
 pub(crate) mod backup;
 mod counts;
 mod delay;
+pub(crate) mod etcd;
 pub mod expiry;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
@@ -73,13 +75,17 @@ const FIRST_INDEX: Index = 10;
 /// to read everything again.
 const SUBSCRIBER_DEPTH: usize = 1024;
 
-/// The change could not be written to disk and has been rolled back.
+/// The change could not be written to disk and has been rolled back, or etcd has not confirmed it.
 #[derive(Debug, Clone)]
 pub struct WriteError(pub Arc<dyn Error + Send + Sync>);
 
 impl fmt::Display for WriteError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the change could not be written to disk and was rolled back")
+        f.write_str(match self.failure() {
+            None => "the change could not be written to disk and was rolled back",
+            Some(etcd::Failure::Unknown(_)) => "outcome unknown: the change may or may not be made",
+            Some(_) => "the change was not made",
+        })
     }
 }
 
@@ -153,7 +159,8 @@ impl Subscription {
     pub async fn next(&mut self) -> Result<Deltas, Compacted> {
         match self.past.take() {
             Some(past) => Ok(past),
-            None => self.future.recv().await.map_err(|_| Compacted),
+            // A mirror that has replaced all its rows sends an empty batch.
+            None => self.future.recv().await.ok().filter(|next| !next.is_empty()).ok_or(Compacted),
         }
     }
 }
@@ -190,6 +197,8 @@ pub struct Store {
     counts: Arc<Counts>,
     /// Whether changes are written to disk.
     is_durable: bool,
+    /// The connection to etcd, if the rows are a mirror of those there.
+    mirror: Option<etcd::Mirror>,
     /// Whether every write fails.
     #[cfg(test)]
     is_failing: std::sync::atomic::AtomicBool,
@@ -277,6 +286,7 @@ impl Store {
             queue: Arc::default(),
             counts: Arc::default(),
             is_durable,
+            mirror: None,
             #[cfg(test)]
             is_failing: std::sync::atomic::AtomicBool::new(false),
         }
@@ -300,6 +310,9 @@ impl Store {
         &self,
         change: impl FnOnce(&mut Tx<'_>) -> Result<T, E>,
     ) -> Result<T, E> {
+        if self.is_shared() {
+            return Err(WriteError(Arc::new(etcd::Mirrored)).into());
+        }
         match self.apply(change) {
             Ok((value, outcome)) => {
                 self.await_disk(outcome).await?;

@@ -2,7 +2,7 @@
 //!
 //! A session ends after twice its TTL without a renewal. Consul only promises that it does not end
 //! before the TTL; the other half allows for late renewals. Deadlines are not stored on disk, so
-//! after a restart every session has its full time again.
+//! after a restart every session has its full time again. In a cluster, etcd keeps the time.
 
 use std::{collections::HashMap, future::poll_fn, sync::Arc, time::Duration};
 
@@ -20,7 +20,7 @@ use tracing::{error, info};
 
 use crate::{
     runtime::metrics,
-    store::{Change, Delta, Key, Row, Store, Subscription, WriteError, row::Session},
+    store::{Change, Delta, Key, Row, Store, Subscription, WriteError, etcd, row::Session},
 };
 
 /// Number of renewals in flight; further ones wait.
@@ -79,6 +79,10 @@ impl Renewer {
 impl Expirer {
     /// Ends sessions when their time is up, until told to stop.
     pub async fn run(mut self, stop: CancellationToken) {
+        if self.store.is_shared() {
+            stop.run_until_cancelled(etcd::end_sessions(&self.store, &self.metrics)).await;
+            return;
+        }
         let mut deltas = self.list().await;
         let mut sweep = interval(SWEEP);
         sweep.set_missed_tick_behavior(MissedTickBehavior::Delay);

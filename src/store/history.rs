@@ -29,6 +29,11 @@ pub(super) struct History {
 }
 
 impl History {
+    /// A history that knows nothing up to this index.
+    pub(super) fn beginning_after(index: Index) -> Self {
+        Self { dropped: Some(index), ..Self::default() }
+    }
+
     /// Adds a delta and drops the oldest ones over the limits. Returns the last one that was
     /// dropped.
     pub(super) fn push(&mut self, delta: Arc<Delta>) -> Option<Arc<Delta>> {

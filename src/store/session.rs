@@ -83,19 +83,21 @@ impl Tx<'_> {
     /// acquired again before the lock delay has passed.
     pub fn end_session(&mut self, session: &Session) {
         let held: Vec<Arc<Pair>> = self.held_by(&session.id).cloned().collect();
-        let delay = Duration::from_nanos(session.lock_delay).min(MAX_DELAY);
         for pair in held {
-            if !delay.is_zero() {
-                self.delay(&pair.key, delay);
-            }
-            match session.behavior {
-                Behavior::Release => {
-                    let released = Pair { session: "".into(), ..Pair::clone(&pair) };
-                    self.put(released);
-                }
-                Behavior::Delete => drop(self.delete(Key::Pair(pair.key.clone()))),
-            }
+            self.forfeit(session, &pair);
         }
         self.delete(Key::Session(session.id.clone()));
+    }
+
+    /// Takes a lock from a session that ends.
+    pub(super) fn forfeit(&mut self, session: &Session, pair: &Pair) {
+        let delay = Duration::from_nanos(session.lock_delay).min(MAX_DELAY);
+        if !delay.is_zero() {
+            self.delay(&pair.key, delay);
+        }
+        match session.behavior {
+            Behavior::Release => drop(self.put(Pair { session: "".into(), ..pair.clone() })),
+            Behavior::Delete => drop(self.delete(Key::Pair(pair.key.clone()))),
+        }
     }
 }

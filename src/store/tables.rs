@@ -13,6 +13,7 @@ mod bindings;
 mod mark;
 mod node;
 mod packed;
+mod reads;
 mod service_list;
 mod tally;
 mod text;
@@ -29,6 +30,7 @@ pub(super) use mark::{Mark, Trace};
 pub use node::Checked;
 use node::{Instances, NodeEntry};
 pub use packed::{CheckRef, PackedCheck};
+pub(super) use reads::Read;
 pub use tally::Tally;
 
 /// The change of one row.
@@ -92,6 +94,9 @@ pub struct Tables {
     indexes: Indexes,
     service_list: service_list::ServiceList,
     texts: text::Texts,
+    recording: Option<reads::Recording>,
+    /// In a mirror, the index from which on all daemons agree about the indexes of topics.
+    epoch: Index,
 }
 
 /// The index of the last change of each kind, whatever it was about.
@@ -160,16 +165,19 @@ impl Tables {
 
     /// All nodes, ordered by name.
     pub fn nodes(&self) -> impl Iterator<Item = &Arc<Node>> {
+        self.noting(|| Read::Everything);
         self.nodes.values().filter_map(|entry| entry.row.as_ref())
     }
 
     /// A node by its name, ignoring case.
     pub fn node(&self, name: &str) -> Option<&Arc<Node>> {
+        self.noting(|| Read::Row(Key::Node(name.into())));
         self.entry(name)?.row.as_ref()
     }
 
     /// A node by its id.
     pub fn node_by_id(&self, id: &str) -> Option<&Arc<Node>> {
+        self.noting(|| Read::NodeWithId(id.into()));
         let id = ArcStr::from(id.to_ascii_lowercase());
         let (next, name) = self.node_ids.range((id.clone(), ArcStr::new())..).next()?;
         self.node(name).filter(|_| *next == id)
@@ -177,11 +185,13 @@ impl Tables {
 
     /// The names of all services, in lower case.
     pub fn service_names(&self) -> impl Iterator<Item = &ArcStr> {
+        self.noting(|| Read::Everything);
         self.groups.keys()
     }
 
     /// The instances of a service with their checks, ordered by node and id.
     pub fn checked_service(&self, name: &str) -> impl Iterator<Item = &Checked> {
+        self.noting(|| Read::Everything);
         self.groups.get(&*folded(name)).into_iter().flat_map(|group| self.members(group))
     }
 
@@ -192,6 +202,7 @@ impl Tables {
 
     /// The instances of all services, ordered by service, node and id.
     pub fn services(&self) -> impl Iterator<Item = &Service> {
+        self.noting(|| Read::Everything);
         self.groups.values().flat_map(|group| self.members(group)).map(|existing| &existing.row)
     }
 
@@ -205,6 +216,7 @@ impl Tables {
     }
 
     fn checked(&self, node: &str, id: &str) -> Option<&Checked> {
+        self.noting(|| Read::Row(Key::Service(node.into(), id.into())));
         Some(&self.instances[self.entry(node)?.position(&self.instances, id)?])
     }
 
@@ -226,11 +238,13 @@ impl Tables {
 
     /// The instances on a node with their checks, in no particular order.
     pub fn each_checked_on(&self, node: &str) -> impl Iterator<Item = &Checked> {
+        self.noting(|| Read::OnNode(node.into()));
         self.entry(node).into_iter().flat_map(|entry| entry.instances(&self.instances))
     }
 
     /// The numbers of some kinds of rows on a node, without looking at any.
     pub fn tally(&self, node: &str) -> Tally {
+        self.noting(|| Read::OnNode(node.into()));
         self.entry(node).map(|entry| entry.tally).unwrap_or_default()
     }
 
@@ -241,26 +255,31 @@ impl Tables {
 
     /// A check by its node and id, read in place.
     pub fn check_ref(&self, node: &str, id: &str) -> Option<CheckRef<'_>> {
+        self.noting(|| Read::Row(Key::Check(node.into(), id.into())));
         self.entry(node)?.check(&self.instances, id)
     }
 
     /// All checks, in no particular order.
     pub fn each_check(&self) -> impl Iterator<Item = CheckRef<'_>> {
+        self.noting(|| Read::Everything);
         self.nodes.values().flat_map(|entry| entry.checks(&self.instances))
     }
 
     /// The checks of a node and its instances, in no particular order.
     pub fn each_check_on(&self, node: &str) -> impl Iterator<Item = CheckRef<'_>> {
+        self.noting(|| Read::OnNode(node.into()));
         self.entry(node).into_iter().flat_map(|entry| entry.checks(&self.instances))
     }
 
     /// The checks of the node itself, ordered by id.
     pub fn node_checks(&self, node: &str) -> impl Iterator<Item = CheckRef<'_>> {
+        self.noting(|| Read::ChecksOf(node.into(), ArcStr::new()));
         self.entry(node).into_iter().flat_map(NodeEntry::own_checks)
     }
 
     /// The checks of an instance, ordered by id.
     pub fn instance_checks(&self, node: &str, id: &str) -> impl Iterator<Item = CheckRef<'_>> {
+        self.noting(|| Read::ChecksOf(node.into(), id.into()));
         self.checked(node, id).into_iter().flat_map(Checked::checks)
     }
 
@@ -270,6 +289,7 @@ impl Tables {
         node: &str,
         id: &str,
     ) -> impl ExactSizeIterator<Item = CheckRef<'_>> + use<'_> {
+        self.noting(|| Read::ChecksOf(node.into(), id.into()));
         let (checks, instance) = if id.is_empty() {
             (self.entry(node).map(NodeEntry::own), None)
         } else {
@@ -281,16 +301,19 @@ impl Tables {
 
     /// How many checks of the node itself are neither passing nor warning.
     pub(crate) fn failing_node_checks(&self, node: &str) -> usize {
+        self.noting(|| Read::ChecksOf(node.into(), ArcStr::new()));
         self.entry(node).map_or(0, NodeEntry::failing)
     }
 
     /// A key-value pair by its key.
     pub fn pair(&self, key: &str) -> Option<&Arc<Pair>> {
+        self.noting(|| Read::Row(Key::Pair(key.into())));
         self.pairs.get(key)
     }
 
     /// The pairs whose keys have this prefix, ordered by key.
     pub fn pairs<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a Arc<Pair>> {
+        self.noting(|| Read::Pairs(prefix.into()));
         from(&self.pairs, prefix)
             .take_while(move |(key, _)| key.starts_with(prefix))
             .map(|(_, p)| p)
@@ -298,16 +321,19 @@ impl Tables {
 
     /// The pairs that a session holds, ordered by key.
     pub fn held_by(&self, session: &str) -> impl Iterator<Item = &Arc<Pair>> {
+        self.noting(|| Read::HeldBy(session.into()));
         self.locks.get(session).into_iter().flatten().filter_map(|key| self.pairs.get(key))
     }
 
     /// A session by its id.
     pub fn session(&self, id: &str) -> Option<&Arc<Session>> {
+        self.noting(|| Read::Row(Key::Session(id.into())));
         self.sessions.get(id)
     }
 
     /// All sessions, ordered by id.
     pub fn sessions(&self) -> impl Iterator<Item = &Arc<Session>> {
+        self.noting(|| Read::Everything);
         self.sessions.values()
     }
 
@@ -317,41 +343,48 @@ impl Tables {
         node: &str,
         check: &ArcStr,
     ) -> impl Iterator<Item = &Arc<Session>> + use<'_> {
+        self.noting(|| Read::BoundTo(node.into(), check.clone()));
         self.bindings.sessions(node, check).filter_map(|id| self.sessions.get(id))
     }
 
-    /// Whether there is any session.
+    /// Whether there may be any session. A mirror may not have learnt of the first one yet.
     pub(super) fn has_sessions(&self) -> bool {
-        !self.sessions.is_empty()
+        !self.sessions.is_empty() || self.is_recording()
     }
 
     /// An instance that was deregistered for being critical, by its id.
     pub fn tombstone(&self, id: &str) -> Option<&Arc<Tombstone>> {
+        self.noting(|| Read::Row(Key::Tombstone(id.into())));
         self.tombstones.get(id)
     }
 
     /// All instances that were deregistered for being critical, ordered by id.
     pub fn tombstones(&self) -> impl Iterator<Item = &Arc<Tombstone>> {
+        self.noting(|| Read::Everything);
         self.tombstones.values()
     }
 
     /// A note by its name.
     pub fn note(&self, name: &str) -> Option<&Arc<Note>> {
+        self.noting(|| Read::Row(Key::Note(name.into())));
         self.notes.get(name)
     }
 
     /// The notes whose names have this prefix, ordered by name.
     pub fn notes<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a Arc<Note>> {
+        self.noting(|| Read::Notes(prefix.into()));
         from(&self.notes, prefix).take_while(move |(name, _)| name.starts_with(prefix)).map(|n| n.1)
     }
 
     /// The network coordinates of all nodes, ordered by node and segment.
     pub fn coordinates(&self) -> impl Iterator<Item = &Arc<Coordinate>> {
+        self.noting(|| Read::Everything);
         self.coordinates.values()
     }
 
     /// The network coordinates of a node, ordered by segment.
     pub fn coordinates_of(&self, node: &str) -> impl Iterator<Item = &Arc<Coordinate>> {
+        self.noting(|| Read::Coordinates(node.into()));
         let node: ArcStr = folded(node).into();
         let from = (node.clone(), ArcStr::new());
         self.coordinates
@@ -371,6 +404,7 @@ impl Tables {
             Key::Tombstone(id) => self.tombstone(id).cloned().map(Row::Tombstone),
             Key::Note(name) => self.note(name).cloned().map(Row::Note),
             Key::Coordinate(node, segment) => {
+                self.noting(|| Read::Row(key.clone()));
                 let existing = self.coordinates.get(&(folded(node).into(), segment.clone()));
                 existing.cloned().map(Row::Coordinate)
             }
@@ -379,6 +413,7 @@ impl Tables {
 
     /// Counts the rows. This visits every node.
     pub fn count(&self) -> Rows {
+        self.noting(|| Read::Everything);
         let mut rows =
             Rows { pairs: self.pairs.len(), sessions: self.sessions.len(), ..Rows::default() };
         for entry in self.nodes.values() {
@@ -403,6 +438,12 @@ impl Tables {
     }
 
     fn shown_index(&self, topic: &Topic) -> Index {
+        // The index of a key that exists is its stamp, which is the same in every mirror.
+        let is_exact = matches!(topic, Topic::Pair(key) if self.pairs.contains_key(key));
+        if is_exact { 0 } else { self.related_index(topic).max(self.epoch) }
+    }
+
+    fn related_index(&self, topic: &Topic) -> Index {
         if *topic == Topic::Services {
             // Some clients look for new instances whenever this index has moved.
             self.indexes.services

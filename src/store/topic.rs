@@ -84,6 +84,14 @@ impl Topics {
         }
     }
 
+    /// Wakes every listener.
+    pub(super) fn wake_all(&self) {
+        let waiting = self.lock();
+        for sender in waiting.topics.values().chain(waiting.prefixes.values()) {
+            sender.send_replace(());
+        }
+    }
+
     fn lock(&self) -> MutexGuard<'_, Waiting> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

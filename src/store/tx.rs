@@ -168,37 +168,21 @@ impl<'a> Tx<'a> {
         if !self.has_sessions() {
             return Vec::new();
         }
-        let is_critical = |row: &Row| matches!(row, Row::Check(c) if c.status == Health::Critical);
-        // A session begins with checks that are there and not critical.
-        let failures = self.changes.iter().filter(|change| {
-            change.before.as_ref().is_some_and(|before| !is_critical(before))
-                && change.after.as_ref().is_none_or(is_critical)
-        });
-        let mut affected = BTreeMap::new();
-        for Change { key, .. } in failures {
-            let sessions = if let Key::Check(node, id) = key {
-                self.sessions_bound_to(node, id)
-            } else if let Key::Node(node) = key {
-                self.sessions_bound_to(node, &ArcStr::new())
-            } else {
-                continue;
-            };
-            affected.extend(sessions.map(|session| (&session.id, session)));
+        let affected = self.changes.iter().flat_map(|change| self.sessions_failed_by(change));
+        let affected: BTreeMap<_, _> = affected.map(|session| (&session.id, session)).collect();
+        affected.into_values().filter(|session| self.is_broken(session)).cloned().collect()
+    }
+
+    /// Ends the sessions that cannot outlast this transaction.
+    pub(super) fn end_untenable(&mut self) {
+        for session in self.untenable() {
+            self.end_session(&session);
         }
-        let is_broken = |session: &&Arc<Session>| {
-            self.node(&session.node).is_none()
-                || session.all_checks().any(|id| {
-                    self.check_ref(&session.node, id).is_none_or(|c| c.status == Health::Critical)
-                })
-        };
-        affected.into_values().filter(is_broken).cloned().collect()
     }
 
     /// Finishes the transaction, keeping its changes.
     pub(super) fn finish(mut self) -> Done {
-        for session in self.untenable() {
-            self.end_session(&session);
-        }
+        self.end_untenable();
         if !self.changes.iter().all(Change::is_quiet) {
             self.tables.index += 1;
         }
@@ -207,14 +191,44 @@ impl<'a> Tx<'a> {
         Done { delta: Arc::new(delta), trace: self.trace }
     }
 
-    /// Rolls the transaction back.
-    pub(super) fn abandon(self) {
+    /// Rolls the transaction back, and returns what it had changed.
+    pub(super) fn abandon(self) -> Vec<Change> {
         let Self { tables, changes, trace, .. } = self;
         tables.revert(&changes, trace);
+        changes
     }
 }
 
 impl Tables {
+    /// The sessions that are bound to a node or check which this change removes or turns critical.
+    pub(super) fn sessions_failed_by(
+        &self,
+        change: &Change,
+    ) -> impl Iterator<Item = &Arc<Session>> + use<'_> {
+        let is_critical = |row: &Row| matches!(row, Row::Check(c) if c.status == Health::Critical);
+        // A session begins with checks that are there and not critical.
+        let is_failure = change.before.as_ref().is_some_and(|before| !is_critical(before))
+            && change.after.as_ref().is_none_or(is_critical);
+        let sessions = if !is_failure {
+            None
+        } else if let Key::Check(node, id) = &change.key {
+            Some(self.sessions_bound_to(node, id))
+        } else if let Key::Node(node) = &change.key {
+            Some(self.sessions_bound_to(node, &ArcStr::new()))
+        } else {
+            None
+        };
+        sessions.into_iter().flatten()
+    }
+
+    /// Whether a session's node is gone, or one of its checks is gone or critical.
+    pub(super) fn is_broken(&self, session: &Session) -> bool {
+        self.node(&session.node).is_none()
+            || session.all_checks().any(|id| {
+                self.check_ref(&session.node, id).is_none_or(|c| c.status == Health::Critical)
+            })
+    }
+
     /// Reverts the changes of a transaction, starting with the last one, and the indexes with them.
     /// Returns the affected topics.
     pub(super) fn revert(&mut self, changes: &[Change], mut trace: Trace) -> Vec<Topic> {

@@ -112,6 +112,14 @@ impl Tables {
         self.indexes = Indexes { forgotten, ..trace.kinds };
     }
 
+    /// Stops telling apart what happened before this index. A mirror that has just listed its rows
+    /// cannot; once all mirrors do the same, they show the same indexes.
+    pub(in crate::store) fn begin_epoch(&mut self, index: Index) {
+        self.epoch = index;
+        self.deletions.clear();
+        self.indexes.forgotten = self.indexes.forgotten.max(self.indexes.deleted);
+    }
+
     /// Begins with a snapshot of this index. Until their indexes are restored, everything may have
     /// changed with it.
     pub(in crate::store) fn begin_at(&mut self, index: Index) {
