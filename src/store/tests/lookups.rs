@@ -91,7 +91,7 @@ proptest! {
             for step in steps {
                 apply(&mut tx, step);
             }
-            if fate == 0 { tx.abandon() } else { drop(tx.finish()) }
+            if fate == 0 { drop(tx.abandon()) } else { drop(tx.finish()) }
             compare(&mut tables);
         }
     }
