@@ -54,12 +54,18 @@ const LONGEST_ALARM: Duration = Duration::from_secs(365 * 86_400);
 /// An alarm that is this late means that the process was suspended, and may have missed heartbeats.
 const HELD_UP: Duration = Duration::from_secs(1);
 
+/// What is left of a time to live when the sender of its heartbeats seems gone: enough for it to
+/// connect again.
+const GRACE: Duration = Duration::from_secs(3);
+
 /// A heartbeat, or the renewal of a check's time to live.
 #[derive(Debug)]
 pub struct Heartbeat {
     key: CheckKey,
     /// The status and the output; `None` for a renewal.
     result: Option<(Health, Box<str>)>,
+    /// If set, it is only a hint that the sender, last heard at this time, is gone.
+    gone_since: Option<Instant>,
     /// Notified when it has been recorded; dropped if there is no such check.
     taken: oneshot::Sender<()>,
 }
@@ -72,12 +78,12 @@ impl Heartbeat {
         output: Box<str>,
     ) -> (Self, oneshot::Receiver<()>) {
         let (taken, done) = oneshot::channel();
-        (Self { key, result: Some((status, output)), taken }, done)
+        (Self { key, result: Some((status, output)), gone_since: None, taken }, done)
     }
 
     /// Restarts a check's time to live without a result, unless it has expired.
     pub(super) fn renewal(key: CheckKey) -> Self {
-        Self { key, result: None, taken: oneshot::channel().0 }
+        Self { key, result: None, gone_since: None, taken: oneshot::channel().0 }
     }
 }
 
@@ -119,6 +125,15 @@ impl Agent {
             published.map_err(|(write_error, _)| Refused::Forgettable(write_error))?;
         }
         self.keep_heartbeat(id, &key, ttl).await.map_err(Refused::Forgettable)
+    }
+
+    /// Takes the hint that the sender of a check's heartbeats is gone. Unless there has been one since
+    /// `last_heard`, the check expires within [`GRACE`].
+    pub(crate) fn suspect(&self, id: &str, last_heard: Instant) {
+        let Some(key) = self.store.read().check_ref(&self.node, id).and_then(key) else { return };
+        let hint = Heartbeat { gone_since: Some(last_heard), ..Heartbeat::renewal(key) };
+        // If there is no room, the check expires at its usual time.
+        drop(self.pushed.try_send(hint));
     }
 
     /// The time to live of a check; `None` if it has none.
@@ -322,9 +337,16 @@ impl Engine {
     }
 
     fn heartbeat(&mut self, heartbeat: Heartbeat) {
-        let Heartbeat { key, result, taken } = heartbeat;
+        let Heartbeat { key, result, gone_since, taken } = heartbeat;
         let Some(entry) = self.entries.get_mut(&key) else { return };
         let Some(Passive::Ttl(ttl)) = entry.check.definition.probe.pushed() else { return };
+        if let Some(heard) = gone_since {
+            let soon = Instant::now() + GRACE;
+            if entry.alarm.is_some_and(|alarm| soon < alarm.at && alarm.at <= heard + ttl) {
+                self.arm(&key, soon);
+            }
+            return;
+        }
         if let Some((status, output)) = result {
             observe(&self.monitor, entry, status, output);
             self.agent.metrics.heartbeats.inc();

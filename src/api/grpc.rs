@@ -1,4 +1,4 @@
-//! The gRPC health service, `grpc.health.v1`.
+//! The gRPC health service, `grpc.health.v1`. The other service of the listener is [`registry`].
 //!
 //! The empty name stands for this daemon, `web` for a service, and `web/web-1` for one of its
 //! instances. A service is serving while at least one of its instances is published as passing or
@@ -9,11 +9,10 @@
 //!
 //! Anybody may ask about the daemon. A service or an instance takes read on the service.
 
-use std::{pin::Pin, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
-use futures_util::{Stream, StreamExt as _, stream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
-use tokio_util::sync::CancellationToken;
+use futures_util::stream;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch::Receiver};
 use tonic::{Request, Response, Status as Refused};
 use tonic_health::pb::{
     HealthCheckRequest, HealthCheckResponse,
@@ -21,19 +20,29 @@ use tonic_health::pb::{
     health_server::{Health, HealthServer},
 };
 
+pub(super) use self::calls::Calls;
+use self::calls::{MAX_WATCHES, Messages, place};
 use super::{
-    Limits, Readiness, View,
-    auth::{Caller, Denied, Level, Resource},
-    overload::{Kind, Limiter},
-    serve::Peer,
+    Readiness, View,
+    auth::{Caller, Level, Resource},
+    overload::Kind,
 };
 use crate::{
     model::Status,
     monitor::checks::{Changes, InstanceView},
 };
 
-/// Maximum number of concurrent watches. Each costs a lookup on every change to the check table.
-const MAX_WATCHES: usize = 10_000;
+mod calls;
+mod excerpt;
+mod heartbeats;
+pub(super) mod registry;
+mod watch;
+
+#[allow(clippy::all, clippy::pedantic, clippy::restriction, reason = "generated")]
+#[allow(unreachable_pub, unused_qualifications, reason = "generated")]
+mod pb {
+    tonic::include_proto!("rollcall.v1");
+}
 
 /// Maximum size of a request, in bytes. Names of services and instances are far shorter.
 const MAX_REQUEST: usize = 4096;
@@ -43,33 +52,18 @@ const MAX_REQUEST: usize = 4096;
 const SETTLE: Duration = Duration::from_millis(20);
 
 /// The health service.
-pub(super) fn service(
-    view: View,
-    limits: &Limits,
-    stop: CancellationToken,
-) -> HealthServer<Answers> {
-    HealthServer::new(Answers {
-        limiter: Limiter::new(limits, &view.metrics),
-        view: Arc::new(view),
-        watches: Arc::new(Semaphore::new(MAX_WATCHES)),
-        own_watches: Arc::new(Semaphore::new(MAX_WATCHES)),
-        stop,
-    })
-    .max_decoding_message_size(MAX_REQUEST)
+pub(super) fn service(calls: Arc<Calls>) -> HealthServer<Answers> {
+    HealthServer::new(Answers { calls, own_watches: Arc::new(Semaphore::new(MAX_WATCHES)) })
+        .max_decoding_message_size(MAX_REQUEST)
 }
 
 /// Answers for the daemon, its services and their instances.
 #[derive(Debug)]
 pub(super) struct Answers {
-    view: Arc<View>,
-    limiter: Limiter,
-    watches: Arc<Semaphore>,
-    /// Those of the daemon itself, which need no token and so must not crowd out the others.
+    calls: Arc<Calls>,
+    /// Watches of the daemon itself, which need no token and so must not crowd out the others.
     own_watches: Arc<Semaphore>,
-    stop: CancellationToken,
 }
-
-type Told = Result<HealthCheckResponse, Refused>;
 
 #[tonic::async_trait]
 impl Health for Answers {
@@ -78,7 +72,7 @@ impl Health for Answers {
         mut request: Request<HealthCheckRequest>,
     ) -> Result<Response<HealthCheckResponse>, Refused> {
         let caller = self.authorize(&mut request, "Check").await?;
-        match settled(&self.view, &caller, &request.get_ref().service).await {
+        match settled(&self.calls.view, &caller, &request.get_ref().service).await {
             ServingStatus::ServiceUnknown => Err(Refused::not_found("unknown service")),
             status @ (ServingStatus::Unknown
             | ServingStatus::Serving
@@ -86,40 +80,33 @@ impl Health for Answers {
         }
     }
 
-    type WatchStream = Pin<Box<dyn Stream<Item = Told> + Send>>;
+    type WatchStream = Messages<HealthCheckResponse>;
 
     async fn watch(
         &self,
         mut request: Request<HealthCheckRequest>,
     ) -> Result<Response<Self::WatchStream>, Refused> {
         let caller = self.authorize(&mut request, "Watch").await?;
-        let pool =
-            if request.get_ref().service.is_empty() { &self.own_watches } else { &self.watches };
-        let place = Arc::clone(pool).try_acquire_owned();
-        let place = place.map_err(|_| Refused::resource_exhausted("too many watches"))?;
+        let pool = if request.get_ref().service.is_empty() {
+            &self.own_watches
+        } else {
+            &self.calls.watches
+        };
+        let place = place(pool, "watches")?;
         let watcher = Watcher {
             name: request.into_inner().service,
             last: None,
             caller: caller.clone(),
-            changes: self.view.registry.changes(),
-            readiness: self.view.readiness.clone(),
-            view: Arc::clone(&self.view),
+            changes: self.calls.view.registry.changes(),
+            readiness: self.calls.view.readiness.clone(),
+            calls: Arc::clone(&self.calls),
             _place: place,
         };
         let told = stream::unfold(watcher, async |mut watcher| {
             let status = watcher.next().await;
             Some((Ok(message(status)), watcher))
         });
-        let (stop, watching) = (self.stop.clone(), caller.clone());
-        let end = async move { stop.run_until_cancelled(watching.revoked()).await };
-        let goodbye = stream::once(async move {
-            Err(if caller.is_revoked() {
-                Refused::permission_denied(Denied::revoked().to_string())
-            } else {
-                Refused::unavailable("the daemon is stopping")
-            })
-        });
-        Ok(Response::new(Box::pin(told.take_until(end).chain(goodbye))))
+        Ok(Response::new(self.calls.until_ended(caller, told)))
     }
 }
 
@@ -130,17 +117,9 @@ impl Answers {
         request: &mut Request<HealthCheckRequest>,
         method: &str,
     ) -> Result<Caller, Refused> {
-        let access = &self.view.access;
-        if let Some(caller) =
-            access.identify(None, request.metadata().as_ref(), request.extensions())
-        {
-            request.extensions_mut().insert(caller);
-        }
         let kind = if request.get_ref().service.is_empty() { Kind::Health } else { Kind::Read };
-        let permit = self.limiter.admit(kind, request.extensions())?;
-        // It ends with the request.
-        request.extensions_mut().insert(Arc::new(permit));
-        let (caller, name) = (Caller::of(request.extensions()), &request.get_ref().service);
+        let caller = self.calls.admit(request, kind)?;
+        let name = &request.get_ref().service;
         if name.is_empty() {
             return Ok(Caller::default());
         }
@@ -151,15 +130,8 @@ impl Answers {
         else {
             return Ok(caller);
         };
-        let client = request.extensions().get::<Peer>().map(|peer| peer.0);
         let call = format!("grpc.health.v1.Health/{method}");
-        Err(if access.refuse((&caller, client), &call, &denied).await {
-            Refused::resource_exhausted("too many wrong tokens; retry later")
-        } else if caller.has_wrong_token() {
-            Refused::unauthenticated(denied.to_string())
-        } else {
-            Refused::permission_denied(denied.to_string())
-        })
+        Err(self.calls.refuse(request.extensions(), &call, denied).await)
     }
 }
 
@@ -169,8 +141,8 @@ struct Watcher {
     caller: Caller,
     last: Option<ServingStatus>,
     changes: Changes,
-    readiness: watch::Receiver<Readiness>,
-    view: Arc<View>,
+    readiness: Receiver<Readiness>,
+    calls: Arc<Calls>,
     _place: OwnedSemaphorePermit,
 }
 
@@ -181,7 +153,7 @@ impl Watcher {
             // Mark as seen before reading, so that no change is missed in between.
             self.changes.look();
             self.readiness.borrow_and_update();
-            let status = settled(&self.view, &self.caller, &self.name).await;
+            let status = settled(&self.calls.view, &self.caller, &self.name).await;
             if self.last != Some(status) {
                 self.last = Some(status);
                 return status;

@@ -12,12 +12,18 @@ use tower::util::MapRequestLayer;
 /// Maximum size of a request, in bytes. It names a file or a symbol.
 const MAX_REQUEST: usize = 4096;
 
+const REGISTRY: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/rollcall.v1.bin"));
+
 const BUILT_IN: &str = "the descriptors are compiled in";
 
 /// Both versions of the protocol, since older clients know only `v1alpha`.
 pub(super) fn routes(stop: CancellationToken) -> Routes {
     let health = tonic_health::pb::FILE_DESCRIPTOR_SET;
-    let builder = || Builder::configure().register_encoded_file_descriptor_set(health);
+    let builder = || {
+        Builder::configure()
+            .register_encoded_file_descriptor_set(health)
+            .register_encoded_file_descriptor_set(REGISTRY)
+    };
     let v1 = builder().build_v1().expect(BUILT_IN).max_decoding_message_size(MAX_REQUEST);
     let alpha = builder().build_v1alpha().expect(BUILT_IN).max_decoding_message_size(MAX_REQUEST);
     // Clients keep the call open for as long as they run, which would delay a shutdown.

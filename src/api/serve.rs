@@ -155,7 +155,7 @@ async fn http1(listener: Listener, room: ConnectionLimit, router: Router, stop: 
     run(listener.socket, room, server).await;
 }
 
-/// Serves the gRPC health service until `stop`, and then until the last call has ended.
+/// Serves the gRPC services until `stop`, and then until the last call has ended.
 pub async fn grpc(listener: TcpListener, view: View, limits: Limits, stop: CancellationToken) {
     grpc_on(Listener { socket: listener, tls: None }, view, limits, stop).await;
 }
@@ -169,8 +169,11 @@ pub(crate) async fn grpc_on(
 ) {
     let room = ConnectionLimit::new(&limits, &view, b"");
     let tracer = view.tracer.clone();
-    let service = grpc::service(view, &limits, stop.clone());
-    let service = super::reflection::routes(stop.clone()).add_service(service).prepare();
+    let calls = grpc::Calls::new(view, &limits, stop.clone());
+    let service = super::reflection::routes(stop.clone())
+        .add_service(grpc::service(Arc::clone(&calls)))
+        .add_service(grpc::registry::service(calls))
+        .prepare();
     let service = tonic::service::Routes::from(super::traced::around(
         service.into_axum_router(),
         tracer,

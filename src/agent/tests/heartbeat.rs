@@ -393,3 +393,25 @@ async fn a_check_can_be_heard_of_as_soon_as_its_registration_is_there() {
     rig.publish().await;
     assert_eq!(rig.said("late"), "passing");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_hint_that_the_sender_is_gone_leaves_three_seconds_unless_it_has_been_heard_since() {
+    let rig = Rig::new().await;
+    rig.put(web()).await.unwrap();
+    rig.heartbeat(WEB, "passing", "").await;
+    let earlier = tokio::time::Instant::now();
+    wait(1.0).await;
+    rig.heartbeat(WEB, "passing", "").await;
+    let last = tokio::time::Instant::now();
+    rig.agent.suspect(WEB, earlier);
+    wait(4.0).await;
+    rig.agent.suspect(WEB, last);
+    wait(2.99).await;
+    rig.publish().await;
+    assert_eq!(rig.said(WEB), "passing");
+    // A second hint gives it no more time.
+    rig.agent.suspect(WEB, last);
+    wait(0.02).await;
+    rig.publish().await;
+    assert_eq!(rig.said(WEB), "critical TTL expired");
+}

@@ -33,9 +33,10 @@ fn it_lists_and_calls_the_health_service() {
     };
     assert_eq!(
         grpcurl(&[], "list"),
-        "grpc.health.v1.Health\ngrpc.reflection.v1.ServerReflection\n"
+        "grpc.health.v1.Health\ngrpc.reflection.v1.ServerReflection\nrollcall.v1.Registry\n"
     );
     assert!(grpcurl(&[], "describe").contains("rpc Watch"));
+    assert!(grpcurl(&[], "describe").contains("rpc Heartbeat"));
     let check = "grpc.health.v1.Health/Check";
     assert!(grpcurl(&[], check).contains(r#""SERVING""#));
     assert!(grpcurl(&["-d", r#"{"service":"job"}"#], check).contains("NOT_SERVING"));

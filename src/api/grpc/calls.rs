@@ -1,0 +1,88 @@
+//! What all gRPC calls share: access control, limits, and the end of streams.
+
+use std::{pin::Pin, sync::Arc};
+
+use futures_util::{Stream, StreamExt as _, future::ready, stream};
+use http::Extensions;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio_util::sync::CancellationToken;
+use tonic::{Request, Status};
+
+use crate::api::{
+    Limits, View,
+    auth::{Caller, Denied},
+    overload::{Kind, Limiter},
+    serve::Peer,
+};
+
+/// Maximum number of concurrent watches. Each costs a lookup on every change.
+pub(super) const MAX_WATCHES: usize = 10_000;
+
+/// The messages of a streaming response.
+pub(super) type Messages<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
+
+/// The state that the services of a listener share.
+#[derive(Debug)]
+pub(in crate::api) struct Calls {
+    pub(super) view: View,
+    pub(super) limiter: Limiter,
+    pub(super) watches: Arc<Semaphore>,
+    pub(super) stop: CancellationToken,
+}
+
+impl Calls {
+    pub(in crate::api) fn new(view: View, limits: &Limits, stop: CancellationToken) -> Arc<Self> {
+        let limiter = Limiter::new(limits, &view.metrics);
+        Arc::new(Self { view, limiter, watches: Arc::new(Semaphore::new(MAX_WATCHES)), stop })
+    }
+
+    /// Identifies the caller, and counts the request against its limits.
+    pub(super) fn admit<T>(&self, request: &mut Request<T>, kind: Kind) -> Result<Caller, Status> {
+        if let Some(caller) =
+            self.view.access.identify(None, request.metadata().as_ref(), request.extensions())
+        {
+            request.extensions_mut().insert(caller);
+        }
+        let permit = self.limiter.admit(kind, request.extensions())?;
+        // It ends with the request.
+        request.extensions_mut().insert(Arc::new(permit));
+        Ok(Caller::of(request.extensions()))
+    }
+
+    /// Logs that the request with these extensions is denied, and returns its answer.
+    pub(super) async fn refuse(&self, request: &Extensions, call: &str, denied: Denied) -> Status {
+        let (caller, client) = (Caller::of(request), request.get::<Peer>().map(|peer| peer.0));
+        if self.view.access.refuse((&caller, client), call, &denied).await {
+            Status::resource_exhausted("too many wrong tokens; retry later")
+        } else if caller.has_wrong_token() {
+            Status::unauthenticated(denied.to_string())
+        } else {
+            Status::permission_denied(denied.to_string())
+        }
+    }
+
+    /// Ends a response with an error when the daemon stops or the caller is revoked.
+    pub(super) fn until_ended<T: Send + 'static>(
+        &self,
+        caller: Caller,
+        messages: impl Stream<Item = Result<T, Status>> + Send + 'static,
+    ) -> Messages<T> {
+        let (stop, watching) = (self.stop.clone(), caller.clone());
+        let end = async move { stop.run_until_cancelled(watching.revoked()).await };
+        let stop = self.stop.clone();
+        let goodbye = stream::once(async move {
+            if caller.is_revoked() {
+                Some(Err(Status::permission_denied(Denied::revoked().to_string())))
+            } else {
+                stop.is_cancelled().then(|| Err(Status::unavailable("the daemon is stopping")))
+            }
+        });
+        Box::pin(messages.take_until(end).chain(goodbye.filter_map(ready)))
+    }
+}
+
+/// Takes a place among a limited number of streams.
+pub(super) fn place(pool: &Arc<Semaphore>, what: &str) -> Result<OwnedSemaphorePermit, Status> {
+    let place = Arc::clone(pool).try_acquire_owned();
+    place.map_err(|_| Status::resource_exhausted(format!("too many {what}")))
+}
