@@ -5,6 +5,7 @@
 mod access;
 mod braked;
 mod cli;
+mod client;
 mod config;
 #[cfg(target_os = "linux")]
 mod consumers;
