@@ -58,6 +58,7 @@ cc libc6-dev
 nginx nginx-light
 redis-server redis-server
 etcd etcd-server
+etcdctl etcd-client
 gunicorn gunicorn
 tinyproxy tinyproxy-bin
 mariadbd mariadb-server

@@ -87,6 +87,17 @@ impl Destination {
         &self.url
     }
 
+    /// A channel for gRPC calls, which connects when it is first used.
+    pub(crate) fn grpc_channel(&self) -> Channel {
+        let uri: Uri = self.url.as_str().parse().expect("a destination has a URI");
+        let connector = Connector { tls: Arc::new(self.tls.clone()), is_http2: true };
+        // tonic would want to do TLS itself for `https`, so its own address is a placeholder.
+        let endpoint = Endpoint::from_static("http://localhost").origin(uri.clone());
+        endpoint.connect_with_connector_lazy(service_fn(move |_: Uri| {
+            connector.clone().oneshot(uri.clone())
+        }))
+    }
+
     /// The same with `suffix` at the end of the path, unless it is there already.
     pub(crate) fn ending_in(mut self, suffix: &str) -> Self {
         let path = self.url.path().trim_end_matches('/');
@@ -153,13 +164,7 @@ impl Client {
 
     /// A channel for gRPC calls to the destination, which connects when it is first used.
     pub(crate) fn grpc_channel(&self) -> Channel {
-        let uri: Uri = self.destination.url.as_str().parse().expect("a destination has a URI");
-        let connector = Connector { tls: Arc::new(self.destination.tls.clone()), is_http2: true };
-        // tonic would want to do TLS itself for `https`, so its own address is a placeholder.
-        let endpoint = Endpoint::from_static("http://localhost").origin(uri.clone());
-        endpoint.connect_with_connector_lazy(service_fn(move |_: Uri| {
-            connector.clone().oneshot(uri.clone())
-        }))
+        self.destination.grpc_channel()
     }
 
     /// Posts a JSON document.

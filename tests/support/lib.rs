@@ -6,6 +6,7 @@
 #![allow(dead_code, unused_imports, reason = "each test and benchmark uses a part of this")]
 
 pub(crate) mod daemon;
+pub(crate) mod etcd;
 pub(crate) mod firewall;
 pub(crate) mod http;
 pub(crate) mod pki;

@@ -1,0 +1,185 @@
+//! The connection to one member, and the calls on it.
+
+use std::{
+    error::Error as _,
+    sync::atomic::{AtomicU64, Ordering},
+    time::Duration,
+};
+
+use futures_util::stream;
+use tokio::sync::Mutex;
+use tonic::{Request, Streaming, metadata::AsciiMetadataValue, transport::Channel};
+use tonic_health::pb::{HealthCheckRequest, health_client::HealthClient};
+
+use super::{
+    Error,
+    config::Login,
+    error::Failure,
+    pb::{
+        self, auth_client::AuthClient, kv_client::KvClient, lease_client::LeaseClient,
+        watch_client::WatchClient,
+    },
+};
+use crate::runtime::outbound::Destination;
+
+const CONNECT: Duration = Duration::from_secs(2);
+/// etcd hashes the password with bcrypt, and then writes to its log.
+const LOG_IN: Duration = Duration::from_secs(4);
+
+/// One member of the cluster.
+#[derive(Debug)]
+pub(super) struct Member {
+    pub(super) destination: Destination,
+    login: Option<Login>,
+    connection: Mutex<Option<Connection>>,
+    /// Connections with a lower serial number have failed.
+    serial: AtomicU64,
+}
+
+/// A connection on which the member has answered.
+#[derive(Debug, Clone)]
+pub(super) struct Connection {
+    channel: Channel,
+    token: Option<AsciiMetadataValue>,
+    serial: u64,
+}
+
+/// Gives an attempt a deadline.
+pub(super) async fn within<T>(
+    timeout: Duration,
+    attempt: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
+    let late = |_| Err(Failure::Unconfirmed(format!("no answer within {timeout:?}")));
+    tokio::time::timeout(timeout, attempt).await.unwrap_or_else(late)
+}
+
+impl Member {
+    pub(super) fn new(destination: Destination, login: Option<Login>) -> Self {
+        Self { destination, login, connection: Mutex::new(None), serial: AtomicU64::new(0) }
+    }
+
+    /// The connection, which is made if need be. Concurrent callers share one attempt's time.
+    pub(super) async fn connection(&self) -> Result<Connection, Failure> {
+        let timeout = if self.login.is_some() { CONNECT + LOG_IN } else { CONNECT };
+        let result = within(timeout, async {
+            let mut kept = self.connection.lock().await;
+            let serial = self.serial.load(Ordering::Relaxed);
+            kept.take_if(|connection| connection.serial < serial);
+            if let Some(connection) = &*kept {
+                return Ok(connection.clone());
+            }
+            let connection = Box::pin(self.connect(serial)).await?;
+            Ok(kept.insert(connection).clone())
+        });
+        match result.await {
+            Err(Failure::Unconfirmed(text)) => Err(Failure::Unserved(text)),
+            other => other,
+        }
+    }
+
+    /// Makes the next call connect and log in anew.
+    pub(super) fn discard(&self, connection: &Connection) {
+        self.serial.fetch_max(connection.serial + 1, Ordering::Relaxed);
+    }
+
+    async fn connect(&self, serial: u64) -> Result<Connection, Failure> {
+        let channel = self.destination.grpc_channel();
+        let mut connection = Connection { channel, token: None, serial };
+        within(CONNECT, connection.clone().greet()).await?;
+        if let Some(login) = &self.login {
+            connection.token = connection.clone().log_in(login).await?;
+        }
+        Ok(connection)
+    }
+}
+
+impl Connection {
+    /// The kernel accepts connections for a frozen member too. A write that were sent there would
+    /// have an unknown outcome, so a connection is not used before the member has said something.
+    async fn greet(self) -> Result<(), Failure> {
+        match HealthClient::new(self.channel).check(HealthCheckRequest::default()).await {
+            Err(status) if status.source().is_some() => Err(status.into()),
+            Ok(_) | Err(_) => Ok(()),
+        }
+    }
+
+    async fn log_in(self, login: &Login) -> Result<Option<AsciiMetadataValue>, Failure> {
+        let refused = |text: String| Failure::Final(Error::Refused(text));
+        let password = login.password().map_err(Failure::Unserved)?;
+        let request = self.request(pb::AuthenticateRequest { name: login.name.clone(), password });
+        match AuthClient::new(self.channel).authenticate(request).await {
+            Ok(response) => {
+                let token = response.into_inner().token.parse::<AsciiMetadataValue>();
+                let mut token = token.map_err(|_| refused("its token is not text".into()))?;
+                token.set_sensitive(true);
+                Ok(Some(token))
+            }
+            // Credentials are rolled out before authentication is turned on.
+            Err(status) if status.message().ends_with("authentication is not enabled") => Ok(None),
+            Err(status) => Err(status.into()),
+        }
+    }
+
+    fn request<T>(&self, message: T) -> Request<T> {
+        let mut request = Request::new(message);
+        // A member without a leader then refuses calls at once, and ends streams.
+        request.metadata_mut().insert("hasleader", AsciiMetadataValue::from_static("true"));
+        if let Some(token) = &self.token {
+            request.metadata_mut().insert("token", token.clone());
+        }
+        request
+    }
+
+    fn kv(self) -> KvClient<Channel> {
+        KvClient::new(self.channel).max_decoding_message_size(usize::MAX)
+    }
+
+    pub(super) async fn range(self, range: pb::RangeRequest) -> Result<pb::RangeResponse, Failure> {
+        let request = self.request(range);
+        Ok(self.kv().range(request).await?.into_inner())
+    }
+
+    pub(super) async fn txn(self, txn: pb::TxnRequest) -> Result<pb::TxnResponse, Failure> {
+        let request = self.request(txn);
+        Ok(self.kv().txn(request).await?.into_inner())
+    }
+
+    pub(super) async fn watch(
+        self,
+        create: pb::WatchCreateRequest,
+    ) -> Result<Streaming<pb::WatchResponse>, Failure> {
+        // etcd goes on sending after the requests have ended.
+        let request = pb::WatchRequest { create_request: Some(create) };
+        let request = self.request(stream::iter([request]));
+        let mut client = WatchClient::new(self.channel).max_decoding_message_size(usize::MAX);
+        Ok(client.watch(request).await?.into_inner())
+    }
+
+    pub(super) async fn grant(self, ttl: i64) -> Result<pb::LeaseGrantResponse, Failure> {
+        let request = self.request(pb::LeaseGrantRequest { ttl });
+        Ok(LeaseClient::new(self.channel).lease_grant(request).await?.into_inner())
+    }
+
+    pub(super) async fn revoke(self, id: i64) -> Result<(), Failure> {
+        let request = self.request(pb::LeaseRevokeRequest { id });
+        LeaseClient::new(self.channel).lease_revoke(request).await?;
+        Ok(())
+    }
+
+    /// Returns the lease's seconds.
+    pub(super) async fn keep_alive(self, id: i64) -> Result<i64, Failure> {
+        let request = self.request(stream::iter([pb::LeaseKeepAliveRequest { id }]));
+        let mut client = LeaseClient::new(self.channel);
+        let mut answers = client.lease_keep_alive(request).await?.into_inner();
+        let answer = answers.message().await?;
+        // Reading to the end spares both sides a reset of the stream.
+        drop(answers.message().await);
+        answer.map(|answer| answer.ttl).ok_or_else(|| Failure::Unconfirmed("no answer".into()))
+    }
+
+    /// Returns the lease's seconds.
+    pub(super) async fn time_to_live(self, id: i64) -> Result<i64, Failure> {
+        let request = self.request(pb::LeaseTimeToLiveRequest { id });
+        Ok(LeaseClient::new(self.channel).lease_time_to_live(request).await?.into_inner().ttl)
+    }
+}

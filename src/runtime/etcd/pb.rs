@@ -1,0 +1,51 @@
+//! etcd's messages, generated from `proto/etcd/etcd.proto`.
+
+pub(crate) use self::generated::*;
+
+#[allow(
+    clippy::all,
+    clippy::pedantic,
+    clippy::restriction,
+    dead_code,
+    unreachable_pub,
+    unused_qualifications,
+    reason = "generated"
+)]
+mod generated {
+    include!(concat!(env!("OUT_DIR"), "/etcdserverpb.rs"));
+}
+
+impl RangeResponse {
+    /// etcd's revision when it answered.
+    pub(crate) fn revision(&self) -> i64 {
+        self.header.as_ref().map_or(0, |header| header.revision)
+    }
+}
+
+impl TxnResponse {
+    /// The revision of the transaction; if it changed nothing, the one that it saw.
+    pub(crate) fn revision(&self) -> i64 {
+        self.header.as_ref().map_or(0, |header| header.revision)
+    }
+}
+
+impl ResponseOp {
+    /// The answer, if the operation was a read.
+    pub(crate) const fn range(&self) -> Option<&RangeResponse> {
+        if let Some(response_op::Response::ResponseRange(range)) = &self.response {
+            Some(range)
+        } else {
+            None
+        }
+    }
+}
+
+impl Event {
+    pub(crate) fn is_delete(&self) -> bool {
+        self.r#type() == event::EventType::Delete
+    }
+
+    pub(crate) fn revision(&self) -> i64 {
+        self.kv.as_ref().map_or(0, |kv| kv.mod_revision)
+    }
+}
