@@ -21,6 +21,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 mod alias;
+pub(crate) mod cluster;
 mod configured;
 mod files;
 mod history;
@@ -46,6 +47,7 @@ mod tests;
 mod ttl_clock;
 mod validate;
 
+pub use cluster::Config as ClusterConfig;
 pub use files::FileDefinitions;
 #[doc(hidden)]
 pub use passive as pushed;
@@ -141,6 +143,7 @@ pub struct Agent {
     configured: watch::Sender<bool>,
     history: History,
     listeners: OnceLock<Listeners>,
+    cluster: OnceLock<cluster::Cluster>,
 }
 
 impl Agent {
@@ -187,6 +190,7 @@ impl Agent {
                 configured,
                 history,
                 listeners: OnceLock::new(),
+                cluster: OnceLock::new(),
             },
             heartbeats,
         )

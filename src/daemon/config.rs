@@ -14,6 +14,7 @@ pub mod tree;
 mod auth;
 pub mod budget;
 pub mod check;
+mod cluster;
 mod consul;
 mod crowd;
 mod destination;
@@ -62,7 +63,7 @@ use self::{
 };
 pub(crate) use self::{consul::Requests, inputs::Inputs};
 use crate::{
-    agent::FileDefinitions,
+    agent::{ClusterConfig, FileDefinitions},
     api::{self, dns},
     judge::policy,
     model::duration::Period,
@@ -109,6 +110,8 @@ pub struct File {
     pub limits: api::Limits,
     /// How DNS answers queries for services and nodes.
     pub dns: dns::Config,
+    /// The cluster in etcd that this daemon is a member of. Default: none.
+    pub cluster: Option<ClusterConfig>,
     /// The daemon's own log.
     pub log: log::Config,
     /// How probes are scheduled.
@@ -179,6 +182,7 @@ impl Default for File {
             allowed_hosts: Vec::new(),
             limits: api::Limits::default(),
             dns: dns::Config::default(),
+            cluster: None,
             log: log::Config::default(),
             scheduler: scheduler::Config::default(),
             self_health: own::Config::default(),
@@ -227,6 +231,8 @@ pub struct Config {
     pub limits: api::Limits,
     /// How DNS answers queries for services and nodes.
     pub dns: dns::Config,
+    /// The cluster in etcd that this daemon is a member of. Default: none.
+    pub cluster: Option<ClusterConfig>,
     /// The daemon's own log.
     pub log: log::Config,
     /// How probes are scheduled.
@@ -274,10 +280,10 @@ pub struct Config {
 }
 
 impl Config {
-    /// The address that represents this node: that of the HTTP API, or loopback if the API listens
-    /// on all addresses.
+    /// The address that represents this node: `cluster.advertise`, else that of the HTTP API, or
+    /// loopback if the API listens on all addresses.
     pub fn node_address(&self) -> IpAddr {
-        node_address(self.listen.http)
+        node_address(self.listen.http, self.cluster.as_ref())
     }
 
     /// Where checks registered through the API may go.
@@ -370,7 +376,8 @@ fn assemble(source: &Arc<Source>, inputs: &Inputs, problems: &mut Vec<Problem>) 
     if let Some(file) = &file {
         validate::file(&mut reader, &root, file, overrides);
         let paths = consul::paths::of(&mut reader, inputs, patterns.as_ref());
-        let node_address = node_address(overrides.http.unwrap_or(file.listen.http));
+        let node_address =
+            node_address(overrides.http.unwrap_or(file.listen.http), file.cluster.as_ref());
         let context = consul::Context { expand_env: inputs.expand_env, node_address };
         consul::read_all(&mut reader, &mut roll, &paths, context);
         limits::validate(&mut reader, &roll);
@@ -388,8 +395,8 @@ fn assemble(source: &Arc<Source>, inputs: &Inputs, problems: &mut Vec<Problem>) 
 }
 
 /// The address that represents a node whose HTTP API listens at `http`.
-fn node_address(http: SocketAddr) -> IpAddr {
-    match http.ip() {
+fn node_address(http: SocketAddr, cluster: Option<&ClusterConfig>) -> IpAddr {
+    match cluster.and_then(|cluster| cluster.advertise).unwrap_or(http.ip()) {
         ip if ip.is_unspecified() => IpAddr::V4(Ipv4Addr::LOCALHOST),
         ip => ip,
     }
@@ -417,6 +424,7 @@ fn mean(mut file: File, overrides: &Overrides, roll: Roll) -> Config {
         allowed_hosts: file.allowed_hosts,
         limits: file.limits,
         dns: file.dns,
+        cluster: file.cluster,
         log: log::Config {
             format: over.log_format.unwrap_or(file.log.format),
             filter: over.log_filter.unwrap_or(file.log.filter),

@@ -298,6 +298,7 @@ fn fixed_settings(old: &Config, new: &Config) -> Vec<&'static str> {
         ("auth", old.auth.is_some() != new.auth.is_some()),
         ("tls", old.tls != new.tls),
         ("dns", old.dns != new.dns),
+        ("cluster", old.cluster != new.cluster),
         ("limits", old.limits != new.limits),
         ("log.format", old.log.format != new.log.format),
         ("scheduler", old.scheduler != new.scheduler),

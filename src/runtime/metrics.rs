@@ -10,6 +10,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub mod catalogue;
+pub(crate) mod cluster;
 mod daemon;
 pub(crate) mod histogram;
 pub(crate) mod kubernetes;

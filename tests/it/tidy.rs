@@ -227,6 +227,7 @@ fn metric_names_are_in_step() {
         .iter()
         .chain(catalogue::KUBERNETES)
         .chain(catalogue::OUTBOUND)
+        .chain(catalogue::CLUSTER)
         .chain(catalogue::TLS);
     let exported: BTreeSet<&str> = families.map(|family| family.name).collect();
     let rules = fs::read_to_string(root().join("alerts/rollcall.rules.yml")).unwrap();

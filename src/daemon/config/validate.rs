@@ -15,6 +15,7 @@ pub(super) const TICKS: RangeInclusive<Duration> =
 /// Checks constraints that involve several keys.
 pub(super) fn file(reader: &mut Reader<'_>, root: &Node, file: &File, overrides: &Overrides) {
     listeners(reader, root, file, overrides);
+    super::cluster::validate(reader, root, file, overrides);
     exposure::tls(reader, root, file);
     exposure::limits(reader, root, file);
     let setting = |section, key, flag| Setting { root, path: [section, key], flag };

@@ -91,6 +91,23 @@ families! {
 }
 
 families! {
+    /// The families that only a daemon in a cluster has, in the order of the documentation.
+    CLUSTER:
+    CLUSTER_JOINED = "rollcall_cluster_joined" Gauge Process []
+        "1 while the daemon holds its member key, 0 while it has no contact with etcd or another daemon has its name.";
+    CLUSTER_JOINS = "rollcall_cluster_joins_total" Counter Process []
+        "Times that the daemon has taken its member key: at the start, and after each lost lease.";
+    CLUSTER_MEMBERS = "rollcall_cluster_members" Gauge Process ["state"]
+        "Daemons of the cluster as this one last saw them: alive or failed.";
+    CLUSTER_CATALOG_STALE = "rollcall_cluster_catalog_stale" Gauge Process []
+        "1 while the daemon's copy of the catalog does not follow etcd, otherwise 0.";
+    CLUSTER_SYNC_PENDING = "rollcall_cluster_sync_pending" Gauge Process []
+        "Instances of this node whose registration or status waits to be written to the catalog.";
+    CLUSTER_SYNC_ERRORS = "rollcall_cluster_sync_errors_total" Counter Process []
+        "Failed attempts to write this node's instances to the catalog.";
+}
+
+families! {
     /// The families that only a daemon in Kubernetes has, in the order of the documentation.
     KUBERNETES:
     TARGET_UNREACHABLE = "rollcall_target_unreachable" Gauge Target ["check", "service_name", "protocol", "target"]
@@ -322,6 +339,10 @@ pub fn markdown() -> String {
     out.push_str("\n## With TLS\n\nA daemon whose listeners use TLS also has these metrics.\n\n");
     table(TLS, &mut out);
     out.push_str(
+        "\n## In a cluster\n\nA member of a [cluster](cluster.md) also has these metrics.\n\n",
+    );
+    table(CLUSTER, &mut out);
+    out.push_str(
         "\n## In Kubernetes\n\n\
          An agent also has these metrics, and [more labels](kubernetes.md#names-and-labels) on the \
          series of what it discovers.\n\n",
@@ -381,7 +402,7 @@ mod tests {
 
     #[test]
     fn names_follow_the_rules_of_promlint() {
-        for family in ALL.iter().chain(KUBERNETES).chain(OUTBOUND).chain(TLS) {
+        for family in ALL.iter().chain(KUBERNETES).chain(OUTBOUND).chain(TLS).chain(CLUSTER) {
             let counter = family.kind == Kind::Counter;
             assert_eq!(counter, family.name.ends_with("_total"), "{}", family.name);
             assert!(family.help.ends_with('.'), "{}", family.name);
@@ -400,16 +421,20 @@ mod tests {
             .chain(KUBERNETES)
             .chain(OUTBOUND)
             .chain(TLS)
+            .chain(CLUSTER)
             .map(|family| family.name)
             .collect();
         names.sort_unstable();
         names.dedup();
-        assert_eq!(names.len(), ALL.len() + KUBERNETES.len() + OUTBOUND.len() + TLS.len());
+        assert_eq!(
+            names.len(),
+            ALL.len() + KUBERNETES.len() + OUTBOUND.len() + TLS.len() + CLUSTER.len()
+        );
     }
 
     #[test]
     fn no_label_collides_with_a_target_label() {
-        for family in ALL.iter().chain(KUBERNETES).chain(OUTBOUND).chain(TLS) {
+        for family in ALL.iter().chain(KUBERNETES).chain(OUTBOUND).chain(TLS).chain(CLUSTER) {
             for label in family.labels {
                 assert!(!RESERVED.contains(label), "{} has label {label}", family.name);
             }

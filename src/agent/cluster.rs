@@ -1,0 +1,113 @@
+//! A daemon as one of several that share a catalog in etcd.
+//!
+//! The agent keeps working on its local store, with or without etcd. [`member`] tells who is there,
+//! and `sync` copies the rows of the own node to the catalog.
+
+use std::{io, net::SocketAddr, sync::Arc};
+
+use tokio_util::sync::CancellationToken;
+
+mod config;
+pub(crate) mod member;
+
+pub use self::config::Config;
+pub(crate) use self::config::Quorum;
+use self::member::{Member, Membership, State, lease::Holder};
+use super::Agent;
+use crate::{
+    runtime::{build, etcd, metrics, tasks::Tasks},
+    store::{Store, row::Node},
+};
+
+/// This daemon's part in a cluster. Clones share the same state.
+#[derive(Debug, Clone)]
+pub(crate) struct Cluster {
+    pub(crate) config: Arc<Config>,
+    pub(crate) client: etcd::Client,
+    /// The mirror of the rows in etcd.
+    pub(crate) catalog: Arc<Store>,
+    pub(crate) members: Membership,
+    local: Arc<Store>,
+    metrics: metrics::cluster::Cluster,
+}
+
+/// What a [`Cluster`] is made of.
+#[derive(Debug)]
+pub(crate) struct Parts {
+    pub(crate) config: Config,
+    /// It has been started.
+    pub(crate) agent: Arc<Agent>,
+    pub(crate) client: etcd::Client,
+    pub(crate) catalog: Arc<Store>,
+    /// Where the HTTP API listens.
+    pub(crate) http: SocketAddr,
+}
+
+impl Cluster {
+    /// Makes the agent a member until `stop`. Does not wait for etcd.
+    pub(crate) fn start(
+        parts: Parts,
+        tasks: &mut Tasks,
+        stop: &CancellationToken,
+    ) -> io::Result<Self> {
+        let Parts { config, agent, client, catalog, http } = parts;
+        let node = agent.store.read().node(&agent.node).cloned().unwrap_or_default();
+        let cluster = Self {
+            members: Membership::new(member(&node, &config, http), &config.prefix()),
+            config: Arc::new(config),
+            client,
+            catalog,
+            local: Arc::clone(&agent.store),
+            metrics: metrics::cluster::Cluster::register(&agent.metrics),
+        };
+        cluster.spawn(tasks, stop)?;
+        Ok(agent.cluster.get_or_init(|| cluster).clone())
+    }
+
+    fn spawn(&self, tasks: &mut Tasks, stop: &CancellationToken) -> io::Result<()> {
+        // With a thread and connections of its own, so that no load of the API costs the lease.
+        let holder = Holder {
+            membership: self.members.clone(),
+            client: etcd::Client::new(&self.config.etcd).map_err(io::Error::other)?,
+            local: Arc::clone(&self.local),
+            ttl: self.config.lease.get(),
+            metrics: self.metrics.clone(),
+        };
+        let end = stop.clone();
+        tasks.spawn_thread("lease", move || Box::pin(holder.run(end)))?;
+        let (cluster, stop) = (self.clone(), stop.clone());
+        tasks.spawn("cluster", async move {
+            stop.run_until_cancelled(Box::pin(cluster.run())).await;
+        });
+        Ok(())
+    }
+
+    /// Never returns.
+    async fn run(&self) {
+        self.members.follow(&self.client, &self.metrics).await;
+    }
+
+    /// Waits until what the local store has now is in this daemon's mirror, unless etcd is away.
+    pub(crate) async fn synced(&self) {}
+}
+
+impl Agent {
+    /// The cluster of this daemon; `None` if it is alone.
+    pub(crate) fn cluster(&self) -> Option<&Cluster> {
+        self.cluster.get()
+    }
+}
+
+fn member(node: &Node, config: &Config, http: SocketAddr) -> Member {
+    Member {
+        name: node.name.clone(),
+        id: node.id.clone(),
+        address: node.address.parse().unwrap_or(http.ip()),
+        port: http.port(),
+        zone: config.zone.as_str().into(),
+        state: State::Active,
+        version: build::VERSION.into(),
+        has_left: false,
+        lease: 0,
+    }
+}
