@@ -9,6 +9,7 @@
 //! One deadline covers a whole probe, including name resolution. What a probe has learned so far is
 //! recorded in a `trace::Trace`, which outlives the future that the deadline may cancel.
 
+pub mod blackbox;
 pub mod certificate;
 pub mod dial;
 mod dialect;
@@ -184,6 +185,7 @@ enum Kind {
     Ttl(Duration),
     Alias(Alias),
     Malformed(Malformed),
+    Module(Box<blackbox::Check>),
 }
 
 impl Target {
@@ -266,6 +268,7 @@ impl Target {
             Kind::Etcd(probe) => Box::pin(etcd::probe(probe, &self.endpoint, trace)).await,
             Kind::Icmp(probe) => Box::pin(icmp::probe(probe, &self.endpoint, trace)).await,
             Kind::Exec(probe) => Box::pin(exec::probe(probe, &network.programs, trace)).await,
+            Kind::Module(check) => Box::pin(check.probe(&self.endpoint, trace)).await,
             Kind::Ttl(_) | Kind::Alias(_) => {
                 Err(Fault::ours("the results of this check are reported to rollcall, not probed"))
             }
@@ -287,6 +290,7 @@ impl Target {
             | Kind::Dns(_)
             | Kind::Ttl(_)
             | Kind::Alias(_)
+            | Kind::Module(_)
             | Kind::Malformed(_) => trace.expired(),
         }
     }
@@ -434,6 +438,7 @@ impl Probe {
             | Kind::Exec(_)
             | Kind::Ttl(_)
             | Kind::Alias(_)
+            | Kind::Module(_)
             | Kind::Malformed(_) => None,
         }
     }
@@ -451,13 +456,14 @@ impl Probe {
             | Kind::Icmp(_)
             | Kind::Dns(_)
             | Kind::Exec(_)
+            | Kind::Module(_)
             | Kind::Malformed(_) => None,
             Kind::Ttl(ttl) => Some(Passive::Ttl(*ttl)),
             Kind::Alias(alias) => Some(Passive::Alias(alias)),
         }
     }
 
-    /// The configuration this was prepared from.
+    /// The configuration this was prepared from; for a blackbox module, only its probe type.
     pub fn spec(&self) -> Spec {
         match &self.0 {
             Kind::Http(probe) => Spec::Http(probe.spec().clone()),
@@ -472,6 +478,7 @@ impl Probe {
             Kind::Exec(probe) => Spec::Exec(probe.spec().clone()),
             Kind::Ttl(ttl) => Spec::Ttl(*ttl),
             Kind::Alias(alias) => Spec::Alias(alias.clone()),
+            Kind::Module(check) => check.spec(),
             Kind::Malformed(malformed) => Spec::Malformed(malformed.clone()),
         }
     }
@@ -501,6 +508,7 @@ impl Probe {
             Kind::Exec(_) => Protocol::Exec,
             Kind::Ttl(_) => Protocol::Ttl,
             Kind::Alias(_) => Protocol::Alias,
+            Kind::Module(check) => check.protocol,
             Kind::Malformed(malformed) => malformed.protocol(),
         }
     }

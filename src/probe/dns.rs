@@ -21,17 +21,19 @@ use std::net::SocketAddr;
 use ::url::Url;
 use hickory_proto::{
     op::{Message, MessageType, OpCode, Query, ResponseCode},
-    rr::{DNSClass, Name, RecordType},
+    rr::{Name, RecordType},
 };
 use serde::{Deserialize, de::IntoDeserializer};
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 
+pub(super) use self::verdict::text_of;
 use super::{
     PrepareError,
     endpoint::{Endpoint, Host},
     fault::Fault,
     pattern::Pattern,
     resolve::{self, Acknowledge, Close},
+    tls,
     trace::Trace,
     udp,
     url::{self, UrlError},
@@ -112,7 +114,7 @@ pub struct Spec {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, schemars::JsonSchema)]
 #[serde(try_from = "String")]
 #[schemars(with = "String", inline)]
-pub struct QueryName(Name);
+pub struct QueryName(pub(super) Name);
 
 /// The text is not a [`QueryName`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -239,7 +241,7 @@ impl TryFrom<String> for QueryName {
 
 impl Spec {
     /// Queries the IPv4 addresses of a name.
-    fn of_name(name: QueryName) -> Self {
+    pub(super) fn of_name(name: QueryName) -> Self {
         Self {
             name,
             kind: QueryType::default(),
@@ -302,26 +304,48 @@ pub(super) async fn probe(
     endpoint: &Endpoint,
     trace: &mut Trace,
 ) -> Result<(), Fault> {
-    let question = Question::new(spec);
+    let answer = ask(&Question::new(spec), spec.transport, endpoint, trace).await?;
+    verdict::judge(spec, &answer)
+}
+
+/// Sends a query and waits for its response.
+pub(super) async fn ask(
+    question: &Question,
+    transport: Transport,
+    endpoint: &Endpoint,
+    trace: &mut Trace,
+) -> Result<Message, Fault> {
     let bytes = question.bytes()?;
-    let answer = match spec.transport {
-        Transport::Tcp => by_tcp(&question, &bytes, endpoint, trace).await?,
+    match transport {
+        Transport::Tcp => by_tcp(question, &bytes, endpoint, trace).await,
         Transport::Udp => {
             let address = resolve::first(endpoint, trace).await?;
-            if let Some(answer) = by_udp(&question, &bytes, address, trace).await? {
-                answer
-            } else {
-                let same = Endpoint::new(Host::Ip(address.ip()), address.port());
-                by_tcp(&question, &bytes, &same, trace).await?
+            if let Some(answer) = by_udp(question, &bytes, address, trace).await? {
+                return Ok(answer);
             }
+            let same = Endpoint::new(Host::Ip(address.ip()), address.port());
+            by_tcp(question, &bytes, &same, trace).await
         }
-    };
-    verdict::judge(spec, &answer)
+    }
+}
+
+/// Like [`ask`], over TLS (RFC 7858).
+pub(super) async fn ask_over_tls(
+    question: &Question,
+    tls: &tls::Client,
+    endpoint: &Endpoint,
+    trace: &mut Trace,
+) -> Result<Message, Fault> {
+    let options = resolve::Options { close: Close::Fin, acknowledge: Acknowledge::AtOnce };
+    let stream = resolve::connect(endpoint, options, trace).await?;
+    stream.set_nodelay(true).map_err(|error| Fault::connect(&error))?;
+    let stream = tls.connect(&endpoint.host, stream, trace).await?;
+    over_stream(question, &question.bytes()?, stream, trace).await
 }
 
 /// The response, or `None` if it was truncated.
 async fn by_udp(
-    question: &Question<'_>,
+    question: &Question,
     bytes: &[u8],
     address: SocketAddr,
     trace: &mut Trace,
@@ -343,19 +367,29 @@ async fn by_udp(
 }
 
 async fn by_tcp(
-    question: &Question<'_>,
+    question: &Question,
     bytes: &[u8],
     endpoint: &Endpoint,
     trace: &mut Trace,
 ) -> Result<Message, Fault> {
+    let options = resolve::Options { close: Close::Reset, acknowledge: Acknowledge::Late };
+    let stream = resolve::connect(endpoint, options, trace).await?;
+    over_stream(question, bytes, stream, trace).await
+}
+
+async fn over_stream(
+    question: &Question,
+    bytes: &[u8],
+    mut stream: impl AsyncRead + AsyncWrite + Unpin,
+    trace: &mut Trace,
+) -> Result<Message, Fault> {
     /// Size of the length field before a message, in bytes.
     const PREFIX: usize = 2;
-    let options = resolve::Options { close: Close::Reset, acknowledge: Acknowledge::Late };
-    let mut stream = resolve::connect(endpoint, options, trace).await?;
     trace.enter(Phase::Exchange);
     let length = u16::try_from(bytes.len()).map_err(|error| Fault::ours(error.to_string()))?;
     let message = [&length.to_be_bytes(), bytes].concat();
     stream.write_all(&message).await.map_err(|error| Fault::exchange(&error))?;
+    stream.flush().await.map_err(|error| Fault::exchange(&error))?;
     trace.buffer.clear();
     loop {
         if let Some((length, message)) = trace.buffer.split_first_chunk::<PREFIX>()
@@ -385,7 +419,7 @@ fn protocol(detail: impl Into<String>) -> Fault {
 /// Judges a response to a query with the ID 0.
 #[cfg(any(test, fuzzing))]
 pub(super) fn read_response(spec: &Spec, bytes: &[u8]) -> Result<(), Fault> {
-    match (Question { spec, id: 0 }).read(bytes)? {
+    match (Question { id: 0, ..Question::new(spec) }).read(bytes)? {
         Read::Whole(answer) => verdict::judge(spec, &answer),
         Read::Stray | Read::Cut => Ok(()),
     }
@@ -393,8 +427,10 @@ pub(super) fn read_response(spec: &Spec, bytes: &[u8]) -> Result<(), Fault> {
 
 /// A query, with the ID that a response must repeat.
 #[derive(Debug)]
-struct Question<'a> {
-    spec: &'a Spec,
+pub(super) struct Question {
+    query: Query,
+    recursion_desired: bool,
+    wants_authentic: bool,
     id: u16,
 }
 
@@ -409,17 +445,23 @@ enum Read {
     Whole(Message),
 }
 
-impl<'a> Question<'a> {
-    fn new(spec: &'a Spec) -> Self {
-        Self { spec, id: rand::random() }
+impl Question {
+    fn new(spec: &Spec) -> Self {
+        let query = Query::query(spec.name.0.clone(), spec.kind.record_type());
+        Self { wants_authentic: spec.require_authentic, ..Self::of(query, spec.recursion_desired) }
+    }
+
+    /// With a new ID.
+    pub(super) fn of(query: Query, recursion_desired: bool) -> Self {
+        Self { query, recursion_desired, wants_authentic: false, id: rand::random() }
     }
 
     fn bytes(&self) -> Result<Vec<u8>, Fault> {
         let mut message = Message::new(self.id, MessageType::Query, OpCode::Query);
-        message.metadata.recursion_desired = self.spec.recursion_desired;
+        message.metadata.recursion_desired = self.recursion_desired;
         // Asks the server to set the flag in its response (RFC 6840, 5.7).
-        message.metadata.authentic_data = self.spec.require_authentic;
-        message.add_query(Query::query(self.spec.name.0.clone(), self.spec.kind.record_type()));
+        message.metadata.authentic_data = self.wants_authentic;
+        message.add_query(self.query.clone());
         message.to_vec().map_err(|error| Fault::ours(error.to_string()))
     }
 
@@ -452,9 +494,9 @@ impl<'a> Question<'a> {
     fn is_repeated_in(&self, answer: &Message) -> bool {
         match answer.queries.as_slice() {
             [query] => {
-                query.name() == &self.spec.name.0
-                    && query.query_type() == self.spec.kind.record_type()
-                    && query.query_class() == DNSClass::IN
+                query.name() == self.query.name()
+                    && query.query_type() == self.query.query_type()
+                    && query.query_class() == self.query.query_class()
             }
             // A server that cannot parse a question cannot repeat it.
             [] => answer.metadata.response_code != ResponseCode::NoError,

@@ -215,6 +215,11 @@ impl Probe {
         Ok(Self { spec: spec.clone(), tls, request: Request::new(spec), credentials, metadata })
     }
 
+    /// Uses this TLS client instead of its own, if it has one.
+    pub(super) fn with_tls(self, tls: tls::Client) -> Self {
+        Self { tls: self.tls.map(|_| tls.offering(&[b"h2"])), ..self }
+    }
+
     /// What the check sends and must not show.
     pub(super) fn secrets(&self) -> Secrets {
         let mut secrets = Secrets::default();
@@ -281,6 +286,32 @@ pub(super) async fn probe(
             judge(connection.call(probe, endpoint, trace).await?, trace)
         }
     }
+}
+
+/// What a call has found besides its result.
+#[derive(Debug, Default)]
+pub(super) struct Call {
+    /// The status of the call, if the server has responded.
+    pub(super) code: Option<Code>,
+    pub(super) handshake: Option<tls::Handshake>,
+}
+
+/// Makes the call on a fresh connection, and records more about it than a check needs.
+pub(super) async fn examine(
+    probe: &Probe,
+    endpoint: &Endpoint,
+    call: &mut Call,
+    trace: &mut Trace,
+) -> Result<(), Fault> {
+    let mut connection = Connection::open(probe, endpoint, Close::Fin, trace).await?;
+    call.handshake = probe.tls.as_ref().zip(connection.tls()).map(|(tls, it)| tls.describe(it));
+    let reply = connection.call(probe, endpoint, trace).await?;
+    call.code = Some(match reply.contents {
+        Contents::Status(_) => Code::Ok,
+        Contents::Refused(code, _) => code,
+        Contents::Broken(_) => Code::Internal,
+    });
+    judge(reply, trace)
 }
 
 /// Makes the call on a new connection. Returns the connection if the target is serving and keeps it

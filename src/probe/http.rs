@@ -35,6 +35,7 @@ mod traceparent;
 mod unix;
 mod verdict;
 mod version;
+mod whole;
 
 #[cfg(test)]
 mod tests;
@@ -50,14 +51,17 @@ pub(super) use self::{
     exchange::{Reader, Received},
     guard::{Allowance, Guarded},
     kept::{Idle, Kept},
+    request::Headers,
     session::{Connection, open_idle},
+    unix::connect as connect_unix,
+    whole::{Download, Response, Summary, download},
 };
 use self::{
     auth::Credentials,
     body::After,
     expected::ExpectedHeaders,
     head::{Body, Terms},
-    request::{Destination, Headers, Request},
+    request::{Destination, Request},
     session::{Outgoing, Rendering},
 };
 pub use self::{
@@ -403,6 +407,11 @@ impl Probe {
             tls,
             spec: Box::new(spec.clone()),
         })
+    }
+
+    /// Uses this TLS client, for any URL that needs one.
+    pub(super) fn with_tls(self, tls: tls::Client) -> Self {
+        Self { tls: Some(tls.offering(self.spec.version.protocols())), ..self }
     }
 
     /// Whether the probe is one write on a fresh connection.

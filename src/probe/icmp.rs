@@ -13,6 +13,7 @@
 //!
 //! Only the first address of a name is probed: silence is no reason to try the next.
 
+mod echo;
 #[cfg(test)]
 mod tests;
 
@@ -30,6 +31,7 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
+pub(super) use self::echo::echo;
 use super::{
     PrepareError,
     endpoint::Endpoint,

@@ -91,6 +91,7 @@ impl Probe {
             | Kind::Exec(_)
             | Kind::Ttl(_)
             | Kind::Alias(_)
+            | Kind::Module(_)
             | Kind::Malformed(_) => None,
         };
         tls.is_some_and(tls::Client::resumes)
@@ -112,6 +113,7 @@ impl Probe {
             | Kind::Exec(_)
             | Kind::Ttl(_)
             | Kind::Alias(_)
+            | Kind::Module(_)
             | Kind::Malformed(_) => Arc::clone(self),
         }
     }

@@ -18,7 +18,9 @@ mod explain;
 mod facts;
 mod fallback;
 mod files;
+mod handshake;
 mod identity;
+mod inline;
 pub(super) mod legacy;
 mod one_shot;
 mod roots;
@@ -44,7 +46,8 @@ use std::{
 };
 
 use rustls::{
-    ClientConfig, ClientConnection, HandshakeKind, client::Resumption, pki_types::ServerName,
+    ClientConfig, ClientConnection, HandshakeKind, SupportedProtocolVersion, client::Resumption,
+    pki_types::ServerName,
 };
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
@@ -61,6 +64,7 @@ use self::{
 pub(super) use self::{
     explain::alert,
     fallback::Refusal,
+    handshake::Handshake,
     one_shot::OneShot,
     session::{FULL_EVERY, Session},
     stream::Stream,
@@ -286,12 +290,7 @@ impl Client {
     pub(super) fn prepare(spec: &Spec, alpn: Option<&[u8]>) -> Result<Self, PrepareError> {
         let roots =
             spec.ca_file.as_deref().map_or_else(|| Ok(Roots::of_system()), Roots::of_file)?;
-        let mut config = ClientConfig::builder_with_provider(default_provider())
-            .with_safe_default_protocol_versions()
-            .map_err(PrepareError::Setup)?
-            .with_root_certificates(rustls::RootCertStore::empty())
-            .with_no_client_auth();
-        config.resumption = Resumption::disabled();
+        let mut config = base_config(rustls::DEFAULT_VERSIONS)?;
         config.alpn_protocols = alpn.map(<[u8]>::to_vec).into_iter().collect();
         Ok(Self {
             config: Box::new(config),
@@ -308,6 +307,17 @@ impl Client {
     pub(super) fn offering(mut self, protocols: &[&[u8]]) -> Self {
         self.config.alpn_protocols = protocols.iter().map(|protocol| protocol.to_vec()).collect();
         self
+    }
+
+    /// Offers only this version.
+    pub(super) fn only(
+        mut self,
+        version: &'static SupportedProtocolVersion,
+    ) -> Result<Self, PrepareError> {
+        let alpn_protocols = std::mem::take(&mut self.config.alpn_protocols);
+        *self.config = base_config(&[version])?;
+        self.config.alpn_protocols = alpn_protocols;
+        Ok(self)
     }
 
     /// Whether sessions may be resumed.
@@ -433,6 +443,19 @@ impl Client {
         }
         Arc::new(config)
     }
+}
+
+/// A configuration that lacks only the verifier.
+fn base_config(
+    versions: &[&'static SupportedProtocolVersion],
+) -> Result<ClientConfig, PrepareError> {
+    let mut config = ClientConfig::builder_with_provider(default_provider())
+        .with_protocol_versions(versions)
+        .map_err(PrepareError::Setup)?
+        .with_root_certificates(rustls::RootCertStore::empty())
+        .with_no_client_auth();
+    config.resumption = Resumption::disabled();
+    Ok(config)
 }
 
 /// A handshake that has failed.

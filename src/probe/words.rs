@@ -22,6 +22,7 @@ impl Target {
             Kind::Icmp(_) => self.endpoint.host.to_string(),
             Kind::Exec(probe) => probe.program(),
             Kind::Alias(alias) => alias.to_string(),
+            Kind::Module(check) => check.url(&self.endpoint),
             Kind::Malformed(malformed) => malformed.address().to_owned(),
         }
     }
@@ -45,6 +46,7 @@ impl Target {
             Kind::Etcd(_) => format!("etcd cluster {url}: all members are healthy"),
             Kind::Icmp(_) => format!("ICMP ping {url}: success"),
             Kind::Exec(probe) => probe.success(),
+            Kind::Module(check) => format!("module {} {url}: success", check.name()),
             Kind::Ttl(_) | Kind::Malformed(_) => String::new(),
             Kind::Alias(_) => "All checks passing.".to_owned(),
         }
@@ -68,6 +70,7 @@ impl Target {
             | Kind::Dns(_)
             | Kind::Ttl(_)
             | Kind::Alias(_)
+            | Kind::Module(_)
             | Kind::Malformed(_) => None,
         }
     }
@@ -97,6 +100,7 @@ impl Target {
             Kind::Exec(probe) => return probe.detail(fault, trace),
             Kind::Ttl(_) => format!("TTL {url}: {}", fault.detail),
             Kind::Alias(_) => format!("alias of {url}: {}", fault.detail),
+            Kind::Module(check) => format!("module {} {url}: {}", check.name(), fault.detail),
             Kind::Malformed(_) => format!("cannot probe `{url}`: {}", fault.detail),
         };
         let note = trace.ids.as_deref().map(|ids| format!("; trace {}", ids.trace()));

@@ -128,6 +128,14 @@ impl Connection {
         })
     }
 
+    /// Its TLS, if it has any.
+    pub(super) fn tls(&self) -> Option<&tls::Stream> {
+        match &self.stream {
+            Either::Left(_) => None,
+            Either::Right(tls) => Some(tls),
+        }
+    }
+
     /// Makes the call.
     pub(super) async fn call(
         &mut self,

@@ -118,6 +118,11 @@ impl Decoder {
         self.decoded
     }
 
+    /// Forgets the body so far, which the caller has taken out of the buffer. The limits start anew.
+    pub(super) fn forget(&mut self) {
+        (self.decoded, self.framing) = (0, 0);
+    }
+
     /// Whether more data arrived than belongs to the message.
     pub(super) fn has_surplus(&self) -> bool {
         self.has_surplus

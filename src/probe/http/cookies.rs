@@ -20,6 +20,10 @@ pub(super) struct Jar {
 }
 
 impl Jar {
+    pub(super) fn is_empty(&self) -> bool {
+        self.taken == 0
+    }
+
     /// Takes the `Set-Cookie` headers of the response from a URL. Invalid ones are ignored.
     pub(super) fn take(&mut self, from: &Url, headers: &[Box<str>]) {
         for header in headers {

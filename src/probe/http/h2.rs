@@ -25,9 +25,10 @@ use super::{
     body::MAX_BODY,
     exchange::{MAX_INTERIM, Received},
     guard::{Allowance, Guarded},
-    head::{self, Body, Terms},
+    head::{self, Body, Head, Terms},
     session::Stream,
     sniff::Sniffed,
+    whole::{Sink, Summary},
 };
 use crate::{
     model::{Answer, Phase, Reason},
@@ -97,6 +98,49 @@ impl Session {
         }
     }
 
+    /// Sends a request, and passes the whole response to `sink`, except for the body of a redirect.
+    pub(super) async fn download(
+        &mut self,
+        (request, body): (http::Request<()>, Bytes),
+        terms: Terms<'_>,
+        sink: &mut Sink<'_>,
+        trace: &mut Trace,
+    ) -> Result<Head, Fault> {
+        let (sender, allowance) = (self.sender.clone(), &self.allowance);
+        let talk = pin!(async {
+            let (parts, mut body) = ask(sender, (request, body), trace).await?.into_parts();
+            let head = head::of_http2(parts.status.as_u16(), &parts.headers, terms)?;
+            trace.answer = Answer::Http(head.status);
+            let has_body = terms.body == Body::Allowed;
+            let empty = (has_body && body.is_end_stream()).then_some(0);
+            let length = Summary::announced(&parts.headers).or(empty);
+            sink.begin(Summary {
+                status: head.status,
+                version: "2.0",
+                length,
+                fields: parts.headers,
+            });
+            if has_body && head.redirect.is_none() {
+                while let Some(part) = body.data().await {
+                    let part = part.map_err(|error| fault(&error))?;
+                    allowance.credit(part.len());
+                    sink.take(&part)?;
+                    drop(body.flow_control().release_capacity(part.len()));
+                }
+            }
+            Ok::<_, Fault>(head)
+        });
+        match select(talk, &mut self.connection).await {
+            Either::Left((result, _)) => result,
+            Either::Right((end, talk)) => match (talk.now_or_never(), end) {
+                (Some(Ok(head)), _) => Ok(head),
+                (_, Err(error)) => Err(fault(&error)),
+                (Some(Err(fault)), Ok(())) => Err(fault),
+                (None, Ok(())) => Err(closed()),
+            },
+        }
+    }
+
     /// Says goodbye as far as that is possible without waiting; the connection is closed anyway.
     pub(super) fn close(self) {
         let Self { sender, connection, .. } = self;
@@ -105,13 +149,12 @@ impl Session {
     }
 }
 
-async fn converse(
+/// Sends a request, and waits for the head of the final response.
+async fn ask(
     sender: SendRequest<Bytes>,
     (request, body): (http::Request<()>, Bytes),
-    allowance: &Allowance,
-    terms: Terms<'_>,
     trace: &mut Trace,
-) -> Result<Received, Fault> {
+) -> Result<http::Response<RecvStream>, Fault> {
     let mut sender = sender.ready().await.map_err(|error| fault(&error))?;
     let is_whole = body.is_empty();
     let (mut response, mut stream) =
@@ -120,9 +163,20 @@ async fn converse(
         stream.send_data(body, true).map_err(|error| fault(&error))?;
     }
     pass_interim(&mut response).await?;
-    let (parts, mut body) = response.await.map_err(|error| fault(&error))?.into_parts();
+    let response = response.await.map_err(|error| fault(&error))?;
     trace.answer_begins();
     trace.enter(Phase::Transfer);
+    Ok(response)
+}
+
+async fn converse(
+    sender: SendRequest<Bytes>,
+    request: (http::Request<()>, Bytes),
+    allowance: &Allowance,
+    terms: Terms<'_>,
+    trace: &mut Trace,
+) -> Result<Received, Fault> {
+    let (parts, mut body) = ask(sender, request, trace).await?.into_parts();
     let head = head::of_http2(parts.status.as_u16(), &parts.headers, terms)?;
     trace.answer = Answer::Http(head.status);
     if terms.body == Body::Forbidden {

@@ -183,6 +183,25 @@ fn parse_irregular(bytes: &[u8], terms: Terms<'_>) -> Result<Head, Fault> {
     }
 }
 
+/// The minor version and all headers of a head that [`parse`] has accepted.
+pub(super) fn fields(bytes: &[u8]) -> (u8, http::HeaderMap) {
+    fn read(bytes: &[u8], most: usize) -> Option<(u8, http::HeaderMap)> {
+        let mut headers = vec![httparse::EMPTY_HEADER; most];
+        let mut response = httparse::Response::new(&mut headers);
+        let mut parser = httparse::ParserConfig::default();
+        let is_lenient = most == MAX_HEADERS;
+        parser.allow_spaces_after_header_name_in_responses(is_lenient);
+        parser.ignore_invalid_headers_in_responses(is_lenient);
+        parser.parse_response(&mut response, bytes).ok()?;
+        let fields = response.headers.iter().filter_map(|header| {
+            let name = http::HeaderName::from_bytes(header.name.as_bytes()).ok()?;
+            Some((name, http::HeaderValue::from_bytes(header.value).ok()?))
+        });
+        Some((response.version?, fields.collect()))
+    }
+    read(bytes, 32).or_else(|| read(&repair(bytes), MAX_HEADERS)).unwrap_or_default()
+}
+
 #[cold]
 fn refused(error: Option<httparse::Error>, terms: Terms<'_>) -> Fault {
     use httparse::Error;

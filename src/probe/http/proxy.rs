@@ -14,7 +14,7 @@ use tokio::{
 };
 
 use super::{
-    Auth, CredentialSource, HeaderValues, Probe, Version,
+    Auth, CredentialSource, HeaderValues, Probe, User, Version,
     body::After,
     exchange::Route,
     expected::ExpectedHeaders,
@@ -100,6 +100,18 @@ impl TryFrom<String> for Address {
 }
 
 impl Proxy {
+    /// The proxy at a URL that may hold credentials. `headers` are sent with `CONNECT`.
+    pub(in crate::probe) fn at(
+        text: &str,
+        headers: Headers,
+        resolves: bool,
+    ) -> Result<Self, Cow<'static, str>> {
+        let mut url = url::parse(text).map_err(|error| error.to_string())?;
+        let auth = User::take(&mut url).map(|user| Auth { user: Some(user), ..Auth::default() });
+        let resolve = if resolves { Resolve::Proxy } else { Resolve::Local };
+        Ok(Self(Box::new(Settings { url: String::from(url).try_into()?, auth, headers, resolve })))
+    }
+
     /// Where the proxy listens.
     pub(in crate::probe) fn endpoint(&self) -> &Endpoint {
         &self.0.url.0

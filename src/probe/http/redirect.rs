@@ -5,10 +5,12 @@
 //! either scheme, as Go's client does. In both, a redirect (307, 308) that would send a body elsewhere
 //! is not followed, because the request would not be the same without it.
 
+use std::borrow::Cow;
+
 use url::Url;
 
 use super::{
-    CredentialSource, Probe, Spec,
+    Authority, CredentialSource, Probe, Spec,
     body::After,
     cookies::Jar,
     exchange::{Origin, Received, Route},
@@ -26,9 +28,11 @@ use crate::probe::{
 };
 
 /// The current request while redirects are followed.
-struct Walk<'a> {
+pub(super) struct Walk<'a> {
     spec: &'a Spec,
     at: HttpUrl,
+    headers: &'a Headers,
+    host: Option<&'a Authority>,
     method: &'a str,
     body: &'a str,
     origin: Origin,
@@ -47,25 +51,42 @@ pub(super) async fn follow(
     trace: &mut Trace,
 ) -> Result<(), Fault> {
     let spec = &*probe.spec;
-    let mut walk = Walk {
-        spec,
-        at: HttpUrl {
-            scheme: probe.scheme,
-            endpoint: spec.endpoint(instance).clone(),
-            path: spec.path().clone(),
-        },
-        method: spec.method.as_str(),
-        body: &spec.body,
-        origin: Origin::Own,
-        has_host: true,
-        stays_in_origin: trace.stays_in_origin,
-        jar: Jar::default(),
+    let at = HttpUrl {
+        scheme: probe.scheme,
+        endpoint: spec.endpoint(instance).clone(),
+        path: spec.path().clone(),
     };
+    let mut walk = Walk::new(spec, at, spec.request(None));
+    walk.stays_in_origin = trace.stays_in_origin;
     let result = walk.run(probe, answer, trace).await;
     result.map_err(|fault| Fault { detail: walk.jar.secrets.hide(&fault.detail), ..fault })
 }
 
-impl Walk<'_> {
+/// The headers that go to the current URL.
+pub(super) struct Fields<'a> {
+    headers: Cow<'a, Headers>,
+    /// Replaces the configured cookies, if redirects have set some.
+    cookie: Option<String>,
+}
+
+impl<'a> Walk<'a> {
+    /// Begins at a URL, with the method, headers and body of `first`.
+    pub(super) fn new(spec: &'a Spec, at: HttpUrl, first: Request<'a>) -> Self {
+        let Request { method, headers, host, body, .. } = first;
+        Self {
+            spec,
+            at,
+            headers,
+            host,
+            method,
+            body,
+            origin: Origin::Own,
+            has_host: true,
+            stays_in_origin: false,
+            jar: Jar::default(),
+        }
+    }
+
     async fn run(
         &mut self,
         probe: &Probe,
@@ -89,7 +110,7 @@ impl Walk<'_> {
     }
 
     /// Moves on to where a response points, or explains why not.
-    fn step(&mut self, redirect: &Redirect, status: u16) -> Result<(), String> {
+    pub(super) fn step(&mut self, redirect: &Redirect, status: u16) -> Result<(), String> {
         let like_go = self.spec.form.is_consuls();
         let next = resolve(&self.at, &redirect.location).map_err(|error| error.to_string())?;
         if self.at.scheme == Scheme::Https && next.scheme == Scheme::Http && !like_go {
@@ -126,7 +147,7 @@ impl Walk<'_> {
 
     /// The current URL as the target knows it: with the host that the request names.
     fn named_url(&self) -> Option<Url> {
-        let text = match self.spec.host.as_ref().filter(|_| self.has_host) {
+        let text = match self.host.filter(|_| self.has_host) {
             Some(host) => {
                 format!("{}://{}{}", self.at.scheme.as_str(), host.as_str(), self.at.path.as_str())
             }
@@ -135,36 +156,35 @@ impl Walk<'_> {
         Url::parse(&text).ok()
     }
 
-    /// The configured headers that go to the current URL.
-    fn headers(&self) -> Headers {
-        let mut headers = self.spec.headers.clone();
+    /// The headers that go to the current URL.
+    pub(super) fn fields(&self) -> Fields<'a> {
+        let mut headers = Cow::Borrowed(self.headers);
         if self.origin == Origin::Foreign {
             let like_go = self.spec.form.is_consuls();
-            headers.retain(|name, _| like_go && secrets::is_public_header(name.as_str()));
+            headers.to_mut().retain(|name, _| like_go && secrets::is_public_header(name.as_str()));
         }
-        headers
-    }
-
-    async fn ask(&self, probe: &Probe, trace: &mut Trace) -> Result<Received, Fault> {
-        let mut headers = self.headers();
         let is_cookie = |name: &str| name.eq_ignore_ascii_case("cookie");
         let configured = request::each(&headers).filter(|(name, _)| is_cookie(name));
         let configured = configured.map(|(_, value)| value);
-        let cookie = self.named_url().and_then(|to| self.jar.header(&to, configured));
+        let to = if self.jar.is_empty() { None } else { self.named_url() };
+        let cookie = to.and_then(|to| self.jar.header(&to, configured));
         if cookie.is_some() {
-            headers.retain(|name, _| !is_cookie(name.as_str()));
+            headers.to_mut().retain(|name, _| !is_cookie(name.as_str()));
         }
-        let credentials = probe.credentials.as_ref().filter(|_| self.origin == Origin::Own);
-        let credentials = credentials.map(CredentialSource::current);
-        let outgoing = Outgoing {
+        Fields { headers, cookie }
+    }
+
+    /// The request to the current URL, without credentials from files.
+    pub(super) fn outgoing<'b>(&'b self, fields: &'b Fields<'_>) -> Outgoing<'b> {
+        Outgoing {
             request: Request {
                 method: self.method,
                 path: self.at.path.as_str(),
-                host: self.spec.host.as_ref().filter(|_| self.has_host),
-                headers: &headers,
-                credentials: credentials.as_deref(),
+                host: self.host.filter(|_| self.has_host),
+                headers: &fields.headers,
+                credentials: None,
                 proxy_credentials: None,
-                cookie: cookie.as_deref(),
+                cookie: fields.cookie.as_deref(),
                 body: self.body,
                 after: After::Close,
                 form: self.spec.form,
@@ -176,7 +196,21 @@ impl Walk<'_> {
                 body: if self.method == "HEAD" { Body::Forbidden } else { Body::Allowed },
             },
             rendering: Rendering::Made,
-        };
+        }
+    }
+
+    /// Adds to a fault where the redirects have led.
+    pub(super) fn blame(&self, fault: Fault) -> Fault {
+        let fault = note(fault, &format!("; after a redirect to {}", shown(&self.at)));
+        Fault { detail: self.jar.secrets.hide(&fault.detail), ..fault }
+    }
+
+    async fn ask(&self, probe: &Probe, trace: &mut Trace) -> Result<Received, Fault> {
+        let credentials = probe.credentials.as_ref().filter(|_| self.origin == Origin::Own);
+        let credentials = credentials.map(CredentialSource::current);
+        let fields = self.fields();
+        let mut outgoing = self.outgoing(&fields);
+        outgoing.request.credentials = credentials.as_deref();
         session::ask(probe, outgoing, trace).await
     }
 }

@@ -51,7 +51,7 @@ use crate::{
 /// A TCP connection, with or without TLS.
 pub(super) type Stream = Either<TcpStream, Box<crate::probe::tls::Stream>>;
 
-fn socket(stream: &Stream) -> &TcpStream {
+pub(super) fn socket(stream: &Stream) -> &TcpStream {
     match stream {
         Either::Left(tcp) => tcp,
         Either::Right(tls) => tls.get_ref().0,
@@ -64,6 +64,24 @@ pub(super) struct Outgoing<'a> {
     pub(super) request: Request<'a>,
     pub(super) route: Route<'a>,
     pub(super) rendering: Rendering,
+}
+
+impl Outgoing<'_> {
+    /// Replaces the contents of `out` by the request in HTTP/1.1.
+    pub(super) fn write(self, probe: &Probe, place: Destination<'_>, out: &mut Vec<u8>) {
+        let Self { request, route, rendering } = self;
+        out.clear();
+        match rendering {
+            _ if proxy::forwards(probe, route.scheme) => {
+                let authority = route.scheme.authority(route.endpoint);
+                let path = &format!("http://{authority}{}", request.path);
+                let own = probe.proxy_credentials.as_ref().map(CredentialSource::current);
+                Request { path, proxy_credentials: own.as_deref(), ..request }.write(place, out);
+            }
+            Rendering::Ready => probe.render(place, out),
+            Rendering::Made => request.write(place, out),
+        }
+    }
 }
 
 /// Where the bytes of an HTTP/1.1 request come from.
@@ -85,7 +103,7 @@ pub(in crate::probe) struct Connection {
 }
 
 #[derive(Debug)]
-enum Speech {
+pub(super) enum Speech {
     Http1(Stream),
     Http2(Box<h2::Session>),
 }
@@ -196,27 +214,17 @@ impl Connection {
     async fn exchange(
         &mut self,
         probe: &Probe,
-        Outgoing { request, route, rendering }: Outgoing<'_>,
+        outgoing: Outgoing<'_>,
         trace: &mut Trace,
     ) -> Result<Received, Fault> {
+        let Outgoing { request, route, .. } = outgoing;
         let terms = probe.spec.terms(route.body, request.after);
         let ids = trace.ids.as_deref().copied().filter(|_| route.origin == Origin::Own);
         let place =
             Destination { scheme: route.scheme, endpoint: route.endpoint, ids: ids.as_ref() };
         match &mut self.speech {
             Speech::Http1(stream) => {
-                trace.buffer.clear();
-                match rendering {
-                    _ if proxy::forwards(probe, route.scheme) => {
-                        let authority = route.scheme.authority(route.endpoint);
-                        let path = &format!("http://{authority}{}", request.path);
-                        let own = probe.proxy_credentials.as_ref().map(CredentialSource::current);
-                        Request { path, proxy_credentials: own.as_deref(), ..request }
-                            .write(place, &mut trace.buffer);
-                    }
-                    Rendering::Ready => probe.render(place, &mut trace.buffer),
-                    Rendering::Made => request.write(place, &mut trace.buffer),
-                }
+                outgoing.write(probe, place, &mut trace.buffer);
                 exchange::exchange(stream, |stream| Some(socket(stream)), terms, trace).await
             }
             Speech::Http2(session) => {
@@ -260,7 +268,7 @@ impl Connection {
 }
 
 /// Opens the connection that a request goes over: to the target, its socket, or the proxy.
-async fn connect(
+pub(super) async fn connect(
     probe: &Probe,
     Outgoing { request, route, .. }: Outgoing<'_>,
     trace: &mut Trace,
@@ -286,7 +294,7 @@ async fn connect(
 }
 
 /// Starts the HTTP version that is configured, or that the target has chosen.
-async fn speak(spec: &Spec, stream: Stream, trace: &mut Trace) -> Result<Speech, Fault> {
+pub(super) async fn speak(spec: &Spec, stream: Stream, trace: &mut Trace) -> Result<Speech, Fault> {
     let is_agreed = match &stream {
         Either::Left(_) => None,
         Either::Right(tls) => Some(tls.get_ref().1.alpn_protocol() == Some(b"h2")),

@@ -11,7 +11,7 @@ use crate::{
 
 /// Connects. The stream has the type of all others, which TLS and HTTP/2 are built on: reading and
 /// writing are the same system calls, but it has no IP addresses and no TCP options.
-pub(super) async fn connect(path: &Path, trace: &mut Trace) -> Result<TcpStream, Fault> {
+pub(in crate::probe) async fn connect(path: &Path, trace: &mut Trace) -> Result<TcpStream, Fault> {
     const REASONS: [(ErrorKind, Reason, &str); 5] = [
         (ErrorKind::NotFound, Reason::ConnectionRefused, "it does not exist"),
         (ErrorKind::NotADirectory, Reason::ConnectionRefused, "it does not exist"),

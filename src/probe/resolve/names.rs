@@ -104,6 +104,8 @@ pub(in crate::probe) struct Names {
     system: System,
     good: Arc<Mutex<Good>>,
     late: Late<Question>,
+    /// Whether the last known addresses are never used.
+    pub(in crate::probe) is_forgetful: bool,
 }
 
 /// The last known addresses of names.
@@ -155,7 +157,7 @@ impl Names {
     /// The counterpart for checks registered through the API: shares the known addresses, but does
     /// its own lookups.
     pub(in crate::probe) fn for_api(&self) -> Self {
-        Self { system: self.system.for_api(), good: Arc::clone(&self.good), late: Late::default() }
+        Self { system: self.system.for_api(), good: Arc::clone(&self.good), ..Self::default() }
     }
 
     /// The addresses of a name that a check may use, in the order to try them. Falls back to the
@@ -210,6 +212,9 @@ impl Names {
 
     /// The last answer, if it is still usable.
     fn recall(&self, question: &Question) -> Option<Result<Vec<IpAddr>, Miss>> {
+        if self.is_forgetful {
+            return None;
+        }
         let mut good = self.good();
         let kept = good.kept.get_mut(question).filter(|kept| kept.is_usable())?;
         kept.is_unused = false;

@@ -48,7 +48,12 @@ pub(super) fn of(
     })
 }
 
-fn expiry(certificate: &X509Certificate<'_>) -> Timestamp {
+/// When a certificate expires; `None` if it cannot be parsed.
+pub(super) fn expiry_of(certificate: &CertificateDer<'_>) -> Option<Timestamp> {
+    X509Certificate::from_der(certificate).ok().map(|(_, parsed)| expiry(&parsed))
+}
+
+pub(super) fn expiry(certificate: &X509Certificate<'_>) -> Timestamp {
     Timestamp::from_seconds(certificate.validity().not_after.timestamp())
 }
 

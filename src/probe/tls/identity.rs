@@ -49,7 +49,17 @@ impl Identity {
 
     fn read(path: &Path, key_path: &Path) -> Result<Self, PrepareError> {
         let chain = certificates(path, &super::read_file(path)?)?;
-        let key = PrivateKeyDer::from_pem_slice(&super::read_file(key_path)?)
+        Self::new(chain, path, &super::read_file(key_path)?, key_path)
+    }
+
+    /// From a chain and the PEM text of its key. The paths are for errors.
+    pub(super) fn new(
+        chain: Vec<CertificateDer<'static>>,
+        path: &Path,
+        key: &[u8],
+        key_path: &Path,
+    ) -> Result<Self, PrepareError> {
+        let key = PrivateKeyDer::from_pem_slice(key)
             .map_err(|_| PrepareError::Key { path: key_path.to_owned() })?;
         let refused = |source| PrepareError::Identity { path: path.to_owned(), source };
         let signer = default_provider().key_provider.load_private_key(key.clone_key());

@@ -9,14 +9,14 @@ use std::{
     },
 };
 
-use rustls::RootCertStore;
+use rustls::{RootCertStore, pki_types::CertificateDer};
 
 use super::{
-    PrepareError,
+    PrepareError, facts,
     files::{Files, Shared},
     identity,
 };
-use crate::probe::watched::Watched;
+use crate::{model::clock::Timestamp, probe::watched::Watched};
 
 /// Where Linux distributions keep their authorities; `rustls_native_certs` does not tell which of
 /// them it reads.
@@ -30,9 +30,9 @@ const SYSTEM: &[&str] = &[
     "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
 ];
 
-/// Trusted authorities.
+/// Trusted authorities, and when each of them expires. That is not known of Mozilla's.
 #[derive(Debug)]
-pub(super) struct Roots(pub(super) RootCertStore);
+pub(super) struct Roots(pub(super) RootCertStore, Vec<Option<Timestamp>>);
 
 impl PartialEq for Roots {
     fn eq(&self, other: &Self) -> bool {
@@ -45,15 +45,35 @@ impl Roots {
     pub(super) fn of_file(path: &Path) -> Result<Files<Self>, PrepareError> {
         static SHARED: Shared<Roots> = Shared::new();
         let path = path.to_owned();
-        SHARED.read(vec![path.clone()], move || {
-            let mut roots = RootCertStore::empty();
-            for certificate in identity::certificates(&path, &super::read_file(&path)?)? {
-                roots
-                    .add(certificate)
-                    .map_err(|source| PrepareError::Authority { path: path.clone(), source })?;
-            }
-            Ok(Self(roots))
-        })
+        SHARED.read(vec![path.clone()], move || Self::of_pem(&path, &super::read_file(&path)?))
+    }
+
+    /// Those in a PEM text, which errors call `path`.
+    pub(super) fn of_pem(path: &Path, pem: &[u8]) -> Result<Self, PrepareError> {
+        let mut roots = Self::empty();
+        for certificate in identity::certificates(path, pem)? {
+            let refused = |source| PrepareError::Authority { path: path.to_owned(), source };
+            roots.add(certificate).map_err(refused)?;
+        }
+        Ok(roots)
+    }
+
+    fn empty() -> Self {
+        Self(RootCertStore::empty(), Vec::new())
+    }
+
+    fn add(&mut self, certificate: CertificateDer<'_>) -> Result<(), rustls::Error> {
+        let expiry = facts::expiry_of(&certificate);
+        self.0.add(certificate)?;
+        self.1.push(expiry);
+        Ok(())
+    }
+
+    /// When the authorities with this encoded name expire.
+    pub(super) fn expiries(&self, name: &[u8]) -> impl Iterator<Item = Option<Timestamp>> {
+        // An anchor has its name without the outer tag and length.
+        let named = self.0.roots.iter().enumerate().filter(|(_, it)| name.ends_with(&it.subject));
+        named.map(|(index, _)| self.1.get(index).copied().flatten())
     }
 
     /// The system's, or Mozilla's if the system has none.
@@ -74,21 +94,24 @@ fn system_paths() -> Vec<PathBuf> {
 
 fn watch_system(
     paths: Vec<PathBuf>,
-    load: impl Fn() -> Vec<rustls::pki_types::CertificateDer<'static>> + Send + Sync + 'static,
+    load: impl Fn() -> Vec<CertificateDer<'static>> + Send + Sync + 'static,
 ) -> Arc<Watched<Roots>> {
     let had_some = AtomicBool::new(false);
     let watched = Watched::new(paths, move || {
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(load());
-        if !roots.is_empty() {
+        let mut roots = Roots::empty();
+        for certificate in load() {
+            // One that cannot be parsed is skipped.
+            drop(roots.add(certificate));
+        }
+        if !roots.0.is_empty() {
             had_some.store(true, Relaxed);
         } else if had_some.load(Relaxed) {
             // A bundle that is being rewritten must not make us trust others.
             return Err(io::Error::other("the system has no authorities any more"));
         } else {
-            roots.extend(webpki_roots::TLS_SERVER_ROOTS.iter().cloned());
+            roots.0.extend(webpki_roots::TLS_SERVER_ROOTS.iter().cloned());
         }
-        Ok(Roots(roots))
+        Ok(roots)
     });
     Arc::new(watched.expect("the first load cannot fail"))
 }

@@ -12,7 +12,7 @@ use tokio::{
 };
 use tokio_rustls::client::TlsStream;
 
-use super::{explain, legacy};
+use super::{explain, handshake::Agreed, legacy};
 
 /// An encrypted connection. Its errors are in plain words, because the HTTP/2 library preserves only
 /// their text.
@@ -60,6 +60,14 @@ impl Stream {
                 let connection: &s2n_tls::connection::Connection = (**stream).as_ref();
                 (stream.get_ref().socket(), Negotiated(connection.application_protocol()))
             }
+        }
+    }
+
+    /// The version, cipher and certificates of the handshake.
+    pub(super) fn agreed(&self) -> Agreed {
+        match &self.0 {
+            Inner::Modern(stream) => Agreed::modern(stream.get_ref().1),
+            Inner::Legacy(stream) => Agreed::legacy((**stream).as_ref()),
         }
     }
 

@@ -187,7 +187,7 @@ impl ServerCertVerifier for Verifier {
             let presented = self.presented.lock().unwrap_or_else(PoisonError::into_inner);
             presented.get_or_init(|| Arc::clone(facts));
         }
-        let Some(Roots(roots)) = self.material.roots.as_deref() else {
+        let Some(Roots(roots, _)) = self.material.roots.as_deref() else {
             return Ok(ServerCertVerified::assertion());
         };
         let parsed = ParsedCertificate::try_from(end_entity)?;

@@ -1,0 +1,288 @@
+//! The modules of Prometheus's `blackbox_exporter`: its file, its verdicts and its metrics.
+//!
+//! A module is prepared once, when its file is read. Aiming it at a target only parses the target.
+//! Names, connections, TLS and the protocols are those of all other probes, under the same egress
+//! policy; each file below this one adds the exporter's way of judging and reporting one probe type.
+//! A module is run on request, by an [`Exporter`], or on a schedule, as a check.
+
+mod address;
+mod check;
+mod client;
+mod dns;
+mod exporter;
+mod file;
+mod grpc;
+mod http;
+mod icmp;
+mod regexp;
+mod series;
+mod tcp;
+#[cfg(test)]
+mod tests;
+mod value;
+
+use std::{
+    collections::BTreeMap,
+    fmt,
+    path::Path,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+
+pub(super) use self::check::Check;
+pub(crate) use self::exporter::{Exporter, Report, Request};
+use self::{address::Lookup, series::Series};
+use super::{Endpoint, PrepareError, Protocol, fault::Fault, trace::Trace};
+
+/// The modules of one file, by name. Clones share them.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct Modules(Arc<BTreeMap<String, Arc<Module>>>);
+
+/// One module.
+pub(crate) struct Module {
+    name: String,
+    written: file::Module,
+    /// Empty while a file that the module names cannot be used.
+    prepared: OnceLock<Prepared>,
+}
+
+enum Prepared {
+    Http(Box<http::Module>),
+    /// Also for Unix sockets.
+    Tcp(tcp::Module),
+    Dns(Box<dns::Module>),
+    Icmp(icmp::Module),
+    Grpc(Box<grpc::Module>),
+}
+
+/// Why a module cannot be prepared.
+#[derive(Debug, thiserror::Error)]
+enum Unusable {
+    /// Its settings are wrong, or ask for something that is not supported.
+    #[error("{0}")]
+    Settings(String),
+    /// A file that it names is missing or invalid, which may change.
+    #[error("{0}")]
+    File(String),
+}
+
+/// What a probe has found besides its verdict. Like a trace, it outlives the deadline.
+#[derive(Debug, Default)]
+struct Findings {
+    /// `None` unless the target's address was looked for.
+    lookup: Option<Lookup>,
+    failed_due_to_regex: bool,
+    http: http::Findings,
+    tcp: tcp::Findings,
+    dns: Option<dns::Findings>,
+    hop_limit: Option<i32>,
+    grpc: super::grpc::Call,
+}
+
+/// The parameters of one probe.
+#[derive(Debug, Clone, Copy)]
+struct Aim<'a> {
+    target: &'a str,
+    /// The name for `Host` and SNI, if not that of the target.
+    hostname: Option<&'a str>,
+}
+
+impl Modules {
+    /// Reads a file; see [`Modules::parse`]. Blocks.
+    pub(crate) fn read(path: &Path) -> Result<(Self, Vec<String>), String> {
+        let text = std::fs::read_to_string(path);
+        let text = text.map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+        Self::parse(&text).map_err(|problem| format!("{}: {problem}", path.display()))
+    }
+
+    /// Prepares the modules in a text. Also returns a warning for each module that names a file which
+    /// cannot be used yet. Blocks.
+    pub(crate) fn parse(text: &str) -> Result<(Self, Vec<String>), String> {
+        let (mut modules, mut warnings, mut errors) = (BTreeMap::new(), Vec::new(), Vec::new());
+        for (name, written) in file::parse(text)?.modules {
+            let module = Module { name: name.clone(), written, prepared: OnceLock::new() };
+            match module.prepared() {
+                Ok(_) => {}
+                Err(Unusable::Settings(problem)) => {
+                    errors.push(format!("module `{name}`: {problem}"))
+                }
+                Err(Unusable::File(problem)) => {
+                    warnings.push(format!("probes of module `{name}` will fail: {problem}"));
+                }
+            }
+            modules.insert(name, Arc::new(module));
+        }
+        if errors.is_empty() {
+            Ok((Self(Arc::new(modules)), warnings))
+        } else {
+            Err(errors.join("\n"))
+        }
+    }
+
+    pub(crate) fn get(&self, name: &str) -> Option<&Arc<Module>> {
+        self.0.get(name)
+    }
+
+    pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
+        self.0.keys().map(String::as_str)
+    }
+
+    /// The file as YAML, with the defaults and without secrets.
+    pub(crate) fn shown(&self) -> String {
+        let modules: BTreeMap<_, _> = self.0.iter().map(|(name, it)| (name, &it.written)).collect();
+        file::show(&BTreeMap::from([("modules", modules)]))
+    }
+}
+
+impl Module {
+    pub(crate) fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// The module's own time limit, if it has one.
+    pub(crate) fn timeout(&self) -> Option<Duration> {
+        self.written.timeout.map(|timeout| timeout.0).filter(|timeout| !timeout.is_zero())
+    }
+
+    /// The module as YAML, with the defaults and without secrets.
+    pub(crate) fn shown(&self) -> String {
+        file::show(&self.written)
+    }
+
+    fn protocol(&self) -> Protocol {
+        match self.written.prober {
+            file::Type::Http | file::Type::Websocket => Protocol::Http,
+            file::Type::Tcp | file::Type::Unix => Protocol::Tcp,
+            file::Type::Dns => Protocol::Dns,
+            file::Type::Icmp => Protocol::Icmp,
+            file::Type::Grpc => Protocol::Grpc,
+        }
+    }
+
+    fn prepared(&self) -> Result<&Prepared, Unusable> {
+        if let Some(prepared) = self.prepared.get() {
+            return Ok(prepared);
+        }
+        let file::Module { prober, http, tcp, unix, dns, icmp, grpc, .. } = self.written.clone();
+        let prepared = match prober {
+            file::Type::Http => {
+                Prepared::Http(Box::new(http::Module::prepare(http.unwrap_or_default())?))
+            }
+            file::Type::Tcp => Prepared::Tcp(tcp::Module::over_tcp(tcp.unwrap_or_default())?),
+            file::Type::Unix => Prepared::Tcp(tcp::Module::over_unix(unix.unwrap_or_default())?),
+            file::Type::Dns => {
+                Prepared::Dns(Box::new(dns::Module::prepare(dns.unwrap_or_default())?))
+            }
+            file::Type::Icmp => Prepared::Icmp(icmp::Module::prepare(&icmp.unwrap_or_default())?),
+            file::Type::Grpc => {
+                Prepared::Grpc(Box::new(grpc::Module::prepare(grpc.unwrap_or_default())?))
+            }
+            file::Type::Websocket => return Err(unsupported("prober: websocket")),
+        };
+        Ok(self.prepared.get_or_init(|| prepared))
+    }
+
+    /// Where a target is; `None` for a Unix socket.
+    fn endpoint(&self, target: &str) -> Result<Option<Endpoint>, String> {
+        let written = &self.written;
+        let endpoint = match written.prober {
+            file::Type::Http | file::Type::Websocket => {
+                http::url(target).map(|(url, _)| url.endpoint)
+            }
+            file::Type::Tcp => address::endpoint(target, None),
+            file::Type::Unix => return Ok(None),
+            file::Type::Dns => {
+                dns::endpoint(target, written.dns.as_ref().is_some_and(|dns| dns.dns_over_tls))
+            }
+            file::Type::Icmp => icmp::endpoint(target),
+            file::Type::Grpc => {
+                grpc::endpoint(target, written.grpc.as_ref().is_some_and(|grpc| grpc.tls))
+            }
+        };
+        endpoint.map(Some).map_err(|fault| fault.detail)
+    }
+
+    /// Probes a target. The caller enforces the deadline.
+    async fn probe(
+        &self,
+        aim: Aim<'_>,
+        found: &mut Findings,
+        trace: &mut Trace,
+    ) -> Result<(), Fault> {
+        let prepared = self.prepared().map_err(|problem| Fault::ours(problem.to_string()))?;
+        loop {
+            // Boxed, so that each probe has only the size of its own type.
+            let (result, may_fall_back) = match prepared {
+                Prepared::Http(it) => (Box::pin(it.probe(aim, found, trace)).await, it.has_tls12),
+                Prepared::Tcp(it) => (Box::pin(it.probe(aim, found, trace)).await, it.has_tls12),
+                Prepared::Dns(it) => (Box::pin(it.probe(aim, found, trace)).await, it.has_tls12),
+                Prepared::Icmp(it) => (Box::pin(it.probe(aim, found, trace)).await, false),
+                Prepared::Grpc(it) => (Box::pin(it.probe(aim, found, trace)).await, it.has_tls12),
+            };
+            if result.is_ok() || !may_fall_back || !trace.falls_back() {
+                return result;
+            }
+            *found = Findings::default();
+        }
+    }
+
+    /// Writes the metrics of the module's probe type.
+    fn write(&self, found: &Findings, series: &mut Series) {
+        match self.written.prober {
+            file::Type::Http | file::Type::Websocket => http::write(found, series),
+            file::Type::Tcp | file::Type::Unix => tcp::write(found, series),
+            file::Type::Dns => dns::write(found, series),
+            file::Type::Icmp => icmp::write(found, series),
+            file::Type::Grpc => grpc::write(found, series),
+        }
+    }
+}
+
+/// Two are equal if they are written alike.
+impl PartialEq for Module {
+    fn eq(&self, other: &Self) -> bool {
+        self.name == other.name && self.written == other.written
+    }
+}
+
+/// Omits the settings, which may hold credentials.
+impl fmt::Debug for Module {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Module").field("name", &self.name).finish_non_exhaustive()
+    }
+}
+
+impl From<PrepareError> for Unusable {
+    fn from(error: PrepareError) -> Self {
+        match error {
+            PrepareError::Conflict(_) | PrepareError::Metadata(_) => {
+                Self::Settings(error.with_causes())
+            }
+            PrepareError::Auth(_) | PrepareError::Tls(_) => Self::File(error.with_causes()),
+        }
+    }
+}
+
+fn unsupported(option: &str) -> Unusable {
+    Unusable::Settings(format!("`{option}` is not supported"))
+}
+
+/// Refuses the first of these options that is set.
+fn refuse(options: &[(&str, bool)]) -> Result<(), Unusable> {
+    options.iter().find(|(_, is_set)| *is_set).map_or(Ok(()), |(name, _)| Err(unsupported(name)))
+}
+
+fn invalid(option: &str, problem: impl fmt::Display) -> Unusable {
+    Unusable::Settings(format!("`{option}`: {problem}"))
+}
+
+/// Checks that at most one of these options is set.
+fn at_most_one(options: &[(&str, bool)]) -> Result<(), Unusable> {
+    let mut set = options.iter().filter(|(_, is_set)| *is_set);
+    match (set.next(), set.next()) {
+        (Some((one, _)), Some((other, _))) => {
+            Err(Unusable::Settings(format!("`{one}` and `{other}` cannot be combined")))
+        }
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,83 @@
+//! A scheduled check that runs a module.
+
+use std::sync::Arc;
+
+use super::{Aim, Findings, Module, http};
+use crate::probe::{
+    Endpoint, Host, Kind, Manner, Probe, Protocol, Spec, dns, fault::Fault, grpc, icmp, tcp,
+    trace::Trace,
+};
+
+/// Stands for the instance's address and port in a target.
+const INSTANCE: &str = "{instance}";
+
+/// A module with its target.
+#[derive(Debug, PartialEq)]
+pub(in crate::probe) struct Check {
+    module: Arc<Module>,
+    target: String,
+    pub(in crate::probe) protocol: Protocol,
+}
+
+impl Probe {
+    /// The check that runs a module against a target, by default the instance. Also returns the
+    /// endpoint in the target, if it names one of its own.
+    pub(crate) fn of_module(
+        module: &Arc<Module>,
+        target: Option<&str>,
+    ) -> Result<(Self, Option<Endpoint>), String> {
+        let target = target.unwrap_or(INSTANCE).to_owned();
+        let check = Check { module: Arc::clone(module), target, protocol: module.protocol() };
+        let example = Endpoint::new(Host::Name("instance.invalid".into()), 1);
+        let endpoint = match module.endpoint(&check.target(&example))? {
+            Some(endpoint) => (endpoint.host != example.host).then_some(endpoint),
+            None if check.target == INSTANCE => {
+                return Err("a `unix` module needs the path of a socket as `target`".to_owned());
+            }
+            None => None,
+        };
+        Ok((Self(Kind::Module(Box::new(check)), Manner::default()), endpoint))
+    }
+}
+
+impl Check {
+    pub(in crate::probe) fn name(&self) -> &str {
+        &self.module.name
+    }
+
+    fn target(&self, instance: &Endpoint) -> String {
+        let has_port = self.protocol != Protocol::Icmp;
+        let place = if has_port { instance.to_string() } else { instance.host.to_string() };
+        self.target.replace(INSTANCE, &place)
+    }
+
+    /// What is probed, for display.
+    pub(in crate::probe) fn url(&self, instance: &Endpoint) -> String {
+        http::shown(&self.target(instance))
+    }
+
+    /// The default settings of its probe type.
+    pub(in crate::probe) fn spec(&self) -> Spec {
+        if self.protocol == Protocol::Tcp {
+            Spec::Tcp(tcp::Spec::default())
+        } else if self.protocol == Protocol::Dns {
+            Spec::Dns(dns::Spec::of_name(dns::QueryName(hickory_proto::rr::Name::root())))
+        } else if self.protocol == Protocol::Icmp {
+            Spec::Icmp(icmp::Spec::default())
+        } else if self.protocol == Protocol::Grpc {
+            Spec::Grpc(grpc::Spec::default())
+        } else {
+            Spec::Http(crate::probe::http::Spec::default())
+        }
+    }
+
+    pub(in crate::probe) async fn probe(
+        &self,
+        instance: &Endpoint,
+        trace: &mut Trace,
+    ) -> Result<(), Fault> {
+        let target = self.target(instance);
+        let aim = Aim { target: &target, hostname: None };
+        self.module.probe(aim, &mut Findings::default(), trace).await
+    }
+}

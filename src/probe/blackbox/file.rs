@@ -1,0 +1,370 @@
+//! The format of `blackbox.yml`. As in the exporter, an unknown key is an error, and the sections of
+//! other probers than a module's own have no effect.
+
+use std::{collections::BTreeMap, path::PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use super::{
+    regexp::Regexp,
+    value::{Any, Bytes, Secret, Size, Timeout, hide_headers},
+};
+
+/// Reads the first document of a text.
+pub(super) fn parse(text: &str) -> Result<File, String> {
+    // Many modules often share one anchor. Lines are not quoted, because they may hold secrets.
+    let budget = serde_saphyr::budget! { enforce_alias_anchor_ratio: false };
+    let options = serde_saphyr::options! {
+        budget: budget,
+        with_snippet: false,
+        ignore_binary_tag_for_string: true,
+    };
+    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+    let files: Vec<File> = serde_saphyr::from_str_multiple_with_options(text, options)
+        .map_err(|error| error.to_string())?;
+    files.into_iter().next().ok_or_else(|| "the file is empty; it needs `modules`".to_owned())
+}
+
+/// A part of the file as YAML.
+pub(super) fn show<T: Serialize>(part: &T) -> String {
+    let options = serde_saphyr::ser_options! { prefer_block_scalars: false };
+    serde_saphyr::to_string_with_options(part, options)
+        .unwrap_or_else(|error| format!("# {error}\n"))
+}
+
+/// The whole file.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct File {
+    #[serde(default)]
+    pub(super) modules: BTreeMap<String, Module>,
+}
+
+/// A module.
+#[derive(Clone, PartialEq, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Module {
+    pub(super) prober: Type,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) timeout: Option<Timeout>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) http: Option<Http>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) tcp: Option<Tcp>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) unix: Option<Unix>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) dns: Option<Dns>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) icmp: Option<Icmp>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) grpc: Option<Grpc>,
+    #[serde(skip_serializing)]
+    websocket: Option<Any>,
+}
+
+/// The value of `prober`.
+#[derive(Clone, Copy, PartialEq, Deserialize, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Type {
+    Http,
+    Tcp,
+    Unix,
+    Dns,
+    Icmp,
+    Grpc,
+    Websocket,
+}
+
+/// A switch that is on by default.
+#[derive(Clone, Copy, PartialEq, Deserialize, Serialize)]
+#[serde(transparent)]
+pub(super) struct Yes(pub(super) bool);
+
+impl Default for Yes {
+    fn default() -> Self {
+        Self(true)
+    }
+}
+
+/// The section `http`.
+#[derive(Clone, PartialEq, Default, Deserialize, Serialize)]
+#[serde(deny_unknown_fields, default)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent settings")]
+pub(super) struct Http {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) preferred_ip_protocol: Option<String>,
+    pub(super) ip_protocol_fallback: Yes,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) valid_status_codes: Vec<u16>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) valid_http_versions: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) method: Option<String>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty", serialize_with = "hide_headers")]
+    pub(super) headers: BTreeMap<String, String>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) http_headers: BTreeMap<String, HeaderSource>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) body: Option<Bytes>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) body_file: Option<PathBuf>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) body_size_limit: Option<Size>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) compression: Option<String>,
+    pub(super) follow_redirects: Yes,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) no_follow_redirects: Option<bool>,
+    pub(super) fail_if_ssl: bool,
+    pub(super) fail_if_not_ssl: bool,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) fail_if_body_matches_regexp: Vec<Regexp>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) fail_if_body_not_matches_regexp: Vec<Regexp>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) fail_if_header_matches: Vec<HeaderMatch>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) fail_if_header_not_matches: Vec<HeaderMatch>,
+    #[serde(skip_serializing)]
+    pub(super) fail_if_body_json_matches_cel: Option<Any>,
+    #[serde(skip_serializing)]
+    pub(super) fail_if_body_json_not_matches_cel: Option<Any>,
+    pub(super) enable_http2: Yes,
+    pub(super) enable_http3: bool,
+    pub(super) tls_config: Tls,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) basic_auth: Option<BasicAuth>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) authorization: Option<Authorization>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) bearer_token: Option<Secret>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) bearer_token_file: Option<PathBuf>,
+    #[serde(skip_serializing)]
+    pub(super) oauth2: Option<Any>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) proxy_url: Option<Secret>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) proxy_connect_header: BTreeMap<String, Vec<Secret>>,
+    pub(super) skip_resolve_phase_with_proxy: bool,
+    pub(super) proxy_from_environment: bool,
+    #[serde(skip_serializing)]
+    pub(super) no_proxy: Option<Any>,
+}
+
+/// The values of a header in `http_headers`.
+#[derive(Clone, PartialEq, Default, Deserialize, Serialize)]
+#[serde(deny_unknown_fields, default)]
+pub(super) struct HeaderSource {
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) values: Vec<Secret>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) secrets: Vec<Secret>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) files: Vec<PathBuf>,
+}
+
+/// An expression for the values of a response header.
+#[derive(Clone, PartialEq, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct HeaderMatch {
+    pub(super) header: String,
+    pub(super) regexp: Regexp,
+    #[serde(default)]
+    pub(super) allow_missing: bool,
+}
+
+/// The section `basic_auth`.
+#[derive(Clone, PartialEq, Default, Deserialize, Serialize)]
+#[serde(deny_unknown_fields, default)]
+pub(super) struct BasicAuth {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) username: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) username_file: Option<PathBuf>,
+    #[serde(skip_serializing)]
+    pub(super) username_ref: Option<Any>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) password: Option<Secret>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) password_file: Option<PathBuf>,
+    #[serde(skip_serializing)]
+    pub(super) password_ref: Option<Any>,
+}
+
+/// The section `authorization`.
+#[derive(Clone, PartialEq, Default, Deserialize, Serialize)]
+#[serde(deny_unknown_fields, default)]
+pub(super) struct Authorization {
+    #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
+    pub(super) kind: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) credentials: Option<Secret>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) credentials_file: Option<PathBuf>,
+    #[serde(skip_serializing)]
+    pub(super) credentials_ref: Option<Any>,
+}
+
+/// A section `tls_config`.
+#[derive(Clone, PartialEq, Default, Deserialize, Serialize)]
+#[serde(deny_unknown_fields, default)]
+pub(super) struct Tls {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) ca: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) ca_file: Option<PathBuf>,
+    #[serde(skip_serializing)]
+    pub(super) ca_ref: Option<Any>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) cert: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) cert_file: Option<PathBuf>,
+    #[serde(skip_serializing)]
+    pub(super) cert_ref: Option<Any>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) key: Option<Secret>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) key_file: Option<PathBuf>,
+    #[serde(skip_serializing)]
+    pub(super) key_ref: Option<Any>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) server_name: Option<String>,
+    pub(super) insecure_skip_verify: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) min_version: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) max_version: Option<String>,
+}
+
+/// The section `tcp`.
+#[derive(Clone, PartialEq, Default, Deserialize, Serialize)]
+#[serde(deny_unknown_fields, default)]
+pub(super) struct Tcp {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) preferred_ip_protocol: Option<String>,
+    pub(super) ip_protocol_fallback: Yes,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) source_ip_address: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) query_response: Vec<Step>,
+    pub(super) tls: bool,
+    pub(super) tls_config: Tls,
+}
+
+/// The section `unix`.
+#[derive(Clone, PartialEq, Default, Deserialize, Serialize)]
+#[serde(deny_unknown_fields, default)]
+pub(super) struct Unix {
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) query_response: Vec<Step>,
+    pub(super) tls: bool,
+    pub(super) tls_config: Tls,
+}
+
+/// A step of `query_response`; its parts happen in this order.
+#[derive(Clone, PartialEq, Default, Deserialize, Serialize)]
+#[serde(deny_unknown_fields, default)]
+pub(super) struct Step {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) expect: Option<Regexp>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) expect_bytes: Option<Bytes>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) labels: Vec<Label>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) send: Option<Bytes>,
+    pub(super) starttls: bool,
+}
+
+/// A label of `probe_expect_info`.
+#[derive(Clone, PartialEq, Default, Deserialize, Serialize)]
+#[serde(deny_unknown_fields, default)]
+pub(super) struct Label {
+    pub(super) name: String,
+    pub(super) value: String,
+}
+
+/// The section `dns`.
+#[derive(Clone, PartialEq, Default, Deserialize, Serialize)]
+#[serde(deny_unknown_fields, default)]
+pub(super) struct Dns {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) preferred_ip_protocol: Option<String>,
+    pub(super) ip_protocol_fallback: Yes,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) source_ip_address: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) query_name: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) query_type: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) query_class: Option<String>,
+    pub(super) recursion_desired: Yes,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) transport_protocol: Option<String>,
+    pub(super) dns_over_tls: bool,
+    pub(super) tls_config: Tls,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) valid_rcodes: Vec<String>,
+    pub(super) validate_answer_rrs: Records,
+    pub(super) validate_authority_rrs: Records,
+    pub(super) validate_additional_rrs: Records,
+}
+
+/// What the records in one section of a DNS response must be like.
+#[derive(Clone, PartialEq, Default, Deserialize, Serialize)]
+#[serde(deny_unknown_fields, default)]
+#[expect(clippy::struct_field_names, reason = "they are the keys of the file")]
+pub(super) struct Records {
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) fail_if_matches_regexp: Vec<Regexp>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) fail_if_all_match_regexp: Vec<Regexp>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) fail_if_not_matches_regexp: Vec<Regexp>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) fail_if_none_matches_regexp: Vec<Regexp>,
+}
+
+/// The section `icmp`.
+#[derive(Clone, PartialEq, Default, Deserialize, Serialize)]
+#[serde(deny_unknown_fields, default)]
+pub(super) struct Icmp {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) preferred_ip_protocol: Option<String>,
+    pub(super) ip_protocol_fallback: Yes,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) source_ip_address: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) payload_size: Option<u16>,
+    pub(super) dont_fragment: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) ttl: Option<u8>,
+}
+
+/// The section `grpc`.
+#[derive(Clone, PartialEq, Default, Deserialize, Serialize)]
+#[serde(deny_unknown_fields, default)]
+pub(super) struct Grpc {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) preferred_ip_protocol: Option<String>,
+    pub(super) ip_protocol_fallback: Yes,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) service: Option<String>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) metadata: BTreeMap<String, Vec<Secret>>,
+    pub(super) tls: bool,
+    pub(super) tls_config: Tls,
+}
+
+/// The value of an option, unless it is empty: Go does not tell that from a missing one.
+pub(super) fn given(value: Option<&String>) -> Option<&str> {
+    value.map(String::as_str).filter(|text| !text.is_empty())
+}
+
+/// Like [`given`], for a path.
+pub(super) fn path(value: Option<&PathBuf>) -> Option<PathBuf> {
+    value.filter(|path| !path.as_os_str().is_empty()).cloned()
+}
