@@ -27,6 +27,7 @@ use crate::{
 
 mod accept;
 pub mod auth;
+pub mod blackbox;
 mod clients;
 mod consul;
 pub mod dns;
@@ -204,6 +205,8 @@ pub struct ReloadHandle {
     requests: mpsc::Sender<ReloadRequest>,
     /// The settings of the status page, as of the last reload.
     pub(crate) status_page: Arc<ArcSwap<StatusPage>>,
+    /// The settings and modules of `/probe`, likewise.
+    pub(crate) blackbox: Arc<ArcSwap<blackbox::Config>>,
 }
 
 /// The daemon's end of the reload channel.
@@ -222,7 +225,7 @@ pub struct ReloadRequest {
 pub fn reload_channel() -> (ReloadHandle, ReloadRequests) {
     let (sender, receiver) = mpsc::channel(RELOAD_DEPTH);
     (
-        ReloadHandle { requests: sender, status_page: Arc::default() },
+        ReloadHandle { requests: sender, status_page: Arc::default(), blackbox: Arc::default() },
         ReloadRequests { requests: receiver },
     )
 }

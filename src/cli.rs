@@ -16,6 +16,7 @@ macro_rules! eprintln {
     ($($argument:tt)*) => { $crate::cli::print_error(&format!($($argument)*)) };
 }
 
+mod blackbox;
 mod client;
 mod doctor;
 mod explain;
@@ -57,6 +58,10 @@ pub struct Cli {
 enum Command {
     /// Run the daemon.
     Run(run::Args),
+    /// Serve `/probe` in place of Prometheus's blackbox exporter, with its options and its file.
+    ///
+    /// The word `blackbox` may be left out before these options.
+    Blackbox(Box<blackbox::Args>),
     /// Check a configuration file and show what it would run.
     Validate(validate::Args),
     /// Write a commented configuration file to start from.
@@ -154,7 +159,7 @@ impl From<Exit> for ExitCode {
 
 /// Parses the command line and runs the subcommand.
 pub fn main() -> ExitCode {
-    let cli = Cli::parse();
+    let cli = Cli::parse_from(blackbox::complete(std::env::args_os()));
     match cli.command.execute() {
         Ok(exit) => exit.into(),
         // The reader of our output is gone, as with `| head`.
@@ -171,6 +176,7 @@ impl Command {
         let out = &mut Escaping::new(io::stdout().lock(), self.output());
         let exit = match self {
             Self::Run(args) => run::run(args),
+            Self::Blackbox(args) => blackbox::run(*args, out),
             Self::Validate(args) => validate::run(&args, out),
             Self::Init(args) => init::run(&args, out),
             Self::Import(args) => import::run(args, out),

@@ -8,7 +8,10 @@ use std::{fmt, pin::Pin, sync::Arc, time::Duration};
 
 use tokio::sync::Semaphore;
 
-use crate::{model::Observation, probe::Target};
+use crate::{
+    model::Observation,
+    probe::{Target, blackbox::Exporter},
+};
 
 /// Maximum number of these probes in flight.
 const MOST: usize = 4;
@@ -24,6 +27,7 @@ type Ask = dyn Fn(Target, Duration) -> PendingProbe + Send + Sync;
 pub struct OnDemand {
     ask: Arc<Ask>,
     places: Arc<Semaphore>,
+    exporter: Option<Exporter>,
 }
 
 /// The maximum number of probes is already in flight.
@@ -33,7 +37,17 @@ pub(super) struct Busy;
 impl OnDemand {
     /// Creates a handle that probes by calling `ask`.
     pub fn new(ask: impl Fn(Target, Duration) -> PendingProbe + Send + Sync + 'static) -> Self {
-        Self { ask: Arc::new(ask), places: Arc::new(Semaphore::new(MOST)) }
+        Self { ask: Arc::new(ask), places: Arc::new(Semaphore::new(MOST)), exporter: None }
+    }
+
+    /// Also runs modules for `/probe`, whose requests are limited like any others.
+    #[must_use]
+    pub(crate) fn with_exporter(self, exporter: Exporter) -> Self {
+        Self { exporter: Some(exporter), ..self }
+    }
+
+    pub(super) fn exporter(&self) -> Option<&Exporter> {
+        self.exporter.as_ref()
     }
 
     /// Probes `target` once, over connections of its own.

@@ -16,6 +16,7 @@ use super::{
         Caller,
         rule::{ANY_ROLE, OPERATE, PUBLIC, READ_METRICS},
     },
+    blackbox::{self, Listener},
     consul,
     error::ApiError,
     exposition, middleware, native,
@@ -38,6 +39,7 @@ pub(super) fn routes() -> Routes {
     monitoring_routes()
         .route("/", get(ANY_ROLE, index))
         .route("/-/reload", put_or_post(OPERATE, reload))
+        .merge(blackbox::routes(Listener::Http))
         .merge(native::routes())
         .merge(consul::routes())
         .merge(web::routes())
@@ -45,7 +47,8 @@ pub(super) fn routes() -> Routes {
 
 /// What `listen.metrics` serves.
 pub(super) fn monitoring_router(view: View, limits: &Limits, stop: CancellationToken) -> Router {
-    let (routes, rules) = monitoring_routes().into_parts();
+    let (routes, rules) =
+        monitoring_routes().merge(blackbox::routes(Listener::Metrics)).into_parts();
     let app = Arc::new(App::new(view, rules, limits, stop));
     let text = "this port serves only /metrics, /-/healthy and /-/ready\n";
     let routes = routes.fallback(async move || ApiError::new(StatusCode::NOT_FOUND, text));

@@ -114,6 +114,21 @@ pub(crate) async fn metrics(
     http1(listener, room, router::monitoring_router(view, &limits, stop.clone()), stop).await;
 }
 
+/// Like [`http_on`], for a server that is not the daemon, with the default limits.
+pub(crate) async fn routed(
+    listener: Listener,
+    router: Router,
+    metrics: crate::runtime::metrics::Daemon,
+    stop: CancellationToken,
+) {
+    let room = ConnectionLimit::of(
+        &Limits::default(),
+        metrics.connections_refused.clone(),
+        listener.too_many(),
+    );
+    http1(listener, room, router, stop).await;
+}
+
 impl Listener {
     /// What an HTTP client with too many connections is sent. Over TLS it would take a handshake.
     fn too_many(&self) -> &'static [u8] {
@@ -249,10 +264,14 @@ type ConnectionPermit = (OwnedSemaphorePermit, Held);
 
 impl ConnectionLimit {
     fn new(limits: &Limits, view: &View, api_error: &'static [u8]) -> Self {
+        Self::of(limits, view.metrics.connections_refused.clone(), api_error)
+    }
+
+    fn of(limits: &Limits, refused: IntCounter, api_error: &'static [u8]) -> Self {
         Self {
             free: Arc::new(Semaphore::new(limits.connections().min(Semaphore::MAX_PERMITS))),
             clients: Clients::default(),
-            refused: view.metrics.connections_refused.clone(),
+            refused,
             api_error,
         }
     }

@@ -160,7 +160,7 @@ fn clear_ambient_capabilities() {
 
 /// Raises the open-files limit to its maximum, because every probe in flight needs a descriptor.
 /// The soft limit is only kept low for programs that use select(2).
-fn raise_open_files_limit() {
+pub(super) fn raise_open_files_limit() {
     let limit = getrlimit(Resource::Nofile);
     let raised = Rlimit { current: limit.maximum, ..limit };
     if limit.current != limit.maximum && setrlimit(Resource::Nofile, raised).is_err() {

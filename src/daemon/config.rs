@@ -12,6 +12,7 @@ pub mod schema;
 pub mod tree;
 
 mod auth;
+mod blackbox;
 pub mod budget;
 pub mod check;
 mod cluster;
@@ -132,6 +133,8 @@ pub struct File {
     pub metrics: metrics::Config,
     /// The public status page.
     pub status_page: api::StatusPage,
+    /// The modules of `blackbox_exporter`, and its `/probe` endpoint.
+    pub blackbox: api::blackbox::Settings,
     /// How long the daemon may take to shut down. It uses the time to finish pending requests and
     /// to save its state. At most 1h.
     pub grace_period: Period,
@@ -193,6 +196,7 @@ impl Default for File {
             damping: policy::damping::Config::default(),
             metrics: metrics::Config::default(),
             status_page: api::StatusPage::default(),
+            blackbox: api::blackbox::Settings::default(),
             grace_period: Period::from_secs(10),
             event_history: 1000,
             explain_attempts: crate::monitor::state::Kept::default(),
@@ -253,6 +257,8 @@ pub struct Config {
     pub metrics: metrics::Config,
     /// The public status page.
     pub status_page: api::StatusPage,
+    /// The modules of `blackbox_exporter`, and where `/probe` is served.
+    pub blackbox: api::blackbox::Config,
     /// How long the daemon may take to shut down.
     pub grace_period: Duration,
     /// How many status changes are kept.
@@ -367,7 +373,9 @@ fn assemble(source: &Arc<Source>, inputs: &Inputs, problems: &mut Vec<Problem>) 
     reader.may = May { egress: &egress, exec, tls: tls.unwrap_or(CheckTls::NONE) };
     let tick =
         file.as_ref().map(|file| file.scheduler.tick.get()).filter(|t| validate::TICKS.contains(t));
-    let common = Common { defaults: &[&defaults], tick };
+    let blackbox = file.as_ref().and_then(|it| blackbox::read(&mut reader, &root, it, overrides));
+    let modules = blackbox.as_ref().map(|it| &it.modules);
+    let common = Common { defaults: &[&defaults], tick, modules };
     for node in services {
         service::service(&mut reader, &mut roll, node, common);
     }
@@ -391,7 +399,8 @@ fn assemble(source: &Arc<Source>, inputs: &Inputs, problems: &mut Vec<Problem>) 
         destination::warn(&mut reader, &root);
     }
     let auth = file.as_ref().and_then(|file| auth::policy(&mut reader, &root, file));
-    file.map(|file| Config { auth, discovery, ..mean(file, overrides, roll) })
+    let blackbox = blackbox.unwrap_or_default();
+    file.map(|file| Config { blackbox, auth, discovery, ..mean(file, overrides, roll) })
 }
 
 /// The address that represents a node whose HTTP API listens at `http`.
@@ -438,6 +447,7 @@ fn mean(mut file: File, overrides: &Overrides, roll: Roll) -> Config {
         damping: file.damping,
         metrics: file.metrics,
         status_page: file.status_page,
+        blackbox: api::blackbox::Config::default(),
         grace_period: file.grace_period.get(),
         event_history: file.event_history,
         explain_attempts: file.explain_attempts,

@@ -20,7 +20,7 @@ use crate::{
         checks::{CheckTable, Command, CommandSenders},
         events,
     },
-    probe::{Network, Prober as _, egress::Policy},
+    probe::{Network, Prober as _, blackbox::Exporter, egress::Policy},
     runtime::{
         log::Streams,
         metrics,
@@ -222,7 +222,7 @@ impl Core {
             log,
             metrics: self.metrics.clone(),
             doubt: self.doubt.clone(),
-            asking: self.asking(),
+            asking: self.asking().with_exporter(Exporter::new(config.api_egress())),
             metrics_config: config.metrics.clone(),
             readiness: self.readiness.subscribe(),
             leave: self.leave.clone(),

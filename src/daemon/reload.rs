@@ -50,6 +50,7 @@ pub struct Reloader {
     shared: Option<Shared>,
     access: Access,
     status_page: Arc<ArcSwap<StatusPage>>,
+    blackbox: Arc<ArcSwap<crate::api::blackbox::Config>>,
 }
 
 /// The configured instances of a daemon that shares them with others.
@@ -84,6 +85,7 @@ impl Reloader {
             files: None,
             shared: None,
             status_page: Arc::default(),
+            blackbox: Arc::default(),
             access: Access::default(),
         }
     }
@@ -135,8 +137,10 @@ impl Reloader {
         }
     }
 
-    /// Gives the API the settings of the status page, now and with every reload.
+    /// Gives the API the settings of the status page and of `/probe`, now and with every reload.
     pub(super) fn supply_status_page(&mut self, api: &ReloadHandle, config: &Config) {
+        self.blackbox = Arc::clone(&api.blackbox);
+        self.blackbox.store(Arc::new(config.blackbox.clone()));
         self.status_page = Arc::clone(&api.status_page);
         self.status_page.store(Arc::new(config.status_page.clone()));
     }
@@ -246,6 +250,7 @@ impl Reloader {
         let registrations = self.own(&mut config);
         agent.define(std::mem::take(&mut config.file_definitions));
         agent.allow_programs(config.checks.exec.allows_api());
+        self.blackbox.store(Arc::new(config.blackbox.clone()));
         agent.configure_holds(config.guard.clone(), config.damping.clone());
         self.status_page.store(Arc::new(config.status_page.clone()));
         let difference = agent.configure(registrations).await;

@@ -15,7 +15,7 @@ mod daemon;
 pub(crate) mod histogram;
 pub(crate) mod kubernetes;
 pub(crate) mod outbound;
-mod process;
+pub(crate) mod process;
 mod protobuf;
 mod self_health;
 pub mod text;

@@ -2,6 +2,7 @@
 
 mod dial;
 mod latency;
+mod module;
 pub(super) mod target;
 pub(super) mod warn;
 
@@ -43,7 +44,7 @@ const LONGEST_DEFAULT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How to check an instance: how to probe it, how often, and how many results in a row decide.
 /// Exactly one of `http`, `tcp`, `grpc`, `udp`, `h2ping`, `certificate`, `dns`, `etcd`, `icmp` and
-/// `exec` must be given. Except for `exec`, its value can be a string, the
+/// `exec` must be given, or else `module`. Except for `exec`, its value can be a string, the
 /// [short form](#short-forms).
 #[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
@@ -80,6 +81,12 @@ pub struct Check {
     pub icmp: Option<probe::icmp::Spec>,
     /// Probe by running a program. Default: none.
     pub exec: Option<probe::exec::Spec>,
+    /// Probe as this module of `blackbox.modules_file` says. Its `timeout` is the check's default, up
+    /// to four fifths of the interval. Not with `dial` or `tripwire`. Default: none.
+    pub module: Option<String>,
+    /// The target of `module`, as `/probe` takes it. `{instance}` stands for the instance's address
+    /// and port, as in `https://{instance}/healthz`. Default: `{instance}`.
+    pub target: Option<String>,
     /// The time from the start of one probe to the start of the next. A shorter interval detects
     /// failures earlier but puts more load on the target. At least two ticks of the scheduler
     /// (`scheduler.tick`), at most 7d. Default: 10s.
@@ -147,7 +154,7 @@ pub struct Check {
 }
 
 /// Keys that cannot be shared through `check_defaults`.
-const OWN_KEYS: [&str; 15] = [
+const OWN_KEYS: [&str; 17] = [
     "id",
     "name",
     "notes",
@@ -163,12 +170,14 @@ const OWN_KEYS: [&str; 15] = [
     "etcd",
     "icmp",
     "exec",
+    "module",
+    "target",
 ];
 
 /// Adds a constraint to the schema that the type does not express: exactly one protocol.
 fn by_one_protocol(schema: &mut Schema) {
-    let options: Vec<_> =
-        probe::Protocol::probed().map(|p| json!({ "required": [p.as_str()] })).collect();
+    let keys = probe::Protocol::probed().map(probe::Protocol::as_str).chain(["module"]);
+    let options: Vec<_> = keys.map(|key| json!({ "required": [key] })).collect();
     schema.insert("oneOf".to_owned(), options.into());
 }
 
@@ -214,6 +223,8 @@ pub(super) struct Common<'a> {
     pub defaults: &'a [&'a Check],
     /// The scheduler's tick, if it is valid.
     pub tick: Option<Duration>,
+    /// The modules of `blackbox_exporter`, if their file is valid.
+    pub modules: Option<&'a probe::blackbox::Modules>,
 }
 
 /// Reads a `check_defaults` section.
@@ -239,10 +250,16 @@ pub(super) fn check(reader: &mut Reader<'_>, node: &Node, common: Common<'_>) ->
     let (node, mut rest) = (&node, node.clone());
     let short = target::take_short_forms(reader, &mut rest);
     let Reading { value, fidelity } = reader.read::<Check>(rest)?;
-    let (specs, endpoint) = short?;
-    let merged = value.over(common.defaults);
+    let (specs, mut endpoint) = short?;
+    let merged = value.with_module(common.defaults, common.modules).over(common.defaults);
     let written = Written { check: &merged, node };
-    let spec = written.spec(reader, specs, fidelity)?;
+    let (spec, module) = if merged.module.is_some() || merged.target.is_some() {
+        let (probe, own) = written.module(reader, common.modules)?;
+        endpoint = own;
+        (probe.spec(), Some(probe))
+    } else {
+        (written.spec(reader, specs, fidelity)?, None)
+    };
     let allowed = validate_program(reader, node, spec.protocol());
     if fidelity == Fidelity::Lossy {
         return None;
@@ -254,7 +271,8 @@ pub(super) fn check(reader: &mut Reader<'_>, node: &Node, common: Common<'_>) ->
     written.warn_of_load(reader, schedule.interval);
     warn::settings(reader, node, &spec, &schedule, &thresholds);
     dial::validate(reader, node, merged.dial.as_ref(), spec.protocol())?;
-    let probe = prepare(reader, node, &spec)?.dialing(&merged.dial.clone().unwrap_or_default());
+    let dial = merged.dial.clone().unwrap_or_default();
+    let probe = module.or_else(|| Some(prepare(reader, node, &spec)?.dialing(&dial)))?;
     let probe = probe.bounded(written.latency(reader, schedule.timeout)?);
     if let Some(proxy) = probe.proxy() {
         let given = node.get(probe.protocol().as_str()).and_then(|node| node.get("proxy"));

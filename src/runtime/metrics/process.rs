@@ -22,7 +22,7 @@ use crate::model::clock::Timestamp;
 const TICKS_PER_SECOND: f64 = 100.0;
 
 /// Writes all metrics that can be read, and omits the others.
-pub(super) fn write(writer: &mut Writer, started: Timestamp) {
+pub(crate) fn write(writer: &mut Writer, started: Timestamp) {
     gauge(writer, &PROCESS_START, started.seconds());
     let stat = fs::read_to_string("/proc/self/stat").unwrap_or_default();
     // The process name in parentheses may contain spaces, so fields are counted after it (proc(5)).
