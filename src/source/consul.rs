@@ -13,6 +13,7 @@
 mod ask;
 mod assign;
 mod check;
+pub(crate) mod external;
 mod json;
 pub mod mesh;
 mod meta;
