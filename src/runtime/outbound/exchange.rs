@@ -1,0 +1,64 @@
+//! Requests to any path of an API, whose answer counts whatever its status.
+
+use std::{error::Error as _, time::Duration};
+
+use bytes::Bytes;
+use http::{HeaderMap, Method, Response, Uri};
+use http_body_util::{BodyExt as _, Limited};
+use hyper::body::Incoming;
+use tokio::time::timeout;
+
+use super::{Client, Error, MAX_BODY};
+
+/// A request to a path below the URL of a destination.
+#[derive(Debug, Clone)]
+pub(crate) struct Call {
+    pub(crate) method: Method,
+    /// With the query. It is sent as it is: dot segments are not resolved.
+    pub(crate) path: String,
+    pub(crate) headers: HeaderMap,
+    pub(crate) body: Bytes,
+    /// How long the answer may take to begin.
+    pub(crate) timeout: Duration,
+}
+
+/// Why a call has no answer.
+#[derive(Debug)]
+pub(crate) struct Unanswered {
+    pub(crate) error: Error,
+    /// Whether the server may have received it.
+    pub(crate) is_sent: bool,
+}
+
+impl Call {
+    pub(crate) fn get(path: String, timeout: Duration) -> Self {
+        Self { method: Method::GET, path, headers: HeaderMap::new(), body: Bytes::new(), timeout }
+    }
+}
+
+impl Client {
+    /// Makes one attempt, without the circuit breaker. The body of the answer is still to be read.
+    pub(crate) async fn exchange(&self, call: Call) -> Result<Response<Incoming>, Unanswered> {
+        let unsent = |error| Unanswered { error, is_sent: false };
+        let base = self.destination.url.as_str().trim_end_matches('/');
+        let uri = format!("{base}{}", call.path).parse::<Uri>();
+        let mut request = self.request(call.method, call.headers, call.body).map_err(unsent)?;
+        *request.uri_mut() = uri.map_err(|error| unsent(Error::transport(&error)))?;
+        match timeout(call.timeout, self.http.request(request)).await {
+            Ok(Ok(response)) => Ok(response),
+            Ok(Err(error)) => Err(Unanswered {
+                is_sent: !error.is_connect(),
+                error: Error::transport(error.source().unwrap_or(&error)),
+            }),
+            Err(_) => Err(Unanswered { error: Error::Timeout(call.timeout), is_sent: true }),
+        }
+    }
+}
+
+/// Reads the body of an answer.
+pub(crate) async fn read_body(response: Response<Incoming>) -> Result<Response<Bytes>, Error> {
+    let (head, body) = response.into_parts();
+    let body = Limited::new(body, MAX_BODY).collect().await;
+    let body = body.map_err(|error| Error::transport(&*error))?;
+    Ok(Response::from_parts(head, body.to_bytes()))
+}
