@@ -18,6 +18,7 @@ use arc_swap::ArcSwap;
 use http::{Extensions, HeaderMap};
 
 use super::tls::ClientNames;
+use crate::agent::datacenters::FORWARDED;
 
 mod audit;
 pub(super) mod browser;
@@ -92,6 +93,8 @@ impl Access {
         let identities = self.0.identities.as_ref()?.load();
         let caller = match token::presented(query, headers) {
             Some(digest) => identities.by_token(&digest),
+            // The certificate is that of the daemon in between.
+            None if headers.contains_key(FORWARDED) => identities.by_certificate(None),
             None => identities.by_certificate(extensions.get::<ClientNames>()),
         };
         Some(caller.clone())

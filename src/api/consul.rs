@@ -25,6 +25,7 @@ mod choice;
 mod coordinate;
 pub(super) mod event;
 mod filter;
+pub(super) mod forward;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 mod health;
@@ -40,9 +41,6 @@ mod wire;
 
 pub(super) use agent::reason as maintenance_reason;
 use filter::{Filter, field::Fields};
-
-/// The only datacenter.
-const DATACENTER: &str = "dc1";
 
 /// The routes of this API.
 pub(super) fn routes() -> Routes {

@@ -6,8 +6,8 @@
 //! the zone (`alias`), and fits the records into what the client can receive (`reply`).
 //! [`serve`] does the I/O over UDP and TCP.
 //!
-//! Only our own zone and reverse lookups are answered. Other servers are never queried, so nothing
-//! is cached or forwarded.
+//! Only our own zone and reverse lookups are answered. Other DNS servers are never queried, and
+//! nothing is cached. Names in other data centres are looked up through their HTTP API (`remote`).
 
 use std::{collections::BTreeMap, fmt, net::IpAddr, str::FromStr, sync::Arc};
 
@@ -27,6 +27,7 @@ mod datagram;
 mod name;
 mod records;
 pub mod registry;
+mod remote;
 mod reply;
 pub mod serve;
 #[cfg(test)]

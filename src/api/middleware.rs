@@ -17,6 +17,7 @@ use tracing::error;
 
 use super::{
     Readiness,
+    consul::forward,
     drain::{self, Rest},
     error::ApiError,
     idempotency, native,
@@ -104,9 +105,11 @@ async fn guard(app: Arc<App>, mut request: Request, route: Route) -> Response {
             if let Some(resumed) = resumed(&app, &handler, request.method()) {
                 Box::pin(resumed).await;
             }
-            let work = app
-                .gate
-                .pass(request, |request| idempotency::idempotent(&app.answers, request, route));
+            let work = app.gate.pass(request, |request| {
+                let answers = &app.answers;
+                let local = move |request| idempotency::idempotent(answers, request, route);
+                forward::or_local(&app, &handler, request, local)
+            });
             (answer(&handler, work).await, true)
         }
         Err(api_error) => {

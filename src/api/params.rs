@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use http::StatusCode;
-
 use super::error::ApiError;
 use crate::model::duration::Period;
 
@@ -94,8 +92,8 @@ impl Params {
         Ok(wait + wait * u32::try_from(now % 16).unwrap_or(0) / 256)
     }
 
-    /// Rejects contradictory or invalid parameters, and datacenters other than ours.
-    pub(super) fn validate_read(&self, datacenter: &str) -> Result<(), ApiError> {
+    /// Rejects contradictory or invalid parameters.
+    pub(super) fn validate_read(&self) -> Result<(), ApiError> {
         if self.is_stale() && self.has("consistent") {
             return Err(ApiError::bad(
                 "Cannot specify ?stale with ?consistent, conflicting semantics.",
@@ -111,13 +109,7 @@ impl Params {
         {
             return Err(ApiError::bad(format!("Invalid max_stale value {longest:?}")));
         }
-        match self.get("dc") {
-            None | Some("") => Ok(()),
-            Some(dc) if dc == datacenter => Ok(()),
-            Some(_) => {
-                Err(ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, "No path to datacenter"))
-            }
-        }
+        Ok(())
     }
 }
 

@@ -43,4 +43,9 @@ impl App {
             stop,
         }
     }
+
+    /// The name of our data centre.
+    pub(super) fn datacenter(&self) -> &str {
+        &self.view.agent.datacenters.own
+    }
 }

@@ -79,6 +79,12 @@ impl Gate {
         self.attend(asked, handle(request)).boxed()
     }
 
+    /// Whether a handler takes the request. If none does, it has not been checked.
+    pub(in crate::api) fn has_rule(&self, request: &Request) -> bool {
+        let route = request.extensions().get::<MatchedPath>();
+        route.is_some_and(|route| self.rules.of(route.as_str(), request.method()).is_some())
+    }
+
     /// The request and its rule, unless there is nothing to check.
     fn guarded(&self, request: &Request) -> Option<(Asked, Rule)> {
         let extensions = request.extensions();

@@ -134,7 +134,7 @@ async fn services(State(app): State<Arc<App>>, asked: ReadRequest) -> Result<Res
     let filter = super::filter_of(&asked.params, field::SERVICE)?;
     let rows = local_services(&app, &asked.caller).await;
     let answer = || {
-        let services = rows.iter().map(shape::agent_service);
+        let services = rows.iter().map(|row| shape::agent_service(row, app.datacenter()));
         let services = services.filter(|service| filter.matches(service));
         let services: BTreeMap<_, _> = services.map(|service| (service.id, service)).collect();
         super::json(&asked.params, &services)

@@ -12,7 +12,6 @@ use axum::{
 use serde_json::json;
 
 use super::{
-    DATACENTER,
     choice::{Choice, in_mesh},
     filter::field,
     read::{Answer, ReadRequest, mark_as_fresh, read},
@@ -33,8 +32,8 @@ mod write;
 
 pub(super) use write::{deregister, register};
 
-pub(super) async fn datacenters(asked: ReadRequest) -> Response {
-    let mut response = super::json(&asked.params, &[DATACENTER]);
+pub(super) async fn datacenters(State(app): State<Arc<App>>, asked: ReadRequest) -> Response {
+    let mut response = super::json(&asked.params, &app.view.agent.datacenters.names());
     mark_as_fresh(&asked.params, response.headers_mut());
     response
 }
@@ -49,7 +48,7 @@ pub(super) async fn services(
     let gather = |tables: &Tables| Ok(choice.placed(tables, tables.services()));
     read(&app, &asked, &topics, gather, |rows| {
         let mut services = BTreeMap::<&str, BTreeSet<&str>>::new();
-        for row in rows.iter().filter(|row| choice.filter.matches(&shape::service_node(row))) {
+        for row in rows.iter().filter(|row| choice.filter.matches(&shape::service_node(row, &choice.datacenter))) {
             let tags = services.entry(&row.service.name).or_default();
             tags.extend(row.service.tags.iter().map(|tag| &**tag));
         }
@@ -98,7 +97,7 @@ fn instances(asked: &ReadRequest, choice: &Choice, mut rows: Vec<Placed>) -> Ans
         return Answer::refused(&exceeded);
     }
     choice.order(&mut rows, |row| &row.node.name);
-    let shown = rows.iter().map(shape::service_node);
+    let shown = rows.iter().map(|row| shape::service_node(row, &choice.datacenter));
     let shown: Vec<_> = shown.filter(|row| choice.filter.matches(row)).collect();
     let answer = Answer::json(&asked.params, &shown);
     if is_absent { answer.absent() } else { answer }
@@ -115,7 +114,7 @@ pub(super) async fn nodes(
     };
     read(&app, &asked, &[Topic::Nodes], gather, |mut rows| {
         choice.order(&mut rows, |row| &row.name);
-        let nodes = rows.iter().map(|row| shape::node(row));
+        let nodes = rows.iter().map(|row| shape::node(row, app.datacenter()));
         let nodes: Vec<_> = nodes.filter(|node| choice.filter.matches(node)).collect();
         Ok(Answer::json(&asked.params, &nodes))
     })
@@ -133,7 +132,7 @@ pub(super) async fn node(
         let services = services.iter().map(shape::node_service);
         let services = services.filter(|service| choice.filter.matches(service));
         let services: BTreeMap<_, _> = services.map(|service| (service.id, service)).collect();
-        Answer::json(&asked.params, &OnNode { node: shape::node(node), services })
+        Answer::json(&asked.params, &OnNode { node: shape::node(node, app.datacenter()), services })
     })
     .await
 }
@@ -150,7 +149,7 @@ pub(super) async fn node_services(
     on_node(&app, &asked, &name, nothing, |node, services| {
         let services = services.iter().map(shape::node_service);
         let services: Vec<_> = services.filter(|service| choice.filter.matches(service)).collect();
-        Answer::json(&asked.params, &OnNode { node: shape::node(node), services })
+        Answer::json(&asked.params, &OnNode { node: shape::node(node, app.datacenter()), services })
     })
     .await
 }

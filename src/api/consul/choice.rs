@@ -33,6 +33,8 @@ pub(super) struct Choice {
     /// Whether another cluster's data is requested. We have none, so nothing matches.
     is_of_peer: bool,
     pub(super) filter: Filter,
+    /// The data centre that the objects are shown in.
+    pub(super) datacenter: arcstr::ArcStr,
     caller: Caller,
 }
 
@@ -51,6 +53,7 @@ impl Choice {
         let near = near.map(|near| if near == "_agent" { &*app.view.node_name } else { near });
         Ok(Self {
             filter: super::filter_of(params, fields)?,
+            datacenter: app.view.agent.datacenters.own.clone(),
             caller: asked.caller.clone(),
             meta: params.all("node-meta").map(pair).collect(),
             tags: params.all("tag").map(str::to_lowercase).collect(),

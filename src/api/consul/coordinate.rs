@@ -17,7 +17,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{
-    DATACENTER, decode, json as respond, missing_node,
+    decode, json as respond, missing_node,
     read::{Answer, ReadRequest, read},
 };
 use crate::{
@@ -131,7 +131,7 @@ pub(super) fn own(app: &App) -> Value {
 async fn of_datacenters(State(app): State<Arc<App>>, asked: ReadRequest) -> Response {
     let own = &app.view.node_name;
     let coordinates = shown(&of(&app.view.store.read(), own, own));
-    let area = json!({ "Datacenter": DATACENTER, "AreaID": "wan", "Coordinates": coordinates });
+    let area = json!({ "Datacenter": app.datacenter(), "AreaID": "wan", "Coordinates": coordinates });
     respond(&asked.params, &[area])
 }
 

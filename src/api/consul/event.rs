@@ -26,7 +26,6 @@ use tokio::{
 use uuid::Uuid;
 
 use super::{
-    DATACENTER,
     read::{Answer, ReadRequest, respond},
 };
 use crate::{
@@ -166,7 +165,7 @@ pub(super) async fn fire(
     payload: Bytes,
 ) -> Result<Response, ApiError> {
     let params = &asked.params;
-    params.validate_read(DATACENTER)?;
+    params.validate_read()?;
     asked.caller.require(Level::Write, Resource::Events, &name)?;
     let text = |name: &str| params.get(name).unwrap_or_default().to_owned();
     let event = Event {
@@ -197,7 +196,7 @@ pub(super) async fn list(
     asked: ReadRequest,
 ) -> Result<Response, ApiError> {
     let params = &asked.params;
-    params.validate_read(DATACENTER)?;
+    params.validate_read()?;
     let known = params.number("index")?;
     let deadline = Instant::now() + params.wait(clock::now().millis().unsigned_abs())?;
     let name = params.get("name").filter(|name| !name.is_empty());

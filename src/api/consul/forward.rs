@@ -77,7 +77,8 @@ pub(in crate::api) fn or_local<'a>(
     let query = request.uri().query().unwrap_or_default();
     let named = url::form_urlencoded::parse(query.as_bytes()).find(|(name, _)| name == "dc");
     let named = named.map(|(_, value)| value.into_owned()).filter(|value| !value.is_empty());
-    let may_be_named = named.is_some() || NAMED_IN_BODY.contains(&route);
+    let may_be_named = named.is_some()
+        || !app.view.agent.datacenters.others.is_empty() && NAMED_IN_BODY.contains(&route);
     let is_concerned = may_be_named
         && ROUTES.iter().any(|start| route.starts_with(start))
         && !GLOBAL.contains(&route)
@@ -86,7 +87,7 @@ pub(in crate::api) fn or_local<'a>(
         return local(request);
     }
     let answer = async move {
-        let own = &app.view.agent.datacenters.own;
+        let own = app.datacenter();
         let (name, request) = match named {
             Some(name) => (name, request),
             None => named_in_body(request).await?,
@@ -99,7 +100,7 @@ pub(in crate::api) fn or_local<'a>(
             );
             return Err(ApiError::new(StatusCode::FORBIDDEN, text).closing());
         }
-        if name.is_empty() || name == own.as_str() {
+        if name.is_empty() || name == own {
             return Ok(local(request).await);
         }
         forward(app, &name, request).await
@@ -145,7 +146,8 @@ async fn forward(app: &App, name: &str, request: Request) -> Result<Response, Ap
     if Caller::of(&head.extensions).is_checked() {
         headers.insert(FORWARDED, HeaderValue::from_static(NEEDS_AUTH));
     }
-    let path = head.uri.path_and_query().map(ToString::to_string).unwrap_or_default();
+    // In front, since the first one counts and the body may be all that names it.
+    let path = format!("{}?dc={name}&{}", head.uri.path(), head.uri.query().unwrap_or_default());
     let answer = tokio::select! {
         answer = remote.ask(Call { method: head.method, path, headers, body, timeout }) => answer,
         () = app.stop.cancelled(), if permit.is_some() => None,

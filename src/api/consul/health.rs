@@ -70,7 +70,7 @@ fn entries(
         return Answer::refused(&exceeded);
     }
     choice.order(&mut rows, |row| &row.placed.node.name);
-    let entries = rows.iter().map(shape::entry);
+    let entries = rows.iter().map(|row| shape::entry(row, &choice.datacenter));
     let entries: Vec<_> = entries.filter(|entry| choice.filter.matches(entry)).collect();
     let answer = Answer::json(&asked.params, &entries);
     if is_absent { answer.absent() } else { answer }

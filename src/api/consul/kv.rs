@@ -13,7 +13,6 @@ use http::{HeaderValue, StatusCode, header};
 use serde::Serialize;
 
 use super::{
-    DATACENTER,
     read::{Answer, ReadRequest, read},
 };
 use crate::{
@@ -236,7 +235,7 @@ pub(super) async fn put(
     value: Bytes,
 ) -> Result<Response, ApiError> {
     let params = &asked.params;
-    params.validate_read(DATACENTER)?;
+    params.validate_read()?;
     let key = some_key(named)?;
     asked.caller.require(Level::Write, Resource::Keys, &key)?;
     let flags = number(params, "flags")?.unwrap_or(0);
@@ -252,7 +251,7 @@ pub(super) async fn delete(
     asked: ReadRequest,
 ) -> Result<Response, ApiError> {
     let params = &asked.params;
-    params.validate_read(DATACENTER)?;
+    params.validate_read()?;
     validate_exclusive(params, &["recurse", "cas"])?;
     let tree = params.has("recurse");
     let key = if tree { key(named) } else { some_key(named)? };

@@ -23,7 +23,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header, request::Part
 use serde::Serialize;
 use tokio::time::{Instant, sleep_until};
 
-use super::{DATACENTER, DEFAULT_POLICY};
+use super::DEFAULT_POLICY;
 use crate::{
     api::{
         Limits,
@@ -85,7 +85,7 @@ impl ReadRequest {
     /// Rejects invalid or contradictory parameters. Responses are always fresh, so limits on their
     /// age are otherwise ignored.
     fn validate(&self) -> Result<(), ApiError> {
-        self.params.validate_read(DATACENTER)?;
+        self.params.validate_read()?;
         let Some(wishes) = &self.cache_control else { return Ok(()) };
         let wishes = wishes.to_str().unwrap_or_default().to_ascii_lowercase();
         let is_wrong = wishes.split(',').any(|wish| match wish.trim().split_once('=') {

@@ -17,7 +17,7 @@ use serde_json::json;
 use uuid::Uuid;
 
 use super::{
-    DATACENTER, decode,
+    decode,
     read::{Answer, ReadRequest, read},
 };
 use crate::{
@@ -201,7 +201,7 @@ pub(super) async fn create(
     asked: ReadRequest,
     body: Bytes,
 ) -> Result<Response, ApiError> {
-    asked.params.validate_read(DATACENTER)?;
+    asked.params.validate_read()?;
     let is_blank = body.trim_ascii().is_empty();
     let wanted: Option<Wanted> = if is_blank { None } else { decode(&body)? };
     let session = wanted.unwrap_or_default().into_row(&app.view.node_name)?;
@@ -243,7 +243,7 @@ pub(super) async fn destroy(
     Path(id): Path<String>,
     asked: ReadRequest,
 ) -> Result<Response, ApiError> {
-    asked.params.validate_read(DATACENTER)?;
+    asked.params.validate_read()?;
     let destroy = |tx: &mut crate::store::Tx<'_>| {
         require_session(&asked.caller, tx, &id)?;
         for lock in tx.held_by(&id) {
@@ -261,7 +261,7 @@ pub(super) async fn renew(
     Path(id): Path<String>,
     asked: ReadRequest,
 ) -> Result<Response, ApiError> {
-    asked.params.validate_read(DATACENTER)?;
+    asked.params.validate_read()?;
     if asked.caller.is_checked() {
         require_session(&asked.caller, &app.view.store.read(), &id)?;
     }

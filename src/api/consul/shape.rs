@@ -5,7 +5,6 @@ use std::{collections::HashMap, net::IpAddr, sync::Arc};
 use serde_json::{Map, Value, json};
 
 use super::{
-    DATACENTER,
     wire::{
         AgentService, HealthCheck, Node, NodeService, Plain, Proxy, ServiceAddress,
         ServiceAddresses, ServiceEntry, ServiceNode, Weights,
@@ -152,12 +151,12 @@ pub(super) fn limit_repetition(rows: &[impl Repeats]) -> Result<(), Exceeded> {
     limits::size(what, rows.iter().map(Repeats::repeated).sum(), MAX_REPEATED)
 }
 
-pub(super) fn node(row: &row::Node) -> Node<'_> {
+pub(super) fn node<'a>(row: &'a row::Node, datacenter: &'a str) -> Node<'a> {
     Node {
         id: &row.id,
         name: &row.name,
         address: &row.address,
-        datacenter: DATACENTER,
+        datacenter,
         tagged_addresses: row.tagged_addresses.as_ref(),
         meta: row.meta.as_ref(),
         create_index: row.stamp.create,
@@ -165,9 +164,9 @@ pub(super) fn node(row: &row::Node) -> Node<'_> {
     }
 }
 
-pub(super) fn entry(row: &Entry) -> ServiceEntry<'_> {
+pub(super) fn entry<'a>(row: &'a Entry, datacenter: &'a str) -> ServiceEntry<'a> {
     ServiceEntry {
-        node: node(&row.placed.node),
+        node: node(&row.placed.node, datacenter),
         service: node_service(&row.placed.service),
         checks: row.checks().map(check).collect(),
     }
@@ -196,14 +195,14 @@ pub(super) fn node_service(row: &row::Service) -> NodeService<'_> {
     }
 }
 
-pub(super) fn service_node(row: &Placed) -> ServiceNode<'_> {
+pub(super) fn service_node<'a>(row: &'a Placed, datacenter: &'a str) -> ServiceNode<'a> {
     let (node, row) = (&row.node, &row.service);
     let extras = row.extras.as_deref();
     ServiceNode {
         id: &node.id,
         node: &node.name,
         address: &node.address,
-        datacenter: DATACENTER,
+        datacenter,
         tagged_addresses: node.tagged_addresses.as_ref(),
         node_meta: node.meta.as_ref(),
         service_kind: extras.map_or("", |extras| &extras.kind),
@@ -225,7 +224,7 @@ pub(super) fn service_node(row: &Placed) -> ServiceNode<'_> {
     }
 }
 
-pub(super) fn agent_service(row: &row::Service) -> AgentService<'_> {
+pub(super) fn agent_service<'a>(row: &'a row::Service, datacenter: &'a str) -> AgentService<'a> {
     let extras = row.extras.as_deref();
     AgentService {
         kind: extras.map_or("", |extras| &extras.kind),
@@ -243,7 +242,7 @@ pub(super) fn agent_service(row: &row::Service) -> AgentService<'_> {
         connect: extras.and_then(|extras| extras.connect.as_ref()),
         locality: extras.and_then(|extras| extras.locality.as_ref()),
         content_hash: None,
-        datacenter: DATACENTER,
+        datacenter,
     }
 }
 

@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::{
-    DATACENTER,
     agent::own::{leader_address, own_node},
     decode, json as respond,
     read::ReadRequest,
@@ -171,7 +170,7 @@ async fn usage(State(app): State<Arc<App>>, asked: ReadRequest) -> Response {
     let own = tables.service(CONSUL).count();
     let usage = json!({
         "Usage": {
-            DATACENTER: {
+            app.datacenter(): {
                 "Nodes": tables.nodes().count(),
                 "Services": tables.service_names().count(),
                 "ServiceInstances": instances,

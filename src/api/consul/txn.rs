@@ -11,7 +11,7 @@ use http::{HeaderName, HeaderValue, StatusCode};
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::Value;
 
-use super::{DATACENTER, decode, kv::KvPair, read::ReadRequest};
+use super::{decode, kv::KvPair, read::ReadRequest};
 use crate::{
     api::{
         auth::{Caller, Denied},
@@ -179,7 +179,7 @@ pub(super) async fn commit(
     body: Bytes,
 ) -> Result<Response, ApiError> {
     let params = &asked.params;
-    params.validate_read(DATACENTER)?;
+    params.validate_read()?;
     let ops: Option<Vec<Op>> = decode(&body).map_err(|api_error| {
         ApiError::bad(format!("Failed to parse body: {}", api_error.text()))
     })?;
@@ -190,7 +190,7 @@ pub(super) async fn commit(
     }
     let is_read = ops.iter().all(Op::is_read);
     let own = &app.view.node_name;
-    let (results, index) =
+    let (mut results, index) =
         match app.view.store.write(|tx| apply(tx, own, &asked.caller, &ops)).await {
             Ok(done) => done,
             Err(Failure::Refused(api_error)) => return Err(api_error),
@@ -199,6 +199,11 @@ pub(super) async fn commit(
                 return Ok((StatusCode::CONFLICT, super::json(params, &outcome)).into_response());
             }
         };
+    for given in &mut results {
+        if let Given::Node(node) = given {
+            node["Datacenter"] = app.datacenter().into();
+        }
+    }
     let size = results.size();
     let results = Some(results).filter(|results| !results.is_empty());
     let outcome = Outcome { results, errors: None };

@@ -20,7 +20,7 @@ pub(super) struct Node<'a> {
     #[serde(rename = "Node")]
     pub(super) name: &'a str,
     pub(super) address: &'a str,
-    pub(super) datacenter: &'static str,
+    pub(super) datacenter: &'a str,
     pub(super) tagged_addresses: Option<&'a row::Map>,
     pub(super) meta: Option<&'a row::Map>,
     pub(super) create_index: u64,
@@ -99,7 +99,7 @@ pub(super) struct ServiceNode<'a> {
     pub(super) id: &'a str,
     pub(super) node: &'a str,
     pub(super) address: &'a str,
-    pub(super) datacenter: &'static str,
+    pub(super) datacenter: &'a str,
     pub(super) tagged_addresses: Option<&'a row::Map>,
     pub(super) node_meta: Option<&'a row::Map>,
     pub(super) service_kind: &'a str,
@@ -149,7 +149,7 @@ pub(super) struct AgentService<'a> {
     pub(super) locality: Option<&'a Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) content_hash: Option<&'a str>,
-    pub(super) datacenter: &'static str,
+    pub(super) datacenter: &'a str,
 }
 
 /// A check.

@@ -19,7 +19,8 @@ use tokio::{sync::Semaphore, time::timeout};
 use tracing::debug;
 
 use super::{
-    Answered, Directory, Health, Incoming, Instance, Node, Zone, answer,
+    Answered, Directory, Health, Incoming, Instance, Node, Zone,
+    answer::answer,
     name::{self, Scope, Subject},
 };
 use crate::{

@@ -1,7 +1,8 @@
 //! Serves DNS over UDP and TCP until told to stop.
 //!
 //! Answering only takes a lookup in memory, so [`udp`] answers each query before it reads the next;
-//! if they arrive faster, the kernel drops them. [`tcp`] serves a limited number of connections.
+//! if they arrive faster, the kernel drops them. Only those about other data centres wait aside.
+//! [`tcp`] serves a limited number of connections.
 //! Each may send any number of queries one after another, and is closed if it is idle or slow.
 
 use std::{
@@ -12,6 +13,7 @@ use std::{
     time::Duration,
 };
 
+use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::{TcpListener, TcpStream, UdpSocket},
@@ -25,9 +27,10 @@ use tracing::{debug, error, warn};
 use super::{
     Directory, Zone,
     answer::{self, Answered, Incoming, MAX_UDP, Transport},
-    datagram::Socket,
+    datagram::{Path, Socket},
+    remote::Remotes,
 };
-use crate::{model::clock, runtime::metrics};
+use crate::{agent::datacenters::Datacenters, api::auth::Access, model::clock, runtime::metrics};
 
 /// How long a connection may be idle; RFC 7766 recommends a few seconds.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -45,6 +48,14 @@ pub struct Responder {
     zone: Arc<Zone>,
     directory: Arc<dyn Directory>,
     metrics: metrics::Daemon,
+    remotes: Option<Arc<Remotes>>,
+}
+
+/// The response to a query, if it gets one.
+enum Response<F> {
+    Now(Option<Vec<u8>>),
+    /// Another data centre has to be asked first.
+    Later(F),
 }
 
 impl std::fmt::Debug for Responder {
@@ -56,19 +67,39 @@ impl std::fmt::Debug for Responder {
 impl Responder {
     /// Answers for a zone from a directory.
     pub fn new(zone: Zone, directory: Arc<dyn Directory>, metrics: metrics::Daemon) -> Self {
-        Self { zone: Arc::new(zone), directory, metrics }
+        Self { zone: Arc::new(zone), directory, metrics, remotes: None }
+    }
+
+    /// Also answers for the other data centres, as far as the role of DNS allows.
+    pub(crate) fn with_datacenters(self, all: &Arc<Datacenters>, access: Access) -> Self {
+        let remotes = || Arc::new(Remotes::new(&self.zone, Arc::clone(all), access));
+        let remotes = (!all.others.is_empty()).then(remotes);
+        Self { remotes, ..self }
     }
 
     /// Answers one query and counts it.
-    fn respond(&self, query: &[u8], transport: Transport, seed: &mut u64) -> Option<Vec<u8>> {
+    fn respond<'a>(&'a self, query: &[u8], transport: Transport, seed: &mut u64) -> Response<impl Future<Output = Option<Vec<u8>>> + use<'a>> {
         *seed = answer::next(*seed);
         let began = Instant::now();
         let now = u32::try_from(clock::now().millis() / 1000).unwrap_or(0);
-        let asking = Incoming { query, transport, seed: answer::mix(*seed), now };
-        let Answered { message, query_type, code } =
-            answer::answer(&self.zone, &*self.directory, asking)?;
-        self.metrics.dns_answered([query_type, code, transport.as_str()], began.elapsed());
-        Some(message)
+        let seed = answer::mix(*seed);
+        let counted = move |Answered { message, query_type, code }| {
+            self.metrics.dns_answered([query_type, code, transport.as_str()], began.elapsed());
+            message
+        };
+        let asking = Incoming { query, transport, seed, now };
+        let answered = answer::answer(&self.zone, &*self.directory, asking);
+        if let Some(remotes) = &self.remotes
+            && answered.as_ref().is_some_and(|answered| answered.code == "NXDOMAIN")
+            && let Some(zone) = remotes.zone_of(&self.zone, query)
+        {
+            let query = query.to_vec();
+            return Response::Later(Box::pin(async move {
+                let asking = Incoming { query: &query, transport, seed, now };
+                remotes.answer(zone, asking).await.map(counted)
+            }));
+        }
+        Response::Now(answered.map(counted))
     }
 }
 
@@ -83,19 +114,21 @@ pub async fn udp(socket: UdpSocket, responder: Responder, stop: CancellationToke
     let mut seed = seed();
     // One byte more than is accepted, to detect queries that are too long.
     let mut buffer = vec![0; usize::from(MAX_UDP) + 1];
+    let mut waiting = FuturesUnordered::new();
     loop {
         let received = tokio::select! {
             () = stop.cancelled() => return,
+            Some((message, path)) = waiting.next(), if !waiting.is_empty() => {
+                send(&socket, message, &path);
+                continue;
+            }
             received = socket.receive(&mut buffer) => received,
         };
         match received {
             Ok((size, path)) if size <= usize::from(MAX_UDP) && path.client.port() != 0 => {
-                // If the socket's buffer is full, the response is lost, as it could be on the
-                // network.
-                if let Some(message) = responder.respond(&buffer[..size], Transport::Udp, &mut seed)
-                    && let Err(error) = socket.reply(&message, &path)
-                {
-                    debug!(%error, client = %path.client, "A DNS answer is lost");
+                match responder.respond(&buffer[..size], Transport::Udp, &mut seed) {
+                    Response::Now(message) => send(&socket, message, &path),
+                    Response::Later(message) => waiting.push(async move { (message.await, path) }),
                 }
             }
             Ok(_) => {}
@@ -106,6 +139,13 @@ pub async fn udp(socket: UdpSocket, responder: Responder, stop: CancellationToke
                 sleep(BACKOFF).await;
             }
         }
+    }
+}
+
+/// If the socket's buffer is full, the response is lost, as it could be on the network.
+fn send(socket: &Socket, message: Option<Vec<u8>>, path: &Path) {
+    if let Some(Err(error)) = message.map(|message| socket.reply(&message, path)) {
+        debug!(%error, client = %path.client, "A DNS answer is lost");
     }
 }
 
@@ -182,9 +222,11 @@ async fn connection(mut stream: TcpStream, responder: &Responder) -> io::Result<
         let Ok(Ok(size)) = timeout(IDLE_TIMEOUT, stream.read_u16()).await else { return Ok(()) };
         query.resize(usize::from(size), 0);
         timeout(MESSAGE_TIMEOUT, stream.read_exact(&mut query)).await??;
-        let Some(answer) = responder.respond(&query, Transport::Tcp, &mut seed) else {
-            return Ok(());
+        let answer = match responder.respond(&query, Transport::Tcp, &mut seed) {
+            Response::Now(answer) => answer,
+            Response::Later(answer) => answer.await,
         };
+        let Some(answer) = answer else { return Ok(()) };
         let size = u16::try_from(answer.len()).map_err(io::Error::other)?;
         let mut message = Vec::with_capacity(answer.len() + 2);
         message.extend(size.to_be_bytes());

@@ -50,7 +50,7 @@ pub(super) async fn by_id(
     };
     asked.caller.require(Level::Read, Resource::Services, &entry.placed.service.name)?;
     let answer = || {
-        let health = health(&entry, &asked.caller);
+        let health = health(&app, &entry, &asked.caller);
         let status = health.aggregated_status;
         told(code(status), status.to_owned(), is_text, encode(&asked.params, &health))
     };
@@ -74,7 +74,7 @@ pub(super) async fn by_name(
     }
     shape::limit_repetition(&services)?;
     let answer = || {
-        let all: Vec<_> = services.iter().map(|entry| health(entry, &asked.caller)).collect();
+        let all: Vec<_> = services.iter().map(|entry| health(&app, entry, &asked.caller)).collect();
         let worst = all.iter().map(|health| health.aggregated_status).max_by_key(|s| rank(s));
         let worst = worst.unwrap_or(RANKS[0]);
         told(code(worst), worst.to_owned(), is_text, encode(&asked.params, &all))
@@ -83,7 +83,7 @@ pub(super) async fn by_name(
 }
 
 /// The node's checks count for the status, also for a caller who may not see them.
-fn health<'a>(entry: &'a Entry, caller: &crate::api::auth::Caller) -> ServiceHealth<'a> {
+fn health<'a>(app: &'a App, entry: &'a Entry, caller: &crate::api::auth::Caller) -> ServiceHealth<'a> {
     let sees_node = caller.reads(Resource::Nodes, &entry.placed.node.name);
     let visible = entry.checks().filter(|check| sees_node || check.service.is_some());
     let status = |told: &Told| match (&*told.view().id(), &told.check.status) {
@@ -94,7 +94,7 @@ fn health<'a>(entry: &'a Entry, caller: &crate::api::auth::Caller) -> ServiceHea
     };
     ServiceHealth {
         aggregated_status: entry.checks().map(status).max_by_key(|s| rank(s)).unwrap_or(RANKS[0]),
-        service: Some(shape::agent_service(&entry.placed.service)),
+        service: Some(shape::agent_service(&entry.placed.service, app.datacenter())),
         checks: Some(visible.map(shape::agent_check).collect()),
     }
 }

@@ -10,7 +10,7 @@ use crate::{
     agent::{CONSUL_VERSION, SERVER_PORT},
     api::{
         auth::rule::{ANY_ROLE, PUBLIC, READ_METRICS, READ_OPERATOR, READ_OWN_NODE},
-        consul::{DATACENTER, coordinate, filter::field, filter_of, json, read::ReadRequest},
+        consul::{coordinate, filter::field, filter_of, json, read::ReadRequest},
         error::ApiError,
         exposition,
         route::{Routes, get},
@@ -50,27 +50,27 @@ pub(in crate::api::consul) fn own_node(app: &App) -> Arc<Node> {
 }
 
 async fn leader(State(app): State<Arc<App>>, asked: ReadRequest) -> Result<Response, ApiError> {
-    asked.params.validate_read(DATACENTER)?;
+    asked.params.validate_read()?;
     Ok(json(&asked.params, &leader_address(&app)))
 }
 
 async fn peers(State(app): State<Arc<App>>, asked: ReadRequest) -> Result<Response, ApiError> {
-    asked.params.validate_read(DATACENTER)?;
+    asked.params.validate_read()?;
     Ok(json(&asked.params, &[leader_address(&app)]))
 }
 
 async fn members(State(app): State<Arc<App>>, asked: ReadRequest) -> Result<Response, ApiError> {
     let filter = filter_of(&asked.params, field::MEMBER)?;
-    let mut member = member(&own_node(&app));
+    let mut member = member(&own_node(&app), app.datacenter());
     if asked.params.get("wan").is_some_and(|wan| !wan.is_empty()) {
-        member["Name"] = json!(format!("{}.{DATACENTER}", app.view.node_name));
+        member["Name"] = json!(format!("{}.{}", app.view.node_name, app.datacenter()));
         member["Port"] = json!(8302);
     }
     let members: Vec<_> = [member].into_iter().filter(|member| filter.matches(member)).collect();
     Ok(json(&asked.params, &members))
 }
 
-fn member(node: &Node) -> Value {
+fn member(node: &Node, datacenter: &str) -> Value {
     json!({
         "Name": &*node.name,
         "Addr": &*node.address,
@@ -79,7 +79,7 @@ fn member(node: &Node) -> Value {
             "acls": "0",
             "bootstrap": "1",
             "build": format!("{CONSUL_VERSION}:{}", build::REVISION),
-            "dc": DATACENTER,
+            "dc": datacenter,
             "id": &*node.id,
             "port": SERVER_PORT.to_string(),
             "raft_vsn": "3",
@@ -103,8 +103,8 @@ async fn own(State(app): State<Arc<App>>, asked: ReadRequest) -> Response {
     let node = own_node(&app);
     let own = json!({
         "Config": {
-            "Datacenter": DATACENTER,
-            "PrimaryDatacenter": DATACENTER,
+            "Datacenter": app.datacenter(),
+            "PrimaryDatacenter": app.datacenter(),
             "NodeName": &*node.name,
             "NodeID": &*node.id,
             "Revision": build::REVISION,
@@ -114,7 +114,7 @@ async fn own(State(app): State<Arc<App>>, asked: ReadRequest) -> Response {
         },
         "DebugConfig": debug_config(&app, &node),
         "Coord": coordinate::own(&app),
-        "Member": member(&node),
+        "Member": member(&node, app.datacenter()),
         "Stats": stats(&app),
         "Meta": node.meta.clone().unwrap_or_default(),
         "xDS": {},
@@ -172,7 +172,7 @@ fn stats(app: &App) -> Value {
         },
         "consul": {
             "bootstrap": "true",
-            "known_datacenters": "1",
+            "known_datacenters": app.view.agent.datacenters.names().len().to_string(),
             "leader": "true",
             "leader_addr": leader_address(app),
             "server": "true",

@@ -38,7 +38,7 @@ pub(super) async fn service(
             return Err(ApiError::new(StatusCode::NOT_FOUND, text));
         };
         asked.caller.require(Level::Read, Resource::Services, &row.name)?;
-        let mut shown = shape::agent_service(&row);
+        let mut shown = shape::agent_service(&row, app.datacenter());
         let hash = hash(&encode(&asked.params, &shown));
         let is_over = Instant::now() >= deadline || app.stop.is_cancelled();
         if known.is_empty() || known != hash || is_over {

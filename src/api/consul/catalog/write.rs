@@ -18,7 +18,7 @@ use super::{
 use crate::{
     api::{
         auth::{Caller, Denied, Level, Resource},
-        consul::{DATACENTER, decode, json, read::ReadRequest},
+        consul::{decode, json, read::ReadRequest},
         error::ApiError,
         state::App,
     },
@@ -38,7 +38,7 @@ pub(in crate::api::consul) async fn register(
     body: Bytes,
 ) -> Result<Response, ApiError> {
     let registration: Registration = decode(&body)?;
-    validate_datacenter(asked.params.get("dc").unwrap_or_default())?;
+    validate_datacenter(&app, &registration.datacenter)?;
     let registration = validated(registration)?;
     let own = &app.view.node_name;
     let written = app.view.store.write(|tx| {
@@ -55,8 +55,7 @@ pub(in crate::api::consul) async fn deregister(
     body: Bytes,
 ) -> Result<Response, ApiError> {
     let wanted: Deregistration = decode(&body)?;
-    validate_datacenter(asked.params.get("dc").unwrap_or_default())?;
-    validate_datacenter(&wanted.datacenter)?;
+    validate_datacenter(&app, &wanted.datacenter)?;
     if wanted.node.is_empty() {
         return Err(refused("Must provide node"));
     }
@@ -106,16 +105,13 @@ fn refused(text: impl Into<String>) -> ApiError {
     ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, text)
 }
 
-fn validate_datacenter(datacenter: &str) -> Result<(), ApiError> {
-    match datacenter {
-        "" | DATACENTER => Ok(()),
-        _ => Err(refused("No path to datacenter")),
-    }
+fn validate_datacenter(app: &App, datacenter: &str) -> Result<(), ApiError> {
+    let is_ours = datacenter.is_empty() || datacenter == app.datacenter();
+    if is_ours { Ok(()) } else { Err(refused("No path to datacenter")) }
 }
 
 /// Validates a registration and fills in its defaults.
 fn validated(mut registration: Registration) -> Result<Registration, ApiError> {
-    validate_datacenter(&registration.datacenter)?;
     if registration.node.is_empty() {
         return Err(refused("Must provide node"));
     }

@@ -10,7 +10,6 @@ use crate::{
     api::{
         auth::{Caller, Denied, Level, Resource},
         consul::{
-            DATACENTER,
             catalog::{body::Definition, kept},
         },
     },
@@ -220,7 +219,6 @@ fn show_node(node: &Node) -> Value {
         "ID": node.id,
         "Node": node.name,
         "Address": node.address,
-        "Datacenter": DATACENTER,
         "TaggedAddresses": node.tagged_addresses,
         "Meta": node.meta,
         "CreateIndex": node.stamp.create,
