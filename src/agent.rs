@@ -22,6 +22,7 @@ use tracing::warn;
 
 mod alias;
 mod configured;
+pub mod datacenters;
 mod files;
 mod history;
 mod listeners;
@@ -81,7 +82,7 @@ use history::History;
 pub(crate) use listeners::Listeners;
 use publish::{Publisher, holds::Holds};
 
-/// The only data centre.
+/// The default name of the data centre.
 pub const DATACENTER: &str = "dc1";
 
 /// The service under which Consul registers itself. Clients expect to find it.
@@ -115,6 +116,7 @@ pub struct Agent {
     programs: AtomicBool,
     /// The files that they use for TLS.
     check_tls: CheckTls,
+    pub(crate) datacenters: Arc<datacenters::Datacenters>,
     /// After how many intervals without a result a check is stale.
     stale_after: AtomicU32,
     /// Writes results into the rows.
@@ -174,6 +176,7 @@ impl Agent {
                 pushed,
                 programs: AtomicBool::new(false),
                 check_tls: CheckTls::default(),
+                datacenters: Arc::default(),
                 stale_after: AtomicU32::new(Schedule::STALE_AFTER.get()),
                 publisher,
                 ttl_clock: TtlClock::default(),

@@ -20,6 +20,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 
 pub mod config;
+mod consul;
 mod core;
 mod dns;
 #[cfg(feature = "kubernetes")]

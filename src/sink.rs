@@ -3,6 +3,7 @@
 
 pub(crate) mod alertmanager;
 mod config;
+pub(crate) mod consul;
 mod queue;
 #[cfg(feature = "kubernetes")]
 pub(crate) mod readiness_gate;

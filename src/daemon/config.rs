@@ -28,6 +28,7 @@ mod holds;
 mod ids;
 mod inputs;
 mod limits;
+mod neighbours;
 mod program;
 mod read;
 mod self_health;
@@ -40,6 +41,7 @@ mod urls;
 mod validate;
 
 use std::{
+    collections::BTreeMap,
     fmt,
     net::SocketAddr,
     net::{IpAddr, Ipv4Addr},
@@ -62,7 +64,7 @@ use self::{
 };
 pub(crate) use self::{consul::Requests, inputs::Inputs};
 use crate::{
-    agent::FileDefinitions,
+    agent::{DATACENTER, FileDefinitions, datacenters},
     api::{self, dns},
     judge::policy,
     model::duration::Period,
@@ -88,6 +90,13 @@ type HashSet<T> = std::collections::HashSet<T, foldhash::fast::RandomState>;
 pub struct File {
     /// The name of this node in the API. Default: the host name.
     pub node_name: Option<String>,
+    /// The name of this data centre, of lower-case letters, digits, `-` and `_`.
+    pub datacenter: String,
+    /// Other data centres by their names, to which `?dc=` and DNS names such as
+    /// `web.service.dc2.consul` lead. An entry for this one is ignored.
+    pub datacenters: BTreeMap<String, datacenters::Config>,
+    /// A Consul whose external nodes are probed, in place of consul-esm. Default: none.
+    pub consul: Option<crate::source::consul::catalog::Config>,
     /// The folder for data that must survive a restart. Created if it does not exist.
     pub data_dir: PathBuf,
     /// The addresses that the daemon listens on.
@@ -171,6 +180,9 @@ impl Default for File {
     fn default() -> Self {
         Self {
             node_name: None,
+            datacenter: DATACENTER.to_owned(),
+            datacenters: BTreeMap::new(),
+            consul: None,
             data_dir: PathBuf::from("./rollcall-data"),
             listen: api::Listen::default(),
             tls: None,
@@ -211,6 +223,12 @@ impl Default for File {
 pub struct Config {
     /// The name of this node.
     pub node_name: String,
+    /// The name of this data centre.
+    pub datacenter: String,
+    /// The other data centres.
+    pub datacenters: BTreeMap<String, datacenters::Config>,
+    /// The Consul whose external nodes are probed.
+    pub consul: Option<crate::source::consul::catalog::Config>,
     /// The folder for data that must survive a restart.
     pub data_dir: PathBuf,
     /// The addresses that the daemon listens on.
@@ -282,7 +300,8 @@ impl Config {
 
     /// Where checks registered through the API may go.
     pub fn api_egress(&self) -> Policy {
-        let is_local = self.listen.http.ip().is_loopback();
+        // Whoever writes to a Consul that is followed may be on any host.
+        let is_local = self.listen.http.ip().is_loopback() && self.consul.is_none();
         let policy = if is_local { Policy::for_local_api } else { Policy::for_api };
         policy(&self.egress)
     }
@@ -404,6 +423,9 @@ fn mean(mut file: File, overrides: &Overrides, roll: Roll) -> Config {
     }
     Config {
         node_name: over.node_name.or(file.node_name).unwrap_or_else(host_name),
+        datacenter: file.datacenter,
+        datacenters: file.datacenters,
+        consul: file.consul,
         data_dir: over.data_dir.unwrap_or(file.data_dir),
         listen: api::Listen {
             http: over.http.unwrap_or(file.listen.http),

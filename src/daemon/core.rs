@@ -9,6 +9,7 @@ use super::{COMMAND_DEPTH, Fault, state, stops::Stops};
 use crate::{
     agent::{
         Agent,
+        datacenters::Datacenters,
         passive::{Engine, Heartbeat},
     },
     api::{OnDemand, Readiness, ReloadHandle, View, auth::Access},
@@ -83,6 +84,9 @@ impl Core {
             (metrics.clone(), events.clone()),
         );
         let agent = agent.trusting(doubt.clone()).with_check_tls(config.consul_check_tls.clone());
+        let outbound = metrics::outbound::Outbound::register(&metrics);
+        let known = Datacenters::new(&config.datacenter, &config.datacenters, &outbound);
+        let agent = agent.within(known.map_err(|said| Fault::Failed { name: "datacenters", said })?);
         agent.configure_holds(config.guard.clone(), config.damping.clone());
         agent.set_local_clients(config.listen.http.ip().is_loopback());
         let (leases, sessions) = expiry::leases(Arc::clone(&store), metrics.clone());
@@ -96,7 +100,7 @@ impl Core {
             leases,
             check_table,
             events,
-            outbound: metrics::outbound::Outbound::register(&metrics),
+            outbound,
             metrics,
             doubt,
             readiness: watch::Sender::new(Readiness::Recalling),

@@ -7,7 +7,6 @@ use tokio_util::sync::CancellationToken;
 
 use super::{BindError, core::Core, listen};
 use crate::{
-    agent::DATACENTER,
     api::{
         Binding,
         auth::Permitted,
@@ -85,8 +84,9 @@ pub(super) fn start(
 
 /// Creates the responder, which answers from the store.
 fn responder(config: &Config, core: &Core) -> Responder {
-    let zone = Zone::new(config.dns.clone(), DATACENTER, config.node_name.as_str().into());
+    let zone = Zone::new(config.dns.clone(), &config.datacenter, config.node_name.as_str().into());
     let directory = Registered(Arc::clone(&core.store));
     let directory = Permitted { directory, access: core.access.clone() };
     Responder::new(zone, Arc::new(directory), core.metrics.clone())
+        .with_datacenters(&core.agent.datacenters, core.access.clone())
 }

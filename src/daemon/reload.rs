@@ -293,6 +293,9 @@ async fn next_share(shared: Option<&mut Shared>) -> Option<Vec<Registration>> {
 fn fixed_settings(old: &Config, new: &Config) -> Vec<&'static str> {
     let differ = [
         ("node_name", old.node_name != new.node_name),
+        ("datacenter", old.datacenter != new.datacenter),
+        ("datacenters", old.datacenters != new.datacenters),
+        ("consul", old.consul != new.consul),
         ("data_dir", old.data_dir != new.data_dir),
         ("listen", old.listen != new.listen),
         ("auth", old.auth.is_some() != new.auth.is_some()),

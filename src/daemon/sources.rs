@@ -37,7 +37,8 @@ impl Sources {
         tasks: &mut Tasks,
     ) -> Result<Self, Fault> {
         let ids: Vec<_> = config.discovery.iter().map(sd::List::source).collect();
-        core.agent.expect_sources([config.kubernetes.sources(), ids.clone()].concat());
+        let consul = config.consul.iter().map(|_| crate::source::consul::catalog::SOURCE).collect();
+        core.agent.expect_sources([config.kubernetes.sources(), ids.clone(), consul].concat());
         let mut sources = Self::default();
         #[cfg(feature = "kubernetes")]
         if config.kubernetes.enabled {
@@ -63,6 +64,7 @@ impl Sources {
             let following = stop.clone().run_until_cancelled_owned(following);
             tasks.spawn("discovery", async { _ = following.await });
         }
+        sources.listed.extend(super::consul::start(core, config, stop, tasks)?);
         Ok(sources)
     }
 

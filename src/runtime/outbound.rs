@@ -8,7 +8,7 @@ use std::{error::Error as StdError, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Uri, header};
-use http_body_util::{BodyExt as _, Full, Limited};
+use http_body_util::Full;
 use hyper_util::{
     client::legacy,
     rt::{TokioExecutor, TokioTimer},
@@ -19,6 +19,7 @@ use url::Url;
 
 mod breaker;
 mod connector;
+pub(crate) mod exchange;
 mod retry;
 #[cfg(test)]
 mod tests;
@@ -200,14 +201,11 @@ impl Client {
         // The outermost error only says that it is the client's.
         let response = self.http.request(request).await;
         let response = response.map_err(|e| Error::transport(e.source().unwrap_or(&e)))?;
-        let (head, body) = response.into_parts();
-        if !head.status.is_success() {
-            let retry_after = retry::retry_after(&head.headers);
-            return Err(Error::Status { status: head.status, retry_after });
+        if !response.status().is_success() {
+            let retry_after = retry::retry_after(response.headers());
+            return Err(Error::Status { status: response.status(), retry_after });
         }
-        let body = Limited::new(body, MAX_BODY).collect().await;
-        let body = body.map_err(|error| Error::transport(&*error))?;
-        Ok(Response::from_parts(head, body.to_bytes()))
+        exchange::read_body(response).await
     }
 }
 

@@ -69,7 +69,7 @@ struct Refusal {
 
 /// Runs operations in one transaction. Returns those that have failed, in which case none is applied.
 async fn transact(api: &Api, operations: Vec<Value>) -> Result<Vec<Refusal>, String> {
-    let response = api.put("/v1/txn", &operations.into()).await.map_err(|e| e.to_string())?;
+    let response = api.put("/v1/txn", &Value::Array(operations)).await.map_err(|e| e.to_string())?;
     if response.status() != StatusCode::CONFLICT {
         return Ok(Vec::new());
     }
@@ -96,7 +96,6 @@ impl Writer {
                 Ok(()) if problem.take().is_some() => info!("Consul can be written to again"),
                 Ok(()) => {}
                 Err(error) => {
-                    self.metrics.sent.inc();
                     self.metrics.errors.inc();
                     if problem.as_ref() != Some(&error) {
                         warn!(consul = self.api.name(), error, "Cannot write to Consul; will retry");
@@ -156,8 +155,8 @@ impl Writer {
         attempts: &mut Attempts,
     ) -> Result<bool, String> {
         while !batch.is_empty() {
-            let operations = batch.iter().flat_map(|write| &write.operations);
-            let operations = std::iter::once(fence).chain(operations).cloned().collect();
+            let mut operations = vec![fence.clone()];
+            operations.extend(batch.iter().flat_map(|write| write.operations.clone()));
             let began = Instant::now();
             let refusals = transact(&self.api, operations).await?;
             self.metrics.latency.observe(began.elapsed().as_secs_f64());
@@ -185,7 +184,7 @@ impl Writer {
 
     fn report(&self, write: &Write<'_>, refusal: Option<&Refusal>) {
         let (node, check) = (&write.followed.theirs.node, &write.followed.theirs.id);
-        self.metrics.sent.inc();
+        self.metrics.sent.inc_by(refusal.is_none().into());
         match refusal.map(|refusal| &refusal.what) {
             None if write.deregisters() => {
                 let service = &write.followed.theirs.service_id;

@@ -12,6 +12,7 @@
 
 mod ask;
 mod assign;
+pub mod catalog;
 mod check;
 pub(crate) mod external;
 mod json;

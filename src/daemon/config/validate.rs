@@ -43,6 +43,7 @@ pub(super) fn file(reader: &mut Reader<'_>, root: &Node, file: &File, overrides:
         setting("consul_check_tls", "", false).blame(reader, problem, "cannot be set up");
     }
     super::sinks::validate(reader, root, file);
+    super::neighbours::validate(reader, root, file);
     if file.kubernetes.enabled && !cfg!(feature = "kubernetes") {
         let problem = Problem::error("this build of rollcall does not include Kubernetes")
             .help("build it with the feature `kubernetes`, which is on by default");

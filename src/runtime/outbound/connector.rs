@@ -37,6 +37,7 @@ impl Service<Uri> for Connector {
             let mut tcp = HttpConnector::new();
             tcp.enforce_http(false);
             tcp.set_nodelay(true);
+            tcp.set_connect_timeout(Some(super::TIMEOUT));
             tcp.set_keepalive(Some(Duration::from_secs(30)));
             let mut builder =
                 HttpsConnectorBuilder::new().with_tls_config(spec.client_config()?).https_or_http();

@@ -244,6 +244,7 @@ fn probed(check: &HealthCheck) -> Result<Option<CheckDefinition>, String> {
 fn ping(address: &str) -> Result<CheckSpec, String> {
     let invalid = |error: &dyn std::error::Error| format!("cannot ping {address:?}: {error}");
     let host = address.parse::<Host>().map_err(|error| invalid(&error))?;
+    // Only the probe is taken from the URL, in which an IPv6 address would need brackets.
     let (spec, _) = parse_url("icmp://localhost").map_err(|error| invalid(&error))?;
     let two = NonZeroU32::MIN.saturating_add(1);
     let definition = Definition {
