@@ -21,7 +21,8 @@ pub(super) fn start(
     tasks: &mut Tasks,
 ) -> Result<Option<watch::Receiver<bool>>, Fault> {
     let Some(consul) = &config.consul else { return Ok(None) };
-    let destination = consul.destination().map_err(|said| Fault::Failed { name: "consul", said })?;
+    let destination =
+        consul.destination().map_err(|said| Fault::Failed { name: "consul", said })?;
     let api = Arc::new(Api::new(destination, &core.outbound));
     let follower = Follower {
         api: Arc::clone(&api),
@@ -41,7 +42,10 @@ pub(super) fn start(
             store: Arc::clone(&core.store),
             check_table: Arc::clone(&core.check_table),
         };
-        tasks.spawn("consul writer", Box::pin(writer.run(follower.followed.subscribe(), stop.clone())));
+        tasks.spawn(
+            "consul writer",
+            Box::pin(writer.run(follower.followed.subscribe(), stop.clone())),
+        );
     }
     let (listed, agent) = (follower.listed.subscribe(), Arc::clone(&core.agent));
     let following = Box::pin(follower.run(move |change| {

@@ -86,7 +86,8 @@ impl Core {
         let agent = agent.trusting(doubt.clone()).with_check_tls(config.consul_check_tls.clone());
         let outbound = metrics::outbound::Outbound::register(&metrics);
         let known = Datacenters::new(&config.datacenter, &config.datacenters, &outbound);
-        let agent = agent.within(known.map_err(|said| Fault::Failed { name: "datacenters", said })?);
+        let agent =
+            agent.within(known.map_err(|said| Fault::Failed { name: "datacenters", said })?);
         agent.configure_holds(config.guard.clone(), config.damping.clone());
         agent.set_local_clients(config.listen.http.ip().is_loopback());
         let (leases, sessions) = expiry::leases(Arc::clone(&store), metrics.clone());

@@ -69,7 +69,8 @@ struct Refusal {
 
 /// Runs operations in one transaction. Returns those that have failed, in which case none is applied.
 async fn transact(api: &Api, operations: Vec<Value>) -> Result<Vec<Refusal>, String> {
-    let response = api.put("/v1/txn", &Value::Array(operations)).await.map_err(|e| e.to_string())?;
+    let response =
+        api.put("/v1/txn", &Value::Array(operations)).await.map_err(|e| e.to_string())?;
     if response.status() != StatusCode::CONFLICT {
         return Ok(Vec::new());
     }
@@ -81,7 +82,11 @@ async fn transact(api: &Api, operations: Vec<Value>) -> Result<Vec<Refusal>, Str
 
 impl Writer {
     /// Runs until `stop`, and then leaves the lock to another daemon.
-    pub(crate) async fn run(self, followed: watch::Receiver<Arc<[Followed]>>, stop: CancellationToken) {
+    pub(crate) async fn run(
+        self,
+        followed: watch::Receiver<Arc<[Followed]>>,
+        stop: CancellationToken,
+    ) {
         let mut lock = Lock::new(self.lock_key.clone(), self.node.clone());
         stop.run_until_cancelled(self.write_all(followed, &mut lock)).await;
         drop(timeout(RELEASE, lock.release(&self.api)).await);
@@ -98,7 +103,10 @@ impl Writer {
                 Err(error) => {
                     self.metrics.errors.inc();
                     if problem.as_ref() != Some(&error) {
-                        warn!(consul = self.api.name(), error, "Cannot write to Consul; will retry");
+                        warn!(
+                            consul = self.api.name(),
+                            error, "Cannot write to Consul; will retry"
+                        );
                     }
                     problem = Some(error);
                     sleep(POLL).await;

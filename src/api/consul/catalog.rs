@@ -48,7 +48,10 @@ pub(super) async fn services(
     let gather = |tables: &Tables| Ok(choice.placed(tables, tables.services()));
     read(&app, &asked, &topics, gather, |rows| {
         let mut services = BTreeMap::<&str, BTreeSet<&str>>::new();
-        for row in rows.iter().filter(|row| choice.filter.matches(&shape::service_node(row, &choice.datacenter))) {
+        for row in rows
+            .iter()
+            .filter(|row| choice.filter.matches(&shape::service_node(row, &choice.datacenter)))
+        {
             let tags = services.entry(&row.service.name).or_default();
             tags.extend(row.service.tags.iter().map(|tag| &**tag));
         }

@@ -131,7 +131,8 @@ pub(super) fn own(app: &App) -> Value {
 async fn of_datacenters(State(app): State<Arc<App>>, asked: ReadRequest) -> Response {
     let own = &app.view.node_name;
     let coordinates = shown(&of(&app.view.store.read(), own, own));
-    let area = json!({ "Datacenter": app.datacenter(), "AreaID": "wan", "Coordinates": coordinates });
+    let area =
+        json!({ "Datacenter": app.datacenter(), "AreaID": "wan", "Coordinates": coordinates });
     respond(&asked.params, &[area])
 }
 

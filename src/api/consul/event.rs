@@ -25,9 +25,7 @@ use tokio::{
 };
 use uuid::Uuid;
 
-use super::{
-    read::{Answer, ReadRequest, respond},
-};
+use super::read::{Answer, ReadRequest, respond};
 use crate::{
     api::{
         View,

@@ -12,9 +12,7 @@ use bytes::Bytes;
 use http::{HeaderValue, StatusCode, header};
 use serde::Serialize;
 
-use super::{
-    read::{Answer, ReadRequest, read},
-};
+use super::read::{Answer, ReadRequest, read};
 use crate::{
     api::{
         auth::{Level, Resource},

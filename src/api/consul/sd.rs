@@ -51,7 +51,8 @@ pub(super) async fn targets(
         let is_wanted = |row: &&Entry| {
             choice.has_tags(&row.placed.service)
                 && (healths.is_empty() || healths.contains(&health(row)))
-                && (choice.filter.is_blank() || choice.filter.matches(&shape::entry(row, &choice.datacenter)))
+                && (choice.filter.is_blank()
+                    || choice.filter.matches(&shape::entry(row, &choice.datacenter)))
         };
         let groups: Vec<_> = rows.iter().filter(is_wanted).map(group).collect();
         Ok(Answer::json(&asked.params, &groups))

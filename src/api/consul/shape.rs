@@ -4,11 +4,9 @@ use std::{collections::HashMap, net::IpAddr, sync::Arc};
 
 use serde_json::{Map, Value, json};
 
-use super::{
-    wire::{
-        AgentService, HealthCheck, Node, NodeService, Plain, Proxy, ServiceAddress,
-        ServiceAddresses, ServiceEntry, ServiceNode, Weights,
-    },
+use super::wire::{
+    AgentService, HealthCheck, Node, NodeService, Plain, Proxy, ServiceAddress, ServiceAddresses,
+    ServiceEntry, ServiceNode, Weights,
 };
 use crate::{
     api::offload::Shown,

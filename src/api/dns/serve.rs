@@ -78,7 +78,12 @@ impl Responder {
     }
 
     /// Answers one query and counts it.
-    fn respond<'a>(&'a self, query: &[u8], transport: Transport, seed: &mut u64) -> Response<impl Future<Output = Option<Vec<u8>>> + use<'a>> {
+    fn respond<'a>(
+        &'a self,
+        query: &[u8],
+        transport: Transport,
+        seed: &mut u64,
+    ) -> Response<impl Future<Output = Option<Vec<u8>>> + use<'a>> {
         *seed = answer::next(*seed);
         let began = Instant::now();
         let now = u32::try_from(clock::now().millis() / 1000).unwrap_or(0);

@@ -37,14 +37,16 @@ impl Lock {
     /// The operation that fails unless this daemon has the lock; `None` if another has it.
     pub(super) async fn fence(&mut self, api: &Api) -> Result<Option<Value>, String> {
         if self.renewed.is_none_or(|renewed| renewed.elapsed() >= RENEW) {
-            let session = self.session(api).await.map_err(|error| format!("no session: {error}"))?;
+            let session =
+                self.session(api).await.map_err(|error| format!("no session: {error}"))?;
             if self.is_held != Some(true) {
                 self.acquire(api, &session).await?;
             }
             self.renewed = Some(Instant::now());
         }
         let session = self.session.as_ref().filter(|_| self.is_held == Some(true));
-        Ok(session.map(|id| json!({ "KV": { "Verb": "check-session", "Key": self.key, "Session": id } })))
+        Ok(session
+            .map(|id| json!({ "KV": { "Verb": "check-session", "Key": self.key, "Session": id } })))
     }
 
     /// Notes that the fence has failed.
@@ -81,7 +83,8 @@ impl Lock {
 
     async fn acquire(&mut self, api: &Api, session: &str) -> Result<(), String> {
         let (key, value) = (&self.key, BASE64_STANDARD.encode(self.holder.as_bytes()));
-        let lock = json!({ "KV": { "Verb": "lock", "Key": key, "Session": session, "Value": value } });
+        let lock =
+            json!({ "KV": { "Verb": "lock", "Key": key, "Session": session, "Value": value } });
         let refusals = transact(api, vec![lock]).await?;
         if let Some(refusal) = refusals.iter().find(|it| !it.what.contains("already held")) {
             return Err(format!("cannot lock {key}: {}", refusal.what));

@@ -52,7 +52,11 @@ pub(super) struct Write<'a> {
 
 impl<'a> Write<'a> {
     /// What is due, if anything.
-    pub(super) fn of(followed: &'a Followed, found: &Finding, last: Option<&Attempt>) -> Option<Self> {
+    pub(super) fn of(
+        followed: &'a Followed,
+        found: &Finding,
+        last: Option<&Attempt>,
+    ) -> Option<Self> {
         let (theirs, status) = (&followed.theirs, found.status);
         let is_too_soon = last.is_some_and(|last| {
             last.at.elapsed() < REPEAT
@@ -66,8 +70,11 @@ impl<'a> Write<'a> {
         if is_too_soon || !(theirs.status != status || is_output_due || is_over) {
             return None;
         }
-        let check =
-            HealthCheck { status: status.to_owned(), output: found.output.clone(), ..theirs.clone() };
+        let check = HealthCheck {
+            status: status.to_owned(),
+            output: found.output.clone(),
+            ..theirs.clone()
+        };
         let mut operations = vec![json!({ "Check": { "Verb": "cas", "Check": check } })];
         if is_over {
             let service = json!({ "ID": theirs.service_id, "Service": theirs.service_name });

@@ -95,7 +95,9 @@ impl Follower {
                 self.listed.send_replace(true);
             }
             let is_new = match timeout(RETRY, updates.next()).await {
-                Ok(Some(Update::Nodes(nodes))) => self.take(nodes, &mut listing.nodes, &mut of_nodes),
+                Ok(Some(Update::Nodes(nodes))) => {
+                    self.take(nodes, &mut listing.nodes, &mut of_nodes)
+                }
                 Ok(Some(Update::Checks(checks))) => {
                     self.take(checks, &mut listing.checks, &mut of_checks)
                 }
@@ -110,7 +112,8 @@ impl Follower {
 
     /// Counts an answer, and logs its problem unless that is the last one. Returns whether it is a list.
     fn take<T>(&self, answer: Result<T, String>, list: &mut T, progress: &mut Progress) -> bool {
-        let (consul, result) = (self.api.name(), if answer.is_ok() { "success" } else { "failure" });
+        let (consul, result) =
+            (self.api.name(), if answer.is_ok() { "success" } else { "failure" });
         self.metrics.discovery_refreshes.with_label_values(&[SOURCE.0, result]).inc();
         match answer {
             Ok(new) => {

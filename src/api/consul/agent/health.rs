@@ -83,7 +83,11 @@ pub(super) async fn by_name(
 }
 
 /// The node's checks count for the status, also for a caller who may not see them.
-fn health<'a>(app: &'a App, entry: &'a Entry, caller: &crate::api::auth::Caller) -> ServiceHealth<'a> {
+fn health<'a>(
+    app: &'a App,
+    entry: &'a Entry,
+    caller: &crate::api::auth::Caller,
+) -> ServiceHealth<'a> {
     let sees_node = caller.reads(Resource::Nodes, &entry.placed.node.name);
     let visible = entry.checks().filter(|check| sees_node || check.service.is_some());
     let status = |told: &Told| match (&*told.view().id(), &told.check.status) {

@@ -9,9 +9,7 @@ use serde_json::{Map, Value, json};
 use crate::{
     api::{
         auth::{Caller, Denied, Level, Resource},
-        consul::{
-            catalog::{body::Definition, kept},
-        },
+        consul::catalog::{body::Definition, kept},
     },
     source::consul::{self, Time, mesh},
     store::{

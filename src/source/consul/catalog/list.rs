@@ -137,7 +137,9 @@ impl Converter {
             let HealthCheck { name, notes, service_id, service_name, definition, .. } = &check;
             let given = match pinged {
                 Some(address) => json!(address),
-                None => json!([name, notes, service_id, service_name, definition, check.create_index]),
+                None => {
+                    json!([name, notes, service_id, service_name, definition, check.create_index])
+                }
             };
             let known = before.remove(&row).filter(|known| known.given == given);
             let known = known.unwrap_or_else(|| {
@@ -151,7 +153,10 @@ impl Converter {
                 let one = match found.entry(instance.id.clone()) {
                     Entry::Occupied(one) => one.into_mut(),
                     Entry::Vacant(place) => place.insert(Discovered {
-                        registration: Registration { instance: instance.clone(), checks: Vec::new() },
+                        registration: Registration {
+                            instance: instance.clone(),
+                            checks: Vec::new(),
+                        },
                         graces: Vec::new(),
                         revision: 0,
                     }),
@@ -160,7 +165,10 @@ impl Converter {
                 one.revision = one.revision.max(known.since.millis().unsigned_abs());
                 followed.push(Followed {
                     theirs: check,
-                    key: CheckKey { instance: instance.id.clone(), check: spec.definition.id.clone() },
+                    key: CheckKey {
+                        instance: instance.id.clone(),
+                        check: spec.definition.id.clone(),
+                    },
                     row: row.clone(),
                     since: known.since,
                     deregister_after: *deregister_after,
@@ -181,7 +189,8 @@ impl Converter {
             (ping(address)?, None)
         } else {
             let Some(definition) = probed(check)? else { return Ok(None) };
-            let context = Context { origin: Origin::Api, programs: Programs::Refused, tls: &self.tls };
+            let context =
+                Context { origin: Origin::Api, programs: Programs::Refused, tls: &self.tls };
             let naming = Naming { id: check.id.clone(), name: check.id.clone() };
             let spec = definition.assigned_in(context, &naming).map_err(|error| error.message)?;
             let after = set(definition.deregister_critical_service_after);

@@ -35,14 +35,13 @@ fn only_what_can_be_written_back_whole_is_probed() {
 
 #[test]
 fn a_node_is_pinged_only_if_it_asks_for_that() {
-    let node = |name, probe| {
-        json!({ "Node": name, "Address": "::1", "Meta": { "external-probe": probe } })
-    };
+    let node = |name, probe| json!({ "Node": name, "Address": "::1", "Meta": { "external-probe": probe } });
     let nodes = json!([node("new", "true"), node("old", "true"), node("quiet", "false")]);
     let alive = |node| json!({ "Node": node, "CheckID": "externalNodeHealth", "ModifyIndex": 7 });
     let listing = listing(&nodes, &json!([alive("old"), alive("quiet")]));
     let (_, followed) = Converter::new(CheckTls::default()).convert(&listing, Timestamp::default());
-    let pinged: Vec<_> = followed.iter().map(|it| (&*it.theirs.node, it.theirs.modify_index)).collect();
+    let pinged: Vec<_> =
+        followed.iter().map(|it| (&*it.theirs.node, it.theirs.modify_index)).collect();
     assert_eq!(pinged, [("new", 0), ("old", 7)]);
 }
 
