@@ -102,6 +102,7 @@ install_all() {
     fi
     tests/live/clients/install.sh "$clients" "$venv/bin/python"
     conda_install target/conda/grpcurl grpcurl || untested+=("grpcurl: it could not be installed")
+    conda_install target/conda/consul consul || untested+=("beside Consul: it could not be installed")
     tests/lint.sh --install
     tests/browser/run.sh --install
     for component in rustfmt clippy; do
@@ -180,6 +181,9 @@ RUST_BACKTRACE=0 cargo test "${features[@]}" --test live etcd -- --nocapture
 
 heading "clients of Consul (py-consul, Node.js, Go, Prometheus' discovery, grpcurl, curl)"
 RUST_BACKTRACE=0 cargo test "${features[@]}" --test live clients_of_consul -- --nocapture
+
+heading "beside a real Consul"
+RUST_BACKTRACE=0 cargo test "${features[@]}" --test live beside_consul -- --nocapture
 
 heading "web page (Chromium)"
 tests/browser/run.sh target/debug/rollcall

@@ -9,6 +9,7 @@ mod config;
 #[cfg(target_os = "linux")]
 mod consumers;
 mod daemon;
+mod datacenters;
 mod dial;
 mod discovery;
 mod dns;

@@ -20,6 +20,7 @@
 
 mod alerting;
 mod backend;
+mod beside_consul;
 mod clients;
 mod cluster;
 mod daemon;
