@@ -18,7 +18,7 @@ use crate::support::{
     http::{Client, Request, Response},
     pki::Authority,
     process::Process,
-    responder::Web,
+    responder::web::Web,
     wait::{TIMEOUT, wait_for},
 };
 
