@@ -21,6 +21,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 mod alias;
+pub(crate) mod cluster;
 mod configured;
 pub mod datacenters;
 mod files;
@@ -47,6 +48,7 @@ mod tests;
 mod ttl_clock;
 mod validate;
 
+pub use cluster::Config as ClusterConfig;
 pub use files::FileDefinitions;
 #[doc(hidden)]
 pub use passive as pushed;
@@ -143,6 +145,7 @@ pub struct Agent {
     configured: watch::Sender<bool>,
     history: History,
     listeners: OnceLock<Listeners>,
+    cluster: OnceLock<cluster::Cluster>,
 }
 
 impl Agent {
@@ -190,6 +193,7 @@ impl Agent {
                 configured,
                 history,
                 listeners: OnceLock::new(),
+                cluster: OnceLock::new(),
             },
             heartbeats,
         )
