@@ -29,6 +29,7 @@ use std::{fmt, num::NonZeroU32};
 use crate::model::{Outcome, Status, closed_set};
 
 mod ahead;
+pub(crate) mod canary_analysis;
 pub mod policy;
 pub mod self_health;
 #[cfg(test)]

@@ -1,0 +1,314 @@
+//! Compares the probes of a canary with those of a baseline, and decides about a release. Pure.
+//!
+//! Probes are not independent samples: instances differ for reasons other than their version, and
+//! trouble comes in bursts. So each difference gets three confidence intervals, and the widest counts:
+//!
+//! - Student's t over the means of the instances;
+//! - paired t over slices of the period, in which load that both groups share cancels out;
+//! - a floor for data that happen to be uniform: Newcombe's score interval for error rates, and
+//!   [`INSTANCE_SPREAD`] for latencies.
+//!
+//! Latencies are compared as logarithms, which makes their mean the geometric one.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use statrs::distribution::{ContinuousCDF as _, Normal, StudentsT};
+
+use crate::model::{CheckId, CheckKey, InstanceId, Outcome};
+
+#[cfg(test)]
+mod tests;
+
+/// The number of slices of the period.
+pub(crate) const SLICES: usize = 10;
+
+/// In how many of them both groups need results.
+const LEAST_SLICES: usize = 3;
+
+/// The chance of rolling back a canary that equals its baseline, over all comparisons together.
+const SIGNIFICANCE: f64 = 0.05;
+
+/// The least standard deviation that is assumed of the log latencies of equal instances.
+const INSTANCE_SPREAD: f64 = 0.15;
+
+/// One side of the comparison.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Group {
+    Canary,
+    Baseline,
+}
+
+/// What to do with a release, from best to worst.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Decision {
+    Go,
+    Inconclusive,
+    Rollback,
+}
+
+/// By how much a canary may be worse.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) struct Tolerance {
+    /// The difference of the error rates.
+    pub(crate) errors: f64,
+    /// The increase of the latency, as a share of the baseline's.
+    pub(crate) latency: f64,
+    /// An increase that is tolerated however fast the baseline is.
+    pub(crate) latency_floor: Duration,
+}
+
+impl Default for Tolerance {
+    fn default() -> Self {
+        Self { errors: 0.02, latency: 0.4, latency_floor: Duration::from_millis(1) }
+    }
+}
+
+/// The results of both groups. Its size does not depend on the number of probes.
+#[derive(Debug, Default)]
+pub(crate) struct Samples([BTreeMap<CheckKey, Series>; 2]);
+
+/// A result of a probe.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Sample<'a> {
+    pub(crate) key: &'a CheckKey,
+    pub(crate) protocol: &'static str,
+    /// Less than [`SLICES`].
+    pub(crate) slice: usize,
+    pub(crate) outcome: Outcome,
+    pub(crate) duration: Duration,
+}
+
+#[derive(Debug, Default)]
+struct Series {
+    protocol: &'static str,
+    /// One for each error, zero for each success.
+    errors: Slices,
+    /// The logarithms of the seconds that answers took.
+    latency: Slices,
+}
+
+type Slices = [Sum; SLICES];
+
+#[derive(Debug, Clone, Copy, Default)]
+struct Sum {
+    count: u32,
+    total: f64,
+}
+
+/// The comparison of one check.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct Comparison {
+    /// The id of the check, or a protocol for the checks whose ids only one group has.
+    pub(crate) check: String,
+    pub(crate) canary: Figures,
+    pub(crate) baseline: Figures,
+    /// The canary's error rate less the baseline's; `None` if there are too few results.
+    pub(crate) errors: Option<Test>,
+    /// The canary's latency divided by the baseline's; `None` if there are too few answers.
+    pub(crate) latency: Option<Test>,
+}
+
+/// What a group has shown. Each instance has the same weight in the rate and the latency.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) struct Figures {
+    pub(crate) instances: usize,
+    pub(crate) probes: u32,
+    pub(crate) error_rate: Option<f64>,
+    /// The geometric mean in seconds.
+    pub(crate) latency: Option<f64>,
+}
+
+/// An estimate with its confidence interval, and what follows from them.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) struct Test {
+    pub(crate) estimate: f64,
+    pub(crate) low: f64,
+    pub(crate) high: f64,
+    /// The highest estimate that is tolerated.
+    pub(crate) tolerated: f64,
+    pub(crate) decision: Decision,
+}
+
+/// One measure of one group.
+#[derive(Debug)]
+struct Measure {
+    /// The means of the instances that have values.
+    instances: Vec<f64>,
+    slices: Slices,
+}
+
+impl Sum {
+    fn of(value: f64) -> Self {
+        Self { count: 1, total: value }
+    }
+
+    fn plus(self, other: Self) -> Self {
+        Self { count: self.count.saturating_add(other.count), total: self.total + other.total }
+    }
+
+    fn over(values: &[f64]) -> Self {
+        values.iter().copied().map(Self::of).fold(Self::default(), Self::plus)
+    }
+
+    fn mean(self) -> Option<f64> {
+        (self.count > 0).then(|| self.total / f64::from(self.count))
+    }
+}
+
+impl Samples {
+    /// Adds a result. A warning is an error, but has a latency.
+    pub(crate) fn add(&mut self, group: Group, sample: Sample<'_>) {
+        let Sample { key, protocol, slice, outcome, duration } = sample;
+        if matches!(outcome, Outcome::Inconclusive(_)) {
+            return;
+        }
+        let new = || Series { protocol, ..Series::default() };
+        let series = self.0[group as usize].entry(key.clone()).or_insert_with(new);
+        let add = |slices: &mut Slices, value| slices[slice] = slices[slice].plus(Sum::of(value));
+        add(&mut series.errors, f64::from(outcome != Outcome::Success));
+        if !matches!(outcome, Outcome::Failure(_)) {
+            add(&mut series.latency, duration.max(Duration::from_micros(1)).as_secs_f64().ln());
+        }
+    }
+
+    /// Compares the groups check by check.
+    pub(crate) fn compare(&self, tolerance: Tolerance) -> Vec<Comparison> {
+        let mut groups_of: BTreeMap<&CheckId, [bool; 2]> = BTreeMap::new();
+        for (group, all) in self.0.iter().enumerate() {
+            for key in all.keys() {
+                groups_of.entry(&key.check).or_default()[group] = true;
+            }
+        }
+        let mut checks: BTreeMap<&str, [Vec<_>; 2]> = BTreeMap::new();
+        for (group, all) in self.0.iter().enumerate() {
+            for (key, series) in all {
+                // Clients of Consul often name each check after its instance.
+                let is_common = groups_of[&key.check] == [true; 2];
+                let name = if is_common { key.check.as_str() } else { series.protocol };
+                checks.entry(name).or_default()[group].push((&key.instance, series));
+            }
+        }
+        // Bonferroni's correction, for two tests of each check.
+        let level = 1.0 - SIGNIFICANCE / (2.0 * number(checks.len()));
+        let compare = |(check, groups): (&str, [Vec<_>; 2])| {
+            let errors = groups.each_ref().map(|all| Measure::of(all, |series| &series.errors));
+            let latency = groups.each_ref().map(|all| Measure::of(all, |series| &series.latency));
+            let [canary, baseline] = [0, 1].map(|group| Figures {
+                instances: errors[group].instances.len(),
+                probes: errors[group].count(),
+                error_rate: errors[group].mean(),
+                latency: latency[group].mean().map(f64::exp),
+            });
+            let errors = test_errors(&errors, tolerance, level);
+            let latency = test_latency(&latency, tolerance, level);
+            Comparison { check: check.to_owned(), canary, baseline, errors, latency }
+        };
+        checks.into_iter().map(compare).collect()
+    }
+}
+
+/// The worst decision of all tests. What could not be tested is inconclusive.
+pub(crate) fn decide(comparisons: &[Comparison]) -> Decision {
+    let tests = comparisons.iter().flat_map(|one| [one.errors, one.latency]);
+    let decisions = tests.map(|test| test.map_or(Decision::Inconclusive, |test| test.decision));
+    decisions.max().unwrap_or(Decision::Inconclusive)
+}
+
+impl Measure {
+    fn of(all: &[(&InstanceId, &Series)], measure: fn(&Series) -> &Slices) -> Self {
+        let (mut instances, mut slices) = (BTreeMap::<_, Sum>::new(), Slices::default());
+        for (instance, series) in all {
+            let own = instances.entry(instance).or_default();
+            for (slice, sum) in slices.iter_mut().zip(measure(series)) {
+                (*slice, *own) = (slice.plus(*sum), own.plus(*sum));
+            }
+        }
+        Self { instances: instances.into_values().filter_map(Sum::mean).collect(), slices }
+    }
+
+    fn mean(&self) -> Option<f64> {
+        Sum::over(&self.instances).mean()
+    }
+
+    fn count(&self) -> u32 {
+        self.slices.iter().copied().fold(Sum::default(), Sum::plus).count
+    }
+}
+
+impl Test {
+    /// `equal` is the estimate for equal groups.
+    fn new(estimate: f64, [low, high]: [f64; 2], equal: f64, tolerance: f64) -> Self {
+        let tolerated = equal + tolerance;
+        let decision = if estimate > tolerated && low > equal {
+            Decision::Rollback
+        } else if estimate <= tolerated && high < tolerated + tolerance {
+            Decision::Go
+        } else {
+            Decision::Inconclusive
+        };
+        Self { estimate, low, high, tolerated, decision }
+    }
+}
+
+fn test_errors(groups: &[Measure; 2], tolerance: Tolerance, level: f64) -> Option<Test> {
+    let [canary, baseline] = groups;
+    let (estimate, margin) = (canary.mean()? - baseline.mean()?, margin(groups, level)?);
+    let ([canary_below, canary_above], [baseline_below, baseline_above]) =
+        (wilson(canary, level)?, wilson(baseline, level)?);
+    let low = estimate - margin.max(canary_below.hypot(baseline_above));
+    let high = estimate + margin.max(canary_above.hypot(baseline_below));
+    Some(Test::new(estimate, [low.max(-1.0), high.min(1.0)], 0.0, tolerance.errors))
+}
+
+fn test_latency(groups: &[Measure; 2], tolerance: Tolerance, level: f64) -> Option<Test> {
+    let [canary, baseline] = groups;
+    let estimate = canary.mean()? - baseline.mean()?;
+    let least = Normal::standard().inverse_cdf(level) * INSTANCE_SPREAD * size_factor(groups);
+    let margin = margin(groups, level)?.max(least);
+    let floor = tolerance.latency_floor.as_secs_f64() / baseline.mean()?.exp();
+    let interval = [estimate - margin, estimate + margin].map(f64::exp);
+    Some(Test::new(estimate.exp(), interval, 1.0, tolerance.latency.max(floor)))
+}
+
+/// Half the width of the wider of the t intervals over instances and over slices; `None` if too few
+/// slices have values of both groups.
+fn margin(groups: &[Measure; 2], level: f64) -> Option<f64> {
+    let [canary, baseline] = groups;
+    let t = |freedom| Some(StudentsT::new(0.0, 1.0, freedom).ok()?.inverse_cdf(level));
+    let pairs = canary.slices.iter().zip(&baseline.slices);
+    let differences: Vec<_> = pairs.filter_map(|(a, b)| Some(a.mean()? - b.mean()?)).collect();
+    if differences.len() < LEAST_SLICES {
+        return None;
+    }
+    let slices = number(differences.len());
+    let over_slices = t(slices - 1.0)? * (squares(&differences) / (slices - 1.0) / slices).sqrt();
+    let freedom = number(canary.instances.len() + baseline.instances.len()) - 2.0;
+    let variance = (squares(&canary.instances) + squares(&baseline.instances)) / freedom.max(1.0);
+    // With one degree of freedom, the quantile is so high that three instances would show less than two.
+    let over_instances = t(freedom.max(2.0))? * variance.sqrt() * size_factor(groups);
+    Some(over_slices.max(over_instances))
+}
+
+/// The standard error of the difference if instances have a standard deviation of one.
+fn size_factor(groups: &[Measure; 2]) -> f64 {
+    groups.iter().map(|group| number(group.instances.len()).recip()).sum::<f64>().sqrt()
+}
+
+/// How far Wilson's score interval reaches below and above a group's error rate.
+fn wilson(group: &Measure, level: f64) -> Option<[f64; 2]> {
+    let (rate, n) = (group.mean()?, f64::from(group.count()));
+    let z = Normal::standard().inverse_cdf(level);
+    let centre = (n * rate + z * z / 2.0) / (n + z * z);
+    let half = z * (n * rate * (1.0 - rate) + z * z / 4.0).sqrt() / (n + z * z);
+    Some([rate - (centre - half), centre + half - rate])
+}
+
+/// The sum of the squared deviations from the mean.
+fn squares(values: &[f64]) -> f64 {
+    let mean = Sum::over(values).mean().unwrap_or_default();
+    values.iter().map(|value| (value - mean).powi(2)).sum()
+}
+
+fn number(count: usize) -> f64 {
+    f64::from(u32::try_from(count).unwrap_or(u32::MAX))
+}

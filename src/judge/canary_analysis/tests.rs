@@ -1,0 +1,160 @@
+//! Seeded simulations of instances that differ, whose latencies drift and whose errors come in bursts.
+
+use rand::{RngExt as _, SeedableRng as _, rngs::Xoshiro256PlusPlus};
+
+use super::*;
+use crate::model::Reason;
+
+/// Two groups and their surroundings.
+#[derive(Debug, Clone, Copy)]
+struct Scene {
+    /// Of the canary and the baseline.
+    instances: [usize; 2],
+    /// Of each instance.
+    probes: usize,
+    /// The standard deviation of the log latencies of instances.
+    spread: f64,
+    /// The mean error rate of both groups. That of an instance is between none and twice as much.
+    errors: f64,
+    /// The mean length of a row of errors.
+    burst: f64,
+    /// The canary's further errors, and the factor of its latency.
+    regression: (f64, f64),
+}
+
+const USUAL: Scene = Scene {
+    instances: [3, 3],
+    probes: 300,
+    spread: 0.1,
+    errors: 0.002,
+    burst: 3.0,
+    regression: (0.0, 1.0),
+};
+
+const FAILED: Outcome = Outcome::Failure(Reason::Status);
+
+fn key(instance: &str, check: &str) -> CheckKey {
+    CheckKey { instance: instance.parse().unwrap(), check: check.parse().unwrap() }
+}
+
+/// Close to a standard normal variable.
+fn noise(random: &mut Xoshiro256PlusPlus) -> f64 {
+    (random.random::<f64>() + random.random::<f64>() + random.random::<f64>() - 1.5) * 2.0
+}
+
+impl Scene {
+    fn decide(self, seed: u64) -> Decision {
+        let random = &mut Xoshiro256PlusPlus::seed_from_u64(seed);
+        let mut samples = Samples::default();
+        for (group, (more, factor)) in
+            [(Group::Canary, self.regression), (Group::Baseline, (0.0, 1.0))]
+        {
+            for instance in 0..self.instances[group as usize] {
+                let key = &key(&format!("{group:?}-{instance}"), "http");
+                let usual = 0.02 * factor * (self.spread * noise(random)).exp();
+                let onset = self.errors * 2.0 * random.random::<f64>() / self.burst;
+                let (mut drift, mut is_down) = (0.0, false);
+                for probe in 0..self.probes {
+                    drift = 0.9 * drift + 0.1 * noise(random);
+                    let chance = if is_down { 1.0 - self.burst.recip() } else { onset };
+                    is_down = random.random::<f64>() < chance;
+                    let fails = is_down || random.random::<f64>() < more;
+                    let outcome = if fails { FAILED } else { Outcome::Success };
+                    let duration = Duration::from_secs_f64(usual * f64::exp(drift));
+                    let slice = probe * SLICES / self.probes;
+                    samples.add(group, Sample { key, protocol: "http", slice, outcome, duration });
+                }
+            }
+        }
+        decide(&samples.compare(Tolerance::default()))
+    }
+
+    /// How many runs end with go, inconclusive and roll back.
+    fn count(self, runs: u64) -> [u64; 3] {
+        let mut counts = [0; 3];
+        (0..runs).for_each(|seed| counts[self.decide(seed) as usize] += 1);
+        println!("{self:?}: {counts:?}");
+        counts
+    }
+}
+
+#[test]
+fn of_1000_equal_groups_at_most_50_are_rolled_back() {
+    let rough = Scene { probes: 100, spread: 0.3, errors: 0.03, burst: 5.0, ..USUAL };
+    for scene in [
+        Scene { probes: 100, ..USUAL },
+        rough,
+        Scene { instances: [1, 5], ..rough },
+        Scene { instances: [2, 2], burst: 1.0, ..rough },
+        Scene { instances: [1, 1], spread: 0.15, ..rough },
+    ] {
+        let [.., rollback] = scene.count(1000);
+        assert!(rollback <= 50, "{scene:?}");
+    }
+}
+
+#[test]
+fn equal_groups_go() {
+    let [go, ..] = USUAL.count(100);
+    assert!(go >= 90);
+}
+
+#[test]
+fn more_errors_or_twice_the_latency_are_rolled_back() {
+    for regression in [(0.05, 1.0), (0.0, 2.0)] {
+        let [go, _, rollback] = Scene { regression, ..USUAL }.count(100);
+        assert!(go == 0 && rollback >= 95);
+        let [go, _, rollback] = Scene { regression, instances: [1, 1], ..USUAL }.count(100);
+        assert!(go <= 2 && rollback >= 80);
+    }
+}
+
+/// 200 probes of one instance in each group. `result` has the group and the probe's number.
+fn steady(checks: [&str; 2], result: impl Fn(Group, usize) -> (Outcome, u64)) -> Vec<Comparison> {
+    let mut samples = Samples::default();
+    for group in [Group::Canary, Group::Baseline] {
+        let key = &key(&format!("{group:?}"), checks[group as usize]);
+        for probe in 0..200 {
+            let (outcome, micros) = result(group, probe);
+            let (slice, duration) = (probe / 20, Duration::from_micros(micros));
+            samples.add(group, Sample { key, protocol: "tcp", slice, outcome, duration });
+        }
+    }
+    samples.compare(Tolerance::default())
+}
+
+#[test]
+fn a_trifle_goes_however_certain_it_is() {
+    for micros in [[11_000, 10_000], [500, 200]] {
+        let compared = steady(["a"; 2], |group, _| (Outcome::Success, micros[group as usize]));
+        assert_eq!(decide(&compared), Decision::Go, "{compared:?}");
+    }
+}
+
+#[test]
+fn one_burst_is_inconclusive_and_a_dead_canary_is_rolled_back() {
+    for (failures, expected) in [(15, Decision::Inconclusive), (200, Decision::Rollback)] {
+        let compared = steady(["a"; 2], |group, probe| {
+            let fails = group == Group::Canary && probe < failures;
+            (if fails { FAILED } else { Outcome::Success }, 5000)
+        });
+        assert_eq!(decide(&compared), expected, "{compared:?}");
+    }
+}
+
+#[test]
+fn nothing_goes_without_evidence() {
+    assert_eq!(Scene { probes: 10, errors: 0.0, ..USUAL }.decide(1), Decision::Inconclusive);
+    assert_eq!(Scene { instances: [0, 3], ..USUAL }.decide(1), Decision::Inconclusive);
+    assert_eq!(Scene { instances: [0, 0], ..USUAL }.decide(1), Decision::Inconclusive);
+    assert_eq!(decide(&steady(["a"; 2], |_, _| (FAILED, 5000))), Decision::Inconclusive);
+}
+
+#[test]
+fn checks_that_are_named_after_their_instances_are_compared_by_protocol() {
+    let compared = steady(["a", "b"], |_, _| (Outcome::Success, 5000));
+    assert_eq!((&*compared[0].check, decide(&compared)), ("tcp", Decision::Go));
+    // Without errors, Wilson's interval ends at z² / (n + z²).
+    let high = compared[0].errors.unwrap().high;
+    assert!((high - 3.8415 / 203.8415).abs() < 1e-5, "{high}");
+}
