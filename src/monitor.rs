@@ -8,7 +8,7 @@
 //! What is observed is held in [`checks`] (which checks there are), [`state`] (their results) and
 //! [`events`] (their transitions).
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use arcstr::ArcStr;
 use tracing::{debug, info};
@@ -22,7 +22,8 @@ use crate::{
     monitor::{
         checks::{Check, CheckTable, checkpoint::log::Recording},
         events::Log,
-        state::Kept,
+        recording::{Entry, Input},
+        state::{Extras, Kept},
     },
     runtime::{metrics::Daemon, traces::Tracer},
 };
@@ -30,6 +31,7 @@ use crate::{
 pub(crate) mod availability;
 pub mod checks;
 pub mod events;
+pub mod recording;
 pub mod state;
 
 /// Processes observations and maintenance, and reports changes of status.
@@ -97,8 +99,8 @@ impl Monitor {
         let says_otherwise = check.slot.record(&observation, self.attempts);
         if !is_excused {
             check.class.slot.record(&observation);
-            if self.native_histograms {
-                check.class.slot.record_native(observation.duration);
+            if check.class.slot.has_extras() {
+                self.record_extras(check, &observation);
             }
         }
         recording.add(check, &observation, machine.streak());
@@ -137,6 +139,23 @@ impl Monitor {
         self.report(transition(check, change, at, cause), recording);
     }
 
+    /// Passes a result on to the native histogram and the recorder, as far as they want it.
+    #[inline(never)]
+    fn record_extras(&self, check: &Check, observation: &Observation) {
+        let Observation { started, duration, outcome, .. } = *observation;
+        if self.native_histograms {
+            check.class.slot.record_native(duration);
+        }
+        if check.class.slot.asks_recorder() && !matches!(outcome, Outcome::Inconclusive(_)) {
+            self.offer(check, || Entry::new(check, started, duration, Input::Result(outcome)));
+        }
+    }
+
+    fn offer(&self, check: &Check, entry: impl FnOnce() -> Entry) {
+        let otherwise = if self.native_histograms { Extras::Histogram } else { Extras::None };
+        self.check_table.recorder().add(check, otherwise, entry);
+    }
+
     /// Lets a check continue from the state of the one it replaces. That state was copied earlier,
     /// and there may have been results since; if so, they are published.
     pub fn hand_over(&self, before: &Check, check: &Check, machine: &Machine) {
@@ -168,6 +187,8 @@ impl Monitor {
         reason: ArcStr,
     ) {
         let mut recording = self.check_table.recent().begin();
+        let input = Input::Maintenance(maintenance);
+        self.offer(check, || Entry::new(check, clock::now(), Duration::ZERO, input));
         let change = machine.maintain(maintenance);
         check.slot.judged(machine);
         if let Some(change) = change {

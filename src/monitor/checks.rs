@@ -28,7 +28,10 @@ mod walk;
 use crate::{
     judge::{self, Thresholds, Verdict},
     model::{CheckId, CheckKey, InstanceId, Schedule, ServiceName, Status, compact::Pairs},
-    monitor::{availability::Availability, checks::checkpoint::log::Recent, state::ClassState},
+    monitor::{
+        availability::Availability, checks::checkpoint::log::Recent, recording::Recorder,
+        state::ClassState,
+    },
     probe::{Endpoint, Probe},
 };
 use arcstr::ArcStr;
@@ -184,6 +187,7 @@ pub struct CheckTable {
     graces: Graces,
     outbox: Outbox,
     availability: Availability,
+    recorder: Recorder,
 }
 
 impl CheckTable {
@@ -200,6 +204,7 @@ impl CheckTable {
             graces: Graces::default(),
             outbox: Outbox::new(commands),
             availability: Availability::default(),
+            recorder: Recorder::default(),
         }
     }
 
@@ -336,6 +341,11 @@ impl CheckTable {
     /// How long each service has been up and down.
     pub(crate) const fn availability(&self) -> &Availability {
         &self.availability
+    }
+
+    /// The single results of chosen services.
+    pub(crate) const fn recorder(&self) -> &Recorder {
+        &self.recorder
     }
 
     /// The checks whose failures do not count yet.

@@ -30,6 +30,7 @@ mod tests;
 
 use attempts::Attempts;
 pub use attempts::Kept;
+pub(crate) use class::Extras;
 pub use class::{ClassState, ClassTotals, DURATION_BUCKETS};
 pub use sample::Sample;
 

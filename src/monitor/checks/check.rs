@@ -44,7 +44,7 @@ pub struct Shape {
     pub service: ServiceName,
     /// The metadata of the instance.
     pub meta: Arc<Pairs>,
-    tags: Arc<[ArcStr]>,
+    pub(in crate::monitor) tags: Arc<[ArcStr]>,
     /// Where the instance listens, as far as that is not where it is probed.
     host: Option<Host>,
     port: Option<u16>,

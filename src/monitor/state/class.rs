@@ -3,7 +3,7 @@
 use std::{
     sync::{
         Mutex, MutexGuard, OnceLock, PoisonError,
-        atomic::{AtomicU16, AtomicU64, Ordering::Relaxed},
+        atomic::{AtomicU8, AtomicU16, AtomicU64, Ordering::Relaxed},
     },
     time::Duration,
 };
@@ -52,6 +52,18 @@ pub struct ClassState {
     serving: [AtomicU64; Serving::COUNT],
     /// Allocated only if native histograms or traces are on.
     details: OnceLock<Box<Mutex<Details>>>,
+    /// [`Extras`].
+    extras: AtomicU8,
+}
+
+/// Who may want the results of a class besides its counters. One test per probe covers them all.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Extras {
+    /// The recorder and the native histogram. Every class starts so.
+    Recorder = 0,
+    /// Only the native histogram.
+    Histogram,
+    None,
 }
 
 /// What the duration histogram has beyond its classic buckets.
@@ -117,6 +129,18 @@ impl ClassState {
                 self.serving[serving.index()].fetch_add(1, Relaxed);
             }
         }
+    }
+
+    pub(crate) fn has_extras(&self) -> bool {
+        self.extras.load(Relaxed) != Extras::None as u8
+    }
+
+    pub(crate) fn asks_recorder(&self) -> bool {
+        self.extras.load(Relaxed) == Extras::Recorder as u8
+    }
+
+    pub(crate) fn set_extras(&self, extras: Extras) {
+        self.extras.store(extras as u8, Relaxed);
     }
 
     /// Counts a probe in the native histogram.

@@ -1,0 +1,264 @@
+//! The single results of chosen services: kept for a replay or a release gate, or passed on to a gate
+//! that is watching.
+//!
+//! A class remembers that nobody wants its results ([`Extras`]), so other checks never get here.
+
+use std::{
+    collections::{HashMap, VecDeque},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use arcstr::ArcStr;
+use schemars::JsonSchema;
+use serde::Deserialize;
+use tokio::sync::mpsc;
+
+use super::{
+    checks::{Check, CheckTable},
+    state::Extras,
+};
+use crate::{
+    judge::{Machine, Maintenance, Thresholds},
+    model::{CheckKey, Outcome, ServiceName, Status, clock::Timestamp, compact::Pairs},
+    probe::Protocol,
+};
+
+pub(crate) mod file;
+pub(crate) mod replay;
+#[cfg(test)]
+mod tests;
+
+/// The upper limit of `max_results`.
+pub(crate) const MOST_RESULTS: usize = 1_000_000;
+
+/// How many gates may watch at once.
+const MOST_WATCHES: usize = 64;
+
+/// How many results may wait for a gate. Further ones are left out of its sample.
+const WATCH_DEPTH: usize = 16_384;
+
+/// So many bytes of tags and metadata count as one result.
+const LABEL_BYTES: usize = 256;
+
+/// Which results are kept for `rollcall replay` and `rollcall gate --last`. See
+/// [Decisions](decisions.md#replay).
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+#[non_exhaustive]
+pub struct Config {
+    /// The names of the services. A recording is deleted when its service leaves this list.
+    pub services: Vec<String>,
+    /// How many of the latest results to keep of each service, at most 1,000,000. One takes about 50
+    /// bytes.
+    #[schemars(range(min = 1, max = 1_000_000))]
+    pub max_results: usize,
+}
+
+impl Default for Config {
+    fn default() -> Self {
+        Self { services: Vec::new(), max_results: 100_000 }
+    }
+}
+
+/// A check as it was when it had a result.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Subject {
+    pub(crate) key: CheckKey,
+    pub(crate) protocol: Protocol,
+    pub(crate) thresholds: Thresholds,
+    pub(crate) tags: Arc<[ArcStr]>,
+    pub(crate) meta: Arc<Pairs>,
+}
+
+/// What a judge was told.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Input {
+    /// A conclusive result.
+    Result(Outcome),
+    Maintenance(Maintenance),
+}
+
+/// One input to the judge of a check.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Entry {
+    pub(crate) subject: Arc<Subject>,
+    pub(crate) started: Timestamp,
+    micros: u32,
+    pub(crate) input: Input,
+    /// The judge before it.
+    pub(crate) before: Machine,
+}
+
+/// The recordings and watches of all services.
+#[derive(Debug, Default)]
+pub(crate) struct Recorder(Mutex<Taps>);
+
+#[derive(Debug, Default)]
+struct Taps {
+    rings: HashMap<ServiceName, Ring>,
+    watches: Vec<(ServiceName, mpsc::Sender<Entry>)>,
+}
+
+/// The latest entries of a service.
+#[derive(Debug, Default)]
+struct Ring {
+    capacity: usize,
+    /// Each with its weight: one, and more if it has brought many tags or much metadata.
+    entries: VecDeque<(Entry, usize)>,
+    weight: usize,
+    /// The latest subject of each check, and how many entries the check has.
+    subjects: HashMap<CheckKey, (Arc<Subject>, usize)>,
+}
+
+impl Subject {
+    fn of(check: &Check) -> Self {
+        Self {
+            key: check.key(),
+            protocol: check.target.protocol(),
+            thresholds: check.definition.thresholds,
+            tags: Arc::clone(&check.tags),
+            meta: Arc::clone(&check.meta),
+        }
+    }
+
+    fn weight(&self) -> usize {
+        let meta = self.meta.iter().flat_map(|(key, value)| [key, value]);
+        self.tags.iter().chain(meta).map(ArcStr::len).sum::<usize>() / LABEL_BYTES
+    }
+}
+
+impl Entry {
+    /// Call it before the check's state has the judge's answer to the input.
+    pub(super) fn new(check: &Check, started: Timestamp, duration: Duration, input: Input) -> Self {
+        let stats = check.slot.read_numbers();
+        let is_out = stats.status == Status::Maintenance;
+        let maintenance = if is_out { Maintenance::On } else { Maintenance::Off };
+        Self {
+            subject: Arc::new(Subject::of(check)),
+            started,
+            micros: u32::try_from(duration.as_micros()).unwrap_or(u32::MAX),
+            input,
+            before: Machine::restore(stats.verdict, stats.streak, maintenance),
+        }
+    }
+
+    pub(crate) fn duration(&self) -> Duration {
+        Duration::from_micros(self.micros.into())
+    }
+
+    pub(crate) fn ended(&self) -> Timestamp {
+        self.started.after(self.duration())
+    }
+}
+
+impl Ring {
+    fn push(&mut self, mut entry: Entry) {
+        let mut weight = 1;
+        let (known, count) = self
+            .subjects
+            .entry(entry.subject.key.clone())
+            .or_insert_with(|| (Arc::clone(&entry.subject), 0));
+        if *count > 0 && *known == entry.subject {
+            entry.subject = Arc::clone(known);
+        } else {
+            *known = Arc::clone(&entry.subject);
+            weight += known.weight();
+        }
+        *count += 1;
+        self.weight += weight;
+        self.entries.push_back((entry, weight));
+        self.trim();
+    }
+
+    fn trim(&mut self) {
+        while self.weight > self.capacity
+            && let Some((Entry { subject, .. }, weight)) = self.entries.pop_front()
+        {
+            self.weight -= weight;
+            match self.subjects.get_mut(&subject.key) {
+                Some((_, count)) if *count > 1 => *count -= 1,
+                Some(_) | None => drop(self.subjects.remove(&subject.key)),
+            }
+        }
+    }
+}
+
+impl Recorder {
+    /// Takes the entry of a check, if its service is recorded or watched. If not, the class is left with
+    /// the extras `otherwise`.
+    pub(super) fn add(&self, check: &Check, otherwise: Extras, entry: impl FnOnce() -> Entry) {
+        let Taps { rings, watches } = &mut *self.taps();
+        watches.retain(|(_, watch)| !watch.is_closed());
+        let mut watches = watches.iter().filter(|(name, _)| *name == check.service).peekable();
+        let ring = rings.get_mut(&check.service);
+        if ring.is_none() && watches.peek().is_none() {
+            // Under the lock, so that it cannot undo `wake`.
+            check.class.slot.set_extras(otherwise);
+            return;
+        }
+        let entry = entry();
+        for (_, watch) in watches {
+            drop(watch.try_send(entry.clone()));
+        }
+        if let Some(ring) = ring {
+            ring.push(entry);
+        }
+    }
+
+    /// The entries of a service, oldest first; `None` if it is not recorded.
+    pub(crate) fn entries(&self, service: &ServiceName) -> Option<Vec<Entry>> {
+        let taps = self.taps();
+        Some(taps.rings.get(service)?.entries.iter().map(|(entry, _)| entry.clone()).collect())
+    }
+
+    fn services(&self) -> Vec<ServiceName> {
+        self.taps().rings.keys().cloned().collect()
+    }
+
+    fn taps(&self) -> MutexGuard<'_, Taps> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl CheckTable {
+    /// Makes these the only services that are recorded.
+    pub(crate) fn record(&self, config: &Config) {
+        let services: Vec<ServiceName> =
+            config.services.iter().filter_map(|name| name.parse().ok()).collect();
+        {
+            let rings = &mut self.recorder().taps().rings;
+            rings.retain(|name, _| services.contains(name));
+            for service in &services {
+                let ring = rings.entry(service.clone()).or_default();
+                ring.capacity = config.max_results;
+                ring.trim();
+            }
+        }
+        for service in &services {
+            self.wake(service);
+        }
+    }
+
+    /// Yields a service's entries from now on; `None` if there are too many watches.
+    pub(crate) fn watch_results(&self, service: &ServiceName) -> Option<mpsc::Receiver<Entry>> {
+        let (sender, receiver) = mpsc::channel(WATCH_DEPTH);
+        {
+            let watches = &mut self.recorder().taps().watches;
+            watches.retain(|(_, watch)| !watch.is_closed());
+            if watches.len() >= MOST_WATCHES {
+                return None;
+            }
+            watches.push((service.clone(), sender));
+        }
+        self.wake(service);
+        Some(receiver)
+    }
+
+    /// Has the results of a service offered to the recorder again.
+    fn wake(&self, service: &ServiceName) {
+        for check in self.service(service.as_str()).iter().flat_map(|view| &view.checks) {
+            check.class.slot.set_extras(Extras::Recorder);
+        }
+    }
+}

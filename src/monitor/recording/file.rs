@@ -1,0 +1,223 @@
+//! `recording.json` in the data directory.
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    fs,
+    io::{self, BufWriter},
+    num::NonZeroU32,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
+
+use arcstr::ArcStr;
+use serde::{Deserialize, Serialize};
+use tokio::{task::spawn_blocking, time::sleep};
+use tokio_util::sync::CancellationToken;
+use tracing::error;
+
+use super::{Entry, Input, Recorder, Subject};
+use crate::{
+    judge::{Machine, Maintenance, Streak, Thresholds, Verdict},
+    model::{
+        CheckKey, Outcome, Reason, Status,
+        clock::{self, Timestamp},
+        compact::Pairs,
+    },
+    monitor::checks::CheckTable,
+    probe::Protocol,
+};
+
+pub(super) const NAME: &str = "recording.json";
+
+const VERSION: u32 = 1;
+
+/// How often the file is replaced while the daemon runs.
+const EVERY: Duration = Duration::from_secs(300);
+
+#[derive(Serialize, Deserialize)]
+struct Saved {
+    version: u32,
+    services: BTreeMap<String, Service>,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Service {
+    checks: Vec<Check>,
+    entries: Vec<Row>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Check {
+    instance: ArcStr,
+    check: ArcStr,
+    protocol: String,
+    /// Before passing, warning and critical.
+    thresholds: [u32; 3],
+    as_in_consul: bool,
+    tags: Arc<[ArcStr]>,
+    meta: Arc<Pairs>,
+}
+
+/// The position in `checks`, the start in milliseconds, the duration in microseconds, the input, and
+/// the judge before it.
+#[derive(Serialize, Deserialize)]
+struct Row(usize, i64, u32, SavedInput, SavedMachine);
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum SavedInput {
+    Ok,
+    Warning(String),
+    Failure(String),
+    Maintenance(bool),
+}
+
+/// The verdict, the streak, its gap, and whether it is in maintenance.
+#[derive(Serialize, Deserialize)]
+struct SavedMachine(String, i32, u8, bool);
+
+/// Saves the recordings now and then until `stop`, and then once more.
+pub(crate) async fn keep(
+    check_table: Arc<CheckTable>,
+    directory: PathBuf,
+    stop: CancellationToken,
+) {
+    loop {
+        let is_last = stop.run_until_cancelled(sleep(EVERY)).await.is_none();
+        let (check_table, directory) = (Arc::clone(&check_table), directory.clone());
+        let saved = spawn_blocking(move || save(check_table.recorder(), &directory)).await;
+        if let Err(error) = saved.map_err(io::Error::other).flatten() {
+            error!(%error, "Cannot save the recorded results");
+        }
+        if is_last {
+            return;
+        }
+    }
+}
+
+/// Replaces the file, so that a crash leaves the old one or the new one.
+pub(super) fn save(recorder: &Recorder, directory: &Path) -> io::Result<()> {
+    let path = directory.join(NAME);
+    let services = recorder.services().into_iter();
+    let services: BTreeMap<_, _> = services
+        .filter_map(|name| Some((name.to_string(), Service::of(&recorder.entries(&name)?))))
+        .collect();
+    if services.is_empty() {
+        return if path.exists() { fs::remove_file(path) } else { Ok(()) };
+    }
+    let new = path.with_extension("json.new");
+    let mut file = BufWriter::new(fs::File::create(&new)?);
+    serde_json::to_writer(&mut file, &Saved { version: VERSION, services })?;
+    file.into_inner()?.sync_all()?;
+    fs::rename(new, path)
+}
+
+/// Fills the recordings, which must still be empty. A file that cannot be used is set aside.
+pub(crate) fn load(recorder: &Recorder, directory: &Path) {
+    let path = directory.join(NAME);
+    match read(recorder, &path) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            let aside = path.with_extension(format!("json.damaged-{}", clock::now().millis()));
+            let moved_to = fs::rename(&path, &aside).ok().map(|()| aside.display().to_string());
+            error!(%error, moved_to, "Starting without the recorded results");
+        }
+        Ok(()) | Err(_) => {}
+    }
+}
+
+fn read(recorder: &Recorder, path: &Path) -> io::Result<()> {
+    let Saved { version, mut services } = serde_json::from_slice(&fs::read(path)?)?;
+    if version != VERSION {
+        return Err(io::Error::other(format!("it has the unknown version {version}")));
+    }
+    for (name, ring) in &mut recorder.taps().rings {
+        let entries = services.remove(name.as_str()).unwrap_or_default().into_entries();
+        for entry in entries.ok_or_else(|| io::Error::other("it has an invalid entry"))? {
+            ring.push(entry);
+        }
+    }
+    Ok(())
+}
+
+impl Service {
+    fn of(entries: &[Entry]) -> Self {
+        let (mut checks, mut positions) = (Vec::new(), HashMap::new());
+        let row = |entry: &Entry| {
+            let position = *positions.entry(Arc::as_ptr(&entry.subject)).or_insert_with(|| {
+                checks.push(Check::of(&entry.subject));
+                checks.len() - 1
+            });
+            let input = match entry.input {
+                Input::Result(Outcome::Success) => SavedInput::Ok,
+                Input::Result(Outcome::Warning(reason)) => SavedInput::Warning(reason.to_string()),
+                Input::Result(Outcome::Failure(reason)) => SavedInput::Failure(reason.to_string()),
+                Input::Result(Outcome::Inconclusive(_)) => return None,
+                Input::Maintenance(now) => SavedInput::Maintenance(now == Maintenance::On),
+            };
+            let (verdict, streak) = (entry.before.verdict().to_string(), entry.before.streak());
+            let is_out = entry.before.status() == Status::Maintenance;
+            let before = SavedMachine(verdict, streak.signed(), streak.gap(), is_out);
+            Some(Row(position, entry.started.millis(), entry.micros, input, before))
+        };
+        let entries = entries.iter().filter_map(row).collect();
+        Self { checks, entries }
+    }
+
+    fn into_entries(self) -> Option<Vec<Entry>> {
+        let subjects = self.checks.into_iter().map(|check| check.into_subject().map(Arc::new));
+        let subjects: Vec<_> = subjects.collect::<Option<_>>()?;
+        let reason = |word: String| Reason::ALL.iter().copied().find(|one| one.as_str() == word);
+        let maintenance = |is_on| if is_on { Maintenance::On } else { Maintenance::Off };
+        let entry = |Row(position, started, micros, input, before)| {
+            let input = match input {
+                SavedInput::Ok => Input::Result(Outcome::Success),
+                SavedInput::Warning(word) => Input::Result(Outcome::Warning(reason(word)?)),
+                SavedInput::Failure(word) => Input::Result(Outcome::Failure(reason(word)?)),
+                SavedInput::Maintenance(is_on) => Input::Maintenance(maintenance(is_on)),
+            };
+            let SavedMachine(word, streak, gap, is_out) = before;
+            let verdict = *Verdict::ALL.iter().find(|verdict| verdict.as_str() == word)?;
+            let streak = Streak::new(streak).with_gap(gap);
+            Some(Entry {
+                subject: Arc::clone(subjects.get(position)?),
+                started: Timestamp::from_millis(started),
+                micros,
+                input,
+                before: Machine::restore(verdict, streak, maintenance(is_out)),
+            })
+        };
+        self.entries.into_iter().map(entry).collect()
+    }
+}
+
+impl Check {
+    fn of(Subject { key, protocol, thresholds, tags, meta }: &Subject) -> Self {
+        Self {
+            instance: key.instance.shared(),
+            check: key.check.shared(),
+            protocol: protocol.to_string(),
+            thresholds: [
+                thresholds.success_before_passing(),
+                thresholds.failures_before_warning(),
+                thresholds.failures_before_critical(),
+            ],
+            as_in_consul: *thresholds == thresholds.as_in_consul(),
+            tags: Arc::clone(tags),
+            meta: Arc::clone(meta),
+        }
+    }
+
+    fn into_subject(self) -> Option<Subject> {
+        let [passing, warning, critical] = self.thresholds.map(NonZeroU32::new);
+        let thresholds = Thresholds::new(passing?, warning?, critical?).ok()?;
+        let (instance, check) = (self.instance.try_into().ok()?, self.check.try_into().ok()?);
+        Some(Subject {
+            key: CheckKey { instance, check },
+            protocol: Protocol::named(&self.protocol)?,
+            thresholds: if self.as_in_consul { thresholds.as_in_consul() } else { thresholds },
+            tags: self.tags,
+            meta: self.meta,
+        })
+    }
+}
