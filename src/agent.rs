@@ -42,6 +42,7 @@ mod sources;
 mod stale;
 pub(crate) mod survey;
 pub mod sweep;
+pub mod tag_expiry;
 #[cfg(test)]
 mod tests;
 mod ttl_clock;
@@ -122,6 +123,7 @@ pub struct Agent {
     /// Writes results into the rows.
     publisher: Publisher,
     ttl_clock: TtlClock,
+    tag_expiry: tag_expiry::TagExpiry,
     /// Where checks registered through the API may connect to. Until it is set, anywhere.
     egress: OnceLock<egress::Policy>,
     /// Shared by tasks that update the check table from an instance's rows. Exclusive for tasks that
@@ -180,6 +182,7 @@ impl Agent {
                 stale_after: AtomicU32::new(Schedule::STALE_AFTER.get()),
                 publisher,
                 ttl_clock: TtlClock::default(),
+                tag_expiry: tag_expiry::TagExpiry::default(),
                 egress: OnceLock::new(),
                 turn: RwLock::default(),
                 latest: std::sync::Mutex::default(),
@@ -257,6 +260,11 @@ impl Agent {
     /// Sets the limits of the guard and the damping.
     pub fn configure_holds(&self, guard: guard::Config, damping: damping::Config) {
         self.publisher.configure_holds(guard, damping);
+    }
+
+    /// Sets the services whose results are recorded.
+    pub(crate) fn configure_recording(&self, config: &crate::monitor::recording::Config) {
+        self.check_table.record(config);
     }
 
     /// Whether all clients are on this host. Then a missed heartbeat is published at once, however

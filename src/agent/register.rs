@@ -127,6 +127,7 @@ impl Agent {
         }
         // If it was the configuration's, the next reload that still has it restores it.
         tx.put_limited(row.clone())?;
+        super::tag_expiry::renew(tx, &row.id);
         if terms.replaces_checks {
             let mentioned: HashSet<&str> = checks.iter().map(|c| &*c.1.id).collect();
             self.drop_checks(tx, &row.id, &mentioned);

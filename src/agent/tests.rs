@@ -30,6 +30,7 @@ mod aging;
 mod agree;
 mod alias;
 mod configured;
+mod expiring;
 mod heartbeat;
 mod holds;
 mod many;
