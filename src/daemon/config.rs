@@ -17,6 +17,7 @@ pub mod check;
 mod cluster;
 mod consul;
 mod crowd;
+mod decisions;
 mod destination;
 pub mod detection_time;
 pub mod discovery;
@@ -141,6 +142,10 @@ pub struct File {
     /// How many of the latest attempts of each check to keep for `rollcall explain`. At most 32; 0
     /// keeps none.
     pub explain_attempts: crate::monitor::state::Kept,
+    /// The services whose results are kept for `rollcall replay` and `rollcall gate --last`.
+    pub recording: crate::monitor::recording::Config,
+    /// Which tags and metadata expire.
+    pub tag_expiry: crate::agent::tag_expiry::Config,
     /// What to discover in a Kubernetes cluster.
     pub kubernetes: kubernetes::Config,
     /// Whether to reload by itself within five seconds when this file, one of `service_files`, or a
@@ -196,6 +201,8 @@ impl Default for File {
             grace_period: Period::from_secs(10),
             event_history: 1000,
             explain_attempts: crate::monitor::state::Kept::default(),
+            recording: crate::monitor::recording::Config::default(),
+            tag_expiry: crate::agent::tag_expiry::Config::default(),
             kubernetes: kubernetes::Config::default(),
             watch_files: None,
             service_files: Vec::new(),
@@ -259,6 +266,10 @@ pub struct Config {
     pub event_history: usize,
     /// How many attempts of each check are kept.
     pub explain_attempts: crate::monitor::state::Kept,
+    /// The services whose results are kept for `rollcall replay` and `rollcall gate --last`.
+    pub recording: crate::monitor::recording::Config,
+    /// Which tags and metadata expire.
+    pub tag_expiry: crate::agent::tag_expiry::Config,
     /// What to discover in a Kubernetes cluster.
     pub kubernetes: kubernetes::Config,
     /// Whether to reload when a file of the configuration has changed.
@@ -441,6 +452,8 @@ fn mean(mut file: File, overrides: &Overrides, roll: Roll) -> Config {
         grace_period: file.grace_period.get(),
         event_history: file.event_history,
         explain_attempts: file.explain_attempts,
+        recording: file.recording,
+        tag_expiry: file.tag_expiry,
         watch_files: file.watch_files.unwrap_or(file.kubernetes.enabled),
         kubernetes: file.kubernetes,
         discovery: Vec::new(),

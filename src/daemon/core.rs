@@ -84,6 +84,7 @@ impl Core {
         );
         let agent = agent.trusting(doubt.clone()).with_check_tls(config.consul_check_tls.clone());
         agent.configure_holds(config.guard.clone(), config.damping.clone());
+        agent.configure_tag_expiry(&config.tag_expiry);
         agent.set_local_clients(config.listen.http.ip().is_loopback());
         let (leases, sessions) = expiry::leases(Arc::clone(&store), metrics.clone());
         let network = Network::new(Policy::new(&config.egress))
@@ -196,6 +197,7 @@ impl Core {
         tasks.spawn("uptime", agent().keep_uptime(end()));
         tasks.spawn("sweeper", agent().sweep(end()));
         tasks.spawn("reaper", agent().reap(end()));
+        tasks.spawn("tags", agent().expire_tags(end()));
         tasks.spawn("stale", agent().mark_stale(end()));
         self.readiness.send_replace(Readiness::Starting);
         Ok(())

@@ -247,6 +247,8 @@ impl Reloader {
         agent.define(std::mem::take(&mut config.file_definitions));
         agent.allow_programs(config.checks.exec.allows_api());
         agent.configure_holds(config.guard.clone(), config.damping.clone());
+        agent.configure_recording(&config.recording);
+        agent.configure_tag_expiry(&config.tag_expiry);
         self.status_page.store(Arc::new(config.status_page.clone()));
         let difference = agent.configure(registrations).await;
         if let Some(log) = &self.log

@@ -10,7 +10,7 @@ use super::{Fault, core::Core};
 use crate::{
     api::{Readiness, native},
     daemon::config::Config,
-    monitor::events::Event,
+    monitor::{events::Event, recording},
     runtime::{
         outbound::{Client, Destination},
         tasks::Tasks,
@@ -43,6 +43,10 @@ pub(super) fn start(
         // The variables may have been meant for another program.
         Err(error) => warn!(error, "Nothing is traced: the OTEL_ variables cannot be used"),
     }
+    core.agent.configure_recording(&config.recording);
+    recording::file::load(core.check_table.recorder(), &config.data_dir);
+    let (check_table, folder) = (Arc::clone(&core.check_table), config.data_dir.clone());
+    tasks.spawn("recording", recording::file::keep(check_table, folder, stop.clone()));
     notify(core, config, stop, tasks)
 }
 

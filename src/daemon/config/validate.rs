@@ -51,6 +51,7 @@ pub(super) fn file(reader: &mut Reader<'_>, root: &Node, file: &File, overrides:
     }
     bounds(reader, root, file);
     holds::validate(reader, root, file);
+    super::decisions::validate(reader, root, file);
     series::warn(reader, root, &file.metrics);
     self_health::validate(reader, root, &file.self_health);
 }
