@@ -33,9 +33,12 @@ use crate::{
 
 mod events;
 mod explain;
+pub(crate) mod gate;
 mod probe;
+pub(crate) mod replay;
 mod self_health;
 mod snapshot;
+pub(crate) mod tag_expiry;
 
 pub use events::{Event, Missed};
 pub use explain::{Ahead, Explanation, Holding, Observed, Published, Thresholds};
@@ -156,6 +159,16 @@ pub(super) fn routes() -> Routes {
     Routes::new()
         .route(SERVICES, get(rule::READ_CHECKS, services))
         .route(EVENTS, get(rule::READ_CHECKS, events::list))
+        .route(
+            gate::PATH,
+            get(rule::READ_SERVICES, gate::ask).on(
+                http::Method::POST,
+                rule::READ_SERVICES,
+                gate::webhook,
+            ),
+        )
+        .route(replay::PATH, get(rule::READ_SERVICES, replay::run))
+        .route(tag_expiry::PATH, get(rule::READ_SERVICES, tag_expiry::list))
         .route(SELF, get(rule::READ_OPERATOR, self_health::show))
         .route(SNAPSHOT, get(rule::ADMIN, snapshot::save))
         .route(REGISTER, put(rule::WRITE_SERVICES, consul::register::owned))

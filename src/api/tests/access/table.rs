@@ -34,6 +34,9 @@ fn body(route: &str) -> Value {
         "/v1/coordinate/update" => json!({"Node": "vault-node", "Coord": {"Vec": vec![1; 8]}}),
         "/v1/session/create" => json!({"Node": "vault-node", "NodeChecks": []}),
         "/v1/txn" => json!([{"KV": {"Verb": "delete", "Key": "vault/key"}}]),
+        native::gate::PATH => {
+            json!({"name": "vault", "metadata": {"canary": "a", "baseline": "b", "last": "1m"}})
+        }
         "/ui/recheck" | "/ui/maintenance" => json!("id=vault-2&enable=true"),
         _ => Value::Null,
     }
@@ -170,7 +173,9 @@ async fn a_reader_reads_everything_and_changes_nothing() {
         let mut reveals = false;
         for uri in case.uris.iter().step_by(3) {
             let (status, text) = guarded.attempt("reader", &case, uri).await;
-            let is_refused = case.method != Method::GET || case.is_for_admins;
+            // Flagger can only post its question.
+            let is_read = case.method == Method::GET || case.route == native::gate::PATH;
+            let is_refused = !is_read || case.is_for_admins;
             assert_eq!(status == 403, is_refused, "{} {uri}: {text}", case.method);
             reveals |= text.contains("hush");
         }

@@ -1,0 +1,259 @@
+//! The release gate.
+//!
+//! Argo Rollouts takes any status but 2xx for a broken measurement and reads the verdict from the body.
+//! Flagger posts its parameters and reads only the status, so there the verdict decides it.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use axum::{
+    Json,
+    extract::{RawQuery, State},
+    response::{IntoResponse as _, Response},
+};
+use bytes::Bytes;
+use http::StatusCode;
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep};
+
+use self::question::{Question, Window};
+use super::{ApiError, App, Caller, Params, replay};
+use crate::{
+    api::auth::{Level, Resource},
+    judge::canary_analysis::{self as analysis, Decision, Group, SLICES, Sample, Samples},
+    model::{Status, clock},
+    monitor::recording::{Entry, Input},
+};
+
+mod question;
+
+pub(crate) const PATH: &str = "/v1/rollcall/gate";
+
+/// The answer of a gate.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Report {
+    pub(crate) verdict: Verdict,
+    /// Why, in a few words.
+    pub(crate) reason: String,
+    pub(crate) service: String,
+    /// The period that the results cover.
+    pub(crate) seconds: f64,
+    pub(crate) checks: Vec<Comparison>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Verdict {
+    Go,
+    Inconclusive,
+    Rollback,
+}
+
+/// See [`analysis::Comparison`].
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Comparison {
+    pub(crate) check: String,
+    pub(crate) canary: Figures,
+    pub(crate) baseline: Figures,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) error_difference: Option<Test>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) latency_ratio: Option<Test>,
+}
+
+/// See [`analysis::Figures`].
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct Figures {
+    pub(crate) instances: usize,
+    pub(crate) probes: u32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) error_rate: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) latency_seconds: Option<f64>,
+}
+
+/// See [`analysis::Test`].
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct Test {
+    pub(crate) verdict: Verdict,
+    pub(crate) estimate: f64,
+    pub(crate) interval: [f64; 2],
+    pub(crate) tolerated: f64,
+}
+
+/// What Flagger posts, as far as it matters.
+#[derive(Debug, Deserialize)]
+struct Webhook {
+    name: Option<String>,
+    metadata: Option<BTreeMap<String, String>>,
+}
+
+pub(super) async fn ask(
+    State(app): State<Arc<App>>,
+    caller: Caller,
+    RawQuery(query): RawQuery,
+) -> Result<Response, ApiError> {
+    let question = Question::parse(Params::parse(query.as_deref()).iter());
+    answer(&app, &caller, question.map_err(ApiError::bad)?).await
+}
+
+pub(super) async fn webhook(
+    State(app): State<Arc<App>>,
+    caller: Caller,
+    RawQuery(query): RawQuery,
+    body: Bytes,
+) -> Result<Response, ApiError> {
+    let Webhook { name, metadata } = serde_json::from_slice(&body)
+        .map_err(|error| ApiError::bad(format!("not the body of Flagger's webhook: {error}")))?;
+    let params = Params::parse(query.as_deref());
+    let defaults = name.as_deref().map(|name| ("service", name)).into_iter();
+    let metadata = metadata.iter().flatten().map(|(name, text)| (&**name, &**text));
+    let all = defaults.chain([("expect", "go")]).chain(params.iter()).chain(metadata);
+    let question = Question::parse(all).map_err(ApiError::bad)?;
+    answer(&app, &caller, question).await
+}
+
+async fn answer(app: &App, caller: &Caller, question: Question) -> Result<Response, ApiError> {
+    caller.require(Level::Read, Resource::Services, question.service.as_str())?;
+    let expect = question.expect;
+    let report = match question.window {
+        Window::For(time) => {
+            let samples = watch(app, &question, time).await?;
+            Report::of(&question, &samples, time)
+        }
+        Window::Last(time) => {
+            let service = question.service.clone();
+            replay::with_entries(app, &service, move |all| look_back(&question, &all, time)).await?
+        }
+    };
+    if caller.is_revoked() {
+        return Err(crate::api::auth::Denied::revoked().into());
+    }
+    let is_expected = expect.is_none_or(|expect| expect == report.verdict);
+    let status = if is_expected { StatusCode::OK } else { StatusCode::PRECONDITION_FAILED };
+    Ok((status, Json(report)).into_response())
+}
+
+/// Gathers the results that are to come.
+async fn watch(app: &App, question: &Question, time: Duration) -> Result<Samples, ApiError> {
+    let (service, check_table) = (&question.service, &app.view.registry);
+    if !check_table.has_service(service) {
+        let text = format!("this daemon has no service {:?}", service.as_str());
+        return Err(ApiError::new(StatusCode::NOT_FOUND, text));
+    }
+    let entries = check_table.watch_results(service);
+    let mut entries = entries.ok_or_else(|| ApiError::too_many(Duration::from_secs(10)))?;
+    let (started, mut samples) = (Instant::now(), Samples::default());
+    let mut end = std::pin::pin!(sleep(time));
+    loop {
+        tokio::select! {
+            () = &mut end => return Ok(samples),
+            () = app.stop.cancelled() => {
+                return Err(ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "the daemon is stopping"));
+            }
+            Some(entry) = entries.recv() => {
+                if let Some(group) = question.group_of(&entry.subject) {
+                    add(&mut samples, group, &entry, slice(started.elapsed(), time));
+                }
+            }
+        }
+    }
+}
+
+/// Compares recorded results, from the canary's first one on.
+fn look_back(question: &Question, entries: &[Entry], time: Duration) -> Report {
+    let now = clock::now();
+    let recent = entries.iter().filter(|entry| now.since(entry.ended()) <= time);
+    let grouped: Vec<_> =
+        recent.filter_map(|entry| Some((question.group_of(&entry.subject)?, entry))).collect();
+    let first = grouped.iter().position(|(group, _)| *group == Group::Canary);
+    let grouped = &grouped[first.unwrap_or(0)..];
+    let start = grouped.first().map_or(now, |(_, entry)| entry.ended());
+    let (time, mut samples) = (now.since(start), Samples::default());
+    for (group, entry) in grouped {
+        add(&mut samples, *group, entry, slice(entry.ended().since(start), time));
+    }
+    Report::of(question, &samples, time)
+}
+
+fn slice(passed: Duration, period: Duration) -> usize {
+    let slice = passed.as_micros() * SLICES as u128 / period.as_micros().max(1);
+    usize::try_from(slice).unwrap_or(usize::MAX).min(SLICES - 1)
+}
+
+fn add(samples: &mut Samples, group: Group, entry: &Entry, slice: usize) {
+    if let Input::Result(outcome) = entry.input
+        && entry.before.status() != Status::Maintenance
+    {
+        let (key, protocol) = (&entry.subject.key, entry.subject.protocol.as_str());
+        samples.add(group, Sample { key, protocol, slice, outcome, duration: entry.duration() });
+    }
+}
+
+impl Report {
+    fn of(question: &Question, samples: &Samples, time: Duration) -> Self {
+        let compared = samples.compare(question.tolerance);
+        let decision = analysis::decide(&compared);
+        Self {
+            verdict: decision.into(),
+            reason: reason(&compared, decision),
+            service: question.service.to_string(),
+            seconds: time.as_secs_f64(),
+            checks: compared.into_iter().map(Comparison::from).collect(),
+        }
+    }
+}
+
+fn reason(compared: &[analysis::Comparison], decision: Decision) -> String {
+    if compared.iter().all(|one| one.canary.probes == 0) {
+        return "no instance that matches the canary was probed".into();
+    }
+    if compared.iter().all(|one| one.baseline.probes == 0) {
+        return "no instance that matches only the baseline was probed".into();
+    }
+    let tests = compared.iter().flat_map(|one| {
+        [("error rate", one.errors), ("latency", one.latency)].map(|test| (&one.check, test))
+    });
+    let decisive = tests.filter(|(_, (_, test))| {
+        test.map_or(Decision::Inconclusive, |test| test.decision) == decision
+    });
+    let names: Vec<_> = decisive.map(|(check, (what, _))| format!("{what} ({check})")).collect();
+    match decision {
+        Decision::Go => "the canary is within the tolerances".into(),
+        Decision::Inconclusive => format!("too few or too uneven results for {}", names.join(", ")),
+        Decision::Rollback => format!("the canary has a higher {}", names.join(" and ")),
+    }
+}
+
+impl From<Decision> for Verdict {
+    fn from(decision: Decision) -> Self {
+        match decision {
+            Decision::Go => Self::Go,
+            Decision::Inconclusive => Self::Inconclusive,
+            Decision::Rollback => Self::Rollback,
+        }
+    }
+}
+
+impl From<analysis::Comparison> for Comparison {
+    fn from(compared: analysis::Comparison) -> Self {
+        let figures = |analysis::Figures { instances, probes, error_rate, latency }| Figures {
+            instances,
+            probes,
+            error_rate,
+            latency_seconds: latency,
+        };
+        let test = |analysis::Test { estimate, low, high, tolerated, decision }| Test {
+            verdict: decision.into(),
+            estimate,
+            interval: [low, high],
+            tolerated,
+        };
+        Self {
+            check: compared.check,
+            canary: figures(compared.canary),
+            baseline: figures(compared.baseline),
+            error_difference: compared.errors.map(test),
+            latency_ratio: compared.latency.map(test),
+        }
+    }
+}

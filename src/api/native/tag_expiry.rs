@@ -1,0 +1,67 @@
+//! The tags and metadata that expire, and when.
+
+use std::sync::Arc;
+
+use axum::{
+    Json,
+    extract::{RawQuery, State},
+};
+use serde::{Deserialize, Serialize};
+
+use super::{App, Caller, Params};
+use crate::api::auth::Resource;
+
+pub(crate) const PATH: &str = "/v1/rollcall/tag-expiry";
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Report {
+    /// Whether a tier with a time to live is configured.
+    pub(crate) enabled: bool,
+    pub(crate) dry_run: bool,
+    pub(crate) items: Vec<Item>,
+}
+
+/// A tag or a metadata key of an instance.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Item {
+    pub(crate) service: String,
+    pub(crate) instance: String,
+    /// `tag` or `meta`.
+    pub(crate) kind: String,
+    pub(crate) name: String,
+    pub(crate) tier: String,
+    /// Of the instance since it was registered.
+    pub(crate) failure_rate: f64,
+    /// The time to live at that rate.
+    pub(crate) ttl_seconds: f64,
+    pub(crate) remaining_seconds: f64,
+    pub(crate) expired: bool,
+}
+
+pub(super) async fn list(
+    State(app): State<Arc<App>>,
+    caller: Caller,
+    RawQuery(query): RawQuery,
+) -> Json<Report> {
+    let (params, config) = (Params::parse(query.as_deref()), app.view.agent.tag_expiry_config());
+    let mut all = app.view.agent.expiring(&config).await;
+    all.retain(|one| {
+        params.get("service").is_none_or(|name| name == &*one.row.name)
+            && caller.reads(Resource::Services, &one.row.name)
+    });
+    let items = all.iter().flat_map(|one| {
+        one.items.iter().map(|item| Item {
+            service: one.row.name.to_string(),
+            instance: one.row.id.to_string(),
+            kind: if item.is_tag { "tag" } else { "meta" }.to_owned(),
+            name: item.name.to_string(),
+            tier: item.tier.to_owned(),
+            failure_rate: one.failure_rate,
+            ttl_seconds: item.ttl.as_secs_f64(),
+            remaining_seconds: item.left.as_secs_f64(),
+            expired: item.left.is_zero(),
+        })
+    });
+    let enabled = config.tiers().next().is_some();
+    Json(Report { enabled, dry_run: config.dry_run, items: items.collect() })
+}
