@@ -17,9 +17,11 @@ macro_rules! eprintln {
 }
 
 mod client;
+mod columns;
 mod doctor;
 mod explain;
 mod file;
+mod gate;
 mod import;
 mod init;
 mod kv;
@@ -31,9 +33,11 @@ mod probe;
 mod recheck;
 mod register;
 mod reload;
+mod replay;
 mod run;
 mod schema;
 mod snapshot;
+mod tag_expiry;
 #[cfg(test)]
 mod testing;
 mod token;
@@ -82,6 +86,15 @@ enum Command {
     Explain(explain::Args),
     /// Show status changes as they happen.
     Watch(watch::Args),
+    /// Compare a canary's error rate and latency with its baseline's, and decide about the release.
+    ///
+    /// The exit code is 0 for go, 1 for roll back and 3 for too little evidence. It is 2 if the
+    /// question is invalid, and 69 if the daemon has not answered it.
+    Gate(gate::Args),
+    /// Show the status changes that other thresholds would have made of recorded results.
+    Replay(replay::Args),
+    /// List the tags and metadata that expire, and when. Removes nothing.
+    TagExpiry(tag_expiry::Args),
     /// Register an instance of a service, from a file or from options.
     ///
     /// An instance with the same id is replaced; its checks keep their statuses.
@@ -129,7 +142,7 @@ pub enum Exit {
     Usage,
     /// Stopped immediately by a second signal.
     Interrupted,
-    /// For `lock`: the lock was not free in time, and the command was not run.
+    /// For `lock`: the lock was not free in time, and the command was not run. For `gate`: no answer.
     Unavailable,
     /// For `lock`: the lock was lost, and the command was stopped.
     Lost,
@@ -181,6 +194,9 @@ impl Command {
             Self::Ls(args) => asynchronously(ls::run(args, out)),
             Self::Explain(args) => asynchronously(explain::run(args, out)),
             Self::Watch(args) => asynchronously(watch::run(args, out)),
+            Self::Gate(args) => return Ok(gate::run(&args, out)),
+            Self::Replay(args) => asynchronously(replay::run(args, out)),
+            Self::TagExpiry(args) => asynchronously(tag_expiry::run(args, out)),
             Self::Register(args) => asynchronously(register::run(args, out)),
             Self::Deregister(args) => asynchronously(register::deregister(args, out)),
             Self::Undo(args) => asynchronously(register::undo(args, out)),

@@ -290,6 +290,13 @@ pub(super) fn escape(name: &str) -> String {
     url::form_urlencoded::byte_serialize(name.as_bytes()).collect::<String>().replace('+', "%20")
 }
 
+/// A path with those parameters that have a value.
+pub(super) fn path_with<const N: usize>(path: &str, all: [(&str, Option<String>); N]) -> String {
+    let given = all.into_iter().filter_map(|(name, value)| Some((name, value?)));
+    let query = url::form_urlencoded::Serializer::new(String::new()).extend_pairs(given).finish();
+    format!("{path}?{query}")
+}
+
 /// A duration in the syntax of Consul's API, which does not know days.
 pub(super) fn duration(duration: Duration) -> String {
     let millis = duration.as_millis();
