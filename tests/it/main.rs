@@ -10,6 +10,7 @@ mod config;
 #[cfg(target_os = "linux")]
 mod consumers;
 mod daemon;
+mod decisions;
 mod dial;
 mod discovery;
 mod dns;
