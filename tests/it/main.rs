@@ -11,6 +11,7 @@ mod config;
 mod consumers;
 mod daemon;
 mod datacenters;
+mod decisions;
 mod dial;
 mod discovery;
 mod dns;
