@@ -21,6 +21,7 @@ use tracing::{error, info, warn};
 
 pub(crate) mod blackbox;
 pub mod config;
+mod consul;
 mod core;
 mod dns;
 #[cfg(feature = "kubernetes")]

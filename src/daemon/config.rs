@@ -18,6 +18,7 @@ pub mod check;
 mod cluster;
 mod consul;
 mod crowd;
+mod decisions;
 mod destination;
 pub mod detection_time;
 pub mod discovery;
@@ -30,6 +31,7 @@ mod holds;
 mod ids;
 mod inputs;
 mod limits;
+mod neighbours;
 mod program;
 mod read;
 mod self_health;
@@ -42,6 +44,7 @@ mod urls;
 mod validate;
 
 use std::{
+    collections::BTreeMap,
     fmt,
     net::SocketAddr,
     net::{IpAddr, Ipv4Addr},
@@ -64,7 +67,7 @@ use self::{
 };
 pub(crate) use self::{consul::Requests, inputs::Inputs};
 use crate::{
-    agent::{ClusterConfig, FileDefinitions},
+    agent::{ClusterConfig, DATACENTER, FileDefinitions, datacenters},
     api::{self, dns},
     judge::policy,
     model::duration::Period,
@@ -90,6 +93,13 @@ type HashSet<T> = std::collections::HashSet<T, foldhash::fast::RandomState>;
 pub struct File {
     /// The name of this node in the API. Default: the host name.
     pub node_name: Option<String>,
+    /// The name of this data centre, of lower-case letters, digits, `-` and `_`.
+    pub datacenter: String,
+    /// Other data centres by their names, to which `?dc=` and DNS names such as
+    /// `web.service.dc2.consul` lead. An entry for this one is ignored.
+    pub datacenters: BTreeMap<String, datacenters::Config>,
+    /// A Consul whose external nodes are probed, in place of consul-esm. Default: none.
+    pub consul: Option<crate::source::consul::catalog::Config>,
     /// The folder for data that must survive a restart. Created if it does not exist.
     pub data_dir: PathBuf,
     /// The addresses that the daemon listens on.
@@ -144,6 +154,10 @@ pub struct File {
     /// How many of the latest attempts of each check to keep for `rollcall explain`. At most 32; 0
     /// keeps none.
     pub explain_attempts: crate::monitor::state::Kept,
+    /// The services whose results are kept for `rollcall replay` and `rollcall gate --last`.
+    pub recording: crate::monitor::recording::Config,
+    /// Which tags and metadata expire.
+    pub tag_expiry: crate::agent::tag_expiry::Config,
     /// What to discover in a Kubernetes cluster.
     pub kubernetes: kubernetes::Config,
     /// Whether to reload by itself within five seconds when this file, one of `service_files`, or a
@@ -177,6 +191,9 @@ impl Default for File {
     fn default() -> Self {
         Self {
             node_name: None,
+            datacenter: DATACENTER.to_owned(),
+            datacenters: BTreeMap::new(),
+            consul: None,
             data_dir: PathBuf::from("./rollcall-data"),
             listen: api::Listen::default(),
             tls: None,
@@ -200,6 +217,8 @@ impl Default for File {
             grace_period: Period::from_secs(10),
             event_history: 1000,
             explain_attempts: crate::monitor::state::Kept::default(),
+            recording: crate::monitor::recording::Config::default(),
+            tag_expiry: crate::agent::tag_expiry::Config::default(),
             kubernetes: kubernetes::Config::default(),
             watch_files: None,
             service_files: Vec::new(),
@@ -219,6 +238,12 @@ impl Default for File {
 pub struct Config {
     /// The name of this node.
     pub node_name: String,
+    /// The name of this data centre.
+    pub datacenter: String,
+    /// The other data centres.
+    pub datacenters: BTreeMap<String, datacenters::Config>,
+    /// The Consul whose external nodes are probed.
+    pub consul: Option<crate::source::consul::catalog::Config>,
     /// The folder for data that must survive a restart.
     pub data_dir: PathBuf,
     /// The addresses that the daemon listens on.
@@ -265,6 +290,10 @@ pub struct Config {
     pub event_history: usize,
     /// How many attempts of each check are kept.
     pub explain_attempts: crate::monitor::state::Kept,
+    /// The services whose results are kept for `rollcall replay` and `rollcall gate --last`.
+    pub recording: crate::monitor::recording::Config,
+    /// Which tags and metadata expire.
+    pub tag_expiry: crate::agent::tag_expiry::Config,
     /// What to discover in a Kubernetes cluster.
     pub kubernetes: kubernetes::Config,
     /// Whether to reload when a file of the configuration has changed.
@@ -294,7 +323,8 @@ impl Config {
 
     /// Where checks registered through the API may go.
     pub fn api_egress(&self) -> Policy {
-        let is_local = self.listen.http.ip().is_loopback();
+        // Whoever writes to a Consul that is followed may be on any host.
+        let is_local = self.listen.http.ip().is_loopback() && self.consul.is_none();
         let policy = if is_local { Policy::for_local_api } else { Policy::for_api };
         policy(&self.egress)
     }
@@ -420,6 +450,9 @@ fn mean(mut file: File, overrides: &Overrides, roll: Roll) -> Config {
     }
     Config {
         node_name: over.node_name.or(file.node_name).unwrap_or_else(host_name),
+        datacenter: file.datacenter,
+        datacenters: file.datacenters,
+        consul: file.consul,
         data_dir: over.data_dir.unwrap_or(file.data_dir),
         listen: api::Listen {
             http: over.http.unwrap_or(file.listen.http),
@@ -451,6 +484,8 @@ fn mean(mut file: File, overrides: &Overrides, roll: Roll) -> Config {
         grace_period: file.grace_period.get(),
         event_history: file.event_history,
         explain_attempts: file.explain_attempts,
+        recording: file.recording,
+        tag_expiry: file.tag_expiry,
         watch_files: file.watch_files.unwrap_or(file.kubernetes.enabled),
         kubernetes: file.kubernetes,
         discovery: Vec::new(),

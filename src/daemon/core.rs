@@ -9,6 +9,7 @@ use super::{COMMAND_DEPTH, Fault, state, stops::Stops};
 use crate::{
     agent::{
         Agent,
+        datacenters::Datacenters,
         passive::{Engine, Heartbeat},
     },
     api::{OnDemand, Readiness, ReloadHandle, View, auth::Access},
@@ -83,7 +84,12 @@ impl Core {
             (metrics.clone(), events.clone()),
         );
         let agent = agent.trusting(doubt.clone()).with_check_tls(config.consul_check_tls.clone());
+        let outbound = metrics::outbound::Outbound::register(&metrics);
+        let known = Datacenters::new(&config.datacenter, &config.datacenters, &outbound);
+        let agent =
+            agent.within(known.map_err(|said| Fault::Failed { name: "datacenters", said })?);
         agent.configure_holds(config.guard.clone(), config.damping.clone());
+        agent.configure_tag_expiry(&config.tag_expiry);
         agent.set_local_clients(config.listen.http.ip().is_loopback());
         let (leases, sessions) = expiry::leases(Arc::clone(&store), metrics.clone());
         let network = Network::new(Policy::new(&config.egress))
@@ -96,7 +102,7 @@ impl Core {
             leases,
             check_table,
             events,
-            outbound: metrics::outbound::Outbound::register(&metrics),
+            outbound,
             metrics,
             doubt,
             readiness: watch::Sender::new(Readiness::Recalling),
@@ -196,6 +202,7 @@ impl Core {
         tasks.spawn("uptime", agent().keep_uptime(end()));
         tasks.spawn("sweeper", agent().sweep(end()));
         tasks.spawn("reaper", agent().reap(end()));
+        tasks.spawn("tags", agent().expire_tags(end()));
         tasks.spawn("stale", agent().mark_stale(end()));
         self.readiness.send_replace(Readiness::Starting);
         Ok(())

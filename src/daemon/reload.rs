@@ -252,6 +252,8 @@ impl Reloader {
         agent.allow_programs(config.checks.exec.allows_api());
         self.blackbox.store(Arc::new(config.blackbox.clone()));
         agent.configure_holds(config.guard.clone(), config.damping.clone());
+        agent.configure_recording(&config.recording);
+        agent.configure_tag_expiry(&config.tag_expiry);
         self.status_page.store(Arc::new(config.status_page.clone()));
         let difference = agent.configure(registrations).await;
         if let Some(log) = &self.log
@@ -298,6 +300,9 @@ async fn next_share(shared: Option<&mut Shared>) -> Option<Vec<Registration>> {
 fn fixed_settings(old: &Config, new: &Config) -> Vec<&'static str> {
     let differ = [
         ("node_name", old.node_name != new.node_name),
+        ("datacenter", old.datacenter != new.datacenter),
+        ("datacenters", old.datacenters != new.datacenters),
+        ("consul", old.consul != new.consul),
         ("data_dir", old.data_dir != new.data_dir),
         ("listen", old.listen != new.listen),
         ("auth", old.auth.is_some() != new.auth.is_some()),
