@@ -5,10 +5,13 @@
 mod access;
 mod braked;
 mod cli;
+mod client;
 mod config;
 #[cfg(target_os = "linux")]
 mod consumers;
 mod daemon;
+mod datacenters;
+mod decisions;
 mod dial;
 mod discovery;
 mod dns;

@@ -12,10 +12,7 @@ use bytes::Bytes;
 use http::{HeaderValue, StatusCode, header};
 use serde::Serialize;
 
-use super::{
-    DATACENTER,
-    read::{Answer, ReadRequest, read},
-};
+use super::read::{Answer, ReadRequest, read};
 use crate::{
     api::{
         auth::{Level, Resource},
@@ -236,7 +233,7 @@ pub(super) async fn put(
     value: Bytes,
 ) -> Result<Response, ApiError> {
     let params = &asked.params;
-    params.validate_read(DATACENTER)?;
+    params.validate_read()?;
     let key = some_key(named)?;
     asked.caller.require(Level::Write, Resource::Keys, &key)?;
     let flags = number(params, "flags")?.unwrap_or(0);
@@ -252,7 +249,7 @@ pub(super) async fn delete(
     asked: ReadRequest,
 ) -> Result<Response, ApiError> {
     let params = &asked.params;
-    params.validate_read(DATACENTER)?;
+    params.validate_read()?;
     validate_exclusive(params, &["recurse", "cas"])?;
     let tree = params.has("recurse");
     let key = if tree { key(named) } else { some_key(named)? };

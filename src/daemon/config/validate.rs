@@ -15,6 +15,7 @@ pub(super) const TICKS: RangeInclusive<Duration> =
 /// Checks constraints that involve several keys.
 pub(super) fn file(reader: &mut Reader<'_>, root: &Node, file: &File, overrides: &Overrides) {
     listeners(reader, root, file, overrides);
+    super::cluster::validate(reader, root, file, overrides);
     exposure::tls(reader, root, file);
     exposure::limits(reader, root, file);
     let setting = |section, key, flag| Setting { root, path: [section, key], flag };
@@ -43,6 +44,7 @@ pub(super) fn file(reader: &mut Reader<'_>, root: &Node, file: &File, overrides:
         setting("consul_check_tls", "", false).blame(reader, problem, "cannot be set up");
     }
     super::sinks::validate(reader, root, file);
+    super::neighbours::validate(reader, root, file);
     if file.kubernetes.enabled && !cfg!(feature = "kubernetes") {
         let problem = Problem::error("this build of rollcall does not include Kubernetes")
             .help("build it with the feature `kubernetes`, which is on by default");
@@ -50,6 +52,7 @@ pub(super) fn file(reader: &mut Reader<'_>, root: &Node, file: &File, overrides:
     }
     bounds(reader, root, file);
     holds::validate(reader, root, file);
+    super::decisions::validate(reader, root, file);
     series::warn(reader, root, &file.metrics);
     self_health::validate(reader, root, &file.self_health);
 }
