@@ -16,10 +16,13 @@ macro_rules! eprintln {
     ($($argument:tt)*) => { $crate::cli::print_error(&format!($($argument)*)) };
 }
 
+mod blackbox;
 mod client;
+mod columns;
 mod doctor;
 mod explain;
 mod file;
+mod gate;
 mod import;
 mod init;
 mod kv;
@@ -31,9 +34,11 @@ mod probe;
 mod recheck;
 mod register;
 mod reload;
+mod replay;
 mod run;
 mod schema;
 mod snapshot;
+mod tag_expiry;
 #[cfg(test)]
 mod testing;
 mod token;
@@ -57,6 +62,10 @@ pub struct Cli {
 enum Command {
     /// Run the daemon.
     Run(run::Args),
+    /// Serve `/probe` in place of Prometheus's blackbox exporter, with its options and its file.
+    ///
+    /// The word `blackbox` may be left out before these options.
+    Blackbox(Box<blackbox::Args>),
     /// Check a configuration file and show what it would run.
     Validate(validate::Args),
     /// Write a commented configuration file to start from.
@@ -82,6 +91,15 @@ enum Command {
     Explain(explain::Args),
     /// Show status changes as they happen.
     Watch(watch::Args),
+    /// Compare a canary's error rate and latency with its baseline's, and decide about the release.
+    ///
+    /// The exit code is 0 for go, 1 for roll back and 3 for too little evidence. It is 2 if the
+    /// question is invalid, and 69 if the daemon has not answered it.
+    Gate(gate::Args),
+    /// Show the status changes that other thresholds would have made of recorded results.
+    Replay(replay::Args),
+    /// List the tags and metadata that expire, and when. Removes nothing.
+    TagExpiry(tag_expiry::Args),
     /// Register an instance of a service, from a file or from options.
     ///
     /// An instance with the same id is replaced; its checks keep their statuses.
@@ -129,7 +147,7 @@ pub enum Exit {
     Usage,
     /// Stopped immediately by a second signal.
     Interrupted,
-    /// For `lock`: the lock was not free in time, and the command was not run.
+    /// For `lock`: the lock was not free in time, and the command was not run. For `gate`: no answer.
     Unavailable,
     /// For `lock`: the lock was lost, and the command was stopped.
     Lost,
@@ -154,7 +172,7 @@ impl From<Exit> for ExitCode {
 
 /// Parses the command line and runs the subcommand.
 pub fn main() -> ExitCode {
-    let cli = Cli::parse();
+    let cli = Cli::parse_from(blackbox::complete(std::env::args_os()));
     match cli.command.execute() {
         Ok(exit) => exit.into(),
         // The reader of our output is gone, as with `| head`.
@@ -171,6 +189,7 @@ impl Command {
         let out = &mut Escaping::new(io::stdout().lock(), self.output());
         let exit = match self {
             Self::Run(args) => run::run(args),
+            Self::Blackbox(args) => blackbox::run(*args, out),
             Self::Validate(args) => validate::run(&args, out),
             Self::Init(args) => init::run(&args, out),
             Self::Import(args) => import::run(args, out),
@@ -181,6 +200,9 @@ impl Command {
             Self::Ls(args) => asynchronously(ls::run(args, out)),
             Self::Explain(args) => asynchronously(explain::run(args, out)),
             Self::Watch(args) => asynchronously(watch::run(args, out)),
+            Self::Gate(args) => return Ok(gate::run(&args, out)),
+            Self::Replay(args) => asynchronously(replay::run(args, out)),
+            Self::TagExpiry(args) => asynchronously(tag_expiry::run(args, out)),
             Self::Register(args) => asynchronously(register::run(args, out)),
             Self::Deregister(args) => asynchronously(register::deregister(args, out)),
             Self::Undo(args) => asynchronously(register::undo(args, out)),

@@ -19,7 +19,9 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 
+pub(crate) mod blackbox;
 pub mod config;
+mod consul;
 mod core;
 mod dns;
 #[cfg(feature = "kubernetes")]

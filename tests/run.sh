@@ -58,6 +58,7 @@ cc libc6-dev
 nginx nginx-light
 redis-server redis-server
 etcd etcd-server
+etcdctl etcd-client
 gunicorn gunicorn
 tinyproxy tinyproxy-bin
 mariadbd mariadb-server
@@ -101,6 +102,7 @@ install_all() {
     fi
     tests/live/clients/install.sh "$clients" "$venv/bin/python"
     conda_install target/conda/grpcurl grpcurl || untested+=("grpcurl: it could not be installed")
+    conda_install target/conda/consul consul || untested+=("beside Consul: it could not be installed")
     tests/lint.sh --install
     tests/browser/run.sh --install
     for component in rustfmt clippy; do
@@ -188,6 +190,9 @@ case $faulted in
     77) untested+=("a cluster under faults: this machine allows no network namespace") ;;
     *) exit "$faulted" ;;
 esac
+
+heading "beside a real Consul"
+RUST_BACKTRACE=0 cargo test "${features[@]}" --test live beside_consul -- --nocapture
 
 heading "web page (Chromium)"
 tests/browser/run.sh target/debug/rollcall

@@ -16,6 +16,7 @@ use super::{
         Caller,
         rule::{ANY_ROLE, OPERATE, PUBLIC, READ_METRICS},
     },
+    blackbox::{self, Listener},
     consul,
     error::ApiError,
     exposition, middleware, native,
@@ -38,6 +39,7 @@ pub(super) fn routes() -> Routes {
     monitoring_routes()
         .route("/", get(ANY_ROLE, index))
         .route("/-/reload", put_or_post(OPERATE, reload))
+        .merge(blackbox::routes(Listener::Http))
         .merge(native::routes())
         .merge(consul::routes())
         .merge(web::routes())
@@ -45,7 +47,8 @@ pub(super) fn routes() -> Routes {
 
 /// What `listen.metrics` serves.
 pub(super) fn monitoring_router(view: View, limits: &Limits, stop: CancellationToken) -> Router {
-    let (routes, rules) = monitoring_routes().into_parts();
+    let (routes, rules) =
+        monitoring_routes().merge(blackbox::routes(Listener::Metrics)).into_parts();
     let app = Arc::new(App::new(view, rules, limits, stop));
     let text = "this port serves only /metrics, /-/healthy and /-/ready\n";
     let routes = routes.fallback(async move || ApiError::new(StatusCode::NOT_FOUND, text));
@@ -102,6 +105,9 @@ async fn index(State(app): State<Arc<App>>, headers: HeaderMap) -> Response {
         (native::EVENTS, "recent status changes; live with Accept: text/event-stream"),
         (native::SELF, "the daemon's own health: score, symptoms, resources, anchors"),
         (native::SNAPSHOT, "a backup of the registry, for `rollcall snapshot restore`"),
+        (native::gate::PATH, "compares a canary with its baseline; POST: Flagger's webhook"),
+        (native::replay::PATH, "recorded results of ?service= with other thresholds"),
+        (native::tag_expiry::PATH, "tags and metadata that expire"),
         ("/v1/rollcall/sd", "instances as targets for Prometheus; ?service=, ?tag=, ?health="),
         ("/v1/health/service/NAME", "instances of a service; ?passing: only healthy ones"),
         ("/v1/health/checks/NAME", "checks of a service"),

@@ -114,6 +114,21 @@ pub(crate) async fn metrics(
     http1(listener, room, router::monitoring_router(view, &limits, stop.clone()), stop).await;
 }
 
+/// Like [`http_on`], for a server that is not the daemon, with the default limits.
+pub(crate) async fn routed(
+    listener: Listener,
+    router: Router,
+    metrics: crate::runtime::metrics::Daemon,
+    stop: CancellationToken,
+) {
+    let room = ConnectionLimit::of(
+        &Limits::default(),
+        metrics.connections_refused.clone(),
+        listener.too_many(),
+    );
+    http1(listener, room, router, stop).await;
+}
+
 impl Listener {
     /// What an HTTP client with too many connections is sent. Over TLS it would take a handshake.
     fn too_many(&self) -> &'static [u8] {
@@ -155,7 +170,7 @@ async fn http1(listener: Listener, room: ConnectionLimit, router: Router, stop: 
     run(listener.socket, room, server).await;
 }
 
-/// Serves the gRPC health service until `stop`, and then until the last call has ended.
+/// Serves the gRPC services until `stop`, and then until the last call has ended.
 pub async fn grpc(listener: TcpListener, view: View, limits: Limits, stop: CancellationToken) {
     grpc_on(Listener { socket: listener, tls: None }, view, limits, stop).await;
 }
@@ -169,8 +184,11 @@ pub(crate) async fn grpc_on(
 ) {
     let room = ConnectionLimit::new(&limits, &view, b"");
     let tracer = view.tracer.clone();
-    let service = grpc::service(view, &limits, stop.clone());
-    let service = super::reflection::routes(stop.clone()).add_service(service).prepare();
+    let calls = grpc::Calls::new(view, &limits, stop.clone());
+    let service = super::reflection::routes(stop.clone())
+        .add_service(grpc::service(Arc::clone(&calls)))
+        .add_service(grpc::registry::service(calls))
+        .prepare();
     let service = tonic::service::Routes::from(super::traced::around(
         service.into_axum_router(),
         tracer,
@@ -246,10 +264,14 @@ type ConnectionPermit = (OwnedSemaphorePermit, Held);
 
 impl ConnectionLimit {
     fn new(limits: &Limits, view: &View, api_error: &'static [u8]) -> Self {
+        Self::of(limits, view.metrics.connections_refused.clone(), api_error)
+    }
+
+    fn of(limits: &Limits, refused: IntCounter, api_error: &'static [u8]) -> Self {
         Self {
             free: Arc::new(Semaphore::new(limits.connections().min(Semaphore::MAX_PERMITS))),
             clients: Clients::default(),
-            refused: view.metrics.connections_refused.clone(),
+            refused,
             api_error,
         }
     }

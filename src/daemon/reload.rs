@@ -50,6 +50,7 @@ pub struct Reloader {
     shared: Option<Shared>,
     access: Access,
     status_page: Arc<ArcSwap<StatusPage>>,
+    blackbox: Arc<ArcSwap<crate::api::blackbox::Config>>,
 }
 
 /// The configured instances of a daemon that shares them with others.
@@ -84,6 +85,7 @@ impl Reloader {
             files: None,
             shared: None,
             status_page: Arc::default(),
+            blackbox: Arc::default(),
             access: Access::default(),
         }
     }
@@ -135,8 +137,10 @@ impl Reloader {
         }
     }
 
-    /// Gives the API the settings of the status page, now and with every reload.
+    /// Gives the API the settings of the status page and of `/probe`, now and with every reload.
     pub(super) fn supply_status_page(&mut self, api: &ReloadHandle, config: &Config) {
+        self.blackbox = Arc::clone(&api.blackbox);
+        self.blackbox.store(Arc::new(config.blackbox.clone()));
         self.status_page = Arc::clone(&api.status_page);
         self.status_page.store(Arc::new(config.status_page.clone()));
     }
@@ -246,7 +250,10 @@ impl Reloader {
         let registrations = self.own(&mut config);
         agent.define(std::mem::take(&mut config.file_definitions));
         agent.allow_programs(config.checks.exec.allows_api());
+        self.blackbox.store(Arc::new(config.blackbox.clone()));
         agent.configure_holds(config.guard.clone(), config.damping.clone());
+        agent.configure_recording(&config.recording);
+        agent.configure_tag_expiry(&config.tag_expiry);
         self.status_page.store(Arc::new(config.status_page.clone()));
         let difference = agent.configure(registrations).await;
         if let Some(log) = &self.log
@@ -293,11 +300,15 @@ async fn next_share(shared: Option<&mut Shared>) -> Option<Vec<Registration>> {
 fn fixed_settings(old: &Config, new: &Config) -> Vec<&'static str> {
     let differ = [
         ("node_name", old.node_name != new.node_name),
+        ("datacenter", old.datacenter != new.datacenter),
+        ("datacenters", old.datacenters != new.datacenters),
+        ("consul", old.consul != new.consul),
         ("data_dir", old.data_dir != new.data_dir),
         ("listen", old.listen != new.listen),
         ("auth", old.auth.is_some() != new.auth.is_some()),
         ("tls", old.tls != new.tls),
         ("dns", old.dns != new.dns),
+        ("cluster", old.cluster != new.cluster),
         ("limits", old.limits != new.limits),
         ("log.format", old.log.format != new.log.format),
         ("scheduler", old.scheduler != new.scheduler),

@@ -10,11 +10,12 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub mod catalogue;
+pub(crate) mod cluster;
 mod daemon;
 pub(crate) mod histogram;
 pub(crate) mod kubernetes;
 pub(crate) mod outbound;
-mod process;
+pub(crate) mod process;
 mod protobuf;
 mod self_health;
 pub mod text;

@@ -8,7 +8,7 @@ use std::{error::Error as StdError, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Uri, header};
-use http_body_util::{BodyExt as _, Full, Limited};
+use http_body_util::Full;
 use hyper_util::{
     client::legacy,
     rt::{TokioExecutor, TokioTimer},
@@ -19,6 +19,7 @@ use url::Url;
 
 mod breaker;
 mod connector;
+pub(crate) mod exchange;
 mod retry;
 #[cfg(test)]
 mod tests;
@@ -87,6 +88,17 @@ impl Destination {
         &self.url
     }
 
+    /// A channel for gRPC calls, which connects when it is first used.
+    pub(crate) fn grpc_channel(&self) -> Channel {
+        let uri: Uri = self.url.as_str().parse().expect("a destination has a URI");
+        let connector = Connector { tls: Arc::new(self.tls.clone()), is_http2: true };
+        // tonic would want to do TLS itself for `https`, so its own address is a placeholder.
+        let endpoint = Endpoint::from_static("http://localhost").origin(uri.clone());
+        endpoint.connect_with_connector_lazy(service_fn(move |_: Uri| {
+            connector.clone().oneshot(uri.clone())
+        }))
+    }
+
     /// The same with `suffix` at the end of the path, unless it is there already.
     pub(crate) fn ending_in(mut self, suffix: &str) -> Self {
         let path = self.url.path().trim_end_matches('/');
@@ -153,13 +165,7 @@ impl Client {
 
     /// A channel for gRPC calls to the destination, which connects when it is first used.
     pub(crate) fn grpc_channel(&self) -> Channel {
-        let uri: Uri = self.destination.url.as_str().parse().expect("a destination has a URI");
-        let connector = Connector { tls: Arc::new(self.destination.tls.clone()), is_http2: true };
-        // tonic would want to do TLS itself for `https`, so its own address is a placeholder.
-        let endpoint = Endpoint::from_static("http://localhost").origin(uri.clone());
-        endpoint.connect_with_connector_lazy(service_fn(move |_: Uri| {
-            connector.clone().oneshot(uri.clone())
-        }))
+        self.destination.grpc_channel()
     }
 
     /// Posts a JSON document.
@@ -195,14 +201,11 @@ impl Client {
         // The outermost error only says that it is the client's.
         let response = self.http.request(request).await;
         let response = response.map_err(|e| Error::transport(e.source().unwrap_or(&e)))?;
-        let (head, body) = response.into_parts();
-        if !head.status.is_success() {
-            let retry_after = retry::retry_after(&head.headers);
-            return Err(Error::Status { status: head.status, retry_after });
+        if !response.status().is_success() {
+            let retry_after = retry::retry_after(response.headers());
+            return Err(Error::Status { status: response.status(), retry_after });
         }
-        let body = Limited::new(body, MAX_BODY).collect().await;
-        let body = body.map_err(|error| Error::transport(&*error))?;
-        Ok(Response::from_parts(head, body.to_bytes()))
+        exchange::read_body(response).await
     }
 }
 

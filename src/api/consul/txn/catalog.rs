@@ -9,10 +9,7 @@ use serde_json::{Map, Value, json};
 use crate::{
     api::{
         auth::{Caller, Denied, Level, Resource},
-        consul::{
-            DATACENTER,
-            catalog::{body::Definition, kept},
-        },
+        consul::catalog::{body::Definition, kept},
     },
     source::consul::{self, Time, mesh},
     store::{
@@ -220,7 +217,6 @@ fn show_node(node: &Node) -> Value {
         "ID": node.id,
         "Node": node.name,
         "Address": node.address,
-        "Datacenter": DATACENTER,
         "TaggedAddresses": node.tagged_addresses,
         "Meta": node.meta,
         "CreateIndex": node.stamp.create,
