@@ -5,8 +5,8 @@
 //!
 //! - Student's t over the means of the instances;
 //! - paired t over slices of the period, in which load that both groups share cancels out;
-//! - a floor for data that happen to be uniform: Newcombe's score interval for error rates, and
-//!   [`INSTANCE_SPREAD`] for latencies.
+//! - a floor for data that happen to be uniform: Newcombe's score interval for error rates. For
+//!   latencies, [`INSTANCE_SPREAD`] widens the interval over slices.
 //!
 //! Latencies are compared as logarithms, which makes their mean the geometric one.
 
@@ -252,7 +252,8 @@ impl Test {
 
 fn test_errors(groups: &[Measure; 2], tolerance: Tolerance, level: f64) -> Option<Test> {
     let [canary, baseline] = groups;
-    let (estimate, margin) = (canary.mean()? - baseline.mean()?, margin(groups, level)?);
+    let estimate = canary.mean()? - baseline.mean()?;
+    let margin = over_slices(groups, level)?.max(over_instances(groups, level)?);
     let ([canary_below, canary_above], [baseline_below, baseline_above]) =
         (wilson(canary, level)?, wilson(baseline, level)?);
     let low = estimate - margin.max(canary_below.hypot(baseline_above));
@@ -264,29 +265,35 @@ fn test_latency(groups: &[Measure; 2], tolerance: Tolerance, level: f64) -> Opti
     let [canary, baseline] = groups;
     let estimate = canary.mean()? - baseline.mean()?;
     let least = Normal::standard().inverse_cdf(level) * INSTANCE_SPREAD * size_factor(groups);
-    let margin = margin(groups, level)?.max(least);
+    let margin = over_slices(groups, level)?.hypot(least).max(over_instances(groups, level)?);
     let floor = tolerance.latency_floor.as_secs_f64() / baseline.mean()?.exp();
     let interval = [estimate - margin, estimate + margin].map(f64::exp);
     Some(Test::new(estimate.exp(), interval, 1.0, tolerance.latency.max(floor)))
 }
 
-/// Half the width of the wider of the t intervals over instances and over slices; `None` if too few
-/// slices have values of both groups.
-fn margin(groups: &[Measure; 2], level: f64) -> Option<f64> {
-    let [canary, baseline] = groups;
-    let t = |freedom| Some(StudentsT::new(0.0, 1.0, freedom).ok()?.inverse_cdf(level));
+/// Half the width of the interval over slices; `None` if too few have values of both groups.
+fn over_slices([canary, baseline]: &[Measure; 2], level: f64) -> Option<f64> {
     let pairs = canary.slices.iter().zip(&baseline.slices);
     let differences: Vec<_> = pairs.filter_map(|(a, b)| Some(a.mean()? - b.mean()?)).collect();
     if differences.len() < LEAST_SLICES {
         return None;
     }
     let slices = number(differences.len());
-    let over_slices = t(slices - 1.0)? * (squares(&differences) / (slices - 1.0) / slices).sqrt();
+    let variance = squares(&differences) / (slices - 1.0);
+    Some(student(slices - 1.0, level)? * (variance / slices).sqrt())
+}
+
+/// Half the width of the interval over instances.
+fn over_instances(groups: &[Measure; 2], level: f64) -> Option<f64> {
+    let [canary, baseline] = groups;
     let freedom = number(canary.instances.len() + baseline.instances.len()) - 2.0;
     let variance = (squares(&canary.instances) + squares(&baseline.instances)) / freedom.max(1.0);
     // With one degree of freedom, the quantile is so high that three instances would show less than two.
-    let over_instances = t(freedom.max(2.0))? * variance.sqrt() * size_factor(groups);
-    Some(over_slices.max(over_instances))
+    Some(student(freedom.max(2.0), level)? * variance.sqrt() * size_factor(groups))
+}
+
+fn student(freedom: f64, level: f64) -> Option<f64> {
+    Some(StudentsT::new(0.0, 1.0, freedom).ok()?.inverse_cdf(level))
 }
 
 /// The standard error of the difference if instances have a standard deviation of one.

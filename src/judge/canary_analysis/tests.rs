@@ -102,8 +102,8 @@ fn equal_groups_go() {
 #[test]
 fn more_errors_or_twice_the_latency_are_rolled_back() {
     for regression in [(0.05, 1.0), (0.0, 2.0)] {
-        let [go, _, rollback] = Scene { regression, ..USUAL }.count(100);
-        assert!(go == 0 && rollback >= 95);
+        let [go, _, rollback] = Scene { regression, ..USUAL }.count(400);
+        assert!(go == 0 && rollback >= 380);
         let [go, _, rollback] = Scene { regression, instances: [1, 1], ..USUAL }.count(100);
         assert!(go <= 2 && rollback >= 80);
     }
