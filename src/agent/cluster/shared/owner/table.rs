@@ -1,0 +1,287 @@
+//! Keeps the check table in step with the catalog, the configuration and the slots that are probed here.
+
+use std::{sync::Arc, time::Duration};
+
+use futures_util::FutureExt as _;
+use tracing::warn;
+
+use super::{CHUNK, Known, Owner, judge::Case};
+use crate::{
+    agent::{
+        cluster::shared::{
+            board::Claim,
+            slots::Slot,
+            subject::{self, Definitions, NODE, Subject},
+        },
+        output, rows,
+    },
+    judge::{Streak, Verdict},
+    model::{
+        CheckKey,
+        clock::{self, Timestamp},
+    },
+    monitor::checks::{CheckSpec, Registration, Source, checkpoint},
+    store::{
+        CheckRef, Compacted, Deltas, Subscription, Tables,
+        row::{Check, Row},
+    },
+};
+
+/// A check whose next probe is due this soon when it arrives might miss it.
+const IMMINENT: Duration = Duration::from_millis(250);
+
+impl Owner {
+    /// Has everything looked at again. Returns a subscription to what changes afterwards.
+    pub(super) fn read_catalog(&mut self) -> Subscription {
+        let catalog = Arc::clone(&self.shared.cluster.catalog);
+        let deltas = catalog.subscribe_now();
+        let tables = catalog.read();
+        self.index = tables.index();
+        self.outdate(|_| true);
+        let holds = &self.agent.publisher.shared_holds;
+        let (window, now) = (holds.window(), clock::now());
+        for node in tables.nodes() {
+            let is_out = |row: &CheckRef<'_>| {
+                rows::published(row.status) == Verdict::Critical && now.since(row.since()) < window
+            };
+            for row in tables.each_check_on(&node.name).filter(is_out) {
+                self.count_out(&tables, &row.unpack());
+            }
+            if subject::is_shared_node(node) {
+                self.outdate_node(&tables, &node.name);
+            }
+        }
+        deltas
+    }
+
+    pub(super) fn follow_catalog(&mut self, next: Result<Deltas, Compacted>, more: &mut Subscription) {
+        let catalog = Arc::clone(&self.shared.cluster.catalog);
+        let arrived = std::iter::from_fn(|| more.next().now_or_never());
+        let all: Result<Vec<_>, _> = [next].into_iter().chain(arrived.take(CHUNK)).collect();
+        let Ok(all) = all else {
+            *more = self.read_catalog();
+            return self.announce_daemon();
+        };
+        let tables = catalog.read();
+        for delta in all.iter().flat_map(|deltas| deltas.iter()) {
+            self.index = delta.index;
+            for change in &delta.changes {
+                self.follow_row(&tables, change.before.as_ref(), change.after.as_ref());
+            }
+        }
+    }
+
+    fn follow_row(&mut self, tables: &Tables, before: Option<&Row>, after: Option<&Row>) {
+        if let (Some(Row::Check(before)), Some(Row::Check(after))) = (before, after) {
+            if rows::published(before.status) != Verdict::Critical {
+                self.count_out(tables, after);
+            }
+            self.count_recovery(tables, before);
+            if (&before.definition, &before.service, &before.name, &before.notes)
+                == (&after.definition, &after.service, &after.name, &after.notes)
+            {
+                return self.follow_status(tables, after);
+            }
+        }
+        for row in before.into_iter().chain(after) {
+            if let Row::Node(node) = row
+                && subject::is_shared_node(node)
+            {
+                self.outdate_node(tables, &node.name);
+            } else if let Row::Service(row) = row {
+                self.outdated.extend(Subject::new(&row.node, &row.id));
+                self.shared.touch(&row.name);
+            } else if let Row::Check(row) = row {
+                self.outdated.extend(Subject::new(&row.node, &row.service));
+            }
+        }
+    }
+
+    /// Somebody has written the status of a check.
+    fn follow_status(&mut self, tables: &Tables, row: &Check) {
+        let Some(subject) = Subject::new(&row.node, &row.service) else { return };
+        let share = &self.slots[subject.slot.index()];
+        if share.is_probed {
+            self.unjudged.insert(subject);
+        } else if share.instances.contains_key(&subject.id) {
+            let service = tables.instance(&row.node, &row.service);
+            let name = service.map_or(rows::NODE_INSTANCE, |service| service.name.as_str());
+            self.shared.touch(name);
+        }
+    }
+
+    /// Has the guard count an instance that any daemon has taken out of service.
+    fn count_out(&self, tables: &Tables, row: &Check) {
+        if rows::published(row.status) == Verdict::Critical
+            && let Some(subject) = Subject::new(&row.node, &row.service)
+        {
+            self.agent.publisher.shared_holds.count_out(subject.id, tables, row);
+        }
+    }
+
+    /// `before` is a row as it was until a change.
+    fn count_recovery(&self, tables: &Tables, before: &Check) {
+        let is_critical = |row: CheckRef<'_>| rows::published(row.status) == Verdict::Critical;
+        if rows::published(before.status) == Verdict::Critical
+            && !tables.checks_of(&before.node, &before.service).any(is_critical)
+            && let Some(subject) = Subject::new(&before.node, &before.service)
+        {
+            self.agent.publisher.shared_holds.discount(&subject.id);
+        }
+    }
+
+    pub(super) fn follow_configuration(&mut self) {
+        self.configured = self.shared.configured.borrow().clone();
+        self.outdate(Subject::is_configured);
+        let ids = self.configured.iter().flat_map(|configured| configured.instances.keys());
+        self.outdated.extend(ids.filter_map(|id| Subject::new(NODE, id)));
+        self.announce_daemon();
+    }
+
+    fn outdate(&mut self, is_meant: impl Fn(&Subject) -> bool) {
+        let all = self.slots.iter().flat_map(|share| share.instances.values());
+        self.outdated.extend(all.map(|known| &known.subject).filter(|it| is_meant(it)).cloned());
+    }
+
+    fn outdate_node(&mut self, tables: &Tables, node: &str) {
+        let ids = tables.each_instance_on(node).map(|row| row.id.as_str()).chain([""]);
+        self.outdated.extend(ids.filter_map(|id| Subject::new(node, id)));
+    }
+
+    /// Starts or stops probing a slot.
+    pub(super) fn set_probed(&mut self, slot: Slot, is_probed: bool, claim: Option<&Claim>) {
+        let share = &mut self.slots[slot.index()];
+        share.is_probed = is_probed;
+        self.outdated.extend(share.instances.values().map(|known| known.subject.clone()));
+        let streaks = claim.filter(|_| is_probed).into_iter().flat_map(|claim| &claim.streaks);
+        self.handed.extend(streaks.map(|progress| (progress.0, *progress)));
+    }
+
+    /// Builds some of the outdated instances. Returns whether the check table has changed.
+    pub(super) fn update_table(&mut self) -> bool {
+        if self.outdated.is_empty() {
+            self.handed = std::collections::HashMap::new();
+            return false;
+        }
+        let (agent, shared) = (Arc::clone(&self.agent), Arc::clone(&self.shared));
+        let (configured, tables) = (shared.configured(), shared.cluster.catalog.read());
+        let definitions = Definitions { agent: &agent, tables: &tables, configured: &configured };
+        let mut has_changed = false;
+        for _ in 0..CHUNK {
+            let Some(subject) = self.outdated.pop_first() else { break };
+            has_changed |= self.update(subject, definitions);
+        }
+        has_changed
+    }
+
+    fn update(&mut self, subject: Subject, definitions: Definitions<'_>) -> bool {
+        let Definitions { tables, configured, .. } = definitions;
+        let is_listed = subject.is_configured() && configured.instances.contains_key(subject.instance());
+        let exists = is_listed || subject.is_in(tables);
+        let share = &mut self.slots[subject.slot.index()];
+        let is_probed = exists && share.is_probed;
+        let before = share.instances.remove(&subject.id);
+        let (mut former, unprobed) = before.map(|it| (it.cases, it.unprobed)).unwrap_or_default();
+        let was_probed = !former.is_empty();
+        let (registration, mut problems) =
+            if is_probed { definitions.registration(&subject) } else { (None, Vec::new()) };
+        let mut registration = registration.filter(|it| !it.checks.is_empty());
+        if registration.is_some() && !was_probed && self.agent.check_table.has(&subject.id) {
+            problems.push("an instance of this daemon has the same id".to_owned());
+            registration = None;
+        }
+        if problems.len() > unprobed {
+            warn!(instance = %subject.id, problems = problems.join("; "), "Shared check not probed");
+        }
+        let cases = match registration {
+            Some(registration) => self.schedule(&subject, registration, tables, &mut former),
+            None if was_probed => {
+                self.agent.check_table.remove(&subject.id);
+                Vec::new()
+            }
+            None => Vec::new(),
+        };
+        for case in former {
+            self.agent.publisher.shared_holds.forget(&case.check.key());
+            self.shared.touch(case.check.service.as_str());
+        }
+        let has_changed = was_probed || !cases.is_empty();
+        if has_changed {
+            self.unannounced.insert(subject.slot);
+        }
+        if is_probed {
+            self.unjudged.insert(subject.clone());
+        }
+        if exists {
+            let instances = &mut self.slots[subject.slot.index()].instances;
+            instances.insert(subject.id.clone(), Known { subject, cases, unprobed: problems.len() });
+        }
+        has_changed
+    }
+
+    /// Puts an instance into the check table. The cases of checks that go on are taken from `former`.
+    fn schedule(
+        &mut self,
+        subject: &Subject,
+        registration: Registration,
+        tables: &Tables,
+        former: &mut Vec<Case>,
+    ) -> Vec<Case> {
+        let agent = Arc::clone(&self.agent);
+        for check in &registration.checks {
+            let is_same = |case: &Case| {
+                case.check.definition.id == check.definition.id
+                    && case.check.consul_id().as_deref() == check.consul_id.as_deref()
+            };
+            if !former.iter().any(is_same) {
+                self.adopt(subject, check, tables);
+            }
+        }
+        self.shared.touch(registration.instance.service.as_str());
+        agent.check_table.put(registration, Source::Api);
+        let checks = agent.check_table.instance(subject.id.as_str()).map(|view| view.checks);
+        let cases = checks.unwrap_or_default().into_iter().map(|check| {
+            let is_same = |case: &Case| {
+                case.check.key() == check.key() && case.check.consul_id() == check.consul_id()
+            };
+            match former.iter().position(is_same) {
+                Some(at) => former.swap_remove(at).continued_by(check),
+                None => {
+                    let row = subject.row(tables, &check.public_id());
+                    Case::new(check, row.map_or(Verdict::Unknown, subject::agreed))
+                }
+            }
+        });
+        let mut cases: Vec<_> = cases.collect();
+        cases.shrink_to_fit();
+        cases
+    }
+
+    /// Lets a check that is new here continue from its row and from what its former owner has handed
+    /// over. Unless that tells that its next probe is not due yet, it gets one soon.
+    fn adopt(&mut self, subject: &Subject, check: &CheckSpec, tables: &Tables) {
+        let key = CheckKey { instance: subject.id.clone(), check: check.definition.id.clone() };
+        let row = check.consul_id.as_ref().and_then(|id| subject.row(tables, id));
+        let verdict = row.map_or(Verdict::Unknown, subject::agreed);
+        let streak = self.handed.remove(&key.stable_hash());
+        let streak = streak.map(|(_, signed, last)| (Streak::new(signed), Timestamp::from_millis(last)));
+        let judged = row.filter(|_| verdict != Verdict::Unknown);
+        let known = checkpoint::Known {
+            verdict,
+            since: judged.map(|row| row.since()),
+            streak,
+            output: (judged.filter(|_| verdict != Verdict::Passing))
+                .map(|row| output::without_note(&row.output()).into()),
+            is_reported: true,
+            is_held: false,
+        };
+        self.agent.check_table.remember([(key.clone(), None), (key.clone(), Some(known))]);
+        self.shared.metrics.adopted.inc();
+        let schedule = &check.definition.schedule;
+        let earliest = schedule.interval.mul_f64((1.0 - 2.0 * schedule.jitter).clamp(0.0, 1.0));
+        let is_due = streak.is_none_or(|(_, last)| clock::now().since(last) + IMMINENT >= earliest);
+        if is_due && (judged.is_some() || schedule.initial_delay.is_zero()) {
+            self.rechecks.push_back(key);
+        }
+    }
+}

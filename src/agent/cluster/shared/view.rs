@@ -1,0 +1,123 @@
+//! What any daemon can tell about shared checks, whoever owns them.
+
+use std::{collections::BTreeSet, mem, sync::PoisonError};
+
+use arcstr::ArcStr;
+
+use super::{
+    Shared,
+    subject::{self, Definitions, Subject},
+};
+use crate::{
+    agent::{Agent, publish::holds::status, rows},
+    judge::quorum::Vote,
+    model::{ServiceName, Status},
+    monitor::{
+        checks::Registration,
+        cluster::{ClusterChecks, SharedCheck},
+    },
+    store::{CheckRef, Tables, row::Check},
+};
+
+/// Who probes a shared check, and what they say.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Ownership {
+    /// `None` if nobody has the claim to its slot.
+    pub(crate) owner: Option<ArcStr>,
+    /// Empty unless the owner sees it fail. The owner's is the first.
+    pub(crate) votes: Vec<CastVote>,
+    /// How many critical votes make it critical.
+    pub(crate) agree: usize,
+    /// Whether all this is as it was before etcd became unreachable.
+    pub(crate) is_stale: bool,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct CastVote {
+    pub(crate) daemon: ArcStr,
+    pub(crate) zone: ArcStr,
+    pub(crate) vote: Vote,
+    pub(crate) reason: ArcStr,
+}
+
+impl Shared {
+    /// The id under which an instance is shared, if it is; `instance` is empty for a node.
+    pub(crate) fn id(tables: &Tables, node: &str, instance: &str) -> Option<ArcStr> {
+        Subject::new(node, instance).filter(|it| it.is_in(tables)).map(|it| it.id.shared())
+    }
+
+    /// The row of a check of the shared instance with this id, and the status that the daemons agree on.
+    pub(crate) fn row(&self, instance: &str, check: &str) -> Option<(Check, Status)> {
+        let tables = self.cluster.catalog.read();
+        let row = Subject::find(&tables, instance)?.row(&tables, check)?;
+        Some((row.unpack(), status(subject::agreed(row))))
+    }
+
+    /// `None` if the row is not that of a shared check.
+    pub(crate) fn ownership(&self, row: &Check) -> Option<Ownership> {
+        let subject = Subject::new(&row.node, &row.service)?;
+        {
+            let tables = self.cluster.catalog.read();
+            subject.row(&tables, &row.id).filter(|row| subject::has_probe(*row) && subject.is_in(&tables))?;
+        }
+        let board = self.board.borrow();
+        let entry = board.slot(subject.slot);
+        let owner = entry.claim.as_ref().map(|claim| claim.daemon.clone());
+        let cast = |daemon: &ArcStr, vote, reason| CastVote {
+            daemon: daemon.clone(),
+            zone: board.zone(daemon),
+            vote,
+            reason,
+        };
+        let mut votes = Vec::new();
+        if let Some((owner, calls)) = owner.as_ref().and_then(|owner| entry.calls.get_key_value(owner))
+            && let Some(call) =
+                calls.checks.iter().find(|call| call.check == row.id && call.node == subject.node())
+        {
+            votes.push(cast(owner, call.vote, call.reason.clone()));
+            votes.extend(calls.voters.iter().map(|voter| {
+                let ballot = entry.ballot(voter, call.round).cloned().unwrap_or_default();
+                cast(voter, ballot.vote, ballot.reason)
+            }));
+        }
+        let voting = votes.iter().filter(|cast| cast.vote != Vote::Abstain).count();
+        let agree = usize::from(self.cluster.config.quorum.agree).min(voting);
+        Some(Ownership { owner, votes, agree, is_stale: !board.is_current })
+    }
+}
+
+impl Agent {
+    /// The shared instance with this id and its checks, wherever they are probed.
+    pub(crate) fn shared_registration(&self, id: &str) -> Option<Registration> {
+        let shared = self.shared()?;
+        let (configured, tables) = (shared.configured(), shared.cluster.catalog.read());
+        let definitions = Definitions { agent: self, tables: &tables, configured: &configured };
+        definitions.registration(&Subject::find(&tables, id)?).0
+    }
+}
+
+impl ClusterChecks for Agent {
+    fn of_service(&self, service: &ServiceName) -> Vec<SharedCheck> {
+        let Some(shared) = self.shared() else { return Vec::new() };
+        let tables = shared.cluster.catalog.read();
+        let shown = |row: CheckRef<'_>| {
+            tables.node(&row.node).filter(|node| subject::is_shared_node(node) && subject::has_probe(row))?;
+            Some(SharedCheck {
+                instance: Subject::new(&row.node, row.service())?.id,
+                check: row.run.clone().try_into().ok(),
+                status: status(subject::agreed(row)),
+            })
+        };
+        if service.as_str() == rows::NODE_INSTANCE {
+            return tables.nodes().flat_map(|node| tables.node_checks(&node.name)).filter_map(shown).collect();
+        }
+        let instances = tables.checked_service(service.as_str());
+        let instances = instances.filter(|instance| instance.row.name == service.as_str());
+        instances.flat_map(crate::store::Checked::checks).filter_map(shown).collect()
+    }
+
+    fn take_changed(&self) -> BTreeSet<ServiceName> {
+        let changed = self.shared().map(|shared| &shared.changed);
+        changed.map(|it| mem::take(&mut *it.lock().unwrap_or_else(PoisonError::into_inner))).unwrap_or_default()
+    }
+}
