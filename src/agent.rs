@@ -23,6 +23,7 @@ use tracing::warn;
 mod alias;
 pub(crate) mod cluster;
 mod configured;
+pub mod datacenters;
 mod files;
 mod history;
 mod listeners;
@@ -42,6 +43,7 @@ mod sources;
 mod stale;
 pub(crate) mod survey;
 pub mod sweep;
+pub mod tag_expiry;
 #[cfg(test)]
 mod tests;
 mod ttl_clock;
@@ -83,7 +85,7 @@ use history::History;
 pub(crate) use listeners::Listeners;
 use publish::{Publisher, holds::Holds};
 
-/// The only data centre.
+/// The default name of the data centre.
 pub const DATACENTER: &str = "dc1";
 
 /// The service under which Consul registers itself. Clients expect to find it.
@@ -117,11 +119,13 @@ pub struct Agent {
     programs: AtomicBool,
     /// The files that they use for TLS.
     check_tls: CheckTls,
+    pub(crate) datacenters: Arc<datacenters::Datacenters>,
     /// After how many intervals without a result a check is stale.
     stale_after: AtomicU32,
     /// Writes results into the rows.
     publisher: Publisher,
     ttl_clock: TtlClock,
+    tag_expiry: tag_expiry::TagExpiry,
     /// Where checks registered through the API may connect to. Until it is set, anywhere.
     egress: OnceLock<egress::Policy>,
     /// Shared by tasks that update the check table from an instance's rows. Exclusive for tasks that
@@ -177,9 +181,11 @@ impl Agent {
                 pushed,
                 programs: AtomicBool::new(false),
                 check_tls: CheckTls::default(),
+                datacenters: Arc::default(),
                 stale_after: AtomicU32::new(Schedule::STALE_AFTER.get()),
                 publisher,
                 ttl_clock: TtlClock::default(),
+                tag_expiry: tag_expiry::TagExpiry::default(),
                 egress: OnceLock::new(),
                 turn: RwLock::default(),
                 latest: std::sync::Mutex::default(),
@@ -257,6 +263,11 @@ impl Agent {
     /// Sets the limits of the guard and the damping.
     pub fn configure_holds(&self, guard: guard::Config, damping: damping::Config) {
         self.publisher.configure_holds(guard, damping);
+    }
+
+    /// Sets the services whose results are recorded.
+    pub(crate) fn configure_recording(&self, config: &crate::monitor::recording::Config) {
+        self.check_table.record(config);
     }
 
     /// Whether all clients are on this host. Then a missed heartbeat is published at once, however

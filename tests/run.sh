@@ -102,6 +102,7 @@ install_all() {
     fi
     tests/live/clients/install.sh "$clients" "$venv/bin/python"
     conda_install target/conda/grpcurl grpcurl || untested+=("grpcurl: it could not be installed")
+    conda_install target/conda/consul consul || untested+=("beside Consul: it could not be installed")
     tests/lint.sh --install
     tests/browser/run.sh --install
     for component in rustfmt clippy; do
@@ -181,6 +182,18 @@ RUST_BACKTRACE=0 cargo test "${features[@]}" --test live etcd -- --nocapture
 heading "clients of Consul (py-consul, Node.js, Go, Prometheus' discovery, grpcurl, curl)"
 RUST_BACKTRACE=0 cargo test "${features[@]}" --test live clients_of_consul -- --nocapture
 
+heading "a cluster under faults (three etcd members, five daemons, Alertmanager)"
+faulted=0
+tests/cluster/run.sh target/debug/rollcall || faulted=$?
+case $faulted in
+    0) ;;
+    77) untested+=("a cluster under faults: this machine allows no network namespace") ;;
+    *) exit "$faulted" ;;
+esac
+
+heading "beside a real Consul"
+RUST_BACKTRACE=0 cargo test "${features[@]}" --test live beside_consul -- --nocapture
+
 heading "web page (Chromium)"
 tests/browser/run.sh target/debug/rollcall
 
@@ -199,7 +212,7 @@ heading "what a probe costs, in instructions and system calls"
 optimised=(target/image/cargo/*/fast/rollcall)
 if [[ ! -x ${optimised[0]} ]]; then
     # There was no image to be built here.
-    cargo build --locked --profile fast
+    cargo build --locked --package rollcall --profile fast
     optimised=(target/fast/rollcall)
 fi
 tests/cost.sh "${optimised[0]}"

@@ -12,11 +12,13 @@ pub mod schema;
 pub mod tree;
 
 mod auth;
+mod blackbox;
 pub mod budget;
 pub mod check;
 mod cluster;
 mod consul;
 mod crowd;
+mod decisions;
 mod destination;
 pub mod detection_time;
 pub mod discovery;
@@ -29,6 +31,7 @@ mod holds;
 mod ids;
 mod inputs;
 mod limits;
+mod neighbours;
 mod program;
 mod read;
 mod self_health;
@@ -41,6 +44,7 @@ mod urls;
 mod validate;
 
 use std::{
+    collections::BTreeMap,
     fmt,
     net::SocketAddr,
     net::{IpAddr, Ipv4Addr},
@@ -63,7 +67,7 @@ use self::{
 };
 pub(crate) use self::{consul::Requests, inputs::Inputs};
 use crate::{
-    agent::{ClusterConfig, FileDefinitions},
+    agent::{ClusterConfig, DATACENTER, FileDefinitions, datacenters},
     api::{self, dns},
     judge::policy,
     model::duration::Period,
@@ -89,6 +93,13 @@ type HashSet<T> = std::collections::HashSet<T, foldhash::fast::RandomState>;
 pub struct File {
     /// The name of this node in the API. Default: the host name.
     pub node_name: Option<String>,
+    /// The name of this data centre, of lower-case letters, digits, `-` and `_`.
+    pub datacenter: String,
+    /// Other data centres by their names, to which `?dc=` and DNS names such as
+    /// `web.service.dc2.consul` lead. An entry for this one is ignored.
+    pub datacenters: BTreeMap<String, datacenters::Config>,
+    /// A Consul whose external nodes are probed, in place of consul-esm. Default: none.
+    pub consul: Option<crate::source::consul::catalog::Config>,
     /// The folder for data that must survive a restart. Created if it does not exist.
     pub data_dir: PathBuf,
     /// The addresses that the daemon listens on.
@@ -132,6 +143,8 @@ pub struct File {
     pub metrics: metrics::Config,
     /// The public status page.
     pub status_page: api::StatusPage,
+    /// The modules of `blackbox_exporter`, and its `/probe` endpoint.
+    pub blackbox: api::blackbox::Settings,
     /// How long the daemon may take to shut down. It uses the time to finish pending requests and
     /// to save its state. At most 1h.
     pub grace_period: Period,
@@ -141,6 +154,10 @@ pub struct File {
     /// How many of the latest attempts of each check to keep for `rollcall explain`. At most 32; 0
     /// keeps none.
     pub explain_attempts: crate::monitor::state::Kept,
+    /// The services whose results are kept for `rollcall replay` and `rollcall gate --last`.
+    pub recording: crate::monitor::recording::Config,
+    /// Which tags and metadata expire.
+    pub tag_expiry: crate::agent::tag_expiry::Config,
     /// What to discover in a Kubernetes cluster.
     pub kubernetes: kubernetes::Config,
     /// Whether to reload by itself within five seconds when this file, one of `service_files`, or a
@@ -174,6 +191,9 @@ impl Default for File {
     fn default() -> Self {
         Self {
             node_name: None,
+            datacenter: DATACENTER.to_owned(),
+            datacenters: BTreeMap::new(),
+            consul: None,
             data_dir: PathBuf::from("./rollcall-data"),
             listen: api::Listen::default(),
             tls: None,
@@ -193,9 +213,12 @@ impl Default for File {
             damping: policy::damping::Config::default(),
             metrics: metrics::Config::default(),
             status_page: api::StatusPage::default(),
+            blackbox: api::blackbox::Settings::default(),
             grace_period: Period::from_secs(10),
             event_history: 1000,
             explain_attempts: crate::monitor::state::Kept::default(),
+            recording: crate::monitor::recording::Config::default(),
+            tag_expiry: crate::agent::tag_expiry::Config::default(),
             kubernetes: kubernetes::Config::default(),
             watch_files: None,
             service_files: Vec::new(),
@@ -215,6 +238,12 @@ impl Default for File {
 pub struct Config {
     /// The name of this node.
     pub node_name: String,
+    /// The name of this data centre.
+    pub datacenter: String,
+    /// The other data centres.
+    pub datacenters: BTreeMap<String, datacenters::Config>,
+    /// The Consul whose external nodes are probed.
+    pub consul: Option<crate::source::consul::catalog::Config>,
     /// The folder for data that must survive a restart.
     pub data_dir: PathBuf,
     /// The addresses that the daemon listens on.
@@ -253,12 +282,18 @@ pub struct Config {
     pub metrics: metrics::Config,
     /// The public status page.
     pub status_page: api::StatusPage,
+    /// The modules of `blackbox_exporter`, and where `/probe` is served.
+    pub blackbox: api::blackbox::Config,
     /// How long the daemon may take to shut down.
     pub grace_period: Duration,
     /// How many status changes are kept.
     pub event_history: usize,
     /// How many attempts of each check are kept.
     pub explain_attempts: crate::monitor::state::Kept,
+    /// The services whose results are kept for `rollcall replay` and `rollcall gate --last`.
+    pub recording: crate::monitor::recording::Config,
+    /// Which tags and metadata expire.
+    pub tag_expiry: crate::agent::tag_expiry::Config,
     /// What to discover in a Kubernetes cluster.
     pub kubernetes: kubernetes::Config,
     /// Whether to reload when a file of the configuration has changed.
@@ -288,7 +323,8 @@ impl Config {
 
     /// Where checks registered through the API may go.
     pub fn api_egress(&self) -> Policy {
-        let is_local = self.listen.http.ip().is_loopback();
+        // Whoever writes to a Consul that is followed may be on any host.
+        let is_local = self.listen.http.ip().is_loopback() && self.consul.is_none();
         let policy = if is_local { Policy::for_local_api } else { Policy::for_api };
         policy(&self.egress)
     }
@@ -367,7 +403,9 @@ fn assemble(source: &Arc<Source>, inputs: &Inputs, problems: &mut Vec<Problem>) 
     reader.may = May { egress: &egress, exec, tls: tls.unwrap_or(CheckTls::NONE) };
     let tick =
         file.as_ref().map(|file| file.scheduler.tick.get()).filter(|t| validate::TICKS.contains(t));
-    let common = Common { defaults: &[&defaults], tick };
+    let blackbox = file.as_ref().and_then(|it| blackbox::read(&mut reader, &root, it, overrides));
+    let modules = blackbox.as_ref().map(|it| &it.modules);
+    let common = Common { defaults: &[&defaults], tick, modules };
     for node in services {
         service::service(&mut reader, &mut roll, node, common);
     }
@@ -391,7 +429,8 @@ fn assemble(source: &Arc<Source>, inputs: &Inputs, problems: &mut Vec<Problem>) 
         destination::warn(&mut reader, &root);
     }
     let auth = file.as_ref().and_then(|file| auth::policy(&mut reader, &root, file));
-    file.map(|file| Config { auth, discovery, ..mean(file, overrides, roll) })
+    let blackbox = blackbox.unwrap_or_default();
+    file.map(|file| Config { blackbox, auth, discovery, ..mean(file, overrides, roll) })
 }
 
 /// The address that represents a node whose HTTP API listens at `http`.
@@ -411,6 +450,9 @@ fn mean(mut file: File, overrides: &Overrides, roll: Roll) -> Config {
     }
     Config {
         node_name: over.node_name.or(file.node_name).unwrap_or_else(host_name),
+        datacenter: file.datacenter,
+        datacenters: file.datacenters,
+        consul: file.consul,
         data_dir: over.data_dir.unwrap_or(file.data_dir),
         listen: api::Listen {
             http: over.http.unwrap_or(file.listen.http),
@@ -438,9 +480,12 @@ fn mean(mut file: File, overrides: &Overrides, roll: Roll) -> Config {
         damping: file.damping,
         metrics: file.metrics,
         status_page: file.status_page,
+        blackbox: api::blackbox::Config::default(),
         grace_period: file.grace_period.get(),
         event_history: file.event_history,
         explain_attempts: file.explain_attempts,
+        recording: file.recording,
+        tag_expiry: file.tag_expiry,
         watch_files: file.watch_files.unwrap_or(file.kubernetes.enabled),
         kubernetes: file.kubernetes,
         discovery: Vec::new(),

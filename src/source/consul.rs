@@ -12,7 +12,9 @@
 
 mod ask;
 mod assign;
+pub mod catalog;
 mod check;
+pub(crate) mod external;
 mod json;
 pub mod mesh;
 mod meta;

@@ -10,6 +10,8 @@ mod config;
 #[cfg(target_os = "linux")]
 mod consumers;
 mod daemon;
+mod datacenters;
+mod decisions;
 mod dial;
 mod discovery;
 mod dns;

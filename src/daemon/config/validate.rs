@@ -44,6 +44,7 @@ pub(super) fn file(reader: &mut Reader<'_>, root: &Node, file: &File, overrides:
         setting("consul_check_tls", "", false).blame(reader, problem, "cannot be set up");
     }
     super::sinks::validate(reader, root, file);
+    super::neighbours::validate(reader, root, file);
     if file.kubernetes.enabled && !cfg!(feature = "kubernetes") {
         let problem = Problem::error("this build of rollcall does not include Kubernetes")
             .help("build it with the feature `kubernetes`, which is on by default");
@@ -51,6 +52,7 @@ pub(super) fn file(reader: &mut Reader<'_>, root: &Node, file: &File, overrides:
     }
     bounds(reader, root, file);
     holds::validate(reader, root, file);
+    super::decisions::validate(reader, root, file);
     series::warn(reader, root, &file.metrics);
     self_health::validate(reader, root, &file.self_health);
 }
