@@ -169,6 +169,8 @@ impl Agent {
             metrics: metrics.clone(),
             events: events.clone(),
             holds: Holds::default(),
+            shared_holds: Holds::default().of_cluster(),
+            shared: OnceLock::new(),
             configured: configured.subscribe(),
         };
         (
@@ -205,8 +207,9 @@ impl Agent {
     /// Returns the agent with the daemon's self-health, which limits what it publishes.
     #[must_use]
     pub fn trusting(self, self_health: SelfHealth) -> Self {
+        let shared_holds = publish::holds::trusting(self_health.clone()).of_cluster();
         let holds = publish::holds::trusting(self_health);
-        Self { publisher: Publisher { holds, ..self.publisher }, ..self }
+        Self { publisher: Publisher { holds, shared_holds, ..self.publisher }, ..self }
     }
 
     /// Returns the agent with the files that checks registered through the API use for TLS.

@@ -30,6 +30,7 @@ use crate::{
 
 pub(crate) mod availability;
 pub mod checks;
+pub(crate) mod cluster;
 pub mod events;
 pub mod recording;
 pub mod state;
@@ -114,7 +115,8 @@ impl Monitor {
             return;
         }
         check.slot.judged(machine);
-        let at = change.is_some().then(clock::now);
+        // The status of a shared check changes when the daemons agree, and is reported then.
+        let at = (change.is_some() && !check.slot.is_shared()).then(clock::now);
         if let Some(at) = at {
             check.slot.changed(at);
         }
@@ -191,7 +193,7 @@ impl Monitor {
         self.offer(check, || Entry::new(check, clock::now(), Duration::ZERO, input));
         let change = machine.maintain(maintenance);
         check.slot.judged(machine);
-        if let Some(change) = change {
+        if let Some(change) = change.filter(|_| !check.slot.is_shared()) {
             let at = clock::now();
             check.slot.changed(at);
             recording.changed(check);

@@ -9,6 +9,7 @@ use tokio_util::sync::CancellationToken;
 
 mod config;
 pub(crate) mod member;
+pub(crate) mod shared;
 
 pub use self::config::Config;
 pub(crate) use self::config::Quorum;

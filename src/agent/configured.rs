@@ -40,6 +40,9 @@ impl Agent {
         if !*self.configured.borrow() {
             self.remind_rest();
         }
+        if let Some(shared) = self.shared() {
+            shared.configure(&mut registrations);
+        }
         let begun = self.begin(&registrations).await;
         let (losers, unwritten) = match self.keep(&registrations).await {
             Ok(losers) => (losers, None),

@@ -8,14 +8,14 @@
 //! All changes pass the guard and the damping ([`crate::judge::policy`]), which may hold back a
 //! status. These decisions are reviewed every [`RECONSIDER`].
 
-use std::{sync::Arc, time::Duration};
+use std::{sync::{Arc, OnceLock}, time::Duration};
 
 use arcstr::ArcStr;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use super::{key, notes, output, rows};
+use super::{cluster::shared::Shared, key, notes, output, rows};
 
 mod census;
 pub(super) mod holds;
@@ -66,6 +66,9 @@ pub(super) struct Publisher {
     pub(super) metrics: metrics::Daemon,
     pub(super) events: events::Log,
     pub(super) holds: Holds,
+    /// Shared checks have their rows in the catalog of the cluster, and are written by their owner.
+    pub(super) shared: OnceLock<Arc<Shared>>,
+    pub(super) shared_holds: Holds,
     /// Whether the configured instances have been scheduled since the start.
     pub(super) configured: watch::Receiver<bool>,
 }
@@ -90,6 +93,9 @@ impl Publisher {
                 () = dirty.wait() => (Vec::new(), Vec::new(), false),
             };
             changed.append(&mut dirty.take_changed());
+            if let Some(shared) = self.shared.get() {
+                shared.notice(&changed);
+            }
             let later = if is_over { Output::Now } else { Output::Later };
             let is_written = self.publish_or_retry(changed, later).await
                 & self.publish_or_retry(output, Output::Now).await;

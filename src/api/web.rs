@@ -25,6 +25,7 @@ use super::{
 pub(super) mod action;
 mod asset;
 pub(super) mod badge;
+mod catalog;
 mod chart;
 mod directory;
 mod evidence;
@@ -50,6 +51,7 @@ pub(super) fn routes() -> Routes {
         .route("/ui/", get(READ_CHECKS, overview::show))
         .route("/ui/service", get(READ_CHECKS, service::show))
         .route("/ui/instance", get(READ_CHECKS, instance::show))
+        .route("/ui/catalog", get(READ_CHECKS, catalog::show))
         .route("/ui/badge.svg", get(READ_CHECKS, badge::of_visible))
         .route("/ui/changes", get(READ_CHECKS, changes))
         .route("/ui/recheck", on(Method::POST, PROBE, action::recheck))

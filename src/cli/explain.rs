@@ -71,16 +71,16 @@ pub(super) async fn ask(client: &Client, id: &str) -> anyhow::Result<Vec<Explana
 
 fn show(explained: &Explanation, now: Timestamp, colour: bool) -> String {
     let mut text = format!("{}\n\n", verdict(explained, now, colour));
+    let holding = explained.holding.iter().filter(|h| !["owner", "quorum", "vote"].contains(&&*h.source));
+    let is_here = said_by(explained, "owner").next().is_none();
     let stats = [
         ("probe", vec![asked(explained)]),
         ("published", vec![published(explained, now)]),
-        (
-            "held by",
-            explained.holding.iter().map(|h| format!("{}: {}", h.source, h.text)).collect(),
-        ),
-        ("next", vec![next(explained)]),
+        ("votes", said_by(explained, "vote").map(str::to_owned).collect()),
+        ("held by", holding.map(|h| format!("{}: {}", h.source, h.text)).collect()),
+        ("next", is_here.then(|| next(explained)).into_iter().collect()),
         ("certificate", certificate(explained, now)),
-        ("totals", vec![counted(explained)]),
+        ("totals", is_here.then(|| counted(explained)).into_iter().collect()),
     ];
     for (name, lines) in stats {
         for (at, line) in lines.iter().filter(|line| !line.is_empty()).enumerate() {
@@ -103,7 +103,16 @@ fn verdict(explained: &Explanation, now: Timestamp, colour: bool) -> String {
     format!("{} is {word}{stale}{since}: {}", explained.id, because(explained))
 }
 
+/// What one source of holds says.
+fn said_by<'a>(explained: &'a Explanation, source: &'a str) -> impl Iterator<Item = &'a str> {
+    explained.holding.iter().filter(move |h| h.source == source).map(|h| h.text.as_str())
+}
+
 fn because(explained: &Explanation) -> String {
+    let shared: Vec<_> = said_by(explained, "quorum").chain(said_by(explained, "owner")).collect();
+    if !shared.is_empty() {
+        return shared.join("; ");
+    }
     let observed = &explained.observed;
     match &*observed.status {
         "maintenance" => {

@@ -389,6 +389,12 @@ impl Policy {
         self.damper.forget(key);
     }
 
+    /// Stops counting an instance as taken out: another daemon has put it back, or taking it out has
+    /// failed.
+    pub(crate) fn discount(&mut self, instance: &InstanceId) {
+        self.guard.discount(instance);
+    }
+
     /// Marks instances as removed. They stop counting when the window has passed.
     pub fn bury(&mut self, is_gone: impl Fn(&InstanceId) -> bool) {
         self.guard.forget_instances(is_gone);

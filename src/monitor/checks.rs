@@ -394,6 +394,11 @@ impl CheckTable {
         is_probed
     }
 
+    /// Like [`CheckTable::recheck`], for many checks that are probed. Call [`CheckTable::flush`] afterwards.
+    pub(crate) fn recheck_all(&self, keys: impl Iterator<Item = CheckKey>) {
+        self.outbox.leave(keys.map(Command::Recheck).collect());
+    }
+
     /// Why the whole node is in maintenance, if it is.
     pub fn node_maintenance(&self) -> Option<ArcStr> {
         self.read().maintenance.node.clone()

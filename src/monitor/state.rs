@@ -59,6 +59,8 @@ struct State {
     flips: u8,
     status: Status,
     verdict: Verdict,
+    /// For a shared check, the status that the daemons agree on. It is shown in place of `status`.
+    agreed: Option<Status>,
     changed: ShortTimestamp,
     stale: bool,
     last_started: ShortTimestamp,
@@ -164,6 +166,10 @@ fn differs<T: PartialEq + Copy>(current: &mut T, new: T) -> bool {
 }
 
 impl State {
+    fn shown(&self) -> Status {
+        self.agreed.unwrap_or(self.status)
+    }
+
     fn usual(&self) -> Rare {
         let at = self.last_started.get();
         Rare { last_success: at, last_conclusive: at, last_sign: at, ..Rare::default() }
@@ -208,7 +214,7 @@ impl State {
             last_outcome: self.outcome,
             answer: self.answer,
             detail: None,
-            status: self.status,
+            status: self.shown(),
             verdict: self.verdict,
             changed: moment(self.changed.get()),
             changes: self.changes,
@@ -358,7 +364,16 @@ impl CheckState {
 
     /// The status, without reading anything else.
     pub fn status(&self) -> Status {
-        self.state().status
+        self.state().shown()
+    }
+
+    /// Makes this a shared check, whose status is the one given here whatever its own results are.
+    pub(crate) fn agree(&self, status: Status) {
+        self.state().agreed = Some(status);
+    }
+
+    pub(crate) fn is_shared(&self) -> bool {
+        self.state().agreed.is_some()
     }
 
     /// Reads everything.

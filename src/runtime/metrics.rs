@@ -18,6 +18,7 @@ pub(crate) mod outbound;
 pub(crate) mod process;
 mod protobuf;
 mod self_health;
+pub(crate) mod shared;
 pub mod text;
 pub(crate) mod tls;
 

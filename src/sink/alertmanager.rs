@@ -28,6 +28,7 @@ use crate::{
     model::{ServiceName, Status, clock},
     monitor::{
         checks::{Changes, CheckTable},
+        cluster::ClusterChecks,
         events::{Event, Missed, Subscription},
     },
     runtime::{
@@ -49,6 +50,7 @@ const REST: u32 = 9;
 pub(crate) struct Alerter {
     pub(crate) rules: Rules,
     pub(crate) check_table: Arc<CheckTable>,
+    pub(crate) cluster: Option<Arc<dyn ClusterChecks>>,
     pub(crate) resend_interval: Duration,
     /// Where the firing alerts are kept, so that they can be resolved after a restart.
     pub(crate) file: PathBuf,
@@ -105,6 +107,7 @@ impl Alerter {
                 _ = resend.tick() => is_resend = true,
                 _ = review.tick() => {
                     services = self.to_review(&ledger, &mut changes, was_complete);
+                    services.extend(self.cluster.iter().flat_map(|cluster| cluster.take_changed()));
                     was_complete = *self.is_complete.borrow();
                     if !is_saved {
                         is_saved = self.save(&ledger).await;
@@ -165,7 +168,8 @@ impl Alerter {
         for service in services {
             let is_complete = *self.is_complete.borrow();
             let instances = self.check_table.service(service.as_str());
-            let findings = self.rules.evaluate(&instances, clock::now());
+            let shared = self.cluster.as_ref().map(|cluster| cluster.of_service(&service));
+            let findings = self.rules.evaluate(&instances, &shared.unwrap_or_default(), clock::now());
             changed.extend(ledger.update(&service, findings, is_complete, clock::now()));
             yield_now().await;
         }

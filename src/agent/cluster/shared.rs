@@ -25,6 +25,7 @@ mod subject;
 mod view;
 mod voter;
 
+pub(crate) use self::view::Ownership;
 use self::{
     announcer::Announcer,
     board::{Board, Keys},

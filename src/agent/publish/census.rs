@@ -29,7 +29,7 @@ const MAX_SERVICES: usize = 4096;
 /// The metadata keys that may name an instance's zone. The first one present is used.
 const ZONE: [&str; 2] = ["zone", "availability_zone"];
 
-/// The latest counts of the instances on this node that have running checks.
+/// The latest counts of the instances on a node, or in a cluster, that have running checks.
 #[derive(Debug, Default)]
 pub(super) struct Census {
     all: Option<Counted<All>>,
@@ -71,8 +71,9 @@ impl<T> Counted<T> {
 }
 
 impl Census {
-    /// The recent numbers of instances: in total, in the same service and in the same zone.
-    pub(super) fn crowd(&mut self, groups: &Groups, tables: &Tables, node: &str) -> Crowd {
+    /// The recent numbers of instances: in total, in the same service and in the same zone. Without a
+    /// node, those of all nodes count.
+    pub(super) fn crowd(&mut self, groups: &Groups, tables: &Tables, node: Option<&str>) -> Crowd {
         let OfService { all: service, critical: service_out } = groups
             .service
             .as_ref()
@@ -83,14 +84,14 @@ impl Census {
         Crowd { all: *all, service, service_out, zone: zone.unwrap_or_default() }
     }
 
-    fn all(&mut self, tables: &Tables, node: &str) -> &Counted<All> {
+    fn all(&mut self, tables: &Tables, node: Option<&str>) -> &Counted<All> {
         if self.all.as_ref().is_some_and(Counted::is_old) {
             self.all = None;
         }
         self.all.get_or_insert_with(|| Counted::make(|| All::count(tables, node)))
     }
 
-    fn of(&mut self, service: &str, tables: &Tables, node: &str) -> OfService {
+    fn of(&mut self, service: &str, tables: &Tables, node: Option<&str>) -> OfService {
         if let Some(counted) = self.services.get(service).filter(|counted| !counted.is_old()) {
             return counted.count;
         }
@@ -104,9 +105,11 @@ impl Census {
 }
 
 impl All {
-    fn count(tables: &Tables, node: &str) -> Self {
+    fn count(tables: &Tables, node: Option<&str>) -> Self {
         let mut counted = Self::default();
-        for instance in tables.each_checked_on(node) {
+        let all = node.is_none().then(|| tables.nodes().map(|node| node.name.as_str()));
+        let nodes = all.into_iter().flatten().chain(node);
+        for instance in nodes.flat_map(|node| tables.each_checked_on(node)) {
             if is_watched(instance) {
                 counted.all += 1;
                 if let Some(zone) = zone(&instance.row.meta) {
@@ -119,11 +122,11 @@ impl All {
 }
 
 impl OfService {
-    fn count(service: &str, tables: &Tables, node: &str) -> Self {
+    fn count(service: &str, tables: &Tables, node: Option<&str>) -> Self {
         let mut counted = Self::default();
         // The store looks up names ignoring case, but consumers distinguish them.
         let here = |Checked { row, .. }: &&Checked| {
-            row.node.eq_ignore_ascii_case(node) && *row.name == *service
+            node.is_none_or(|node| row.node.eq_ignore_ascii_case(node)) && *row.name == *service
         };
         for instance in tables.checked_service(service).filter(here).filter(|one| is_watched(one)) {
             let mut verdicts = instance.checks().map(|check| rows::published(check.status));

@@ -53,6 +53,8 @@ pub(in crate::agent) struct Holds {
     has_local_clients: AtomicBool,
     /// When the policy's clock was at [`PAST`].
     began: Instant,
+    /// Whether it decides on shared checks, for which the instances of all nodes count.
+    is_of_cluster: bool,
 }
 
 /// The policy's time at the start. Changes from before the start have times too, up to this long ago.
@@ -70,17 +72,17 @@ pub(super) struct State {
 
 /// A decision of the policy, to be reported once it has been written.
 #[derive(Debug)]
-pub(super) struct Report {
+pub(in crate::agent) struct Report {
     transition: Transition,
     limit: Option<guard::Limit>,
 }
 
 /// A check whose status is to be published, with its current row.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Candidate<'a> {
-    pub(super) check: &'a checks::Check,
-    pub(super) stats: &'a Stats,
-    pub(super) row: &'a Check,
+pub(in crate::agent) struct Candidate<'a> {
+    pub(in crate::agent) check: &'a checks::Check,
+    pub(in crate::agent) stats: &'a Stats,
+    pub(in crate::agent) row: &'a Check,
 }
 
 /// How consumers see a check of this daemon.
@@ -121,11 +123,42 @@ impl Default for Holds {
             self_health: SelfHealth::default(),
             has_local_clients: AtomicBool::new(false),
             began: Instant::now(),
+            is_of_cluster: false,
         }
     }
 }
 
 impl Holds {
+    pub(in crate::agent) fn of_cluster(self) -> Self {
+        Self { is_of_cluster: true, ..self }
+    }
+
+    pub(in crate::agent) const fn self_health(&self) -> &SelfHealth {
+        &self.self_health
+    }
+
+    /// The period within which failures count as simultaneous.
+    pub(in crate::agent) fn window(&self) -> Duration {
+        self.lock().policy.window()
+    }
+
+    /// Counts an instance that any daemon has just published as critical by this row, if that rests on
+    /// an observation.
+    pub(in crate::agent) fn count_out(&self, id: InstanceId, tables: &Tables, row: &Check) {
+        let is_seen = !row.run.is_empty() && *row.kind != *type_word(Protocol::Alias);
+        let Some(instance) = tables.instance(&row.node, &row.service).filter(|_| is_seen) else {
+            return;
+        };
+        let Ok(service) = instance.name.clone().try_into() else { return };
+        let groups = Groups { service: Some(service), zone: zone(&instance.meta).cloned() };
+        self.lock().policy.recall(self.now(), [(id, groups)], false);
+    }
+
+    /// Stops counting an instance as published critical.
+    pub(in crate::agent) fn discount(&self, id: &InstanceId) {
+        self.lock().policy.discount(id);
+    }
+
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -135,14 +168,14 @@ impl Holds {
     }
 
     /// Starts a round of decisions.
-    pub(super) fn begin(&self) {
+    pub(in crate::agent) fn begin(&self) {
         let mut state = self.lock();
         state.policy.begin(self.now(), self.self_health.confidence());
         state.surveyor.get_mut().begin();
     }
 
     /// Held checks to probe now, because only their next result is missing for a decision.
-    pub(super) fn overdue(&self) -> Vec<CheckKey> {
+    pub(in crate::agent) fn overdue(&self) -> Vec<CheckKey> {
         self.lock().policy.overdue(self.now(), MAX_OVERDUE)
     }
 
@@ -209,24 +242,28 @@ impl Holds {
     }
 
     /// Forgets a check that no longer exists.
-    pub(super) fn forget(&self, key: &CheckKey) {
+    pub(in crate::agent) fn forget(&self, key: &CheckKey) {
         self.lock().policy.forget(self.now(), key);
     }
 
     /// Forgets instances that no longer exist.
-    pub(super) fn forget_instances(&self, is_gone: impl Fn(&InstanceId) -> bool) {
+    pub(in crate::agent) fn forget_instances(&self, is_gone: impl Fn(&InstanceId) -> bool) {
         self.lock().policy.bury(is_gone);
     }
 
     /// Decides what is published for a check, given its current row.
-    pub(super) fn decide(
+    pub(in crate::agent) fn decide(
         &self,
         tables: &Tables,
         check_table: &CheckTable,
         Candidate { check, stats, row }: Candidate<'_>,
         reports: &mut Vec<Report>,
     ) -> Decision {
-        let groups = groups(check, row);
+        let mut groups = groups(check, row);
+        if self.is_of_cluster {
+            // An external node is one among many, not the host of all instances.
+            groups.service = Some(check.service.clone());
+        }
         let input = Input {
             key: &check.key(),
             place: &groups,
@@ -238,7 +275,7 @@ impl Holds {
         };
         let mut state = self.lock();
         let State { policy, census, surveyor } = &mut *state;
-        let crowd = || census.crowd(&groups, tables, &row.node);
+        let crowd = || census.crowd(&groups, tables, (!self.is_of_cluster).then_some(row.node.as_str()));
         let now = self.now();
         let context = Context {
             path: survey::path(check),
@@ -265,6 +302,7 @@ impl Holds {
 impl Publisher {
     /// Sets the limits of the guard and the damping.
     pub(in crate::agent) fn configure_holds(&self, guard: guard::Config, damping: damping::Config) {
+        self.shared_holds.lock().policy.configure(guard.clone(), damping.clone());
         self.holds.lock().policy.configure(guard, damping);
     }
 
@@ -276,20 +314,23 @@ impl Publisher {
 
     /// How consumers see all checks that are held back or flapping.
     pub(in crate::agent) fn standings(&self) -> HashMap<CheckKey, Standing> {
-        let keys = self.holds.pending();
-        keys.into_iter().filter_map(|key| Some((key.clone(), self.standing(&key)?))).collect()
+        let keys = self.holds.pending().into_iter().chain(self.shared_holds.pending());
+        keys.filter_map(|key| Some((key.clone(), self.standing(&key)?))).collect()
     }
 
     /// How consumers see a check; `None` if there is no such check.
     pub(in crate::agent) fn standing(&self, of: &CheckKey) -> Option<Standing> {
         let check = self.check_table.check(of)?;
-        let published = {
+        let holds = if check.slot.is_shared() { &self.shared_holds } else { &self.holds };
+        let published = if let Some(row) = self.shared_row(&check) {
+            rows::published(row.status)
+        } else {
             let tables = self.store.read();
             let row = tables.check_ref(&self.node, &check.public_id())?;
             (key(row).as_ref() == Some(of)).then(|| rows::published(row.status))?
         };
-        let now = self.holds.now();
-        let standing = self.holds.lock().policy.standing(now, of);
+        let now = holds.now();
+        let standing = holds.lock().policy.standing(now, of);
         let wall = clock::now().millis();
         let at = |moment: Duration| {
             let ahead = moment.saturating_sub(now).as_millis();
@@ -311,20 +352,28 @@ impl Publisher {
         })
     }
 
+    /// The row in the catalog of a check that is shared.
+    fn shared_row(&self, check: &checks::Check) -> Option<Check> {
+        Some(self.shared.get()?.row_of(check)?.0)
+    }
+
     /// The published status of an instance.
     pub(in crate::agent) fn published(&self, view: &checks::InstanceView) -> Status {
         if view.maintenance.is_some() {
             return Status::Maintenance;
         }
-        let tables = self.store.read();
         crate::judge::worst(view.checks.iter().map(|check| {
+            if let Some(row) = self.shared_row(check).filter(|row| row.judged) {
+                return status(rows::published(row.status));
+            }
+            let tables = self.store.read();
             let row = tables.check_ref(&self.node, &check.public_id());
             row.and_then(rows::verdict).map_or(Status::Unknown, status)
         }))
     }
 
     /// Reports decisions of the policy as log messages, events and metrics.
-    pub(super) fn report_holds(&self, reports: Vec<Report>) {
+    pub(in crate::agent) fn report_holds(&self, reports: Vec<Report>) {
         for Report { transition, limit } in reports {
             let Cause::Publication { what, detail } = &transition.cause else { continue };
             match what {
@@ -344,16 +393,14 @@ impl Publisher {
             }
             self.events.push(transition);
         }
-        let (counts, is_guarding) = {
-            let state = self.holds.lock();
-            (state.policy.counts(), state.policy.is_guarding())
-        };
+        let [own, shared] = [&self.holds, &self.shared_holds].map(|it| it.lock().policy.counts());
+        let guarded = own.guarded + shared.guarded;
         let gauge = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
         let held = |by: HeldBy| self.metrics.published_held.with_label_values(&[by.as_str()]);
-        held(HeldBy::Guard).set(gauge(counts.guarded));
-        held(HeldBy::Damping).set(gauge(counts.damped));
-        self.metrics.checks_flapping.set(gauge(counts.flapping));
-        self.metrics.guard_active.set(i64::from(is_guarding));
+        held(HeldBy::Guard).set(gauge(guarded));
+        held(HeldBy::Damping).set(gauge(own.damped + shared.damped));
+        self.metrics.checks_flapping.set(gauge(own.flapping + shared.flapping));
+        self.metrics.guard_active.set(i64::from(guarded > 0));
     }
 }
 
@@ -392,7 +439,7 @@ fn evidence(check: &checks::Check, stats: &Stats, has_local_clients: bool) -> Ev
     }
 }
 
-const fn status(verdict: Verdict) -> Status {
+pub(in crate::agent) const fn status(verdict: Verdict) -> Status {
     match verdict {
         Verdict::Unknown => Status::Unknown,
         Verdict::Passing => Status::Passing,

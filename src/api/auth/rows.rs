@@ -174,9 +174,11 @@ impl Caller {
 }
 
 /// What an instance of the check table belongs to. The node's own checks have an instance there, too.
-fn observed<'a>(view: &'a View, service: &'a str, id: &str) -> (Resource, &'a str) {
+fn observed<'a>(view: &'a View, service: &'a str, id: &'a str) -> (Resource, &'a str) {
     if id == NODE_INSTANCE {
         (Resource::Nodes, &view.node_name)
+    } else if let Some(external) = id.strip_suffix('/').filter(|_| service == NODE_INSTANCE) {
+        (Resource::Nodes, external)
     } else {
         (Resource::Services, service)
     }

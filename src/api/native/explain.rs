@@ -29,6 +29,7 @@ use crate::{
 
 pub(super) mod find;
 mod holding;
+mod shared;
 
 pub use holding::Holding;
 
@@ -164,6 +165,9 @@ pub(super) async fn explain(
     Path(id): Path<String>,
     caller: Caller,
 ) -> Result<Json<Vec<Explanation>>, ApiError> {
+    if let Some(explained) = shared::elsewhere(&app.view, &caller, &id)? {
+        return Ok(Json(explained));
+    }
     let found = find::checks(&app.view, &caller, &id)?;
     let now = clock::now();
     let explained = found.iter().map(|check| Explanation::of(&app.view, check, now)).collect();
@@ -190,7 +194,10 @@ impl Case<'_> {
 impl Explanation {
     pub(in crate::api) fn of(view: &View, check: &checks::Check, now: Timestamp) -> Self {
         let stats = check.slot.read();
-        let row = view.store.read().check(view.agent.node(), &check.public_id());
+        let row = match view.agent.shared().filter(|_| check.slot.is_shared()) {
+            Some(shared) => shared.row_of(check).map(|(row, _)| row),
+            None => view.store.read().check(view.agent.node(), &check.public_id()),
+        };
         let case = Case { view, check, stats, row, now };
         let (stats, schedule) = (&case.stats, &check.definition.schedule);
         let next = stats.next_run;
@@ -211,7 +218,7 @@ impl Explanation {
             next_probe: next.map(|at| at.to_string()),
             next_probe_seconds: next.map(|at| at.since(now).as_secs_f64()),
             next_probe_reason: next.map(|_| stats.next_turn.to_string()),
-            holding: holding::all(&case),
+            holding: [shared::votes(view, case.row.as_ref()), holding::all(&case)].concat(),
             attempts: check.slot.attempts().iter().map(Attempt::of).collect(),
             transitions: transitions(&case),
         }

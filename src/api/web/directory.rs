@@ -14,6 +14,7 @@ use crate::{
     },
     model::ServiceName,
     monitor::checks::{InstanceRef, InstanceView},
+    store::row::Service,
 };
 
 /// About the cost of looking at an instance, in bytes of a response that cost as much.
@@ -61,6 +62,17 @@ impl Directory {
     pub(super) async fn offload<T>(&self, work: impl FnOnce() -> T) -> T {
         let size = self.view().registry.count_instances() * INSTANCE_COST;
         self.app.offload.run(size, work).await
+    }
+
+    /// The same for work that looks at every instance of the catalog.
+    pub(super) async fn offload_catalog<T>(&self, work: impl FnOnce() -> T) -> T {
+        let size = self.view().catalog().read().count().services * INSTANCE_COST;
+        self.app.offload.run(size, work).await
+    }
+
+    /// Whether the caller may see an instance of the catalog, with its node.
+    pub(super) fn shows(&self, row: &Service) -> bool {
+        self.caller.reads(Resource::Services, &row.name) && self.caller.reads(Resource::Nodes, &row.node)
     }
 
     /// Calls `look` for every instance, ordered by service and id.

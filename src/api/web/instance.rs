@@ -13,6 +13,7 @@ use super::{
     row::{self, Expiry},
 };
 use crate::{
+    agent::cluster::shared::Ownership,
     api::{
         View,
         auth::Resource,
@@ -46,6 +47,8 @@ struct CheckCard {
     name: Option<String>,
     notes: Option<String>,
     is_probed: bool,
+    /// If the check is shared.
+    ownership: Option<Ownership>,
     since: Option<Moment>,
     published_since: Option<Moment>,
     /// The published output, if it says something else than the last result.
@@ -95,7 +98,8 @@ pub(in crate::api) async fn show(
 
 impl CheckCard {
     fn new(view: &View, check: &Check, now: Timestamp) -> Self {
-        let explained = Explanation::of(view, check, now);
+        let mut explained = Explanation::of(view, check, now);
+        explained.holding.retain(|holding| holding.source != "vote");
         let Explanation { observed, published, attempts, transitions, .. } = &explained;
         let (definition, protocol) = (&check.definition, check.definition.probe.protocol());
         let attempt_row = |attempt: &Attempt| {
@@ -119,6 +123,7 @@ impl CheckCard {
             name: definition.name.as_ref().map(ToString::to_string),
             notes: definition.notes.as_ref().map(ToString::to_string),
             is_probed: protocol.is_probed(),
+            ownership: view.agent.shared().and_then(|it| it.ownership(&it.row_of(check)?.0)),
             since: observed.since.as_deref().map(|at| Moment::parse(at, now)),
             published_since: published.as_ref().map(|told| Moment::parse(&told.since, now)),
             published_output: output

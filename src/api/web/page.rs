@@ -35,6 +35,7 @@ pub(super) struct Daemon {
     /// The sequence number of the last event that the page is certain to show.
     pub(super) sequence: u64,
     pub(super) has_status_page: bool,
+    pub(super) is_in_cluster: bool,
 }
 
 impl Frame {
@@ -49,6 +50,7 @@ impl Frame {
             version: build::VERSION,
             sequence: view.events.last(),
             has_status_page: view.reload.status_page.load().is_enabled(),
+            is_in_cluster: view.agent.cluster().is_some(),
         };
         Self { daemon: Some(daemon), ..Self::public(format!("{title} · rollcall")) }
     }

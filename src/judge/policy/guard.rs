@@ -399,9 +399,13 @@ impl Guard {
     /// else keeps it published as critical.
     pub(super) fn recovered(&mut self, input: &Input<'_>) {
         self.holds.remove(input.key);
-        if !input.is_out
-            && let Some(out) = self.outs.remove(&input.key.instance)
-        {
+        if !input.is_out {
+            self.discount(&input.key.instance);
+        }
+    }
+
+    pub(super) fn discount(&mut self, instance: &InstanceId) {
+        if let Some(out) = self.outs.remove(instance) {
             self.tally.change(&out, |count| *count -= out.weight);
         }
     }

@@ -41,7 +41,7 @@ impl Survey {
     }
 
     /// Whether enough addresses fail that a common cause near the daemon is plausible.
-    pub(super) const fn spans_addresses(&self) -> bool {
+    pub(crate) const fn spans_addresses(&self) -> bool {
         self.failing_addresses >= MIN_ADDRESSES
     }
 

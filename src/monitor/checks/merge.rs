@@ -66,10 +66,11 @@ impl State {
             source: existing.source(),
             instance: existing.to_instance(),
             checks: existing.checks().to_vec(),
-            maintenance: self
-                .maintenance
-                .get(existing.id())
-                .or_else(|| self.maintenance.node.clone()),
+            maintenance: self.maintenance.get(existing.id()).or_else(|| {
+                // A shared instance is not on this node.
+                let is_shared = || existing.checks().iter().any(|check| check.slot.is_shared());
+                self.maintenance.node.clone().filter(|_| !is_shared())
+            }),
         }
     }
 

@@ -33,8 +33,9 @@ pub struct Sample {
 
 impl State {
     fn current_status(&self) -> Option<Status> {
-        let is_healthy = matches!(self.status, Status::Passing | Status::Warning);
-        (!(is_healthy && self.stale)).then_some(self.status)
+        let status = self.shown();
+        let is_healthy = matches!(status, Status::Passing | Status::Warning);
+        (!(is_healthy && self.stale)).then_some(status)
     }
 }
 
@@ -77,7 +78,7 @@ impl CheckState {
             chain_expiry,
             changes: state.changes,
             consecutive_failures: state.streak.min(0).unsigned_abs(),
-            status: state.status,
+            status: state.shown(),
             current_status: state.current_status(),
         }
     }

@@ -105,6 +105,24 @@ families! {
         "Instances of this node whose registration or status waits to be written to the catalog.";
     CLUSTER_SYNC_ERRORS = "rollcall_cluster_sync_errors_total" Counter Process []
         "Failed attempts to write this node's instances to the catalog.";
+    SHARED_SLOTS = "rollcall_shared_slots" Gauge Process []
+        "Slots of shared checks that this daemon has claimed, of 4096.";
+    SHARED_CHECKS = "rollcall_shared_checks" Gauge Process []
+        "Shared checks that this daemon probes as their owner.";
+    SHARED_UNWRITTEN = "rollcall_shared_unwritten" Gauge Process []
+        "Shared checks of this daemon whose status waits to be written to the catalog.";
+    SHARED_UNPROBED = "rollcall_shared_unprobed" Gauge Process []
+        "Shared checks that this daemon owns but cannot probe, because their definition is invalid or missing here.";
+    SHARED_CONFIGURATIONS = "rollcall_shared_configurations" Gauge Process []
+        "Different lists of configured shared checks among the daemons; 1 if all have the same.";
+    SHARED_ADOPTED = "rollcall_shared_adopted_total" Counter Process []
+        "Shared checks that this daemon has started to probe, new ones and those of other daemons.";
+    SHARED_WRITES = "rollcall_shared_writes_total" Counter Process ["result"]
+        "Transactions with statuses of shared checks: committed, fenced because a claim or a row had changed, or failed.";
+    QUORUM_PROBES = "rollcall_quorum_probes_total" Counter Process []
+        "Probes that this daemon has made to vote on the checks of others.";
+    QUORUM_DISSENTING = "rollcall_quorum_dissenting" Gauge Check ["check", "service_name", "daemon", "daemon_zone", "role"]
+        "Targets of this daemon on which a daemon, as their owner or as a voter, is outvoted; absent if there are none.";
 }
 
 families! {

@@ -18,6 +18,8 @@ pub(super) struct Alert {
     pub(super) since: Timestamp,
     /// When it was resolved.
     pub(super) ended: Option<Timestamp>,
+    /// Whether it is about a shared check, for which another daemon may be responsible later.
+    pub(super) is_shared: bool,
 }
 
 #[derive(Debug, Serialize)]

@@ -48,7 +48,7 @@ impl Ledger {
                 continue;
             };
             let since = Timestamp::from_millis(since_ms);
-            let alert = Alert { labels, annotations, link: None, since, ended: None };
+            let alert = Alert { labels, annotations, link: None, since, ended: None, is_shared: false };
             *ledger.counts.entry(alert.severity().to_owned()).or_default() += 1;
             ledger
                 .firing
@@ -65,7 +65,9 @@ impl Ledger {
             annotations: alert.annotations.clone(),
             since_ms: alert.since.millis(),
         };
-        let all: Vec<_> = self.firing.values().flat_map(BTreeMap::values).map(saved).collect();
+        // After a restart, shared checks have other owners.
+        let all = self.firing.values().flat_map(BTreeMap::values).filter(|alert| !alert.is_shared);
+        let all: Vec<_> = all.map(saved).collect();
         serde_json::to_vec(&all).expect("maps of strings are JSON")
     }
 
@@ -87,7 +89,7 @@ impl Ledger {
         is_complete: bool,
         now: Timestamp,
     ) -> Vec<Arc<Alert>> {
-        let Findings { firing, undecided, exists } = findings;
+        let Findings { firing, undecided, exists, elsewhere } = findings;
         let mut before = self.firing.remove(service).unwrap_or_default();
         let (mut after, mut changed) = (BTreeMap::new(), Vec::new());
         for alert in firing {
@@ -102,14 +104,21 @@ impl Ledger {
             after.insert(Arc::clone(&alert.labels), alert);
         }
         for (labels, alert) in before {
-            if undecided.contains(&labels) || !(exists || is_complete) {
+            let is_open = undecided.contains(&labels) || elsewhere.keeps(&labels);
+            if is_open || !(exists || is_complete) {
                 after.insert(labels, alert);
                 continue;
             }
             *self.counts.entry(alert.severity().to_owned()).or_insert(1) -= 1;
+            if alert.is_shared && elsewhere.owns(&labels) {
+                continue;
+            }
             let alert = Arc::new(Alert { ended: Some(now), ..Alert::clone(&alert) });
             changed.push(Arc::clone(&alert));
-            self.resolved.insert(labels, alert);
+            // Repeated later, the end could undo the next alert, which another daemon has sent.
+            if !alert.is_shared {
+                self.resolved.insert(labels, alert);
+            }
         }
         if !after.is_empty() {
             self.firing.insert(service.clone(), after);

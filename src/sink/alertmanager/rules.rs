@@ -4,16 +4,17 @@
 //! need no history, so that the same routes and inhibitions apply.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, HashSet},
     sync::Arc,
 };
 
+use arcstr::ArcStr;
 use url::Url;
 
 use super::alert::{Alert, Labels};
 use crate::{
     model::{Outcome, Status, clock::Timestamp},
-    monitor::checks::{Check, InstanceView, discovered},
+    monitor::{checks::{Check, InstanceView, discovered}, cluster::SharedCheck},
     sink::Alerting,
 };
 
@@ -41,6 +42,59 @@ pub(super) struct Findings {
     pub(super) undecided: BTreeSet<Labels>,
     /// Whether the service has any instance.
     pub(super) exists: bool,
+    pub(super) elsewhere: Elsewhere,
+}
+
+/// The shared checks of a service that other daemons probe.
+#[derive(Debug, Default)]
+pub(super) struct Elsewhere {
+    targets: HashSet<ArcStr>,
+    /// By the id of the check.
+    counts: BTreeMap<ArcStr, Count>,
+    /// Those without a status, whose id is not known either.
+    unknown: usize,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+struct Count {
+    critical: usize,
+    healthy: usize,
+    /// Whether this daemon probes targets of the same check.
+    is_also_here: bool,
+}
+
+impl Elsewhere {
+    fn new(shared: &[SharedCheck], here: &[InstanceView]) -> Self {
+        let mut found = Self::default();
+        if shared.is_empty() {
+            return found;
+        }
+        let here: HashSet<_> = here.iter().map(|view| &view.instance.id).collect();
+        for SharedCheck { instance, check, status } in shared {
+            if here.contains(instance) {
+                continue;
+            }
+            found.targets.insert(instance.shared());
+            match check.as_ref().map(|check| found.counts.entry(check.shared()).or_default()) {
+                Some(count) if *status == Status::Critical => count.critical += 1,
+                Some(count) => count.healthy += 1,
+                None => found.unknown += 1,
+            }
+        }
+        found
+    }
+
+    /// Whether an alert is about a target that has moved. Its new owner repeats or ends it.
+    pub(super) fn owns(&self, labels: &Labels) -> bool {
+        labels.get("target").is_some_and(|target| self.targets.contains(target.as_str()))
+    }
+
+    /// Whether an alert about a whole check, all of whose targets have moved, may still be true.
+    pub(super) fn keeps(&self, labels: &Labels) -> bool {
+        let count = labels.get("check").and_then(|check| self.counts.get(check.as_str()));
+        !labels.contains_key("target")
+            && count.is_some_and(|it| !it.is_also_here && it.critical + self.unknown > it.healthy)
+    }
 }
 
 /// The checks of one id and protocol.
@@ -49,6 +103,7 @@ struct Tally<'a> {
     critical: Vec<&'a Check>,
     unknown: Vec<&'a Check>,
     healthy: usize,
+    any: Option<&'a Check>,
 }
 
 impl Rules {
@@ -71,12 +126,14 @@ impl Rules {
         if self.check_down { &[CHECK_DOWN, TARGET_DOWN] } else { &[TARGET_DOWN] }
     }
 
-    pub(super) fn evaluate(&self, instances: &[InstanceView], now: Timestamp) -> Findings {
+    /// `shared` are the service's shared checks in the whole cluster, which all count for its state.
+    pub(super) fn evaluate(&self, instances: &[InstanceView], shared: &[SharedCheck], now: Timestamp) -> Findings {
         let mut tallies = BTreeMap::<_, Tally<'_>>::new();
         let checks = instances.iter().flat_map(|instance| &instance.checks);
         for check in checks.filter(|check| check.service.as_str() != self.exempt) {
             let key = (&check.definition.id, check.definition.probe.protocol().as_str());
             let tally = tallies.entry(key).or_default();
+            tally.any = Some(check);
             match check.slot.status() {
                 Status::Critical => tally.critical.push(check),
                 Status::Unknown => tally.unknown.push(check),
@@ -84,18 +141,21 @@ impl Rules {
                 Status::Maintenance => {}
             }
         }
-        let mut findings = Findings { exists: !instances.is_empty(), ..Findings::default() };
-        for Tally { critical, unknown, healthy } in tallies.into_values() {
+        let mut findings = Findings { exists: !instances.is_empty(), elsewhere: Elsewhere::new(shared, instances), ..Findings::default() };
+        for ((id, _), Tally { critical, unknown, healthy, any }) in tallies {
+            let others = findings.elsewhere.counts.entry(id.shared()).or_default();
+            others.is_also_here = true;
+            let (down, up) = (critical.len() + others.critical, healthy + others.healthy);
+            let open = unknown.len() + findings.elsewhere.unknown;
             findings.firing.extend(critical.iter().map(|check| self.target_down(check, now)));
             findings.undecided.extend(unknown.iter().map(|check| self.labels(TARGET_DOWN, check)));
             // Failures show sooner than successes, so targets without a status count for neither
             // side: the alert begins and ends only if they could not change that.
-            match critical.first().or(unknown.first()).filter(|_| self.check_down) {
-                Some(_) if critical.len() > healthy + unknown.len() => {
-                    let total = critical.len() + healthy + unknown.len();
-                    findings.firing.push(self.check_down(&critical, total, now));
+            match critical.first().copied().or(any).filter(|_| self.check_down) {
+                Some(check) if !critical.is_empty() && down > up + open => {
+                    findings.firing.push(self.check_down(check, down, down + up + open, now));
                 }
-                Some(check) if critical.len() + unknown.len() > healthy => {
+                Some(check) if down + open > up => {
                     findings.undecided.insert(self.labels(CHECK_DOWN, check));
                 }
                 Some(_) | None => {}
@@ -144,11 +204,9 @@ impl Rules {
         alert
     }
 
-    fn check_down(&self, critical: &[&Check], total: usize, now: Timestamp) -> Alert {
-        let check = critical[0];
+    fn check_down(&self, check: &Check, down: usize, total: usize, now: Timestamp) -> Alert {
         let description = format!(
-            "{} of {total} targets of {} check {} of service {} are critical, such as {}.",
-            critical.len(),
+            "{down} of {total} targets of {} check {} of service {} are critical, such as {}.",
             check.definition.probe.protocol().as_str(),
             check.definition.id,
             check.service,
@@ -186,6 +244,7 @@ impl Rules {
             link: self.link(check),
             since: now,
             ended: None,
+            is_shared: check.slot.is_shared(),
         }
     }
 

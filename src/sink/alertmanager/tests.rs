@@ -38,6 +38,7 @@ impl Rig {
         }
         let (events, daemon, complete) = (Log::new(10), Daemon::new(), watch::Sender::new(true));
         let alerter = Alerter {
+            cluster: None,
             rules: Rules::new(&Alerting::default(), true, "peers"),
             check_table: Arc::clone(&check_table),
             resend_interval: Duration::from_secs(60),
@@ -152,7 +153,7 @@ fn an_alert_has_the_labels_of_the_rule_and_the_evidence() {
     config.labels.insert("site".into(), "ams".into());
     config.external_url = Some("https://example.org/rollcall/".into());
     let instances = rig.alerter.check_table.service("web.shop");
-    let findings = Rules::new(&config, false, "").evaluate(&instances, clock::now());
+    let findings = Rules::new(&config, false, "").evaluate(&instances, &[], clock::now());
     let [alert] = &findings.firing[..] else { panic!("{findings:?}") };
     let alert = Alert { since: clock::Timestamp::from_seconds(60), ..alert.clone() };
     let posted = serde_json::to_value(alert.postable(clock::Timestamp::from_seconds(300)));
@@ -174,7 +175,7 @@ fn an_alert_has_the_labels_of_the_rule_and_the_evidence() {
     });
     assert_eq!(posted.unwrap(), expected);
     assert!(
-        Rules::new(&config, true, "web.shop").evaluate(&instances, clock::now()).firing.is_empty()
+        Rules::new(&config, true, "web.shop").evaluate(&instances, &[], clock::now()).firing.is_empty()
     );
 }
 
@@ -185,10 +186,10 @@ fn the_end_of_an_alert_is_repeated_for_a_quarter_of_an_hour() {
     let (at, service) = (clock::Timestamp::from_seconds, "web.shop".parse().unwrap());
     let rules = &rig.alerter.rules;
     let mut ledger = Ledger::default();
-    let down = rules.evaluate(&rig.alerter.check_table.service("web.shop"), at(0));
+    let down = rules.evaluate(&rig.alerter.check_table.service("web.shop"), &[], at(0));
     ledger.update(&service, down, true, at(0));
     assert_eq!(rules::SEVERITIES.map(|severity| ledger.firing(severity)), [1, 1]);
-    ledger.update(&service, rules.evaluate(&[], at(10)), true, at(10));
+    ledger.update(&service, rules.evaluate(&[], &[], at(10)), true, at(10));
     assert_eq!(rules::SEVERITIES.map(|severity| ledger.firing(severity)), [0, 0]);
     assert_eq!((ledger.due(at(909)).len(), ledger.due(at(910)).len()), (2, 0));
 }

@@ -59,6 +59,8 @@ struct Known {
     cases: Vec<Case>,
     /// How many of its checks should run here, but cannot.
     unprobed: usize,
+    /// Whether its rows do not follow the configuration yet.
+    has_other_rows: bool,
 }
 
 #[derive(Debug, Default)]

@@ -11,7 +11,7 @@ use crate::{
     model::{InstanceId, hash},
     monitor::checks::{CheckSpec, Instance, Registration},
     probe::{Endpoint, Host},
-    source::consul::{Context, Kind, Naming, Programs, UniqueIds, external},
+    source::consul::{Context, Naming, Programs, UniqueIds, external},
     store::{
         CheckRef, Tables, folded,
         row::{Node, Origin},
@@ -83,11 +83,11 @@ pub(super) fn is_shared_node(node: &Node) -> bool {
 
 /// Whether a row of such a node is that of a shared check.
 pub(super) fn has_probe(row: CheckRef<'_>) -> bool {
-    let kinds = [Kind::Http, Kind::Tcp, Kind::Udp, Kind::Grpc, Kind::H2ping];
+    // Every daemon asks this of every row, so the definition is not parsed. The catalog writes it.
+    const KEYS: [&str; 5] = ["\"HTTP\":", "\"TCP\":", "\"UDP\":", "\"GRPC\":", "\"H2PING\":"];
+    let definition = row.definition();
     row.node == NODE
-        || (row.origin == Origin::Catalog
-            && kinds.iter().any(|kind| row.kind == kind.as_str())
-            && !row.definition().is_empty())
+        || (row.origin == Origin::Catalog && KEYS.iter().any(|key| definition.contains(key)))
 }
 
 /// The verdict of the daemons according to a row: not the status that a client has registered, and
@@ -221,8 +221,7 @@ impl Agent {
             return Ok(());
         };
         let invalid = |why: &str| Err(Refused::Invalid(format!("Invalid check: {why}")));
-        let runs_command = [Kind::Script, Kind::Docker].iter().any(|kind| row.kind == kind.as_str());
-        if runs_command && !row.definition().is_empty() {
+        if row.definition().contains("\"ScriptArgs\":") {
             return invalid("checks of external nodes never run commands");
         }
         if !has_probe(row) {

@@ -13,7 +13,7 @@ use crate::{
     judge::quorum::Vote,
     model::{ServiceName, Status},
     monitor::{
-        checks::Registration,
+        checks::{self, Registration},
         cluster::{ClusterChecks, SharedCheck},
     },
     store::{CheckRef, Tables, row::Check},
@@ -50,7 +50,13 @@ impl Shared {
     pub(crate) fn row(&self, instance: &str, check: &str) -> Option<(Check, Status)> {
         let tables = self.cluster.catalog.read();
         let row = Subject::find(&tables, instance)?.row(&tables, check)?;
-        Some((row.unpack(), status(subject::agreed(row))))
+        let agreed = status(subject::agreed(row));
+        Some((Check { judged: agreed != Status::Unknown, ..row.unpack() }, agreed))
+    }
+
+    /// The same for a check of the check table; `None` if it is not shared.
+    pub(crate) fn row_of(&self, check: &checks::Check) -> Option<(Check, Status)> {
+        check.slot.is_shared().then(|| self.row(check.instance.as_str(), &check.public_id()))?
     }
 
     /// `None` if the row is not that of a shared check.

@@ -21,8 +21,8 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Holding {
     /// The source, in one word: `maintenance`, `guard`, `damping`, `flapping`, `doubt`, `back_off`,
-    /// `stale`, `inconclusive`, `gap`, `first_result`, `publishing`, `unregistered`. Others may be
-    /// added.
+    /// `stale`, `inconclusive`, `gap`, `first_result`, `publishing`, `unregistered`, and for
+    /// shared checks `owner`, `quorum` and `vote`. Others may be added.
     pub source: String,
     /// A human-readable sentence without its full stop.
     pub text: String,
@@ -49,7 +49,7 @@ pub(super) fn all(case: &Case<'_>) -> Vec<Holding> {
 }
 
 impl Holding {
-    fn new(source: &str, text: impl Into<String>) -> Self {
+    pub(super) fn new(source: &str, text: impl Into<String>) -> Self {
         Self { source: source.to_owned(), text: text.into() }
     }
 }
@@ -58,7 +58,7 @@ impl Holding {
 fn maintenance(case: &Case<'_>) -> Option<Holding> {
     let registry = &case.view.registry;
     let own = registry.maintenance(&case.check.instance);
-    let (what, reason) = match (own, registry.node_maintenance()) {
+    let (what, reason) = match (own, registry.node_maintenance().filter(|_| !case.check.slot.is_shared())) {
         (Some(reason), _) => ("the instance", reason),
         (None, Some(reason)) => ("the whole node", reason),
         (None, None) => return None,
@@ -198,7 +198,9 @@ fn publishing(case: &Case<'_>) -> Option<Holding> {
     let row = case.row.as_ref()?;
     let standing = case.view.agent.standing(&case.check.key());
     let is_held = standing.is_some_and(|standing| standing.held.is_some());
-    if is_held || is_told(case.stats.verdict, row) {
+    // The votes tell why the verdict of a shared check is not its status.
+    let is_outvoted = case.stats.verdict.as_str() != case.stats.status.as_str() && case.check.slot.is_shared();
+    if is_held || is_outvoted || is_told(case.stats.verdict, row) {
         return None;
     }
     let verdict = case.stats.verdict;

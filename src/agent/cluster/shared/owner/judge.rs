@@ -188,7 +188,12 @@ impl Owner {
             let needs_write = self.with_cases(&subject, |owner, cases| {
                 cases.iter_mut().fold(false, |needs, case| owner.judge(case, sources) | needs)
             });
-            if needs_write == Some(true) || self.has_other_rows(sources) {
+            let share = &self.slots[subject.slot.index()];
+            let has_other_rows = share.is_probed && !self.other_rows(sources, true).is_empty();
+            if let Some(known) = self.slots[subject.slot.index()].instances.get_mut(&subject.id) {
+                known.has_other_rows = has_other_rows;
+            }
+            if needs_write == Some(true) || has_other_rows {
                 self.unwritten.insert(subject);
             }
         }
@@ -351,7 +356,7 @@ impl Owner {
                     Some(board::Call {
                         node: known.subject.node().into(),
                         instance: known.subject.instance().into(),
-                        check: case.check.public_id().as_ref().into(),
+                        check: case.check.public_id().into(),
                         round: call.round,
                         vote: call.own,
                         reason: call.reason.map_or("", Reason::as_str).into(),
@@ -372,8 +377,7 @@ impl Owner {
         let mut dissent = BTreeMap::<[ArcStr; 5], usize>::new();
         let probed = self.slots.iter().filter(|share| share.is_probed);
         for known in probed.flat_map(|share| share.instances.values()) {
-            // The rows of a configured instance wait for a claim, or for the other daemons.
-            let mut is_calm = !known.subject.is_configured();
+            let mut is_calm = !known.has_other_rows;
             for case in &known.cases {
                 let stats = case.check.slot.read_numbers();
                 is_calm &= case.is_calm && stats.verdict == case.agreement.agreed && !case.is_blind(&stats);

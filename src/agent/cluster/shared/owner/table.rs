@@ -214,7 +214,7 @@ impl Owner {
         }
         if exists {
             let instances = &mut self.slots[subject.slot.index()].instances;
-            instances.insert(subject.id.clone(), Known { subject, cases, unprobed: problems.len() });
+            instances.insert(subject.id.clone(), Known { subject, cases, unprobed: problems.len(), has_other_rows: false });
         }
         has_changed
     }

@@ -19,7 +19,7 @@ use crate::{
     agent::{
         cluster::shared::{
             Shared,
-            board::encode,
+            board::{Board, encode},
             slots::Slot,
             subject::{self, NODE, Subject},
         },
@@ -48,7 +48,7 @@ const RETRY: Duration = Duration::from_millis(250);
 
 /// The change of one row, provided that it is still as it was.
 #[derive(Debug)]
-struct Edit {
+pub(super) struct Edit {
     key: Key,
     seen: Option<Index>,
     /// `None` deletes it.
@@ -170,6 +170,7 @@ impl Owner {
         let (mut batch, mut reports) = (Batch::default(), Vec::new());
         agent.publisher.shared_holds.begin();
         let (board, tables) = (shared.board.borrow(), shared.cluster.catalog.read());
+        let may_delete = self.may_delete(&board);
         for _ in 0..CHUNK {
             if batch.edits.len() >= self.batch_size || batch.tokens.len() >= MAX_SLOTS {
                 break;
@@ -179,7 +180,7 @@ impl Owner {
             let Some(token) = self.token(&board, subject.slot) else { continue };
             let sources = Sources { board: &board, tables: &tables, subject: &subject };
             let before = batch.edits.len();
-            batch.edits.extend(self.other_rows(sources).into_iter().take(self.batch_size));
+            batch.edits.extend(self.other_rows(sources, may_delete).into_iter().take(self.batch_size));
             if batch.edits.len() == before {
                 self.with_cases(&subject, |owner, cases| {
                     for case in cases {
@@ -237,19 +238,20 @@ impl Owner {
         batch.edits.extend(put(tables, row.run_as(check.definition.id.shared()).into()));
     }
 
-    /// Whether the catalog differs from the configuration in more than the status of an instance.
-    pub(super) fn has_other_rows(&self, sources: Sources<'_>) -> bool {
-        self.token(sources.board, sources.subject.slot).is_some() && !self.other_rows(sources).is_empty()
+    /// Whether all daemons have had the same configured instances for a while. Until then, what one of
+    /// them lacks is not deleted.
+    fn may_delete(&self, board: &Board) -> bool {
+        let digest = self.configured.as_ref().map(|configured| configured.digest);
+        board.daemons.values().all(|daemon| Some(daemon.configured) == digest)
+            && self.link.daemons_changed.elapsed() >= self.lease_time()
     }
 
-    /// What makes the rows of a configured instance follow the configuration. Nothing is deleted while
-    /// the daemons differ in what they have.
-    fn other_rows(&self, Sources { board, tables, subject }: Sources<'_>) -> Vec<Edit> {
+    /// What makes the rows of a configured instance follow the configuration, their statuses aside.
+    pub(super) fn other_rows(&self, sources: Sources<'_>, may_delete: bool) -> Vec<Edit> {
+        let Sources { tables, subject, .. } = sources;
         let Some(configured) = self.configured.as_ref().filter(|_| subject.is_configured()) else {
             return Vec::new();
         };
-        let may_delete = board.daemons.values().all(|daemon| daemon.configured == configured.digest)
-            && self.link.daemons_changed.elapsed() >= self.lease_time();
         let node = ArcStr::from(NODE);
         let Some(Registration { instance, checks }) = configured.instances.get(subject.instance()) else {
             let key = may_delete.then(|| Key::Service(node, subject.instance().into()));
