@@ -10,7 +10,7 @@ use super::{Fault, core::Core};
 use crate::{
     api::{Readiness, native},
     daemon::config::Config,
-    monitor::{events::Event, recording},
+    monitor::{cluster::ClusterChecks, events::Event, recording},
     runtime::{
         outbound::{Client, Destination},
         tasks::Tasks,
