@@ -25,7 +25,8 @@ groups:
   #
   # A page also takes three failures: for a check that is new or seldom probed, a single
   # one is a large share. Those of an agent that was cut off (see RollcallCheckDown) do not
-  # count until the short window is past them.
+  # count until the short window is past them. Nor do those of a daemon that is outvoted on all
+  # its targets of a shared check.
   - name: rollcall-slo.alerts
     rules:
       - alert: RollcallErrorBudgetBurn
@@ -46,6 +47,12 @@ groups:
                 count by (job, instance) (rollcall_target_healthy{service_name="rollcall-peers"} == 0) > 1
                 unless on (job, instance)
                 rollcall_target_healthy{service_name="rollcall-peers"} == 1
+              )[10m:1m])
+              unless on (job, instance, check, service_name)
+              last_over_time((
+                sum by (job, instance, check, service_name) (rollcall_quorum_dissenting{role="owner"})
+                  >=
+                sum by (job, instance, check, service_name) (rollcall_targets{state!="critical"})
               )[10m:1m])
             )) >= 3,
           "namespace", "$1", "target_namespace", "(.+)")
@@ -80,6 +87,12 @@ groups:
                 count by (job, instance) (rollcall_target_healthy{service_name="rollcall-peers"} == 0) > 1
                 unless on (job, instance)
                 rollcall_target_healthy{service_name="rollcall-peers"} == 1
+              )[35m:1m])
+              unless on (job, instance, check, service_name)
+              last_over_time((
+                sum by (job, instance, check, service_name) (rollcall_quorum_dissenting{role="owner"})
+                  >=
+                sum by (job, instance, check, service_name) (rollcall_targets{state!="critical"})
               )[35m:1m])
             )) >= 3,
           "namespace", "$1", "target_namespace", "(.+)")
@@ -592,6 +605,34 @@ groups:
             critical long enough to be deregistered, because too much of their service is critical
             at once. If they are gone for good, deregister them.
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallDeregistrationHeld.md'
+
+      # About the path, not the targets: those follow the quorum. The owners of the checks export it.
+      - alert: RollcallPathDisagreement
+        expr: sum by (job, daemon, daemon_zone) (rollcall_quorum_dissenting) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: A daemon sees targets differently from the others.
+          description: >-
+            The rollcall daemon {{ $labels.daemon }} is outvoted on {{ $value }} shared checks. Its
+            network path to these targets differs from that of the other daemons.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallPathDisagreement.md'
+
+      - alert: RollcallSharedChecksUnprobed
+        expr: |
+          sum by (job) (rollcall_shared_unprobed) > 0
+          or
+          max by (job) (rollcall_shared_configurations) > 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: Some shared checks are not probed.
+          description: >-
+            The daemons of the job {{ $labels.job }} differ in their configured shared services, or
+            one of them cannot use the definition of a check that it owns.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallSharedChecksUnprobed.md'
 
       # A hold may be shorter than the time between two scrapes: the counter does not miss it.
       - alert: RollcallGuardHolding

@@ -35,6 +35,7 @@ mod operating;
 mod probing;
 mod reaching;
 mod rig;
+mod shared_checks;
 mod sink;
 mod stage;
 #[path = "../support/lib.rs"]

@@ -122,7 +122,7 @@ families! {
     QUORUM_PROBES = "rollcall_quorum_probes_total" Counter Process []
         "Probes that this daemon has made to vote on the checks of others.";
     QUORUM_DISSENTING = "rollcall_quorum_dissenting" Gauge Check ["check", "service_name", "daemon", "daemon_zone", "role"]
-        "Targets of this daemon on which a daemon, as their owner or as a voter, is outvoted; absent if there are none.";
+        "Targets of this daemon on which a daemon, as their owner or as a voter, is outvoted for more than two intervals; absent if there are none.";
 }
 
 families! {

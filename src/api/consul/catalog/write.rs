@@ -294,7 +294,17 @@ fn put_check(
         ..CheckShape::default()
     };
     let (shape, status) = shape.with_status(&given.status);
+    let text: ArcStr = definition.map(body::Definition::text).unwrap_or_default().into();
     let existing = tx.check(node, &given.id);
+    // A shared check that is registered again keeps the status that the daemons have found.
+    let is_probed = |row: &&Check| row.origin == Origin::Catalog && !row.run.is_empty();
+    if let Some(row) = existing.as_ref().filter(is_probed)
+        && (&row.definition, &*row.service) == (&text, &*given.service_id)
+    {
+        let shape = CheckShape { run: row.run.clone(), word: ArcStr::new(), ..shape };
+        tx.put_limited(Check { shape: shape.into(), ..row.clone() })?;
+        return Ok(());
+    }
     let existing =
         existing.filter(|existing| (existing.status, &existing.word) == (status, &shape.word));
     let since = existing.map_or_else(|| tx.now().millis(), |existing| existing.since);
@@ -305,7 +315,7 @@ fn put_check(
         judged: true,
         since,
         output: given.output.as_str().into(),
-        definition: definition.map(body::Definition::text).unwrap_or_default().into(),
+        definition: text,
         shape: shape.into(),
         ..Check::default()
     })?;

@@ -382,7 +382,9 @@ impl Owner {
                 let stats = case.check.slot.read_numbers();
                 is_calm &= case.is_calm && stats.verdict == case.agreement.agreed && !case.is_blind(&stats);
                 unwritten += usize::from(!case.agreement.is_stored());
-                for name in case.call.iter().flat_map(|call| &call.dissenters) {
+                // A target that fails now and then makes its owner differ for an interval.
+                let lasts = |since: Instant| since.elapsed() > case.check.definition.schedule.interval * 2;
+                for name in case.call.iter().filter(|call| lasts(call.since)).flat_map(|call| &call.dissenters) {
                     let role = if *name == self.shared.name { "owner" } else { "voter" };
                     let (service, check) = (case.check.service.shared(), case.check.definition.id.shared());
                     let labels = [check, service, name.clone(), board.zone(name), role.into()];
