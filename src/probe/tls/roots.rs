@@ -32,7 +32,7 @@ const SYSTEM: &[&str] = &[
 
 /// Trusted authorities, and when each of them expires. That is not known of Mozilla's.
 #[derive(Debug)]
-pub(super) struct Roots(pub(super) RootCertStore, Vec<Option<Timestamp>>);
+pub(super) struct Roots(pub(super) RootCertStore, pub(super) Vec<Option<Timestamp>>);
 
 impl PartialEq for Roots {
     fn eq(&self, other: &Self) -> bool {
