@@ -11,6 +11,7 @@ use crate::{
     monitor::{
         Monitor,
         checks::{CommandSenders, Source, checkpoint::Checkpoint},
+        cluster::SharedCheck,
         events::Log,
     },
     runtime::metrics::Daemon,
@@ -192,4 +193,50 @@ fn the_end_of_an_alert_is_repeated_for_a_quarter_of_an_hour() {
     ledger.update(&service, rules.evaluate(&[], &[], at(10)), true, at(10));
     assert_eq!(rules::SEVERITIES.map(|severity| ledger.firing(severity)), [0, 0]);
     assert_eq!((ledger.due(at(909)).len(), ledger.due(at(910)).len()), (2, 0));
+}
+
+/// A cluster in which each of these targets has the status, and something has always changed.
+#[derive(Debug)]
+struct Catalog(std::sync::Mutex<Vec<(&'static str, Status)>>);
+
+impl ClusterChecks for Catalog {
+    fn of_service(&self, _: &ServiceName) -> Vec<SharedCheck> {
+        let shared = |(id, status): &(&str, Status)| SharedCheck {
+            instance: id.parse().unwrap(),
+            check: "tcp".parse().ok(),
+            status: *status,
+        };
+        self.0.lock().unwrap().iter().map(shared).collect()
+    }
+
+    fn take_changed(&self) -> BTreeSet<ServiceName> {
+        ["web.shop".parse().unwrap()].into()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn alerts_on_shared_checks_count_the_cluster_and_do_not_end_when_a_check_moves() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut rig = Rig::new(folder.path(), &["a"]);
+    let targets = ["a", "b", "c"].map(|id| (id, Status::Passing));
+    let catalog = Arc::new(Catalog(targets.to_vec().into()));
+    rig.alerter.cluster = Some(Arc::<Catalog>::clone(&catalog));
+    let set = |at: usize, status| catalog.0.lock().unwrap()[at].1 = status;
+    let check = Arc::clone(&rig.alerter.check_table.checks()[0]);
+    check.slot.agree(Status::Passing);
+    rig.run(async {
+        rig.observe("a", FAILS);
+        assert_eq!(rig.sent_within(2_000).await, "", "its own verdict is not the agreed one");
+        check.slot.agree(Status::Critical);
+        set(0, Status::Critical);
+        assert_eq!(rig.sent_within(2_000).await, "+a", "one of three, though all of its own");
+        set(1, Status::Critical);
+        assert_eq!(rig.sent_within(2_000).await, "+*");
+        rig.alerter.check_table.remove(&check.instance);
+        assert_eq!(rig.sent_within(2_000).await, "");
+        set(1, Status::Passing);
+        assert_eq!(rig.sent_within(2_000).await, "-*");
+        assert_eq!(rig.sent_within(120_000).await, "", "another daemon may have sent news since");
+    })
+    .await;
 }
