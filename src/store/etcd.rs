@@ -93,13 +93,12 @@ impl From<etcd::Error> for Failure {
     }
 }
 
-impl From<Failure> for WriteError {
-    fn from(failure: Failure) -> Self {
+impl WriteError {
+    // Not `From`, with which callers of `Store::write` would have to name their error types.
+    pub(crate) fn of(failure: Failure) -> Self {
         Self(Arc::new(failure))
     }
-}
 
-impl WriteError {
     /// What went wrong, if it was with etcd.
     pub(crate) fn failure(&self) -> Option<&Failure> {
         self.0.downcast_ref()

@@ -44,7 +44,7 @@ impl Store {
         fence: &Fence,
         mut change: impl FnMut(&mut Tx<'_>) -> Result<T, E>,
     ) -> Result<Fenced<T>, E> {
-        self.attempt(fence, &mut change).await.map_err(WriteError::from)?
+        self.attempt(fence, &mut change).await.map_err(WriteError::of)?
     }
 
     /// Runs a write, keeping etcd's failures apart from the errors of `change`.

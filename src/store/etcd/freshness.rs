@@ -146,7 +146,7 @@ impl Store {
     /// stale, or becomes so.
     pub(crate) async fn catch_up(&self) -> Result<(), WriteError> {
         match &self.mirror {
-            Some(mirror) => Ok(mirror.catch_up().await?),
+            Some(mirror) => mirror.catch_up().await.map_err(WriteError::of),
             None => Ok(()),
         }
     }
@@ -159,7 +159,7 @@ impl Store {
 
 /// Answers requests to catch up, and keeps the status true.
 pub(super) async fn serve(store: &Store, mirror: &Mirror, mut requests: mpsc::Receiver<Request>) {
-    let mut waiting = Vec::new();
+    let mut waiting: Vec<Request> = Vec::new();
     loop {
         let mut round = pin!(reach_head(store, mirror));
         if timeout(STALE_AFTER, &mut round).await.is_err() {

@@ -63,7 +63,7 @@ impl Store {
         match Box::pin(mirror.client.keep_alive(lease)).await {
             Ok(_) => Ok(session),
             Err(etcd::Error::LeaseNotFound) => Ok(None),
-            Err(error) => Err(Failure::from(error).into()),
+            Err(error) => Err(WriteError::of(error.into())),
         }
     }
 }
@@ -145,7 +145,7 @@ async fn end_some(
             }
             expired
         }
-        Err(failure) => return Err(failure.into()),
+        Err(failure) => return Err(WriteError::of(failure)),
     };
     for id in &ids {
         due.remove(id);

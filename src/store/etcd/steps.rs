@@ -56,11 +56,11 @@ impl Store {
             let too_large = match self.attempt(fence, &mut change).await {
                 Ok(result) => return result,
                 Err(failure @ Failure::TooLarge(_)) => failure,
-                Err(failure) => return Err(WriteError::from(failure).into()),
+                Err(failure) => return Err(WriteError::of(failure).into()),
             };
             let parts = removal.parts(&self.read());
             if parts.is_empty() {
-                return Err(WriteError::from(too_large).into());
+                return Err(WriteError::of(too_large).into());
             }
             if self.remove_parts(removal, fence, &parts).await? == Fenced::Lost {
                 return Ok(Fenced::Lost);
@@ -104,11 +104,11 @@ impl Store {
                 Ok(Ok(Fenced::Held { .. })) => rest = later,
                 Ok(result) => return result,
                 Err(Failure::TooLarge(_)) if step.len() > 1 => size = step.len() / 2,
-                Err(failure) if rest.len() == parts.len() => return Err(failure.into()),
+                Err(failure) if rest.len() == parts.len() => return Err(WriteError::of(failure)),
                 Err(failure) => {
                     let (done, all) = (parts.len() - rest.len(), parts.len());
                     let text = format!("{done} of {all} parts were removed; then: {failure}");
-                    return Err(Failure::Unknown(text).into());
+                    return Err(WriteError::of(Failure::Unknown(text)));
                 }
             }
         }
