@@ -8,7 +8,10 @@
 //! All changes pass the guard and the damping ([`crate::judge::policy`]), which may hold back a
 //! status. These decisions are reviewed every [`RECONSIDER`].
 
-use std::{sync::{Arc, OnceLock}, time::Duration};
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use arcstr::ArcStr;
 use tokio::time::{MissedTickBehavior, interval, timeout};

@@ -71,7 +71,8 @@ pub(super) async fn ask(client: &Client, id: &str) -> anyhow::Result<Vec<Explana
 
 fn show(explained: &Explanation, now: Timestamp, colour: bool) -> String {
     let mut text = format!("{}\n\n", verdict(explained, now, colour));
-    let holding = explained.holding.iter().filter(|h| !["owner", "quorum", "vote"].contains(&&*h.source));
+    let holding =
+        explained.holding.iter().filter(|h| !["owner", "quorum", "vote"].contains(&&*h.source));
     let is_here = said_by(explained, "owner").next().is_none();
     let stats = [
         ("probe", vec![asked(explained)]),

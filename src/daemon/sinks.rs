@@ -78,7 +78,10 @@ fn notify(
     let alerter = Alerter {
         rules: Rules::new(&config.alerting, !config.kubernetes.enabled, kubernetes::PEERS),
         check_table: Arc::clone(&core.check_table),
-        cluster: config.cluster.is_some().then(|| Arc::clone(&core.agent) as Arc<dyn ClusterChecks>),
+        cluster: config
+            .cluster
+            .is_some()
+            .then(|| Arc::clone(&core.agent) as Arc<dyn ClusterChecks>),
         resend_interval: config.alerting.resend_interval.get(),
         file: config.data_dir.join(ALERTS),
         is_complete,

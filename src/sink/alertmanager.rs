@@ -169,7 +169,8 @@ impl Alerter {
             let is_complete = *self.is_complete.borrow();
             let instances = self.check_table.service(service.as_str());
             let shared = self.cluster.as_ref().map(|cluster| cluster.of_service(&service));
-            let findings = self.rules.evaluate(&instances, &shared.unwrap_or_default(), clock::now());
+            let findings =
+                self.rules.evaluate(&instances, &shared.unwrap_or_default(), clock::now());
             changed.extend(ledger.update(&service, findings, is_complete, clock::now()));
             yield_now().await;
         }

@@ -24,7 +24,8 @@ fn web(port: u16, failures: u32) -> String {
     );
     for n in 0..12 {
         let check = format!("{{ id: http, http: 'http://127.0.0.1:{port}/w{n}' }}");
-        writeln!(text, "  - {{ id: w{n}, address: 127.0.0.1, port: 80, checks: [{check}] }}").unwrap();
+        writeln!(text, "  - {{ id: w{n}, address: 127.0.0.1, port: 80, checks: [{check}] }}")
+            .unwrap();
     }
     text
 }
@@ -50,9 +51,7 @@ fn probed_since(rig: &Rig, then: Instant) -> BTreeSet<String> {
 fn external_checks_are_divided_through_etcd_and_move_without_a_gap() {
     let mut rig = Rig::new("shared-moves", |_| String::new());
     (0..2).for_each(|n| rig.start(n));
-    let http = |id: &str, interval| {
-        json!({ "HTTP": format!("http://127.0.0.1:{}/{id}", rig.paths[0]), "Interval": interval })
-    };
+    let http = |id: &str, interval| json!({ "HTTP": format!("http://127.0.0.1:{}/{id}", rig.paths[0]), "Interval": interval });
     for (service, interval) in [("fast", "2s"), ("slow", "1h")] {
         for id in (0..30).map(|n| format!("{service}{n}")) {
             assert_eq!(rig.register(service, &id, &http(&id, interval)).0, 200);
@@ -65,22 +64,35 @@ fn external_checks_are_divided_through_etcd_and_move_without_a_gap() {
     let (revision, began) = (rig.etcd.revision(), Instant::now());
     assert_eq!(rig.register("fast", "fast0", &again).0, 200);
     thread::sleep(Duration::from_secs(4));
-    assert_eq!(rig.etcd.revision(), revision, "nothing is written, not for the same registration either");
-    let probes = rig.world().probes.iter().filter(|(at, _, id)| *at > began && id.starts_with('f')).count();
+    assert_eq!(
+        rig.etcd.revision(),
+        revision,
+        "nothing is written, not for the same registration either"
+    );
+    let probes =
+        rig.world().probes.iter().filter(|(at, _, id)| *at > began && id.starts_with('f')).count();
     assert!((30..=90).contains(&probes), "{probes} probes: each check has one owner");
     assert_eq!(rig.sum("rollcall_quorum_probes_total"), 0);
 
-    let adopted = |rig: &Rig| [0, 1].map(|n| sum(&rig.daemons[&n], "rollcall_shared_adopted_total"));
+    let adopted =
+        |rig: &Rig| [0, 1].map(|n| sum(&rig.daemons[&n], "rollcall_shared_adopted_total"));
     let before = adopted(&rig);
     rig.start(2);
     rig.settle(60);
     assert_eq!(adopted(&rig), before, "checks move only to the newcomer");
     rig.daemons.remove(&0).unwrap().stop();
-    assert_eq!(rig.etcd.ctl(&["get", "--prefix", "--keys-only", "/rollcall/v1/shared/claims/"]).matches("claims").count(), 4096);
+    assert_eq!(
+        rig.etcd
+            .ctl(&["get", "--prefix", "--keys-only", "/rollcall/v1/shared/claims/"])
+            .matches("claims")
+            .count(),
+        4096
+    );
     rig.settle(60);
     for id in (0..30).map(|n| format!("fast{n}")) {
         let probes = rig.world().probes.clone();
-        let times = probes.iter().filter(|(at, _, of)| *at > began && *of == id).map(|(at, ..)| *at);
+        let times =
+            probes.iter().filter(|(at, _, of)| *at > began && *of == id).map(|(at, ..)| *at);
         let times: Vec<_> = times.chain([Instant::now()]).collect();
         let gap = times.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap();
         assert!(gap < Duration::from_secs(4), "{id} has missed a probe: {gap:?}");
@@ -142,10 +154,16 @@ fn a_quorum_through_etcd_outvotes_a_daemon_that_is_cut_off() {
     for daemon in rig.daemons.values() {
         let address = daemon.http.to_string();
         let text = words(&run(program().args(["explain", id]).env("ROLLCALL_HTTP_ADDR", address)));
-        assert!(text.contains("is PASSING") && text.contains("1 of 3 daemons see it fail"), "{text}");
+        assert!(
+            text.contains("is PASSING") && text.contains("1 of 3 daemons see it fail"),
+            "{text}"
+        );
         assert!(text.contains(&format!("d{owner} in zone z{owner} (owner): critical")), "{text}");
         let page = daemon.get("/ui/catalog?q=w0").text();
-        assert!(page.contains(&format!("probed by d{owner}")) && page.contains("zone z2"), "{page}");
+        assert!(
+            page.contains(&format!("probed by d{owner}")) && page.contains("zone z2"),
+            "{page}"
+        );
     }
 
     // It can see neither, but hides neither.
@@ -197,7 +215,8 @@ fn without_etcd_alerts_go_on_and_only_what_has_changed_is_written_afterwards() {
 
 #[test]
 fn the_guard_counts_all_daemons_on_etcd() {
-    let guard = |port| web(port, 1) + "guard: { max_share: 50%, min_failures: 2, release_after: 5m }";
+    let guard =
+        |port| web(port, 1) + "guard: { max_share: 50%, min_failures: 2, release_after: 5m }";
     let rig = three_daemons("shared-guard", guard);
     rig.world().down.extend((0..12).map(|n| format!("w{n}")));
     wait_until("the rest is held", SOON, || rig.sum("rollcall_published_held") == 6);

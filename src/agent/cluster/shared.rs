@@ -81,7 +81,8 @@ pub(crate) fn start(
     });
     agent.publisher.shared.get_or_init(|| Arc::clone(&shared));
     let self_health = agent.publisher.holds.self_health().clone();
-    let (voter, end) = (Voter::new(Arc::clone(agent), Arc::clone(&shared), self_health), stop.clone());
+    let (voter, end) =
+        (Voter::new(Arc::clone(agent), Arc::clone(&shared), self_health), stop.clone());
     // With a thread of its own, so that no load of the API makes its probes time out.
     tasks.spawn_thread("voter", move || async move {
         end.run_until_cancelled(Box::pin(voter.run(prober))).await;

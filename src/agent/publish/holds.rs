@@ -275,7 +275,8 @@ impl Holds {
         };
         let mut state = self.lock();
         let State { policy, census, surveyor } = &mut *state;
-        let crowd = || census.crowd(&groups, tables, (!self.is_of_cluster).then_some(row.node.as_str()));
+        let crowd =
+            || census.crowd(&groups, tables, (!self.is_of_cluster).then_some(row.node.as_str()));
         let now = self.now();
         let context = Context {
             path: survey::path(check),

@@ -73,11 +73,12 @@ fn render(directory: &Directory, filter: &Filter) -> Response {
     let view = directory.view();
     let frame = Frame::new(view, "Catalog");
     let (mut counts, mut admitted) = (Counts::default(), Vec::new());
-    let tables = view.catalog().read();
+    let tables = directory.catalog().read();
     for service in tables.services().filter(|row| directory.shows(row)) {
         let status = judge::worst(checks(&tables, service).map(status));
         counts.add(status);
-        let is_admitted = || instance(&tables, service).is_some_and(|it| filter.admits(&it, status));
+        let is_admitted =
+            || instance(&tables, service).is_some_and(|it| filter.admits(&it, status));
         if !filter.is_active() || is_admitted() {
             admitted.push((service, status));
         }
@@ -101,7 +102,7 @@ fn render(directory: &Directory, filter: &Filter) -> Response {
         frame,
         filter,
         summary: format!("{passing} of {} passing", format::many(counts.total(), "instance")),
-        is_stale: view.catalog().is_stale(),
+        is_stale: directory.catalog().is_stale(),
         statuses: filter.statuses(&counts),
         instances,
         pager,
@@ -109,7 +110,10 @@ fn render(directory: &Directory, filter: &Filter) -> Response {
 }
 
 /// The checks of an instance, and those of its node that do not pass.
-fn checks<'a>(tables: &'a Tables, service: &Service) -> impl Iterator<Item = CheckRef<'a>> + use<'a> {
+fn checks<'a>(
+    tables: &'a Tables,
+    service: &Service,
+) -> impl Iterator<Item = CheckRef<'a>> + use<'a> {
     let of_node = tables.checks_of(&service.node, "").filter(|row| row.status != Health::Passing);
     tables.checks_of(&service.node, &service.id).chain(of_node)
 }

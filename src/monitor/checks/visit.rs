@@ -36,7 +36,8 @@ impl<'a> InstanceRef<'a> {
     pub(crate) fn current_status(self) -> Status {
         let maintenance = &self.state.maintenance;
         let is_on_node = || !self.held.checks().iter().any(|check| check.slot.is_shared());
-        let is_out = (maintenance.node.is_some() && is_on_node()) || maintenance.get(self.id()).is_some();
+        let is_out =
+            (maintenance.node.is_some() && is_on_node()) || maintenance.get(self.id()).is_some();
         current_status(self.held.checks(), is_out)
     }
 }

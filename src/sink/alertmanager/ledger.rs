@@ -48,7 +48,8 @@ impl Ledger {
                 continue;
             };
             let since = Timestamp::from_millis(since_ms);
-            let alert = Alert { labels, annotations, link: None, since, ended: None, is_shared: false };
+            let alert =
+                Alert { labels, annotations, link: None, since, ended: None, is_shared: false };
             *ledger.counts.entry(alert.severity().to_owned()).or_default() += 1;
             ledger
                 .firing

@@ -14,7 +14,10 @@ use url::Url;
 use super::alert::{Alert, Labels};
 use crate::{
     model::{Outcome, Status, clock::Timestamp},
-    monitor::{checks::{Check, InstanceView, discovered}, cluster::SharedCheck},
+    monitor::{
+        checks::{Check, InstanceView, discovered},
+        cluster::SharedCheck,
+    },
     sink::Alerting,
 };
 
@@ -127,7 +130,12 @@ impl Rules {
     }
 
     /// `shared` are the service's shared checks in the whole cluster, which all count for its state.
-    pub(super) fn evaluate(&self, instances: &[InstanceView], shared: &[SharedCheck], now: Timestamp) -> Findings {
+    pub(super) fn evaluate(
+        &self,
+        instances: &[InstanceView],
+        shared: &[SharedCheck],
+        now: Timestamp,
+    ) -> Findings {
         let mut tallies = BTreeMap::<_, Tally<'_>>::new();
         let checks = instances.iter().flat_map(|instance| &instance.checks);
         for check in checks.filter(|check| check.service.as_str() != self.exempt) {
@@ -141,7 +149,11 @@ impl Rules {
                 Status::Maintenance => {}
             }
         }
-        let mut findings = Findings { exists: !instances.is_empty(), elsewhere: Elsewhere::new(shared, instances), ..Findings::default() };
+        let mut findings = Findings {
+            exists: !instances.is_empty(),
+            elsewhere: Elsewhere::new(shared, instances),
+            ..Findings::default()
+        };
         for ((id, _), Tally { critical, unknown, healthy, any }) in tallies {
             let others = findings.elsewhere.counts.entry(id.shared()).or_default();
             others.is_also_here = true;

@@ -176,7 +176,10 @@ fn an_alert_has_the_labels_of_the_rule_and_the_evidence() {
     });
     assert_eq!(posted.unwrap(), expected);
     assert!(
-        Rules::new(&config, true, "web.shop").evaluate(&instances, &[], clock::now()).firing.is_empty()
+        Rules::new(&config, true, "web.shop")
+            .evaluate(&instances, &[], clock::now())
+            .firing
+            .is_empty()
     );
 }
 

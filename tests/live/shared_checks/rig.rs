@@ -111,8 +111,10 @@ webhooks: [{{ url: 'http://127.0.0.1:{hook}/changes' }}]
     pub(super) fn settle(&self, checks: u64) {
         let fair = 4096 / self.daemons.len() as u64;
         wait_for("the checks are divided", SOON, || {
-            let slots: Vec<_> = self.daemons.values().map(|it| sum(it, "rollcall_shared_slots")).collect();
-            let counts = ["rollcall_shared_checks", "rollcall_shared_unwritten"].map(|it| self.sum(it));
+            let slots: Vec<_> =
+                self.daemons.values().map(|it| sum(it, "rollcall_shared_slots")).collect();
+            let counts =
+                ["rollcall_shared_checks", "rollcall_shared_unwritten"].map(|it| self.sum(it));
             let judged = self.daemons.values().map(|daemon| {
                 daemon.get("/metrics").text().matches("\nrollcall_target_healthy{").count() as u64
             });
@@ -129,7 +131,8 @@ webhooks: [{{ url: 'http://127.0.0.1:{hook}/changes' }}]
     /// The daemon that probes an instance.
     pub(super) fn owner(&self, id: &str) -> usize {
         let label = format!("target=\"{id}\"");
-        let owners = self.daemons.iter().filter(|(_, it)| it.get("/metrics").text().contains(&label));
+        let owners =
+            self.daemons.iter().filter(|(_, it)| it.get("/metrics").text().contains(&label));
         let owners: Vec<_> = owners.map(|(n, _)| *n).collect();
         assert_eq!(owners.len(), 1, "{id} is probed by {owners:?}");
         owners[0]
@@ -138,7 +141,8 @@ webhooks: [{{ url: 'http://127.0.0.1:{hook}/changes' }}]
     /// The instances of a service that are not published as passing.
     pub(super) fn failing(&self, service: &str) -> Vec<String> {
         let checks = self.any().json(&format!("/v1/health/checks/{service}?stale"));
-        let failing = checks.as_array().unwrap().iter().filter(|check| check["Status"] != "passing");
+        let failing =
+            checks.as_array().unwrap().iter().filter(|check| check["Status"] != "passing");
         failing.map(|check| check["ServiceID"].as_str().unwrap().to_owned()).collect()
     }
 
@@ -152,7 +156,8 @@ webhooks: [{{ url: 'http://127.0.0.1:{hook}/changes' }}]
 
     /// What the webhook has got, as `instance to`.
     pub(super) fn changes(&self) -> Vec<String> {
-        let line = |it: &Value| format!("{} {}", short(&it["instance"]), it["to"].as_str().unwrap());
+        let line =
+            |it: &Value| format!("{} {}", short(&it["instance"]), it["to"].as_str().unwrap());
         self.sink.posts("changes").iter().map(line).collect()
     }
 
@@ -211,7 +216,10 @@ fn serve(path: usize, world: Arc<Mutex<World>>) -> u16 {
             return Ok(());
         }
         let code = if world.down.contains(target) { 500 } else { 200 };
-        stream.write_all(format!("HTTP/1.1 {code} X\r\nContent-Length: 0\r\nConnection: close\r\n\r\n").as_bytes())
+        stream.write_all(
+            format!("HTTP/1.1 {code} X\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
+                .as_bytes(),
+        )
     };
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
@@ -222,7 +230,8 @@ fn serve(path: usize, world: Arc<Mutex<World>>) -> u16 {
 /// Relays connections to a URL. Returns its own, and a lock whose writer holds back all requests.
 pub(super) fn relay(to: &str) -> (String, Arc<RwLock<()>>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let (url, gate) = (format!("http://{}", listener.local_addr().unwrap()), Arc::<RwLock<()>>::default());
+    let (url, gate) =
+        (format!("http://{}", listener.local_addr().unwrap()), Arc::<RwLock<()>>::default());
     let (to, shared) = (to.trim_start_matches("http://").to_owned(), Arc::clone(&gate));
     thread::spawn(move || {
         for mut client in listener.incoming().flatten() {

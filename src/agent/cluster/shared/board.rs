@@ -214,7 +214,8 @@ impl Board {
                 self.revision = *revision;
                 let mut is_news = false;
                 for event in events {
-                    let set = event.kv.as_ref().and_then(|kv| self.set(keys, kv, !event.is_delete()));
+                    let set =
+                        event.kv.as_ref().and_then(|kv| self.set(keys, kv, !event.is_delete()));
                     is_news |= set.is_some();
                 }
                 is_news
@@ -243,7 +244,9 @@ impl Board {
         let (slot, daemon) = rest.split_once('/').unwrap_or((rest, ""));
         let entry = &mut self.slots[Slot::parse(slot)?.index()];
         match kind {
-            "claims" => entry.claim = exists.then(|| Claim { lease, token: revision, ..decode(kv) }),
+            "claims" => {
+                entry.claim = exists.then(|| Claim { lease, token: revision, ..decode(kv) })
+            }
             "calls" => put(&mut entry.calls, daemon, exists.then(|| decode(kv))),
             "votes" => {
                 let votes = exists.then(|| decode::<Votes>(kv).votes.into_iter());

@@ -333,7 +333,9 @@ impl Owner {
             configured: configured.digest,
             ..Daemon::default()
         };
-        self.shared.announcer.set(self.shared.keys.daemon(&self.shared.name), Some(encode(&daemon)));
+        self.shared
+            .announcer
+            .set(self.shared.keys.daemon(&self.shared.name), Some(encode(&daemon)));
     }
 
     /// Whether a free slot is for this daemon. When all leases have ended at once, the first daemon to

@@ -151,7 +151,10 @@ mod tests {
         ] {
             for slot in Slot::all().take(100) {
                 let voters = cluster(zones).voters(slot, "d0", zones[0], 2);
-                assert!(!voters.contains(&"d0".into()) && voters.first() != voters.get(1) || voters.is_empty());
+                assert!(
+                    !voters.contains(&"d0".into()) && voters.first() != voters.get(1)
+                        || voters.is_empty()
+                );
                 let zone = |name: &ArcStr| zones[name[1..].parse::<usize>().unwrap()];
                 let mut found: Vec<_> = voters.iter().map(zone).collect();
                 found.sort_unstable();

@@ -201,7 +201,8 @@ impl Agent {
     /// The probe that a row of an external node asks for, if any, by the rules for the API.
     fn external_check(&self, row: CheckRef<'_>) -> Result<Option<CheckSpec>, Refused> {
         let definition = external::definition(row.definition().as_bytes());
-        let definition = definition.map_err(|why| Refused::Invalid(format!("Invalid check: {why}")));
+        let definition =
+            definition.map_err(|why| Refused::Invalid(format!("Invalid check: {why}")));
         let Some(mut definition) = definition? else { return Ok(None) };
         definition.name = Some(row.name.to_string()).filter(|name| !name.is_empty());
         definition.notes = Some(row.notes.to_string()).filter(|notes| !notes.is_empty());
@@ -215,8 +216,14 @@ impl Agent {
 
     /// Rejects a check that has just been put into the catalog if the cluster would have to probe it,
     /// but cannot or must not.
-    pub(crate) fn admit_shared(&self, tables: &Tables, node: &str, id: &str) -> Result<(), Refused> {
-        let is_shared = self.shared().is_some() && tables.node(node).is_some_and(|n| is_external(n));
+    pub(crate) fn admit_shared(
+        &self,
+        tables: &Tables,
+        node: &str,
+        id: &str,
+    ) -> Result<(), Refused> {
+        let is_shared =
+            self.shared().is_some() && tables.node(node).is_some_and(|n| is_external(n));
         let Some(row) = is_shared.then(|| tables.check_ref(node, id)).flatten() else {
             return Ok(());
         };
@@ -228,7 +235,9 @@ impl Agent {
             return Ok(());
         }
         if Subject::new(node, row.service()).is_none() {
-            return invalid("the node's name and the service id are too long, or have control characters");
+            return invalid(
+                "the node's name and the service id are too long, or have control characters",
+            );
         }
         self.external_check(row).map(drop)
     }

@@ -64,7 +64,9 @@ impl Shared {
         let subject = Subject::new(&row.node, &row.service)?;
         {
             let tables = self.cluster.catalog.read();
-            subject.row(&tables, &row.id).filter(|row| subject::has_probe(*row) && subject.is_in(&tables))?;
+            subject
+                .row(&tables, &row.id)
+                .filter(|row| subject::has_probe(*row) && subject.is_in(&tables))?;
         }
         let board = self.board.borrow();
         let entry = board.slot(subject.slot);
@@ -76,7 +78,8 @@ impl Shared {
             reason,
         };
         let mut votes = Vec::new();
-        if let Some((owner, calls)) = owner.as_ref().and_then(|owner| entry.calls.get_key_value(owner))
+        if let Some((owner, calls)) =
+            owner.as_ref().and_then(|owner| entry.calls.get_key_value(owner))
             && let Some(call) =
                 calls.checks.iter().find(|call| call.check == row.id && call.node == subject.node())
         {
@@ -107,7 +110,9 @@ impl ClusterChecks for Agent {
         let Some(shared) = self.shared() else { return Vec::new() };
         let tables = shared.cluster.catalog.read();
         let shown = |row: CheckRef<'_>| {
-            tables.node(&row.node).filter(|node| subject::is_shared_node(node) && subject::has_probe(row))?;
+            tables
+                .node(&row.node)
+                .filter(|node| subject::is_shared_node(node) && subject::has_probe(row))?;
             Some(SharedCheck {
                 instance: Subject::new(&row.node, row.service())?.id,
                 check: row.run.clone().try_into().ok(),
@@ -115,7 +120,11 @@ impl ClusterChecks for Agent {
             })
         };
         if service.as_str() == rows::NODE_INSTANCE {
-            return tables.nodes().flat_map(|node| tables.node_checks(&node.name)).filter_map(shown).collect();
+            return tables
+                .nodes()
+                .flat_map(|node| tables.node_checks(&node.name))
+                .filter_map(shown)
+                .collect();
         }
         let instances = tables.checked_service(service.as_str());
         let instances = instances.filter(|instance| instance.row.name == service.as_str());
@@ -124,6 +133,8 @@ impl ClusterChecks for Agent {
 
     fn take_changed(&self) -> BTreeSet<ServiceName> {
         let changed = self.shared().map(|shared| &shared.changed);
-        changed.map(|it| mem::take(&mut *it.lock().unwrap_or_else(PoisonError::into_inner))).unwrap_or_default()
+        changed
+            .map(|it| mem::take(&mut *it.lock().unwrap_or_else(PoisonError::into_inner)))
+            .unwrap_or_default()
     }
 }

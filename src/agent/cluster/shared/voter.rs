@@ -65,7 +65,14 @@ struct Poll {
 impl Poll {
     fn new(call: Call, now: Instant) -> Self {
         let ballot = Ballot { round: call.round, ..Ballot::default() };
-        Self { call, ballot, machine: Machine::default(), void: 0, due: Some(now), definition: None }
+        Self {
+            call,
+            ballot,
+            machine: Machine::default(),
+            void: 0,
+            due: Some(now),
+            definition: None,
+        }
     }
 
     /// Counts the outcome of an attempt, if it has one. Returns the wait until the next.
@@ -84,7 +91,8 @@ impl Poll {
         self.machine.observe(&definition.thresholds.as_in_consul(), outcome);
         let is_critical = self.machine.verdict() == Verdict::Critical;
         let failures = self.machine.streak().failures();
-        let is_settled = failures >= definition.thresholds.failures_before_critical().saturating_add(BACK_OFF);
+        let is_settled =
+            failures >= definition.thresholds.failures_before_critical().saturating_add(BACK_OFF);
         self.vote(Vote::of(self.machine.verdict()), outcome.reason());
         if is_critical && is_settled { interval * BACK_OFF } else { interval }
     }
@@ -92,7 +100,8 @@ impl Poll {
     /// The reason stays that of the change, so that results alone cause no write.
     fn vote(&mut self, vote: Vote, reason: Option<Reason>) {
         if vote != self.ballot.vote {
-            (self.ballot.vote, self.ballot.reason) = (vote, reason.map_or("", Reason::as_str).into());
+            (self.ballot.vote, self.ballot.reason) =
+                (vote, reason.map_or("", Reason::as_str).into());
         }
     }
 }
@@ -176,7 +185,8 @@ impl Voter {
         let poll = self.polls.get_mut(&round.0)?.get_mut(&round.1)?;
         poll.due = None;
         let found = {
-            let (configured, tables) = (self.shared.configured(), self.shared.cluster.catalog.read());
+            let (configured, tables) =
+                (self.shared.configured(), self.shared.cluster.catalog.read());
             let definitions =
                 Definitions { agent: &self.agent, tables: &tables, configured: &configured };
             let subject = Subject::new(&poll.call.node, &poll.call.instance);
@@ -240,7 +250,8 @@ mod tests {
     fn poll() -> Poll {
         let json = br#"{"tcp":"db:1","interval":"10s","failures_before_critical":3}"#;
         let naming = Naming { id: "db".into(), name: "db".into() };
-        let check = decode_json::<CheckDefinition>(json).unwrap().assigned(&naming, Programs::Refused);
+        let check =
+            decode_json::<CheckDefinition>(json).unwrap().assigned(&naming, Programs::Refused);
         let definition = Some(check.unwrap().definition);
         Poll { definition, ..Poll::new(Call::default(), Instant::now()) }
     }
@@ -250,7 +261,10 @@ mod tests {
         let mut poll = poll();
         let waits = [0; 6].map(|_| poll.count(FAILURE).as_secs());
         assert_eq!(waits, [10, 10, 10, 10, 40, 40]);
-        assert_eq!((poll.ballot.vote, &*poll.ballot.reason), (Vote::Critical, "connection_refused"));
+        assert_eq!(
+            (poll.ballot.vote, &*poll.ballot.reason),
+            (Vote::Critical, "connection_refused")
+        );
         assert_eq!(poll.count(Some(Outcome::Success)).as_secs(), 10);
         assert_eq!((poll.ballot.vote, &*poll.ballot.reason), (Vote::Passing, ""));
         poll.count(FAILURE);

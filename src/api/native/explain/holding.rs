@@ -58,11 +58,12 @@ impl Holding {
 fn maintenance(case: &Case<'_>) -> Option<Holding> {
     let registry = &case.view.registry;
     let own = registry.maintenance(&case.check.instance);
-    let (what, reason) = match (own, registry.node_maintenance().filter(|_| !case.check.slot.is_shared())) {
-        (Some(reason), _) => ("the instance", reason),
-        (None, Some(reason)) => ("the whole node", reason),
-        (None, None) => return None,
-    };
+    let (what, reason) =
+        match (own, registry.node_maintenance().filter(|_| !case.check.slot.is_shared())) {
+            (Some(reason), _) => ("the instance", reason),
+            (None, Some(reason)) => ("the whole node", reason),
+            (None, None) => return None,
+        };
     let until = "until that ends it is published as critical, whatever its probes say";
     let text = format!("an operator put {what} into maintenance ({reason}); {until}");
     Some(Holding::new("maintenance", text))
@@ -199,7 +200,8 @@ fn publishing(case: &Case<'_>) -> Option<Holding> {
     let standing = case.view.agent.standing(&case.check.key());
     let is_held = standing.is_some_and(|standing| standing.held.is_some());
     // The votes tell why the verdict of a shared check is not its status.
-    let is_outvoted = case.stats.verdict.as_str() != case.stats.status.as_str() && case.check.slot.is_shared();
+    let is_outvoted =
+        case.stats.verdict.as_str() != case.stats.status.as_str() && case.check.slot.is_shared();
     if is_held || is_outvoted || is_told(case.stats.verdict, row) {
         return None;
     }

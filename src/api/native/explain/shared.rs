@@ -16,13 +16,15 @@ use crate::{
 /// The rule and each vote, while the owner of a check asks for votes.
 pub(super) fn votes(view: &View, row: Option<&row::Check>) -> Vec<Holding> {
     let ownership = view.agent.shared().zip(row).and_then(|(shared, row)| shared.ownership(row));
-    let Some(Ownership { votes, agree, is_stale, .. }) = ownership.filter(|it| !it.votes.is_empty())
+    let Some(Ownership { votes, agree, is_stale, .. }) =
+        ownership.filter(|it| !it.votes.is_empty())
     else {
         return Vec::new();
     };
     let critical = votes.iter().filter(|cast| cast.vote == Vote::Critical).count();
     let stale = if is_stale { " (as of the last contact with etcd)" } else { "" };
-    let rule = format!("{critical} of {} daemons see it fail, and {agree} must{stale}", votes.len());
+    let rule =
+        format!("{critical} of {} daemons see it fail, and {agree} must{stale}", votes.len());
     let each = votes.iter().enumerate().map(|(at, cast)| {
         let zone = (!cast.zone.is_empty()).then(|| format!(" in zone {}", cast.zone));
         let reason = (!cast.reason.is_empty()).then(|| format!(", {}", cast.reason));

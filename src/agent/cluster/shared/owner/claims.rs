@@ -33,7 +33,8 @@ impl Owner {
         let client = shared.cluster.client.clone();
         let sending = async move {
             let response = client.txn(request).await;
-            let response = response.inspect_err(|error| debug!(%error, "Claims not written")).ok()?;
+            let response =
+                response.inspect_err(|error| debug!(%error, "Claims not written")).ok()?;
             response.succeeded.then(|| response.revision())
         };
         Some(sending.boxed())
@@ -72,7 +73,8 @@ impl Owner {
         let compare = vec![compare::mod_revision(keys.daemon(name), heir.revision)];
         let (mut request, mut count) = (pb::TxnRequest { compare, ..Default::default() }, 0);
         for (slot, token, _) in moving.filter(|(.., to)| *to == name).take(MAX_SLOTS) {
-            let claim = Claim { daemon: name.clone(), streaks: self.progress(slot), ..Claim::default() };
+            let claim =
+                Claim { daemon: name.clone(), streaks: self.progress(slot), ..Claim::default() };
             request.compare.push(compare::mod_revision(keys.claim(slot), token));
             request.success.push(op::put_leased(keys.claim(slot), encode(&claim), heir.lease));
             count += claim.streaks.len();

@@ -162,7 +162,8 @@ impl Case {
 
     /// The output that goes with the agreed verdict.
     pub(super) fn output(&self, stats: &Stats) -> String {
-        let own = self.check.current_output(stats).or_else(|| stats.detail.as_deref().map(Into::into));
+        let own =
+            self.check.current_output(stats).or_else(|| stats.detail.as_deref().map(Into::into));
         let own = own.filter(|_| stats.verdict == self.agreement.agreed).unwrap_or_default();
         let own = output::without_note(&own);
         match self.call.as_ref().map(|call| call.tally).filter(|(_, of)| *of > 1) {
@@ -241,7 +242,8 @@ impl Owner {
             self.agent.check_table.touch();
             self.shared.touch(case.check.service.as_str());
         }
-        let is_overdue = agreed == before && stats.changed.is_some_and(|at| now.since(at) >= OVERDUE);
+        let is_overdue =
+            agreed == before && stats.changed.is_some_and(|at| now.since(at) >= OVERDUE);
         if let Some(from) = case.agreement.take_report(is_overdue) {
             self.report(case.transition(from));
         }
@@ -283,7 +285,12 @@ impl Owner {
         board.assignment.voters(slot, &self.shared.name, &config.zone, others)
     }
 
-    fn count_votes(&mut self, case: &mut Case, stats: &Stats, sources: Sources<'_>) -> Option<Verdict> {
+    fn count_votes(
+        &mut self,
+        case: &mut Case,
+        stats: &Stats,
+        sources: Sources<'_>,
+    ) -> Option<Verdict> {
         let (call, slot) = (case.call.as_mut()?, sources.subject.slot);
         let quorum = self.shared.cluster.config.quorum;
         let agree = usize::from(quorum.agree);
@@ -322,7 +329,8 @@ impl Owner {
         let now = PAST + self.started.elapsed();
         let survey = self.surveyor.survey(now, &self.agent.check_table);
         let response = survey.response(survey::path(check));
-        let is_answer = Evidence::of_last(stats.last_outcome.and_then(Outcome::reason)) == Evidence::Answer;
+        let is_answer =
+            Evidence::of_last(stats.last_outcome.and_then(Outcome::reason)) == Evidence::Answer;
         response.is_some_and(|at| at + since.elapsed() >= now)
             || (!survey.spans_addresses() && (is_answer || since.elapsed() >= OVERDUE))
     }
@@ -363,8 +371,10 @@ impl Owner {
                     })
                 }));
             }
-            let voters = (!checks.is_empty()).then(|| self.voters(&self.shared.board.borrow(), slot));
-            let value = voters.filter(|it| !it.is_empty()).map(|voters| encode(&Calls { voters, checks }));
+            let voters =
+                (!checks.is_empty()).then(|| self.voters(&self.shared.board.borrow(), slot));
+            let value =
+                voters.filter(|it| !it.is_empty()).map(|voters| encode(&Calls { voters, checks }));
             self.shared.announcer.set(self.shared.keys.calls(slot, &self.shared.name), value);
         }
     }
@@ -380,13 +390,22 @@ impl Owner {
             let mut is_calm = !known.has_other_rows;
             for case in &known.cases {
                 let stats = case.check.slot.read_numbers();
-                is_calm &= case.is_calm && stats.verdict == case.agreement.agreed && !case.is_blind(&stats);
+                is_calm &= case.is_calm
+                    && stats.verdict == case.agreement.agreed
+                    && !case.is_blind(&stats);
                 unwritten += usize::from(!case.agreement.is_stored());
                 // A target that fails now and then makes its owner differ for an interval.
-                let lasts = |since: Instant| since.elapsed() > case.check.definition.schedule.interval * 2;
-                for name in case.call.iter().filter(|call| lasts(call.since)).flat_map(|call| &call.dissenters) {
+                let lasts =
+                    |since: Instant| since.elapsed() > case.check.definition.schedule.interval * 2;
+                for name in case
+                    .call
+                    .iter()
+                    .filter(|call| lasts(call.since))
+                    .flat_map(|call| &call.dissenters)
+                {
                     let role = if *name == self.shared.name { "owner" } else { "voter" };
-                    let (service, check) = (case.check.service.shared(), case.check.definition.id.shared());
+                    let (service, check) =
+                        (case.check.service.shared(), case.check.definition.id.shared());
                     let labels = [check, service, name.clone(), board.zone(name), role.into()];
                     *dissent.entry(labels).or_default() += 1;
                 }
@@ -402,7 +421,10 @@ impl Owner {
         set_count(&metrics.unwritten, unwritten);
         set_count(&metrics.unprobed, unprobed);
         let digests = board.daemons.values().map(|daemon| daemon.configured);
-        set_count(&metrics.configurations, digests.collect::<std::collections::BTreeSet<_>>().len());
+        set_count(
+            &metrics.configurations,
+            digests.collect::<std::collections::BTreeSet<_>>().len(),
+        );
         metrics.set_dissent(dissent);
     }
 }

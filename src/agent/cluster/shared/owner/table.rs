@@ -54,7 +54,11 @@ impl Owner {
         deltas
     }
 
-    pub(super) fn follow_catalog(&mut self, next: Result<Deltas, Compacted>, more: &mut Subscription) {
+    pub(super) fn follow_catalog(
+        &mut self,
+        next: Result<Deltas, Compacted>,
+        more: &mut Subscription,
+    ) {
         let catalog = Arc::clone(&self.shared.cluster.catalog);
         let arrived = std::iter::from_fn(|| more.next().now_or_never());
         let all: Result<Vec<_>, _> = [next].into_iter().chain(arrived.take(CHUNK)).collect();
@@ -176,7 +180,8 @@ impl Owner {
 
     fn update(&mut self, subject: Subject, definitions: Definitions<'_>) -> bool {
         let Definitions { tables, configured, .. } = definitions;
-        let is_listed = subject.is_configured() && configured.instances.contains_key(subject.instance());
+        let is_listed =
+            subject.is_configured() && configured.instances.contains_key(subject.instance());
         let exists = is_listed || subject.is_in(tables);
         let share = &mut self.slots[subject.slot.index()];
         let is_probed = exists && share.is_probed;
@@ -214,7 +219,10 @@ impl Owner {
         }
         if exists {
             let instances = &mut self.slots[subject.slot.index()].instances;
-            instances.insert(subject.id.clone(), Known { subject, cases, unprobed: problems.len(), has_other_rows: false });
+            instances.insert(
+                subject.id.clone(),
+                Known { subject, cases, unprobed: problems.len(), has_other_rows: false },
+            );
         }
         has_changed
     }
@@ -264,7 +272,8 @@ impl Owner {
         let row = check.consul_id.as_ref().and_then(|id| subject.row(tables, id));
         let verdict = row.map_or(Verdict::Unknown, subject::agreed);
         let streak = self.handed.remove(&key.stable_hash());
-        let streak = streak.map(|(_, signed, last)| (Streak::new(signed), Timestamp::from_millis(last)));
+        let streak =
+            streak.map(|(_, signed, last)| (Streak::new(signed), Timestamp::from_millis(last)));
         let judged = row.filter(|_| verdict != Verdict::Unknown);
         let known = checkpoint::Known {
             verdict,

@@ -102,7 +102,9 @@ impl Batch {
         let (keys, mut fence) = (&shared.keys, Fence::default());
         for (&slot, &token) in &self.tokens {
             fence.compares.push(compare::mod_revision(keys.claim(slot), token));
-            fence.ops.push(op::put(keys.write(slot), encode(&Writer { daemon: &shared.name, token })));
+            fence
+                .ops
+                .push(op::put(keys.write(slot), encode(&Writer { daemon: &shared.name, token })));
         }
         // Otherwise each daemon could give away the same room.
         if self.updates.iter().any(|update| update.takes_room) {
@@ -180,7 +182,9 @@ impl Owner {
             let Some(token) = self.token(&board, subject.slot) else { continue };
             let sources = Sources { board: &board, tables: &tables, subject: &subject };
             let before = batch.edits.len();
-            batch.edits.extend(self.other_rows(sources, may_delete).into_iter().take(self.batch_size));
+            batch
+                .edits
+                .extend(self.other_rows(sources, may_delete).into_iter().take(self.batch_size));
             if batch.edits.len() == before {
                 self.with_cases(&subject, |owner, cases| {
                     for case in cases {
@@ -253,7 +257,8 @@ impl Owner {
             return Vec::new();
         };
         let node = ArcStr::from(NODE);
-        let Some(Registration { instance, checks }) = configured.instances.get(subject.instance()) else {
+        let Some(Registration { instance, checks }) = configured.instances.get(subject.instance())
+        else {
             let key = may_delete.then(|| Key::Service(node, subject.instance().into()));
             return key.and_then(|key| delete(tables, key)).into_iter().collect();
         };
@@ -271,7 +276,8 @@ impl Owner {
             ids.push(row.id.clone());
             edits.extend(put(tables, rows::going_on(row, existing.as_ref()).into()));
         }
-        let existing = tables.instance_checks(NODE, subject.instance()).map(|row| ArcStr::from(row.id()));
+        let existing =
+            tables.instance_checks(NODE, subject.instance()).map(|row| ArcStr::from(row.id()));
         let gone = existing.filter(|id| may_delete && !ids.contains(id));
         edits.extend(gone.filter_map(|id| delete(tables, Key::Check(node.clone(), id))));
         edits
@@ -297,7 +303,9 @@ impl Owner {
         for update in batch.updates {
             self.with_cases(&update.subject, |_, cases| {
                 match cases.iter_mut().find(|case| case.check.definition.id == update.check) {
-                    Some(case) if is_committed => case.agreement.committed(update.verdict, update.stored),
+                    Some(case) if is_committed => {
+                        case.agreement.committed(update.verdict, update.stored)
+                    }
                     Some(case) => case.agreement.failed(is_unsure.then_some(update.stored)),
                     None => {}
                 }
