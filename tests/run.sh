@@ -129,6 +129,8 @@ tests/lint.sh
 heading "unit and integration tests"
 tests=(cargo test "${features[@]}" --lib --bins --test it)
 "${tests[@]}" --no-run
+# Some tests run the examples of the client.
+cargo build "${features[@]}" --examples
 if tests/netns.sh true; then
     tests/netns.sh --strict "${tests[@]}" --offline
 else
@@ -140,6 +142,7 @@ fi
 
 heading "documentation"
 RUSTDOCFLAGS='-D warnings' cargo doc "${features[@]}" --no-deps
+cargo test "${features[@]}" --doc client/src
 
 heading "licences, sources and bans of dependencies (cargo deny)"
 denied=0
