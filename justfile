@@ -15,6 +15,7 @@ lint:
 
 # Unit and integration tests.
 test:
+    cargo build --examples --all-features
     cargo test --lib --bins --test it --all-features
 
 # All tests, also those with real services; installs what they need.
@@ -23,6 +24,7 @@ all:
 
 # Rewrite what is generated: docs/metrics.md, docs/configuration.md, snapshots.
 update:
+    cargo build --examples --all-features
     UPDATE_EXPECT=1 cargo test --lib --test it --all-features
 
 # Licences, sources and duplicate versions of dependencies.
