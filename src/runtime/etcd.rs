@@ -19,6 +19,8 @@ pub(crate) mod op;
 pub(crate) mod pb;
 mod pool;
 #[cfg(all(test, feature = "live"))]
+pub(crate) mod testing;
+#[cfg(all(test, feature = "live"))]
 mod tests;
 
 use self::pool::{Kind, Pool};
