@@ -1,4 +1,4 @@
-//! Instances from lists in the formats of Prometheus' `file_sd` and `http_sd`.
+//! Instances from lists in the formats of Prometheus' `file_sd` and `http_sd`, and from etcd.
 //!
 //! What cannot be read keeps its last contents, also over a restart: an outage of the list must not
 //! end the probing of what is on it.
@@ -11,6 +11,7 @@ use tokio::{
 };
 use tracing::{info, warn};
 
+pub(crate) mod etcd;
 mod group;
 mod read;
 #[cfg(test)]
@@ -31,7 +32,7 @@ use crate::{
     },
 };
 
-/// The groups of targets by the file that they are from; those from a URL have an empty key.
+/// The groups of targets by the file or key that they are from; those from a URL have an empty key.
 type Contents = BTreeMap<String, Vec<Group>>;
 
 /// A validated entry of `discovery`.
@@ -48,6 +49,7 @@ pub(crate) enum Origin {
     /// Paths, which may have wildcards.
     Files(Vec<String>),
     Url(Box<Destination>),
+    Etcd(Box<etcd::Prefix>),
 }
 
 impl List {
@@ -75,7 +77,7 @@ pub(crate) struct Follower {
 impl Follower {
     /// Runs for ever. `apply` returns whether a change has been stored.
     pub(crate) async fn run<F: Future<Output = bool>>(mut self, apply: impl Fn(Change) -> F) {
-        let reader = Reader::new(&self.list, &self.outbound);
+        let mut reader = Reader::new(&self.list, &self.outbound);
         let cached = tokio::fs::read(&self.cache).await.ok();
         let cached: Option<Contents> = cached.and_then(|json| serde_json::from_slice(&json).ok());
         // So that a list that has never been read raises the alert too.
@@ -89,16 +91,20 @@ impl Follower {
         let mut ticks = interval(self.list.refresh);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
-            tokio::select! {
-                _ = ticks.tick() => {
-                    let (new, failure) = reader.read(&contents).await;
-                    self.report(failure, &mut problem);
-                    if new != contents {
-                        (contents, is_stored) = (new, false);
-                        self.save(&contents).await;
-                    }
+            let is_due = tokio::select! {
+                _ = ticks.tick() => true,
+                () = reader.changed() => true,
+                Some(()) = resharded(self.sharding.as_mut()) => false,
+            };
+            if is_due {
+                let (new, failure) = reader.read(&contents).await;
+                self.report(failure, &mut problem);
+                if new != contents {
+                    (contents, is_stored) = (new, false);
+                    self.save(&contents).await;
                 }
-                Some(()) = resharded(self.sharding.as_mut()) => is_stored = false,
+            } else {
+                is_stored = false;
             }
             if !is_stored {
                 is_stored = self.publish(&contents, &mut differ, &apply).await;

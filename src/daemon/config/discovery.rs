@@ -16,14 +16,17 @@ use super::{
 use crate::{
     model::duration::Period,
     probe::{http::Auth, tls},
-    runtime::outbound::Destination,
-    source::sd::{List, Origin, Template},
+    runtime::{etcd, outbound::Destination},
+    source::sd::{
+        List, Origin, Template,
+        etcd::{Prefix, SERVICE_LABEL},
+    },
 };
 
 /// Above ten minutes, `RollcallDiscoveryFailing` would fire between two refreshes.
 const REFRESH: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(600);
 
-/// A list of targets in the format of Prometheus' `file_sd` or `http_sd`. See
+/// A list of targets in the format of Prometheus' `file_sd` or `http_sd`, or in etcd. See
 /// [Discovery](discovery.md).
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -37,9 +40,13 @@ pub struct Discovery {
     pub files: Vec<String>,
     /// The URL of the list, instead of `files`. Default: none.
     pub url: Option<String>,
-    /// How often the list is read, 1s to 10m. Default: 5s for files, 1m for a URL.
+    /// The etcd in which targets register themselves, instead of `files`. Default: none.
+    pub(crate) etcd: Option<etcd::Config>,
+    /// The prefix of their keys, such as `/services/`. Required with `etcd`.
+    pub(crate) prefix: Option<String>,
+    /// How often the list is read, 1s to 10m; etcd is watched. Default: 5s for files, 1m for a URL.
     pub refresh: Option<Period>,
-    /// The label whose value is the name of a target's service.
+    /// The label whose value is the name of a target's service. In etcd, the key names it.
     #[serde(default = "job")]
     pub service_label: String,
     /// The port of targets that name none. Default: none.
@@ -83,7 +90,9 @@ pub(super) fn read_all(
         match origin {
             Ok(origin) => {
                 let (refresh, port) = (entry.refresh(), entry.port.map(NonZeroU16::get));
-                let service_label = entry.service_label;
+                let is_keyed = entry.etcd.is_some();
+                let service_label =
+                    if is_keyed { SERVICE_LABEL.to_owned() } else { entry.service_label };
                 let template = Template { name, service_label, port, checks: specs };
                 lists.push(List { origin, refresh, template });
             }
@@ -109,6 +118,9 @@ impl Discovery {
         if !REFRESH.contains(&self.refresh()) {
             return Err("`refresh` must be between 1s and 10m".into());
         }
+        if self.etcd.is_some() || self.prefix.is_some() {
+            return self.prefix().map(|prefix| Origin::Etcd(prefix.into()));
+        }
         match (&self.url, self.files.is_empty()) {
             (Some(url), true) => {
                 let to = Destination::new(url, self.auth.as_ref(), &self.tls);
@@ -123,7 +135,22 @@ impl Discovery {
                 };
                 self.files.iter().map(pattern).collect::<Result<_, _>>().map(Origin::Files)
             }
-            _ => Err("a list needs either `files` or `url`".into()),
+            _ => Err("a list needs one of `files`, `url` and `etcd`".into()),
         }
+    }
+
+    fn prefix(&self) -> Result<Prefix, String> {
+        let prefix = self.prefix.as_deref().filter(|prefix| !prefix.is_empty());
+        let (Some(etcd), Some(prefix)) = (self.etcd.clone(), prefix) else {
+            return Err("`etcd` and `prefix` need each other".into());
+        };
+        if self.url.is_some() || !self.files.is_empty() || self.service_label != job() {
+            return Err("a list in etcd has no `files`, `url` or `service_label`".into());
+        }
+        if self.auth.is_some() || self.tls != tls::Spec::default() {
+            return Err("etcd's credentials and `tls` belong within `etcd`".into());
+        }
+        etcd.check()?;
+        Ok(Prefix { etcd, prefix: format!("{}/", prefix.strip_suffix('/').unwrap_or(prefix)) })
     }
 }

@@ -18,8 +18,8 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Group {
-    targets: Option<Vec<String>>,
-    labels: Option<BTreeMap<String, String>>,
+    pub(super) targets: Option<Vec<String>>,
+    pub(super) labels: Option<BTreeMap<String, String>>,
 }
 
 /// What every target of a list gets.
@@ -75,7 +75,7 @@ impl Template {
         })
     }
 
-    fn endpoint(&self, target: &str) -> Result<Endpoint, String> {
+    pub(super) fn endpoint(&self, target: &str) -> Result<Endpoint, String> {
         if target.contains('/') {
             return Err("a target is `host:port`; the scheme and path belong in `checks`".into());
         }

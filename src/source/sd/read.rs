@@ -1,4 +1,4 @@
-//! Reads a list from its files or its URL.
+//! Reads a list from its files, its URL or etcd.
 
 use std::{fs, io::Read as _, path::Path, time::Duration};
 
@@ -6,7 +6,7 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, header};
 use tokio::task::spawn_blocking;
 
-use super::{Contents, List, Origin, group::Group};
+use super::{Contents, List, Origin, etcd::Registered, group::Group};
 use crate::runtime::{metrics::outbound::Outbound, outbound::Client};
 
 /// Maximum size of a file.
@@ -16,6 +16,7 @@ const MAX_FILE: u64 = 64 << 20;
 pub(super) enum Reader {
     Files(Vec<String>),
     Url(Box<Client>, Duration),
+    Etcd(Box<Registered>),
 }
 
 impl Reader {
@@ -23,12 +24,24 @@ impl Reader {
         match &list.origin {
             Origin::Files(patterns) => Self::Files(patterns.clone()),
             Origin::Url(to) => Self::Url(Client::new(*to.clone(), metrics).into(), list.refresh),
+            Origin::Etcd(prefix) => {
+                Self::Etcd(Registered::new(*prefix.clone(), list.template.clone()).into())
+            }
+        }
+    }
+
+    /// Waits until the list is known to have changed; for ever if it is not watched. Cancel-safe.
+    pub(super) async fn changed(&mut self) {
+        match self {
+            Self::Etcd(registered) => registered.update().await,
+            Self::Files(_) | Self::Url(..) => std::future::pending().await,
         }
     }
 
     /// The present contents and the first problem. What cannot be read is taken from `last`.
-    pub(super) async fn read(&self, last: &Contents) -> (Contents, Option<String>) {
+    pub(super) async fn read(&mut self, last: &Contents) -> (Contents, Option<String>) {
         let parts = match self {
+            Self::Etcd(registered) => return registered.read(last).await,
             Self::Url(client, refresh) => vec![(String::new(), fetch(client, *refresh).await)],
             Self::Files(patterns) => {
                 let patterns = patterns.clone();

@@ -60,7 +60,7 @@ async fn a_broken_file_keeps_its_targets_and_a_removed_one_loses_them() {
     let folder = tempfile::tempdir().unwrap();
     let path = |name: &str| folder.path().join(name);
     let patterns = ["*.json", "b.yml"].map(|name| path(name).display().to_string());
-    let reader = Reader::Files(patterns.into());
+    let mut reader = Reader::Files(patterns.into());
     let mut contents = Contents::new();
     let mut read = async || {
         let (new, problem) = reader.read(&contents).await;

@@ -791,7 +791,7 @@ fn lists_of_targets_are_checked() {
             2 | - { name: a, files: [a.json] }
               |     ^^^^ in this list
 
-            error: a list needs either `files` or `url`
+            error: a list needs one of `files`, `url` and `etcd`
              --> rollcall.yaml:3:5
               |
             3 | - { name: b, checks: [{ tcp: {} }] }
