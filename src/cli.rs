@@ -19,6 +19,7 @@ macro_rules! eprintln {
 mod blackbox;
 mod client;
 mod columns;
+mod config;
 mod doctor;
 mod explain;
 mod file;
@@ -78,6 +79,8 @@ enum Command {
     Doctor(doctor::Args),
     /// Let the daemon read its configuration again, and show what has changed.
     Reload(reload::Args),
+    /// Sign a remote configuration, or make a key for that.
+    Config(config::Args),
     /// Print the JSON Schema of the configuration file.
     Schema,
     /// Probe a target once and show how long each phase took.
@@ -195,6 +198,7 @@ impl Command {
             Self::Import(args) => import::run(args, out),
             Self::Doctor(args) => asynchronously(doctor::run(args, out)),
             Self::Reload(args) => asynchronously(reload::run(args, out)),
+            Self::Config(args) => config::run(&args, out),
             Self::Schema => schema::run(out),
             Self::Probe(args) => asynchronously(probe::run(args, out)),
             Self::Ls(args) => asynchronously(ls::run(args, out)),
@@ -226,6 +230,7 @@ impl Command {
         let is_terminal = io::stdout().is_terminal();
         match self {
             Self::Kv(args) if args.prints_data() && !is_terminal => Keep::Everything,
+            Self::Config(args) if args.prints_data() && !is_terminal => Keep::Everything,
             Self::Snapshot(args) if args.prints_data() && !is_terminal => Keep::Everything,
             // These escape what others have written before they add colours.
             Self::Ls(_) | Self::Explain(_) | Self::Watch(_) => Keep::Colours,

@@ -28,6 +28,7 @@ mod dns;
 mod kubernetes;
 mod listeners;
 mod reload;
+mod remote;
 pub(crate) mod restore;
 mod signal;
 mod sinks;
@@ -185,6 +186,7 @@ impl Daemon {
         let bound = self.addresses();
         let metrics_port = self.metrics_address().map(|address| address.port());
         let Self { config, mut reloader, http, grpc, dns, metrics, data, mut stop, hang_up } = self;
+        let config = Box::pin(reloader.resume_remote(config)).await;
         let DataDir { store, mut store_writer, _lock } = data;
         let stops = Stops::default();
         let mut tasks = Tasks::default();
@@ -223,6 +225,7 @@ impl Daemon {
         reloader.share_by(sources.sharding.take(), core.leave.clone());
         let sampling = sampler::run(Arc::clone(&core.check_table), config.data_dir.clone(), end());
         reloader.begin((&core.agent, &core.check_table), &core.metrics, config).await;
+        Box::pin(reloader.start_remote(&core, end(), &mut tasks)).await;
         tasks.spawn("availability", sampling);
         let (agent, metrics) = (Arc::clone(&core.agent), core.metrics.clone());
         tasks.spawn("reloader", reloader.run((agent, metrics), requests, hang_up, end()));

@@ -34,6 +34,7 @@ mod limits;
 mod neighbours;
 mod program;
 mod read;
+pub(crate) mod remote;
 mod self_health;
 mod series;
 pub mod service;
@@ -58,6 +59,7 @@ use serde::Deserialize;
 
 #[doc(hidden)]
 pub use self::detection_time as noticed;
+pub use self::remote::RemoteConfig;
 use self::{
     check::{Check, CheckDefaults, Common},
     diagnostic::{Problem, Report, Severity, Source},
@@ -164,6 +166,8 @@ pub struct File {
     /// file that a check names (a token, a certificate) has changed. Default: true if
     /// `kubernetes.enabled` is, otherwise false.
     pub watch_files: Option<bool>,
+    /// Where `services` and some other keys are fetched from. Default: none.
+    pub remote_config: Option<RemoteConfig>,
     /// Files with Consul service definitions (JSON or HCL), or directories of them, to read in
     /// addition to this file. Paths are relative to this file's folder. Those of files may contain
     /// the wildcards `*`, `?`, `[]` and `**`, which do not match hidden names.
@@ -221,6 +225,7 @@ impl Default for File {
             tag_expiry: crate::agent::tag_expiry::Config::default(),
             kubernetes: kubernetes::Config::default(),
             watch_files: None,
+            remote_config: None,
             service_files: Vec::new(),
             check_defaults: None,
             services: Vec::new(),
@@ -298,6 +303,8 @@ pub struct Config {
     pub kubernetes: kubernetes::Config,
     /// Whether to reload when a file of the configuration has changed.
     pub watch_files: bool,
+    /// Where a part of the configuration is fetched from.
+    pub remote_config: Option<RemoteConfig>,
     /// Lists of targets to follow.
     pub discovery: Vec<sd::List>,
     /// The URLs of Alertmanagers.
@@ -395,7 +402,8 @@ fn assemble(source: &Arc<Source>, inputs: &Inputs, problems: &mut Vec<Problem>) 
     let lists = reader.take_list(&mut root, "discovery");
     let defaults = check::defaults(&mut reader, &mut root);
     let patterns = root.get("service_files").cloned();
-    let file = reader.read::<File>(root.clone()).map(|reading| reading.value);
+    let mut file = reader.read::<File>(root.clone()).map(|reading| reading.value);
+    let remote = file.as_mut().and_then(|file| remote::overlay(&mut reader, &root, inputs, file));
     let egress = file.as_ref().map_or(open.clone(), |file| Policy::new(&file.egress));
     let exec = file.as_ref().map_or(exec::Allowed::Api, |file| file.checks.exec);
     // Files that cannot be used are reported once, not for every check.
@@ -409,6 +417,8 @@ fn assemble(source: &Arc<Source>, inputs: &Inputs, problems: &mut Vec<Problem>) 
     for node in services {
         service::service(&mut reader, &mut roll, node, common);
     }
+    // The file's own services have been validated, since the next start may need them.
+    roll = remote.map_or(roll, |services| services.read(&mut reader, common));
     let discovery = discovery::read_all(&mut reader, lists, common, inputs.folder());
     urls::read(&mut reader, &mut roll, &inputs.urls, common);
     if let Some(file) = &file {
@@ -488,6 +498,7 @@ fn mean(mut file: File, overrides: &Overrides, roll: Roll) -> Config {
         tag_expiry: file.tag_expiry,
         watch_files: file.watch_files.unwrap_or(file.kubernetes.enabled),
         kubernetes: file.kubernetes,
+        remote_config: file.remote_config,
         discovery: Vec::new(),
         alertmanagers: file.alertmanagers,
         alerting: file.alerting,

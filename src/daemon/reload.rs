@@ -6,6 +6,9 @@
 //! undisturbed. Settings that are only read at startup (listeners, DNS, data directory, node name,
 //! threads, limits, egress) are logged with the advice to restart. An agent in Kubernetes that
 //! finds such a change by itself stops in order instead, and kubelet starts it again.
+//!
+//! A new version of the remote configuration is a reload too. While the version on offer is refused,
+//! other reloads go on with the last good one, and the gauge reports a failure.
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
@@ -14,18 +17,19 @@ use tokio::{
     signal::unix::Signal,
     sync::watch,
     task::spawn_blocking,
-    time::{Instant, MissedTickBehavior, interval_at, sleep_until},
+    time::{Instant, MissedTickBehavior, interval_at, sleep_until, timeout},
 };
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 
+use super::{core::Core, remote::Remote};
 use crate::{
     agent::Agent,
     api::{ReloadHandle, ReloadRequests, StatusPage, auth::Access},
     daemon::config::{Config, Inputs, Loaded, Overrides, Rejected, files::Files},
     model::clock,
     monitor::checks::{CheckTable, Difference, Registration},
-    runtime::{log, metrics},
+    runtime::{log, metrics, tasks::Tasks},
     source::sharding::{self, Sharding},
 };
 
@@ -38,6 +42,9 @@ const OWED: Duration = Duration::from_secs(5);
 /// How often `watch_files` looks at the files.
 const WATCH_EVERY: Duration = Duration::from_secs(5);
 
+/// How long a start waits for the remote configuration.
+const REMOTE_WAIT: Duration = Duration::from_secs(3);
+
 /// Reloads the configuration.
 #[derive(Debug)]
 pub struct Reloader {
@@ -47,6 +54,7 @@ pub struct Reloader {
     current: Option<Config>,
     /// The files as they were when they were last read, if they are watched.
     files: Option<Arc<Files>>,
+    remote: Option<Remote>,
     shared: Option<Shared>,
     access: Access,
     status_page: Arc<ArcSwap<StatusPage>>,
@@ -83,6 +91,7 @@ impl Reloader {
             log,
             current: None,
             files: None,
+            remote: None,
             shared: None,
             status_page: Arc::default(),
             blackbox: Arc::default(),
@@ -145,6 +154,62 @@ impl Reloader {
         self.status_page.store(Arc::new(config.status_page.clone()));
     }
 
+    /// The configuration with the last good copy of the remote one, if there is one.
+    pub(super) async fn resume_remote(&mut self, config: Config) -> Config {
+        let Some(settings) = config.remote_config.clone() else { return config };
+        self.remote = Some(Remote::open(settings, &config.data_dir).await);
+        match self.load_offered().await {
+            Some(Ok(loaded)) => loaded.config,
+            Some(Err(_)) | None => config,
+        }
+    }
+
+    /// Starts to fetch the remote configuration, and waits a moment for it.
+    pub(super) async fn start_remote(
+        &mut self,
+        core: &Core,
+        stop: CancellationToken,
+        tasks: &mut Tasks,
+    ) {
+        let Some(remote) = &mut self.remote else { return };
+        remote.start(core, stop, tasks);
+        if timeout(REMOTE_WAIT, remote.next_attempt()).await == Ok(Some(true)) {
+            self.follow_remote(&core.agent, &core.metrics).await;
+        }
+    }
+
+    /// Applies the version on offer if it is valid, and otherwise changes nothing.
+    async fn follow_remote(&mut self, agent: &Agent, metrics: &metrics::Daemon) {
+        match self.load_offered().await {
+            Some(Ok(loaded)) => drop(self.take_over(agent, metrics, loaded).await),
+            Some(Err(_)) => failed(metrics),
+            None => {}
+        }
+    }
+
+    /// Reads the configuration with the remote version on offer, unless that is in force. A valid
+    /// one is kept for all further reloads.
+    async fn load_offered(&mut self) -> Option<Result<Loaded, String>> {
+        let remote = self.remote.as_mut().filter(|remote| remote.is_refused)?;
+        let inputs = &mut self.inputs;
+        let result = async {
+            let document = remote.candidate()?;
+            let with = Inputs { remote: Some(Arc::clone(&document)), ..inputs.clone() };
+            let loaded = load(with.clone()).await.map_err(|rejected| rejected.to_string())?;
+            remote.accept(document).await;
+            *inputs = with;
+            Ok::<_, String>(loaded)
+        };
+        let refused = |problems: &String| error!(%problems, "Remote configuration refused");
+        Some(result.await.inspect_err(refused))
+    }
+
+    /// Sets the gauge after a configuration has been applied.
+    fn note_outcome(&self, agent: &Agent, metrics: &metrics::Daemon) {
+        let is_refused = self.remote.as_ref().is_some_and(|remote| remote.is_refused);
+        metrics.reload_successful.set(i64::from(!agent.owes() && !is_refused));
+    }
+
     /// Lets clients subscribe to the log.
     pub(super) fn streams(&self) -> log::Streams {
         self.log.as_ref().map(log::Handle::streams).unwrap_or_default()
@@ -179,7 +244,7 @@ impl Reloader {
         }
         self.current = Some(config);
         succeeded(metrics, difference);
-        metrics.reload_successful.set(i64::from(!agent.owes()));
+        self.note_outcome(agent, metrics);
     }
 
     /// Reloads on every signal or request, until `stop`.
@@ -202,11 +267,18 @@ impl Reloader {
                         request.answer(self.reload(&agent, &metrics).await);
                     }
                     () = sleep_until(settle_at), if agent.owes() => {
-                        settle(&agent, &metrics).await;
+                        if settle(&agent).await {
+                            self.note_outcome(&agent, &metrics);
+                        }
                         settle_at = Instant::now() + OWED;
                     }
                     _ = ticks.tick(), if self.files.is_some() => {
                         self.follow_files(&agent, &metrics).await;
+                    }
+                    Some(is_new) = next_attempt(self.remote.as_mut()) => {
+                        if is_new {
+                            self.follow_remote(&agent, &metrics).await;
+                        }
                     }
                     Some(own) = next_share(self.shared.as_mut()) => {
                         count(&metrics, agent.configure(own).await);
@@ -226,14 +298,16 @@ impl Reloader {
         if self.files.is_some() {
             self.note_files().await;
         }
-        let inputs = self.inputs.clone();
-        let reading = spawn_blocking(move || inputs.load());
-        let loaded = match reading.await {
-            Ok(loaded) => loaded,
-            Err(panicked) => std::panic::resume_unwind(panicked.into_panic()),
+        // The files may have been mended for it.
+        let refusal = match self.load_offered().await {
+            Some(Ok(loaded)) => return Ok(self.take_over(agent, metrics, loaded).await),
+            Some(Err(problems)) => {
+                format!("the newest remote configuration is refused: {problems}\n")
+            }
+            None => String::new(),
         };
-        match loaded {
-            Ok(loaded) => Ok(self.take_over(agent, metrics, loaded).await),
+        match load(self.inputs.clone()).await {
+            Ok(loaded) => Ok(self.take_over(agent, metrics, loaded).await + refusal.as_str()),
             Err(rejected) => Err(refused(metrics, &rejected)),
         }
     }
@@ -267,7 +341,7 @@ impl Reloader {
             shared.needs_restart = !needs_restart.is_empty();
         }
         succeeded(metrics, difference);
-        metrics.reload_successful.set(i64::from(!agent.owes()));
+        self.note_outcome(agent, metrics);
         let Difference { registered, deregistered, changed } = difference;
         info!(registered, deregistered, changed, ?needs_restart, "Configuration reloaded");
         let restart = if needs_restart.is_empty() {
@@ -287,6 +361,17 @@ impl Reloader {
              changed: {changed}\n{owed}{restart}"
         )
     }
+}
+
+async fn load(inputs: Inputs) -> Result<Loaded, Rejected> {
+    match spawn_blocking(move || inputs.load()).await {
+        Ok(loaded) => loaded,
+        Err(panicked) => std::panic::resume_unwind(panicked.into_panic()),
+    }
+}
+
+async fn next_attempt(remote: Option<&mut Remote>) -> Option<bool> {
+    remote?.next_attempt().await
 }
 
 /// Waits until the daemon's share of the configured instances may have changed, and returns it.
@@ -325,23 +410,25 @@ fn fixed_settings(old: &Config, new: &Config) -> Vec<&'static str> {
         ("alerting", old.alerting != new.alerting),
         ("traces", old.traces != new.traces),
         ("webhooks", old.webhooks != new.webhooks),
+        ("remote_config", old.remote_config != new.remote_config),
         ("watch_files", old.watch_files != new.watch_files),
     ];
     differ.into_iter().filter(|(_, differs)| *differs).map(|(name, _)| name).collect()
 }
 
-/// Retries writing the instances that could not be stored earlier.
-async fn settle(agent: &Agent, metrics: &metrics::Daemon) {
+/// Retries writing the instances that could not be stored earlier; tells whether it has worked.
+async fn settle(agent: &Agent) -> bool {
     match agent.settle().await {
         Ok(()) => {
             info!("Configured instances stored");
-            metrics.reload_successful.set(1);
+            true
         }
         Err(error) => {
             warn!(
                 error = &error as &dyn std::error::Error,
                 "Configured instances still not stored"
             );
+            false
         }
     }
 }
@@ -359,13 +446,16 @@ fn succeeded(metrics: &metrics::Daemon, difference: Difference) {
     count(metrics, difference);
     metrics.discovery_refreshes.with_label_values(&[SOURCE, "success"]).inc();
     metrics.discovery_last_success.with_label_values(&[SOURCE]).set(now);
-    metrics.reload_successful.set(1);
     metrics.reload_time.set(now);
 }
 
-fn refused(metrics: &metrics::Daemon, rejected: &Rejected) -> String {
+fn failed(metrics: &metrics::Daemon) {
     metrics.discovery_refreshes.with_label_values(&[SOURCE, "failure"]).inc();
     metrics.reload_successful.set(0);
+}
+
+fn refused(metrics: &metrics::Daemon, rejected: &Rejected) -> String {
+    failed(metrics);
     let problems = rejected.problems.to_string();
     error!(%problems, "Configuration not reloaded; keeping the previous one");
     problems

@@ -28,6 +28,7 @@ mod public_api;
 mod registry;
 #[cfg(target_os = "linux")]
 mod rejected;
+mod remote;
 #[cfg(target_os = "linux")]
 mod sockets;
 #[path = "../support/lib.rs"]

@@ -8,7 +8,9 @@ use std::{
 use super::{
     Loaded, Overrides, Rejected, assemble, consul,
     diagnostic::{Problem, Report, Severity, Source},
-    expand, scalar, text,
+    expand,
+    remote::document::Document,
+    scalar, text,
     tree::{self, Node},
 };
 use crate::probe::PatternBudget;
@@ -27,6 +29,8 @@ pub(crate) struct Inputs {
     pub(crate) expand_env: bool,
     /// Whether a configuration with warnings is rejected.
     pub(crate) strict: bool,
+    /// The remote configuration, whose keys replace those of the file.
+    pub(crate) remote: Option<Arc<Document>>,
 }
 
 impl Inputs {
