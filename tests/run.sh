@@ -173,8 +173,11 @@ alerts/check.sh
 heading "dashboards"
 python3 dashboards/check.py
 
-heading "live stage (nginx, Redis, etcd, gRPC, gunicorn, MariaDB, Prometheus, Alertmanager, blackbox exporter)"
+heading "live stage (nginx, Redis, etcd, gRPC, gunicorn, MariaDB, Prometheus, Alertmanager)"
 RUST_BACKTRACE=0 cargo test "${features[@]}" --test live the_daemon -- --nocapture
+
+heading "/probe beside blackbox_exporter"
+RUST_BACKTRACE=0 cargo test "${features[@]}" --test live blackbox -- --nocapture
 
 heading "etcd (clusters that are probed, and the store beside it)"
 RUST_BACKTRACE=0 cargo test "${features[@]}" --test live etcd -- --nocapture

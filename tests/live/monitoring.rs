@@ -1,7 +1,7 @@
-//! Prometheus, Alertmanager and a blackbox exporter, with the configuration that is shipped.
+//! Prometheus, Alertmanager and `rollcall blackbox`, with the configuration that is shipped.
 //!
 //! What is shipped is copied and changed in three ways only: addresses, intervals (seconds instead
-//! of minutes) and one more scrape job, for the blackbox dashboard.
+//! of minutes) and two more scrape jobs, for the blackbox dashboard and rules.
 
 use std::{
     collections::BTreeMap,
@@ -16,7 +16,7 @@ use crate::{
     http::{answers_ok, encode, get, get_json},
     rig::free_ports,
     sink::Sink,
-    support::process::Process,
+    support::{daemon::BINARY, process::Process},
 };
 
 /// How many seconds back panels look here. Everything they show has been there for longer.
@@ -47,7 +47,7 @@ struct Ports {
 }
 
 impl Monitoring {
-    /// Starts the stack for a daemon. `pages` are the URLs that the blackbox exporter probes.
+    /// Starts the stack for a daemon. `pages` are the URLs that `/probe` is asked for.
     pub(crate) fn start(folder: &Path, rollcall: u16, pages: &[String]) -> Self {
         let [prometheus, alertmanager, blackbox, sink] = free_ports();
         let ports = Ports { rollcall, alertmanager, blackbox, sink };
@@ -210,7 +210,9 @@ fn write_prometheus(folder: &Path, ports: &Ports, pages: &[String]) {
     relabel_configs:
       - {{ source_labels: [__address__], target_label: __param_target }}
       - {{ source_labels: [__param_target], target_label: instance }}
-      - {{ target_label: __address__, replacement: \"127.0.0.1:{}\" }}
+      - {{ target_label: __address__, replacement: \"127.0.0.1:{0}\" }}
+  - job_name: blackbox-self
+    static_configs: [{{ targets: [\"127.0.0.1:{0}\"] }}]
 ",
         ports.blackbox
     );
@@ -242,7 +244,7 @@ fn write_blackbox(folder: &Path) {
 fn start_blackbox(folder: &Path, port: u16) -> Process {
     start(
         folder,
-        "prometheus-blackbox-exporter",
+        BINARY,
         port,
         "/-/healthy",
         &["--config.file=blackbox.yml"],
@@ -276,7 +278,8 @@ pub(crate) fn start(
 ) -> Process {
     let mut command = Command::new(program);
     command.args(args).arg(format!("--web.listen-address=127.0.0.1:{port}"));
-    let mut process = Process::start(folder, program, &command);
+    let name = program.rsplit_once('/').map_or(program, |_| "rollcall-blackbox");
+    let mut process = Process::start(folder, name, &command);
     process.wait_ready(|| answers_ok(port, ready));
     process
 }

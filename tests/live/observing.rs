@@ -102,6 +102,20 @@ pub(crate) fn every_rule_is_healthy(stage: &mut Stage) {
     println!("     {} rules, {} of them recording", rules.len(), recorded.len());
 }
 
+pub(crate) fn blackbox_rules_have_data(stage: &mut Stage) {
+    for (expr, count) in [
+        (r#"ALERTS{alertname="BlackboxProbeFailed", alertstate="firing", instance=~".*/fail"}"#, 1),
+        ("probe_duration_seconds / probe_timeout_seconds", 3),
+        ("probe_ssl_earliest_cert_expiry > time()", 1),
+        ("blackbox_exporter_config_last_reload_successful == 1", 1),
+    ] {
+        wait_for(&format!("{expr} has {count} series"), SOON, || {
+            let series = stage.monitoring.query(expr);
+            if series.len() == count { Ok(()) } else { Err(format!("{series:?}")) }
+        });
+    }
+}
+
 pub(crate) fn every_variable_has_values(stage: &mut Stage) {
     let variables = variables();
     assert!(!variables.is_empty());

@@ -18,7 +18,6 @@ const PROGRAMS: &[&str] = &[
     "prometheus",
     "promtool",
     "prometheus-alertmanager",
-    "prometheus-blackbox-exporter",
     "dig",
     "setpriv",
 ];

@@ -1,0 +1,203 @@
+//! `rollcall blackbox`, and modules in the daemon: `/probe`, reloads, and checks that name a module.
+
+use std::{
+    fs,
+    io::{Read as _, Write as _},
+    net::{SocketAddr, TcpListener, TcpStream},
+    path::Path,
+};
+
+use rustix::process::Signal;
+
+use crate::support::{
+    daemon::{Daemon, program, temporary_folder, unused_address},
+    process::Process,
+    wait::{TIMEOUT, wait_for},
+};
+
+const MODULES: &str = "modules:
+  connect: { prober: tcp, timeout: 30s }
+  ready: { prober: http, http: { fail_if_body_not_matches_regexp: [alive], bearer_token: hunter2 } }
+";
+
+/// The status and body of a response, or 0 if there is none. `rest` are further header lines.
+fn ask(address: SocketAddr, request: &str, rest: &str) -> (u16, String) {
+    let Ok(mut stream) = TcpStream::connect(address) else { return (0, String::new()) };
+    write!(stream, "{request} HTTP/1.0\r\n{rest}\r\n").unwrap();
+    let mut text = String::new();
+    stream.read_to_string(&mut text).unwrap();
+    (text[9..12].parse().unwrap(), text.split_once("\r\n\r\n").unwrap().1.to_owned())
+}
+
+/// Starts it as the exporter's image would be: without a subcommand.
+fn start(folder: &Path, options: &[&str]) -> (Process, SocketAddr) {
+    fs::write(folder.join("blackbox.yml"), MODULES).unwrap();
+    let (address, mut command) = (unused_address().unwrap(), program());
+    command.current_dir(folder).arg(format!("--web.listen-address={address}")).args(options);
+    let mut process = Process::spawn_logged("blackbox", &mut command, &folder.join("log")).unwrap();
+    process.wait_ready(|| TcpStream::connect(address).is_ok());
+    (process, address)
+}
+
+#[test]
+fn a_probe_ends_before_its_scrape_and_can_be_looked_at_later() {
+    let folder = temporary_folder().unwrap();
+    let (mut process, address) = start(folder.path(), &["--history.limit=1", "--log.prober=info"]);
+    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    let request = format!("GET /probe?module=ready&target={}", silent.local_addr().unwrap());
+    let (status, text) = ask(address, &request, "X-Prometheus-Scrape-Timeout-Seconds: 0.75\r\n");
+    assert_eq!(status, 200);
+    assert!(text.contains("\nprobe_success 0\n") && text.contains("\nprobe_timeout_seconds 0.25\n"), "{text}");
+    assert_eq!(ask(address, &request, "X-Prometheus-Scrape-Timeout-Seconds: soon\r\n").0, 500);
+
+    for _ in 0..2 {
+        let (_, text) = ask(address, &format!("GET /probe?module=connect&target={address}&debug=true"), "");
+        for part in ["Logs for the probe:", "Probe succeeded", "\nprobe_success 1\n", "prober: tcp"] {
+            assert!(text.contains(part), "{part} in {text}");
+        }
+    }
+    // The failure is kept beyond the limit, and the first success is not.
+    assert!(ask(address, "GET /logs?id=0", "").1.contains("Probe failed"));
+    assert_eq!(ask(address, "GET /logs?id=1", "").0, 404);
+    assert_eq!(ask(address, &format!("GET /logs?target={address}"), "").0, 200);
+    ask(address, "GET /probe?module=connect&target=%3Cb%3E", "");
+    let home = ask(address, "GET /", "").1;
+    assert!(home.contains("logs?id=3") && !home.contains("<b>"), "{home}");
+    let config = ask(address, "GET /config", "").1;
+    assert!(config.contains("<secret>") && !config.contains("hunter2"), "{config}");
+
+    process.signal(Signal::TERM);
+    assert!(process.wait_end(TIMEOUT).success());
+    assert!(process.log().contains("Probe failed"), "{}", process.log());
+}
+
+#[test]
+fn a_reload_takes_a_valid_file_and_keeps_the_modules_otherwise() {
+    let folder = temporary_folder().unwrap();
+    let (process, address) = start(folder.path(), &["--web.external-url=http://example.org/bb"]);
+    let write = |text: &str| fs::write(folder.path().join("blackbox.yml"), text).unwrap();
+    let has = |module: &str| ask(address, &format!("GET /bb/probe?module={module}&target={address}"), "").0 == 200;
+    let has_metric = |line: &str| ask(address, "GET /bb/metrics", "").1.lines().any(|it| it == line);
+    assert_eq!((ask(address, "GET /", "").0, ask(address, "GET /probe", "").0), (302, 404));
+
+    write("modules: { new: { prober: http, http: { enable_http3: true } } }");
+    let (status, text) = ask(address, "POST /bb/-/reload", "");
+    assert!(status == 500 && text.contains("module `new`: `enable_http3` is not supported"), "{text}");
+    assert!(has("connect") && !has("new"));
+    assert!(has_metric("blackbox_exporter_config_last_reload_successful 0"));
+    assert!(has_metric("blackbox_module_unknown_total 1"));
+    let checked = program().current_dir(folder.path()).args(["blackbox", "--config.check"]).output().unwrap();
+    assert_eq!(checked.status.code(), Some(1));
+    assert!(String::from_utf8_lossy(&checked.stderr).contains("`enable_http3` is not supported"));
+
+    write("modules: { new: { prober: tcp } }");
+    process.signal(Signal::HUP);
+    wait_for("the new module is there", || has("new"));
+    assert!(!has("connect") && has_metric("blackbox_exporter_config_last_reload_successful 1"));
+}
+
+#[test]
+fn a_changed_file_is_noticed_and_egress_applies() {
+    let folder = temporary_folder().unwrap();
+    let options = ["--config.enable-auto-reload", "--config.auto-reload-interval=1", "--egress.deny=127.0.0.1"];
+    let (_process, address) = start(folder.path(), &options);
+    fs::write(folder.path().join("blackbox.yml"), "modules: { new: { prober: tcp } }").unwrap();
+    let request = format!("GET /probe?module=new&target={address}&debug=true");
+    wait_for("the new module is refused its target", || ask(address, &request, "").1.contains("denied: "));
+}
+
+#[test]
+fn the_daemon_serves_probes_where_it_is_told_to_and_to_whom_it_may() {
+    let folder = temporary_folder().unwrap();
+    let (file, metrics) = (folder.path().join("rollcall.yml"), unused_address().unwrap());
+    let write = |listeners: &str| {
+        let text = format!(
+            "listen: {{ metrics: '{metrics}' }}
+egress: {{ api: {{ deny: [127.0.0.2] }} }}
+blackbox: {{ modules_file: blackbox.yml, listeners: {listeners} }}
+auth:
+  tokens:
+    - {{ name: admin, role: admin, token_file: admin }}
+    - {{ name: scraper, role: scraper, token_file: scraper }}
+  roles: {{ scraper: {{ probes: {{ connect: write }} }} }}"
+        );
+        fs::write(&file, text).unwrap();
+    };
+    let [admin, scraper] = ["admin", "scraper"].map(|name| {
+        let token = name.repeat(8);
+        fs::write(folder.path().join(name), &token).unwrap();
+        format!("Authorization: Bearer {token}\r\n")
+    });
+    fs::write(folder.path().join("blackbox.yml"), MODULES).unwrap();
+    write("[metrics]");
+    let daemon = Daemon::start(folder.path(), Some(&file));
+    let connect = format!("GET /probe?module=connect&target={metrics}");
+    assert!(ask(metrics, &connect, &scraper).1.contains("\nprobe_success 1\n"));
+    assert_eq!(ask(metrics, &connect, "").0, 403);
+    assert_eq!(ask(metrics, &connect.replace("connect", "ready"), &scraper).0, 403);
+    assert_eq!(ask(daemon.http, &connect, &scraper).0, 404);
+    let denied = format!("GET /probe?module=connect&target=127.0.0.2:{}&debug=true", metrics.port());
+    assert!(ask(metrics, &denied, &scraper).1.contains("denied: "));
+
+    write("[http]");
+    fs::write(folder.path().join("blackbox.yml"), MODULES.replace("30s", "20s")).unwrap();
+    assert_eq!(ask(daemon.http, "POST /-/reload", &admin).0, 200);
+    assert!(ask(daemon.http, &connect, &scraper).1.contains("\nprobe_timeout_seconds 20\n"));
+    assert_eq!(ask(metrics, &connect, &scraper).0, 404);
+}
+
+#[test]
+fn a_check_names_a_module_and_follows_it_through_a_reload() {
+    let target = Daemon::temporary("").unwrap();
+    let folder = temporary_folder().unwrap();
+    let file = folder.path().join("rollcall.yml");
+    let text = format!(
+        "blackbox: {{ modules_file: blackbox.yml }}
+check_defaults: {{ interval: 1s, failures_before_critical: 1 }}
+services:
+  - name: web
+    instances: [{{ id: web-1, address: 127.0.0.1, port: {} }}]
+    checks: [{{ module: ready, target: '{{instance}}/-/healthy' }}, {{ module: connect }}]",
+        target.http.port()
+    );
+    fs::write(&file, text).unwrap();
+    fs::write(folder.path().join("blackbox.yml"), MODULES).unwrap();
+    let daemon = Daemon::start(folder.path(), Some(&file));
+    let count = |status: &str| daemon.json(&format!("/v1/health/state/{status}")).to_string().matches("\"module ").count();
+    wait_for("both checks pass", || count("passing") == 2);
+    assert_eq!(daemon.get("/probe?module=connect&target=127.0.0.1:1").status, 404);
+    fs::write(folder.path().join("blackbox.yml"), MODULES.replace("alive", "dead")).unwrap();
+    assert_eq!(daemon.request("POST", "/-/reload").status, 200);
+    wait_for("the check says what its module misses", || {
+        daemon.get("/v1/health/state/critical").text().contains("the body does not match /dead/")
+    });
+}
+
+#[test]
+fn mistakes_about_modules_are_named() {
+    let folder = temporary_folder().unwrap();
+    fs::write(folder.path().join("blackbox.yml"), MODULES).unwrap();
+    let with = |check: &str| {
+        format!(
+            "blackbox: {{ modules_file: blackbox.yml }}\n\
+             services: [{{ name: a, instances: [{{ address: 127.0.0.1, port: 1 }}], checks: [{check}] }}]"
+        )
+    };
+    for (text, named) in [
+        (with("{ module: redy }"), "has no module `redy`; it has: connect, ready"),
+        (with("{ module: ready, tcp: {} }"), "`tcp` cannot be combined with `module`"),
+        (with("{ target: db, tcp: {} }"), "`target` needs `module`"),
+        (with("{ module: connect, target: db }"), "it has no port"),
+        ("blackbox: { modules_file: absent.yml }".to_owned(), "cannot read absent.yml"),
+        ("blackbox: { listeners: [http] }".to_owned(), "needs `blackbox.modules_file`"),
+        (
+            "listen: { metrics: '[::]:9850' }\nblackbox: { modules_file: blackbox.yml, listeners: [metrics] }".to_owned(),
+            "`/probe` would be open to other hosts",
+        ),
+    ] {
+        fs::write(folder.path().join("rollcall.yml"), &text).unwrap();
+        let output = program().current_dir(folder.path()).args(["validate", "rollcall.yml"]).output().unwrap();
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert!(!output.status.success() && said.contains(named), "{text}: {said}");
+    }
+}

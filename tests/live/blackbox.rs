@@ -1,0 +1,150 @@
+//! Debian's `blackbox_exporter` and `rollcall blackbox` get one file and probe the same servers. They
+//! must report the same series with the same values, but for timings and for the differences in
+//! `docs/blackbox.md`.
+
+mod servers;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+};
+
+use regex::Regex;
+
+use self::servers::{Servers, fill};
+use crate::{
+    clients,
+    http::{encode, get},
+    monitoring,
+    rig::{empty_folder, free_ports},
+    support::daemon::BINARY,
+};
+
+/// Metrics that later versions of the exporter have added.
+const NEWER: [&str; 4] = [
+    "probe_timeout_seconds",
+    "probe_tls_cipher_info",
+    "probe_failed_due_to_bytes",
+    "probe_dns_query_succeeded",
+];
+
+const EARLIEST_EXPIRY: &str = "probe_ssl_earliest_cert_expiry";
+
+/// Values by series, and help texts by metric.
+#[derive(Debug)]
+struct Scrape {
+    values: BTreeMap<String, f64>,
+    help: BTreeMap<String, String>,
+}
+
+impl Scrape {
+    fn of(port: u16, query: &str) -> Self {
+        let response = get(port, &format!("/probe?{query}"));
+        let text = response.text();
+        assert_eq!(response.status, 200, "{query}: {text}");
+        let samples = text.lines().filter(|line| !line.starts_with('#'));
+        let samples = samples.map(|line| line.rsplit_once(' ').unwrap());
+        let help = text.lines().filter_map(|line| line.strip_prefix("# HELP ")?.split_once(' '));
+        Self {
+            values: samples.map(|(series, value)| (series.into(), value.parse().unwrap())).collect(),
+            help: help.map(|(name, help)| (name.into(), help.into())).collect(),
+        }
+    }
+
+    fn has(&self, name: &str) -> bool {
+        self.values.keys().any(|series| name_of(series) == name)
+    }
+
+    fn is_success(&self) -> bool {
+        self.values["probe_success"] > 0.0
+    }
+
+    /// The series with their values, unless these are times that differ from probe to probe.
+    fn lines(&self) -> BTreeSet<String> {
+        let line = |(series, value): (&String, &f64)| {
+            let name = name_of(series);
+            let is_timing = name.ends_with("duration_seconds") || name.ends_with("time_seconds");
+            if is_timing { series.clone() } else { format!("{series} {value}") }
+        };
+        self.values.iter().map(line).collect()
+    }
+}
+
+fn name_of(series: &str) -> &str {
+    series.split('{').next().unwrap()
+}
+
+/// Removes the documented differences.
+fn align(theirs: &mut Scrape, ours: &mut Scrape) {
+    // They give an expiry that they do not know as the year 1, or as 0.
+    theirs.values.retain(|series, value| !series.contains("_expiry") || *value > 0.0);
+    // We also give the expiry of a certificate whose probe has failed, and of a DNS server's.
+    let is_ours_alone = !theirs.is_success() || theirs.has("probe_dns_answer_rrs");
+    if is_ours_alone && !theirs.has(EARLIEST_EXPIRY) {
+        ours.values.remove(EARLIEST_EXPIRY);
+    }
+    ours.values.retain(|series, _| !NEWER.contains(&name_of(series)) || theirs.has(name_of(series)));
+    if !theirs.values.keys().any(|series| series.contains("serialnumber=")) {
+        let label = Regex::new("serialnumber=\"[0-9a-f]+\",").unwrap();
+        let without = |(series, value): (&String, &f64)| (label.replace(series, "").into_owned(), *value);
+        ours.values = ours.values.iter().map(without).collect();
+    }
+}
+
+/// What is wrong with one line of `cases.txt`.
+fn compare(case: &str, [exporter, rollcall]: [u16; 2]) -> Vec<String> {
+    let words: Vec<_> = case.split(' ').collect();
+    let query = format!("module={}&target={}{}", words[1], encode(words[2]), words[3..].concat());
+    let (mut theirs, mut ours) = (Scrape::of(exporter, &query), Scrape::of(rollcall, &query));
+    let mut wrong = Vec::new();
+    if theirs.is_success() != (words[0] == "1") {
+        let log = get(exporter, &format!("/probe?{query}&debug=true")).text();
+        if words[1].starts_with("icmp") && log.contains("not permitted") {
+            println!("NOT TRIED: {case}: this user may not ping");
+            return wrong;
+        }
+        wrong.push(format!("the case does not mean what it says: {log}"));
+    }
+    align(&mut theirs, &mut ours);
+    let (their_lines, our_lines) = (theirs.lines(), ours.lines());
+    wrong.extend(their_lines.difference(&our_lines).map(|line| format!("only theirs: {line}")));
+    wrong.extend(our_lines.difference(&their_lines).map(|line| format!("only ours:   {line}")));
+    for (name, help) in &ours.help {
+        // These texts differ between versions of the exporter.
+        let is_fixed = !name.starts_with("probe_ssl_") && !name.starts_with("probe_tls_");
+        if is_fixed && theirs.help.get(name).is_some_and(|theirs| theirs != help) {
+            wrong.push(format!("help of {name}: {help}, not {}", theirs.help[name]));
+        }
+    }
+    wrong
+}
+
+#[test]
+fn rollcall_reports_what_blackbox_exporter_does() {
+    let _alone = clients::alone();
+    let folder = empty_folder("blackbox");
+    let servers = Servers::start(&folder);
+    fs::write(folder.join("blackbox.yml"), include_str!("blackbox/modules.yml")).unwrap();
+    let ports: [u16; 2] = free_ports();
+    let _both = [("prometheus-blackbox-exporter", ports[0]), (BINARY, ports[1])].map(|(program, port)| {
+        monitoring::start(&folder, program, port, "/-/healthy", &["--config.file=blackbox.yml"])
+    });
+    let cases = fill(include_str!("blackbox/cases.txt"), &servers.ports);
+    let cases: Vec<_> = cases.lines().filter(|line| line.starts_with(['0', '1'])).collect();
+    let wrong: Vec<_> = cases
+        .iter()
+        .flat_map(|case| compare(case, ports).into_iter().map(move |line| format!("{case}: {line}")))
+        .collect();
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    println!("{} probes agree", cases.len());
+
+    for path in ["/probe?module=none", "/probe?module=tcp", "/probe?module=post&target=127.0.0.1&hostname=a", "/-/healthy", "/-/reload"] {
+        let [theirs, ours] = ports.map(|port| get(port, path)).map(|it| (it.status, it.text()));
+        assert_eq!(ours, theirs, "{path}");
+    }
+    let expired = fill("module=tls&target=127.0.0.1:EXPIRED", &servers.ports);
+    assert_eq!(Scrape::of(ports[1], &expired).values[EARLIEST_EXPIRY].to_string(), "1577836800");
+    let cbc = fill("module=https&target=https://127.0.0.1:CBC", &servers.ports);
+    let cipher = r#"probe_tls_cipher_info{cipher="TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA"}"#;
+    assert!(Scrape::of(ports[1], &cbc).values.contains_key(cipher));
+}
