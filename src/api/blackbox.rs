@@ -37,7 +37,8 @@ pub struct Settings {
     #[schemars(with = "Option<String>")]
     pub modules_file: Option<PathBuf>,
     /// The listeners that serve `/probe`: any of `http` and `metrics`. Its targets must pass
-    /// `egress.api`. Default: none.
+    /// `egress.api`; on a `metrics` listener that other hosts can reach, loopback is denied as well.
+    /// Default: none.
     pub listeners: Vec<Listener>,
     /// How much sooner than Prometheus's scrape timeout a probe of `/probe` ends.
     pub timeout_offset: Period,
@@ -87,7 +88,7 @@ async fn probe(
     let config = app.view.reload.blackbox.load_full();
     let Config { settings, modules } = &*config;
     let Some(exporter) =
-        app.view.asking.exporter().filter(|_| settings.listeners.contains(&listener))
+        app.view.asking.exporter(listener).filter(|_| settings.listeners.contains(&listener))
     else {
         let text = "/probe is off on this port; see `blackbox.listeners`\n";
         return Err(ApiError::new(StatusCode::NOT_FOUND, text));

@@ -8,6 +8,7 @@ use std::{fmt, pin::Pin, sync::Arc, time::Duration};
 
 use tokio::sync::Semaphore;
 
+use super::blackbox::Listener;
 use crate::{
     model::Observation,
     probe::{Target, blackbox::Exporter},
@@ -27,7 +28,8 @@ type Ask = dyn Fn(Target, Duration) -> PendingProbe + Send + Sync;
 pub struct OnDemand {
     ask: Arc<Ask>,
     places: Arc<Semaphore>,
-    exporter: Option<Exporter>,
+    /// For `listen.http` and for `listen.metrics`.
+    exporters: Option<[Exporter; 2]>,
 }
 
 /// The maximum number of probes is already in flight.
@@ -37,17 +39,18 @@ pub(super) struct Busy;
 impl OnDemand {
     /// Creates a handle that probes by calling `ask`.
     pub fn new(ask: impl Fn(Target, Duration) -> PendingProbe + Send + Sync + 'static) -> Self {
-        Self { ask: Arc::new(ask), places: Arc::new(Semaphore::new(MOST)), exporter: None }
+        Self { ask: Arc::new(ask), places: Arc::new(Semaphore::new(MOST)), exporters: None }
     }
 
     /// Also runs modules for `/probe`, whose requests are limited like any others.
     #[must_use]
-    pub(crate) fn with_exporter(self, exporter: Exporter) -> Self {
-        Self { exporter: Some(exporter), ..self }
+    pub(crate) fn with_exporters(self, http: Exporter, metrics: Exporter) -> Self {
+        Self { exporters: Some([http, metrics]), ..self }
     }
 
-    pub(super) fn exporter(&self) -> Option<&Exporter> {
-        self.exporter.as_ref()
+    pub(super) fn exporter(&self, listener: Listener) -> Option<&Exporter> {
+        let [http, metrics] = self.exporters.as_ref()?;
+        Some(if listener == Listener::Http { http } else { metrics })
     }
 
     /// Probes `target` once, over connections of its own.

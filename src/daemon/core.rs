@@ -229,7 +229,10 @@ impl Core {
             log,
             metrics: self.metrics.clone(),
             doubt: self.doubt.clone(),
-            asking: self.asking().with_exporter(Exporter::new(config.api_egress())),
+            asking: self.asking().with_exporters(
+                Exporter::new(config.api_egress()),
+                Exporter::new(config.metrics_egress()),
+            ),
             metrics_config: config.metrics.clone(),
             readiness: self.readiness.subscribe(),
             leave: self.leave.clone(),

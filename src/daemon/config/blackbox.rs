@@ -3,8 +3,24 @@
 use super::{File, Overrides, diagnostic::Problem, read::Reader, setting::Setting, tree::Node};
 use crate::{
     api::blackbox::{Config, Listener},
-    probe::blackbox::Modules,
+    probe::{
+        blackbox::Modules,
+        egress::{Cidr, Policy},
+    },
 };
+
+impl super::Config {
+    /// Where `/probe` on `listen.metrics` may go. Other hosts must not reach through it what listens on
+    /// loopback, such as the daemon's own API.
+    pub(crate) fn metrics_egress(&self) -> Policy {
+        let mut egress = self.egress.clone();
+        if self.listen.metrics.address().is_some_and(|address| !address.ip().is_loopback()) {
+            let loopback = ["127.0.0.0/8", "::1/128"].map(str::parse::<Cidr>);
+            egress.api.deny.extend(loopback.map(|net| net.expect("a valid network")));
+        }
+        Policy::for_api(&egress)
+    }
+}
 
 /// The settings with their modules; `None` if these cannot be read.
 pub(super) fn read(
@@ -48,4 +64,20 @@ pub(super) fn read(
         }
     };
     Some(Config { settings, modules })
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::daemon::config::Inputs;
+
+    #[test]
+    fn other_hosts_do_not_reach_loopback_through_the_metrics_listener() {
+        let mut config = Inputs::default().load().unwrap().config;
+        for (listener, is_allowed) in [("127.0.0.1:9850", true), ("[::]:9850", false)] {
+            config.listen.metrics = listener.parse().unwrap();
+            let allows = |ip: &str| config.metrics_egress().validate(ip.parse().unwrap()).is_ok();
+            assert_eq!([allows("127.0.0.1"), allows("::1")], [is_allowed; 2], "{listener}");
+            assert!(allows("10.0.0.1"));
+        }
+    }
 }
