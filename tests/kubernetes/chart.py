@@ -104,6 +104,7 @@ def bad_values():
         "config.kubernetes.pods=false": "pods",
         "config.kubernetes.readiness_gate=true": "readinessGate.enabled",
         "config.listen.metrics=0.0.0.0:1": "metrics.port",
+        "probe.enabled=true": "config.insecure",
     }.items():
         done = attempt("helm", "template", CHART, "--set", value)
         expect(
@@ -150,6 +151,18 @@ def rules_and_dashboards():
     del shipped["rollcall-blackbox.json"]
     expect("the dashboards", sorted(found), sorted(shipped))
     expect("the dashboards are the same", found == shipped)
+
+    probing = rendered(**EVERYTHING, probe={"enabled": True}, config={"insecure": True})
+    files = {name: text for it in probing for name, text in it.get("data", {}).items()}
+    expect("the dashboard of /probe", "rollcall-blackbox.json" in files)
+    expect("its rules", "BlackboxProbeFailed" in str(only("PrometheusRule", probing)))
+    expect("its modules", "http_2xx" in yaml.safe_load(files["blackbox.yml"])["modules"])
+    expect(
+        "its settings",
+        yaml.safe_load(files["rollcall.yml"])["blackbox"],
+        {"modules_file": "/etc/rollcall/blackbox.yml", "listeners": ["metrics"]},
+    )
+    expect("its port", only("Service", probing)["spec"]["ports"][0]["port"], 9115)
 
 
 def operator_objects():

@@ -36,11 +36,24 @@ readinessGate:
 hostNetwork: false
 
 metrics:
-  # Serves only /metrics, /-/healthy and /-/ready. Agents also probe each other here.
+  # Serves only /metrics, /-/healthy, /-/ready and, if enabled, /probe. Agents probe each other here.
   port: 9850
   # Adds prometheus.io/* annotations and the label `job: rollcall` to the pods, for a Prometheus
   # without the operator. Ignored with podMonitor.enabled, so that nothing is scraped twice.
   annotations: true
+
+# blackbox_exporter's /probe on the metrics port, behind the Service NAME-probe:9115, with its rules and
+# dashboard. Needs config.auth or `config.insecure: true`; see docs/blackbox.md.
+probe:
+  enabled: false
+  # The `modules` of blackbox.yml.
+  modules:
+    http_2xx:
+      prober: http
+      http:
+        preferred_ip_protocol: ip4
+    tcp_connect:
+      prober: tcp
 
 # For the Prometheus Operator. kube-prometheus-stack needs `labels: {release: ITS-RELEASE}` on both.
 podMonitor:

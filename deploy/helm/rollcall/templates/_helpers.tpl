@@ -41,6 +41,12 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
   {{- /* Any free port, so as not to take one that a program on the node needs. */ -}}
   {{- $_ := set $listen "grpc" "127.0.0.1:0" -}}
 {{- end -}}
+{{- if .Values.probe.enabled -}}
+  {{- if not (or $config.auth $config.insecure) -}}
+    {{- fail "probe.enabled lets every pod have the agents probe for it; set config.auth, or config.insecure=true" -}}
+  {{- end -}}
+  {{- $_ := set $config "blackbox" (merge ($config.blackbox | default dict) (dict "modules_file" "/etc/rollcall/blackbox.yml" "listeners" (list "metrics"))) -}}
+{{- end -}}
 {{- $_ := set $kubernetes "enabled" true -}}
 {{- $_ := set $kubernetes "agent_selector" (include "rollcall.selector" .) -}}
 {{- $_ := set $kubernetes "readiness_gate" .Values.readinessGate.enabled -}}

@@ -8,3 +8,7 @@ metadata:
 data:
   rollcall.yml: |
     {{- include "rollcall.config" . | nindent 4 }}
+  {{- if .Values.probe.enabled }}
+  blackbox.yml: |
+    {{- dict "modules" .Values.probe.modules | toYaml | nindent 4 }}
+  {{- end }}

@@ -1,5 +1,6 @@
 {{- if .Values.dashboards.enabled }}
 {{- range $path, $_ := .Files.Glob "files/dashboards/*.json" }}
+{{- if or $.Values.probe.enabled (ne (base $path) "rollcall-blackbox.json") }}
 ---
 apiVersion: v1
 kind: ConfigMap
@@ -14,6 +15,7 @@ metadata:
   {{- end }}
 data:
   {{ base $path }}: {{ $.Files.Get $path | mustFromJson | toRawJson | quote }}
+{{- end }}
 {{- else }}
 {{- fail "files/dashboards has no dashboards; it must be a symbolic link to the project's dashboards/" }}
 {{- end }}

@@ -1,6 +1,6 @@
 {{- if .Values.prometheusRule.enabled -}}
 {{- $groups := list -}}
-{{- range $path, $_ := .Files.Glob "files/alerts/rollcall*.yml" -}}
+{{- range $path, $_ := .Files.Glob (ternary "files/alerts/{rollcall,blackbox}*.yml" "files/alerts/rollcall*.yml" .Values.probe.enabled) -}}
   {{- $text := $.Files.Get $path -}}
   {{- with $.Values.prometheusRule.runbookBase -}}
     {{- $text = replace `{{ or $externalLabels.runbook_base "docs/runbooks" }}` (trimSuffix "/" .) $text -}}
