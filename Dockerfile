@@ -62,4 +62,5 @@ WORKDIR /data
 VOLUME ["/data"]
 EXPOSE 8500 8502
 ENTRYPOINT ["/rollcall"]
-CMD ["run", "--data-dir", "/data"]
+# `run --data-dir /data`, or `blackbox` if the file of blackbox_exporter's image is mounted.
+CMD ["--image-default"]

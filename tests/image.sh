@@ -128,7 +128,7 @@ inspect() { tool inspect --type image --format "{{range .OCIv1.Config.$1}}{{.}} 
 
 is "user" "$(tool inspect --type image --format '{{.OCIv1.Config.User}}' "$image")" 65532:65532
 is "entrypoint" "$(inspect Entrypoint)" "/rollcall "
-is "command" "$(inspect Cmd)" "run --data-dir /data "
+is "command" "$(inspect Cmd)" "--image-default "
 is "volumes" "$(tool inspect --type image --format '{{.OCIv1.Config.Volumes}}' "$image")" "map[/data:{}]"
 is "ports" "$(tool inspect --type image --format '{{.OCIv1.Config.ExposedPorts}}' "$image")" \
     "map[8500/tcp:{} 8502/tcp:{}]"
@@ -187,7 +187,7 @@ start() {
         pid=$(youngest "$daemon")
         # Before it is the daemon it is one of the shells on the way, some of them in our name space.
         if [[ $(cat "/proc/$pid/comm" 2>/dev/null) == rollcall ]] &&
-            ask http://127.0.0.1:8500/-/ready >/dev/null 2>&1; then
+            ask "${ready_at-http://127.0.0.1:8500/-/ready}" >/dev/null 2>&1; then
             return
         fi
         kill -0 "$daemon" 2>/dev/null || break
@@ -255,5 +255,15 @@ scraper=$work/credentials/prometheus
 is "a scrape with its certificate" "$(scrape --cert "$scraper/cert.pem" --key "$scraper/key.pem")" 200
 is "a scrape without" "$(scrape)" 403
 stop
+
+# In place of blackbox_exporter's image: with its file and no arguments, and with its arguments.
+mkdir "$root/etc/blackbox_exporter"
+echo 'modules: { connect: { prober: tcp } }' >"$root/etc/blackbox_exporter/config.yml"
+for argument in $(inspect Cmd) --config.file=/etc/blackbox_exporter/config.yml; do
+    ready_at=http://127.0.0.1:9115/-/healthy start /rollcall "$argument"
+    is "/probe after $argument" \
+        "$(ask 'http://10.0.0.1:9115/probe?module=connect&target=127.0.0.1:9115' | grep ^probe_success)" "probe_success 1"
+    stop
+done
 
 say "$passed passed"
