@@ -1,5 +1,5 @@
-# Alerts for users of blackbox_exporter, whose /probe endpoint Prometheus scrapes once per
-# target. rollcall has no such endpoint, and its own checks do not need these alerts.
+# Alerts for the /probe endpoint of rollcall or blackbox_exporter, which Prometheus scrapes
+# once per target. rollcall's scheduled checks do not need these alerts.
 #
 # `job` and `instance` are those of the probe job: `instance` is the probed target, by
 # the usual relabelling of __address__ to __param_target to instance. On the alert about

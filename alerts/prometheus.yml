@@ -17,7 +17,7 @@ rule_files:
   - rollcall.alerts.yml
   # Only for the DaemonSet; silent without its series.
   - rollcall-kubernetes.alerts.yml
-  # Only for users of blackbox_exporter; silent without its series.
+  # Only for users of /probe; silent without its series.
   - blackbox-compat.rules.yml
 
 alerting:

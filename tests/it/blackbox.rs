@@ -47,12 +47,17 @@ fn a_probe_ends_before_its_scrape_and_can_be_looked_at_later() {
     let request = format!("GET /probe?module=ready&target={}", silent.local_addr().unwrap());
     let (status, text) = ask(address, &request, "X-Prometheus-Scrape-Timeout-Seconds: 0.75\r\n");
     assert_eq!(status, 200);
-    assert!(text.contains("\nprobe_success 0\n") && text.contains("\nprobe_timeout_seconds 0.25\n"), "{text}");
+    assert!(
+        text.contains("\nprobe_success 0\n") && text.contains("\nprobe_timeout_seconds 0.25\n"),
+        "{text}"
+    );
     assert_eq!(ask(address, &request, "X-Prometheus-Scrape-Timeout-Seconds: soon\r\n").0, 500);
 
     for _ in 0..2 {
-        let (_, text) = ask(address, &format!("GET /probe?module=connect&target={address}&debug=true"), "");
-        for part in ["Logs for the probe:", "Probe succeeded", "\nprobe_success 1\n", "prober: tcp"] {
+        let (_, text) =
+            ask(address, &format!("GET /probe?module=connect&target={address}&debug=true"), "");
+        for part in ["Logs for the probe:", "Probe succeeded", "\nprobe_success 1\n", "prober: tcp"]
+        {
             assert!(text.contains(part), "{part} in {text}");
         }
     }
@@ -76,17 +81,24 @@ fn a_reload_takes_a_valid_file_and_keeps_the_modules_otherwise() {
     let folder = temporary_folder().unwrap();
     let (process, address) = start(folder.path(), &["--web.external-url=http://example.org/bb"]);
     let write = |text: &str| fs::write(folder.path().join("blackbox.yml"), text).unwrap();
-    let has = |module: &str| ask(address, &format!("GET /bb/probe?module={module}&target={address}"), "").0 == 200;
-    let has_metric = |line: &str| ask(address, "GET /bb/metrics", "").1.lines().any(|it| it == line);
+    let has = |module: &str| {
+        ask(address, &format!("GET /bb/probe?module={module}&target={address}"), "").0 == 200
+    };
+    let has_metric =
+        |line: &str| ask(address, "GET /bb/metrics", "").1.lines().any(|it| it == line);
     assert_eq!((ask(address, "GET /", "").0, ask(address, "GET /probe", "").0), (302, 404));
 
     write("modules: { new: { prober: http, http: { enable_http3: true } } }");
     let (status, text) = ask(address, "POST /bb/-/reload", "");
-    assert!(status == 500 && text.contains("module `new`: `enable_http3` is not supported"), "{text}");
+    assert!(
+        status == 500 && text.contains("module `new`: `enable_http3` is not supported"),
+        "{text}"
+    );
     assert!(has("connect") && !has("new"));
     assert!(has_metric("blackbox_exporter_config_last_reload_successful 0"));
     assert!(has_metric("blackbox_module_unknown_total 1"));
-    let checked = program().current_dir(folder.path()).args(["blackbox", "--config.check"]).output().unwrap();
+    let checked =
+        program().current_dir(folder.path()).args(["blackbox", "--config.check"]).output().unwrap();
     assert_eq!(checked.status.code(), Some(1));
     assert!(String::from_utf8_lossy(&checked.stderr).contains("`enable_http3` is not supported"));
 
@@ -99,11 +111,17 @@ fn a_reload_takes_a_valid_file_and_keeps_the_modules_otherwise() {
 #[test]
 fn a_changed_file_is_noticed_and_egress_applies() {
     let folder = temporary_folder().unwrap();
-    let options = ["--config.enable-auto-reload", "--config.auto-reload-interval=1", "--egress.deny=127.0.0.1"];
+    let options = [
+        "--config.enable-auto-reload",
+        "--config.auto-reload-interval=1",
+        "--egress.deny=127.0.0.1",
+    ];
     let (_process, address) = start(folder.path(), &options);
     fs::write(folder.path().join("blackbox.yml"), "modules: { new: { prober: tcp } }").unwrap();
     let request = format!("GET /probe?module=new&target={address}&debug=true");
-    wait_for("the new module is refused its target", || ask(address, &request, "").1.contains("denied: "));
+    wait_for("the new module is refused its target", || {
+        ask(address, &request, "").1.contains("denied: ")
+    });
 }
 
 #[test]
@@ -136,7 +154,8 @@ auth:
     assert_eq!(ask(metrics, &connect, "").0, 403);
     assert_eq!(ask(metrics, &connect.replace("connect", "ready"), &scraper).0, 403);
     assert_eq!(ask(daemon.http, &connect, &scraper).0, 404);
-    let denied = format!("GET /probe?module=connect&target=127.0.0.2:{}&debug=true", metrics.port());
+    let denied =
+        format!("GET /probe?module=connect&target=127.0.0.2:{}&debug=true", metrics.port());
     assert!(ask(metrics, &denied, &scraper).1.contains("denied: "));
 
     write("[http]");
@@ -163,7 +182,9 @@ services:
     fs::write(&file, text).unwrap();
     fs::write(folder.path().join("blackbox.yml"), MODULES).unwrap();
     let daemon = Daemon::start(folder.path(), Some(&file));
-    let count = |status: &str| daemon.json(&format!("/v1/health/state/{status}")).to_string().matches("\"module ").count();
+    let count = |status: &str| {
+        daemon.json(&format!("/v1/health/state/{status}")).to_string().matches("\"module ").count()
+    };
     wait_for("both checks pass", || count("passing") == 2);
     assert_eq!(daemon.get("/probe?module=connect&target=127.0.0.1:1").status, 404);
     fs::write(folder.path().join("blackbox.yml"), MODULES.replace("alive", "dead")).unwrap();

@@ -46,7 +46,9 @@ impl Scrape {
         let samples = samples.map(|line| line.rsplit_once(' ').unwrap());
         let help = text.lines().filter_map(|line| line.strip_prefix("# HELP ")?.split_once(' '));
         Self {
-            values: samples.map(|(series, value)| (series.into(), value.parse().unwrap())).collect(),
+            values: samples
+                .map(|(series, value)| (series.into(), value.parse().unwrap()))
+                .collect(),
             help: help.map(|(name, help)| (name.into(), help.into())).collect(),
         }
     }
@@ -83,10 +85,12 @@ fn align(theirs: &mut Scrape, ours: &mut Scrape) {
     if is_ours_alone && !theirs.has(EARLIEST_EXPIRY) {
         ours.values.remove(EARLIEST_EXPIRY);
     }
-    ours.values.retain(|series, _| !NEWER.contains(&name_of(series)) || theirs.has(name_of(series)));
+    ours.values
+        .retain(|series, _| !NEWER.contains(&name_of(series)) || theirs.has(name_of(series)));
     if !theirs.values.keys().any(|series| series.contains("serialnumber=")) {
         let label = Regex::new("serialnumber=\"[0-9a-f]+\",").unwrap();
-        let without = |(series, value): (&String, &f64)| (label.replace(series, "").into_owned(), *value);
+        let without =
+            |(series, value): (&String, &f64)| (label.replace(series, "").into_owned(), *value);
         ours.values = ours.values.iter().map(without).collect();
     }
 }
@@ -126,19 +130,28 @@ fn rollcall_reports_what_blackbox_exporter_does() {
     let servers = Servers::start(&folder);
     fs::write(folder.join("blackbox.yml"), include_str!("blackbox/modules.yml")).unwrap();
     let ports: [u16; 2] = free_ports();
-    let _both = [("prometheus-blackbox-exporter", ports[0]), (BINARY, ports[1])].map(|(program, port)| {
-        monitoring::start(&folder, program, port, "/-/healthy", &["--config.file=blackbox.yml"])
-    });
+    let _both =
+        [("prometheus-blackbox-exporter", ports[0]), (BINARY, ports[1])].map(|(program, port)| {
+            monitoring::start(&folder, program, port, "/-/healthy", &["--config.file=blackbox.yml"])
+        });
     let cases = fill(include_str!("blackbox/cases.txt"), &servers.ports);
     let cases: Vec<_> = cases.lines().filter(|line| line.starts_with(['0', '1'])).collect();
     let wrong: Vec<_> = cases
         .iter()
-        .flat_map(|case| compare(case, ports).into_iter().map(move |line| format!("{case}: {line}")))
+        .flat_map(|case| {
+            compare(case, ports).into_iter().map(move |line| format!("{case}: {line}"))
+        })
         .collect();
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
     println!("{} probes agree", cases.len());
 
-    for path in ["/probe?module=none", "/probe?module=tcp", "/probe?module=post&target=127.0.0.1&hostname=a", "/-/healthy", "/-/reload"] {
+    for path in [
+        "/probe?module=none",
+        "/probe?module=tcp",
+        "/probe?module=post&target=127.0.0.1&hostname=a",
+        "/-/healthy",
+        "/-/reload",
+    ] {
         let [theirs, ours] = ports.map(|port| get(port, path)).map(|it| (it.status, it.text()));
         assert_eq!(ours, theirs, "{path}");
     }

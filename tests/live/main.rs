@@ -101,7 +101,10 @@ const STATEMENTS: &[Statement] = &[
         observing::every_check_is_probed_each_second,
     ),
     ("every rule is healthy, and every recorded name has data", observing::every_rule_is_healthy),
-    ("the rules for `/probe` have data, and a failing page fires", observing::blackbox_rules_have_data),
+    (
+        "the rules for `/probe` have data, and a failing page fires",
+        observing::blackbox_rules_have_data,
+    ),
     ("every variable of every dashboard has values", observing::every_variable_has_values),
     ("every query of every dashboard has data", observing::every_query_has_data),
     (

@@ -242,13 +242,7 @@ fn write_blackbox(folder: &Path) {
 }
 
 fn start_blackbox(folder: &Path, port: u16) -> Process {
-    start(
-        folder,
-        BINARY,
-        port,
-        "/-/healthy",
-        &["--config.file=blackbox.yml"],
-    )
+    start(folder, BINARY, port, "/-/healthy", &["--config.file=blackbox.yml"])
 }
 
 fn start_alertmanager(folder: &Path, port: u16) -> Process {

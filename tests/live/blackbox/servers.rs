@@ -54,15 +54,30 @@ impl Servers {
             process.wait_ready(|| accepts(port));
             process
         };
-        let (mut nginx, mut server) = (Command::new("/usr/sbin/nginx"), Command::new("redis-server"));
+        let (mut nginx, mut server) =
+            (Command::new("/usr/sbin/nginx"), Command::new("redis-server"));
         let processes = [
-            start("nginx", nginx.arg("-p").arg(folder).args(["-e", "stderr", "-c", "nginx.conf"]), cbc),
-            start("redis", server.args(["--bind", "127.0.0.1", "--port", &redis.to_string()]), redis),
-            start("grpc", Command::new(own_python()).args([health_program(), "serve", &grpc.to_string()]), grpc),
+            start(
+                "nginx",
+                nginx.arg("-p").arg(folder).args(["-e", "stderr", "-c", "nginx.conf"]),
+                cbc,
+            ),
+            start(
+                "redis",
+                server.args(["--bind", "127.0.0.1", "--port", &redis.to_string()]),
+                redis,
+            ),
+            start(
+                "grpc",
+                Command::new(own_python()).args([health_program(), "serve", &grpc.to_string()]),
+                grpc,
+            ),
         ];
         let daemon = Daemon::start(folder, None);
         for id in ["1", "2"] {
-            daemon.register(&json!({"Name": "web", "ID": id, "Address": format!("127.0.0.{id}"), "Port": 80}));
+            daemon.register(
+                &json!({"Name": "web", "ID": id, "Address": format!("127.0.0.{id}"), "Port": 80}),
+            );
         }
         let dns = daemon.dns.unwrap();
         let tls = tls_config(folder);
@@ -79,7 +94,9 @@ impl Servers {
 
 /// Replaces each `:NAME` by a port.
 pub(super) fn fill(text: &str, ports: &[(&str, u16)]) -> String {
-    let one = |text: String, (name, port): &(&str, u16)| text.replace(&format!(":{name}"), &format!(":{port}"));
+    let one = |text: String, (name, port): &(&str, u16)| {
+        text.replace(&format!(":{name}"), &format!(":{port}"))
+    };
     ports.iter().fold(text.to_owned(), one)
 }
 
@@ -103,7 +120,11 @@ fn starttls(mut client: TcpStream, port: u16) -> io::Result<()> {
 }
 
 /// Passes one query on to a DNS server.
-fn dns_over_tls(client: TcpStream, tls: &Arc<rustls::ServerConfig>, dns: SocketAddr) -> io::Result<()> {
+fn dns_over_tls(
+    client: TcpStream,
+    tls: &Arc<rustls::ServerConfig>,
+    dns: SocketAddr,
+) -> io::Result<()> {
     fn pass(from: &mut impl io::Read, to: &mut impl io::Write) -> io::Result<()> {
         let mut length = [0; 2];
         from.read_exact(&mut length)?;
@@ -113,7 +134,8 @@ fn dns_over_tls(client: TcpStream, tls: &Arc<rustls::ServerConfig>, dns: SocketA
         to.flush()
     }
     let connection = rustls::ServerConnection::new(Arc::clone(tls)).unwrap();
-    let (mut client, mut server) = (rustls::StreamOwned::new(connection, client), TcpStream::connect(dns)?);
+    let (mut client, mut server) =
+        (rustls::StreamOwned::new(connection, client), TcpStream::connect(dns)?);
     pass(&mut client, &mut server)?;
     pass(&mut server, &mut client)
 }
@@ -135,7 +157,9 @@ fn write_certificates(folder: &Path) {
         let mut params = CertificateParams::new(names).unwrap();
         params.distinguished_name.push(DnType::CommonName, name);
         params.distinguished_name.push(DnType::CountryName, "DE");
-        params.distinguished_name.push(DnType::CustomDnType(vec![1, 2, 840, 113_549, 1, 9, 1]), "a@b");
+        params
+            .distinguished_name
+            .push(DnType::CustomDnType(vec![1, 2, 840, 113_549, 1, 9, 1]), "a@b");
         params.distinguished_name.push(DnType::OrganizationName, "Shop, \"Ltd\"");
         params.distinguished_name.push(DnType::LocalityName, "K\u{f6}ln");
         params.not_after = date_time_ymd(year, 1, 1);
