@@ -129,6 +129,8 @@ tests/lint.sh
 heading "unit and integration tests"
 tests=(cargo test "${features[@]}" --lib --bins --test it)
 "${tests[@]}" --no-run
+# Some tests run the examples of the client.
+cargo build "${features[@]}" --examples
 if tests/netns.sh true; then
     tests/netns.sh --strict "${tests[@]}" --offline
 else
@@ -140,6 +142,7 @@ fi
 
 heading "documentation"
 RUSTDOCFLAGS='-D warnings' cargo doc "${features[@]}" --no-deps
+cargo test "${features[@]}" --doc client/src
 
 heading "licences, sources and bans of dependencies (cargo deny)"
 denied=0
@@ -173,8 +176,11 @@ alerts/check.sh
 heading "dashboards"
 python3 dashboards/check.py
 
-heading "live stage (nginx, Redis, etcd, gRPC, gunicorn, MariaDB, Prometheus, Alertmanager, blackbox exporter)"
+heading "live stage (nginx, Redis, etcd, gRPC, gunicorn, MariaDB, Prometheus, Alertmanager)"
 RUST_BACKTRACE=0 cargo test "${features[@]}" --test live the_daemon -- --nocapture
+
+heading "/probe beside blackbox_exporter"
+RUST_BACKTRACE=0 cargo test "${features[@]}" --test live blackbox -- --nocapture
 
 heading "etcd (clusters that are probed, and the store beside it)"
 RUST_BACKTRACE=0 cargo test "${features[@]}" --test live etcd -- --nocapture

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on may panic")]
 
 mod access;
+mod blackbox;
 mod braked;
 mod cli;
 mod client;
@@ -28,6 +29,7 @@ mod public_api;
 mod registry;
 #[cfg(target_os = "linux")]
 mod rejected;
+mod remote;
 #[cfg(target_os = "linux")]
 mod sockets;
 #[path = "../support/lib.rs"]

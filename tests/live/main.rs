@@ -21,11 +21,13 @@
 mod alerting;
 mod backend;
 mod beside_consul;
+mod blackbox;
 mod clients;
 mod cluster;
 mod daemon;
 mod dashboards;
 mod direct;
+mod etcd_sources;
 mod harmless;
 mod http;
 mod monitoring;
@@ -35,6 +37,7 @@ mod operating;
 mod probing;
 mod reaching;
 mod rig;
+mod shared_checks;
 mod sink;
 mod stage;
 #[path = "../support/lib.rs"]
@@ -100,6 +103,10 @@ const STATEMENTS: &[Statement] = &[
         observing::every_check_is_probed_each_second,
     ),
     ("every rule is healthy, and every recorded name has data", observing::every_rule_is_healthy),
+    (
+        "the rules for `/probe` have data, and a failing page fires",
+        observing::blackbox_rules_have_data,
+    ),
     ("every variable of every dashboard has values", observing::every_variable_has_values),
     ("every query of every dashboard has data", observing::every_query_has_data),
     (

@@ -11,6 +11,7 @@ use crate::{
     monitor::{
         Monitor,
         checks::{CommandSenders, Source, checkpoint::Checkpoint},
+        cluster::SharedCheck,
         events::Log,
     },
     runtime::metrics::Daemon,
@@ -38,6 +39,7 @@ impl Rig {
         }
         let (events, daemon, complete) = (Log::new(10), Daemon::new(), watch::Sender::new(true));
         let alerter = Alerter {
+            cluster: None,
             rules: Rules::new(&Alerting::default(), true, "peers"),
             check_table: Arc::clone(&check_table),
             resend_interval: Duration::from_secs(60),
@@ -152,7 +154,7 @@ fn an_alert_has_the_labels_of_the_rule_and_the_evidence() {
     config.labels.insert("site".into(), "ams".into());
     config.external_url = Some("https://example.org/rollcall/".into());
     let instances = rig.alerter.check_table.service("web.shop");
-    let findings = Rules::new(&config, false, "").evaluate(&instances, clock::now());
+    let findings = Rules::new(&config, false, "").evaluate(&instances, &[], clock::now());
     let [alert] = &findings.firing[..] else { panic!("{findings:?}") };
     let alert = Alert { since: clock::Timestamp::from_seconds(60), ..alert.clone() };
     let posted = serde_json::to_value(alert.postable(clock::Timestamp::from_seconds(300)));
@@ -174,7 +176,10 @@ fn an_alert_has_the_labels_of_the_rule_and_the_evidence() {
     });
     assert_eq!(posted.unwrap(), expected);
     assert!(
-        Rules::new(&config, true, "web.shop").evaluate(&instances, clock::now()).firing.is_empty()
+        Rules::new(&config, true, "web.shop")
+            .evaluate(&instances, &[], clock::now())
+            .firing
+            .is_empty()
     );
 }
 
@@ -185,10 +190,56 @@ fn the_end_of_an_alert_is_repeated_for_a_quarter_of_an_hour() {
     let (at, service) = (clock::Timestamp::from_seconds, "web.shop".parse().unwrap());
     let rules = &rig.alerter.rules;
     let mut ledger = Ledger::default();
-    let down = rules.evaluate(&rig.alerter.check_table.service("web.shop"), at(0));
+    let down = rules.evaluate(&rig.alerter.check_table.service("web.shop"), &[], at(0));
     ledger.update(&service, down, true, at(0));
     assert_eq!(rules::SEVERITIES.map(|severity| ledger.firing(severity)), [1, 1]);
-    ledger.update(&service, rules.evaluate(&[], at(10)), true, at(10));
+    ledger.update(&service, rules.evaluate(&[], &[], at(10)), true, at(10));
     assert_eq!(rules::SEVERITIES.map(|severity| ledger.firing(severity)), [0, 0]);
     assert_eq!((ledger.due(at(909)).len(), ledger.due(at(910)).len()), (2, 0));
+}
+
+/// A cluster in which each of these targets has the status, and something has always changed.
+#[derive(Debug)]
+struct Catalog(std::sync::Mutex<Vec<(&'static str, Status)>>);
+
+impl ClusterChecks for Catalog {
+    fn of_service(&self, _: &ServiceName) -> Vec<SharedCheck> {
+        let shared = |(id, status): &(&str, Status)| SharedCheck {
+            instance: id.parse().unwrap(),
+            check: "tcp".parse().ok(),
+            status: *status,
+        };
+        self.0.lock().unwrap().iter().map(shared).collect()
+    }
+
+    fn take_changed(&self) -> BTreeSet<ServiceName> {
+        ["web.shop".parse().unwrap()].into()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn alerts_on_shared_checks_count_the_cluster_and_do_not_end_when_a_check_moves() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut rig = Rig::new(folder.path(), &["a"]);
+    let targets = ["a", "b", "c"].map(|id| (id, Status::Passing));
+    let catalog = Arc::new(Catalog(targets.to_vec().into()));
+    rig.alerter.cluster = Some(Arc::<Catalog>::clone(&catalog));
+    let set = |at: usize, status| catalog.0.lock().unwrap()[at].1 = status;
+    let check = Arc::clone(&rig.alerter.check_table.checks()[0]);
+    check.slot.agree(Status::Passing);
+    rig.run(async {
+        rig.observe("a", FAILS);
+        assert_eq!(rig.sent_within(2_000).await, "", "its own verdict is not the agreed one");
+        check.slot.agree(Status::Critical);
+        set(0, Status::Critical);
+        assert_eq!(rig.sent_within(2_000).await, "+a", "one of three, though all of its own");
+        set(1, Status::Critical);
+        assert_eq!(rig.sent_within(2_000).await, "+*");
+        rig.alerter.check_table.remove(&check.instance);
+        assert_eq!(rig.sent_within(2_000).await, "");
+        set(1, Status::Passing);
+        assert_eq!(rig.sent_within(2_000).await, "-*");
+        assert_eq!(rig.sent_within(120_000).await, "", "another daemon may have sent news since");
+    })
+    .await;
 }
