@@ -18,6 +18,7 @@ macro_rules! eprintln {
 
 mod blackbox;
 mod client;
+mod cluster;
 mod columns;
 mod doctor;
 mod explain;
@@ -30,6 +31,7 @@ mod lock;
 mod ls;
 mod maint;
 mod manual;
+mod members;
 mod probe;
 mod recheck;
 mod register;
@@ -124,6 +126,10 @@ enum Command {
     /// is 69 if the lock was not free in time, and 75 if the lock was lost and the command was
     /// stopped.
     Lock(lock::Args),
+    /// List the daemons of the cluster.
+    Members(members::Args),
+    /// Bring a single daemon's data into a cluster.
+    Cluster(cluster::Args),
     /// Make tokens for access control.
     Token(token::Args),
     /// Back up the registry of a running daemon, or restore it.
@@ -210,6 +216,8 @@ impl Command {
             Self::Maint(args) => asynchronously(maint::run(args, out)),
             Self::Kv(args) => asynchronously(kv::run(args, out)),
             Self::Lock(args) => asynchronously(lock::run(args)),
+            Self::Members(args) => asynchronously(members::run(args, out)),
+            Self::Cluster(args) => asynchronously(cluster::run(args, out)),
             Self::Token(args) => token::run(&args, out),
             Self::Snapshot(args) => asynchronously(snapshot::run(args, out)),
             Self::Completions(args) => args.run(out),

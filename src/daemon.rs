@@ -20,6 +20,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 
 pub(crate) mod blackbox;
+pub(crate) mod cluster;
 pub mod config;
 mod consul;
 mod core;
@@ -149,7 +150,7 @@ impl Daemon {
     /// Opens the data directory and the listeners, and installs signal handlers.
     pub async fn bind(config: Config, reloader: Reloader) -> Result<Self, BindError> {
         Ok(Self {
-            data: DataDir::open(&config.data_dir)?,
+            data: cluster::admit(&config, DataDir::open(&config.data_dir)?)?,
             stop: Stop::listen().map_err(BindError::Signals)?,
             hang_up: hang_up().map_err(BindError::Signals)?,
             http: listen("the HTTP API", config.listen.http).await?,
@@ -197,6 +198,8 @@ impl Daemon {
         let pulse = core.start_scheduler(&config, probed, &stops, &mut tasks)?;
         core.start_canary(&config, stops.listening.clone(), &mut tasks)?;
         core.start_agent(&config, (pushed, heard), &mut store_writer, (&stops, &mut tasks)).await?;
+        let address = http.local_addr().unwrap_or(config.listen.http);
+        cluster::start(&mut core, &config, address, &stops, &mut tasks)?;
         let (reload, requests) = api::reload_channel();
         reloader.supply_status_page(&reload, &config);
         let (view, limits) =
@@ -226,13 +229,14 @@ impl Daemon {
         tasks.spawn("availability", sampling);
         let (agent, metrics) = (Arc::clone(&core.agent), core.metrics.clone());
         tasks.spawn("reloader", reloader.run((agent, metrics), requests, hang_up, end()));
+        cluster::introduce(&core).await;
         sources.await_lists(&core, end(), &mut tasks);
         systemd::ready();
 
         let fault = supervise(&mut tasks, &mut stop, &core.leave).await;
         announce_stop(&core, grace);
         tokio::select! {
-            stopped = wind_up(&stops, &mut tasks, grace, &saver) => match (fault, stopped) {
+            stopped = wind_up(&core, &stops, &mut tasks, grace, &saver) => match (fault, stopped) {
                 (Some(fault), _) => Err(fault),
                 (None, Err(error)) => Err(Fault::State(error)),
                 (None, Ok(())) => Ok(Stopped::InOrder),
@@ -265,13 +269,15 @@ fn announce_stop(core: &Core, grace: Duration) {
     info!(grace = ?grace, "Stopping; a second signal stops immediately");
 }
 
-/// Lets probes finish, saves the state, then closes the listeners.
+/// Hands shared checks over, lets probes finish, saves the state, then closes the listeners.
 async fn wind_up(
+    core: &Core,
     stops: &Stops,
     tasks: &mut Tasks,
     grace: Duration,
     saver: &Saver,
 ) -> Result<(), checkpoint::Error> {
+    let grace = cluster::drain(core, grace).await;
     stops.drain(tasks, grace).await;
     let result = saver.finish().await;
     stops.close(tasks).await;

@@ -3,12 +3,15 @@
 //! The agent keeps working on its local store, with or without etcd. [`member`] tells who is there,
 //! and `sync` copies the rows of the own node to the catalog.
 
-use std::{io, net::SocketAddr, sync::Arc};
+use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
+use tokio::{sync::watch, time::timeout};
 use tokio_util::sync::CancellationToken;
 
 mod config;
+pub(crate) mod join;
 pub(crate) mod member;
+mod sync;
 
 pub use self::config::Config;
 pub(crate) use self::config::Quorum;
@@ -18,6 +21,9 @@ use crate::{
     runtime::{build, etcd, metrics, tasks::Tasks},
     store::{Store, row::Node},
 };
+
+/// The longest wait for local changes to reach the catalog.
+const SYNC_WAIT: Duration = Duration::from_secs(2);
 
 /// This daemon's part in a cluster. Clones share the same state.
 #[derive(Debug, Clone)]
@@ -29,6 +35,7 @@ pub(crate) struct Cluster {
     pub(crate) members: Membership,
     local: Arc<Store>,
     metrics: metrics::cluster::Cluster,
+    progress: watch::Sender<sync::Progress>,
 }
 
 /// What a [`Cluster`] is made of.
@@ -59,6 +66,7 @@ impl Cluster {
             catalog,
             local: Arc::clone(&agent.store),
             metrics: metrics::cluster::Cluster::register(&agent.metrics),
+            progress: watch::Sender::default(),
         };
         cluster.spawn(tasks, stop)?;
         Ok(agent.cluster.get_or_init(|| cluster).clone())
@@ -84,11 +92,37 @@ impl Cluster {
 
     /// Never returns.
     async fn run(&self) {
-        self.members.follow(&self.client, &self.metrics).await;
+        tokio::join!(
+            Box::pin(self.members.follow(&self.client, &self.metrics)),
+            Box::pin(self.detect_failures()),
+            Box::pin(sync::Syncer::new(self).run()),
+            self.report_staleness(),
+        );
+    }
+
+    async fn report_staleness(&self) {
+        loop {
+            self.metrics.stale.set(1);
+            self.catalog.fresh().await;
+            self.metrics.stale.set(0);
+            self.catalog.stale().await;
+        }
     }
 
     /// Waits until what the local store has now is in this daemon's mirror, unless etcd is away.
-    pub(crate) async fn synced(&self) {}
+    pub(crate) async fn synced(&self) {
+        if self.catalog.is_stale() && self.catalog.read().index() > 0 {
+            return;
+        }
+        let (index, mut progress) = (self.local.read().index(), self.progress.subscribe());
+        let is_over = |now: &sync::Progress| now.is_blocked || now.index >= index;
+        drop(timeout(SYNC_WAIT, progress.wait_for(is_over)).await);
+    }
+
+    /// Begins a planned stop: hands the shared checks over, and writes what is pending.
+    pub(crate) async fn drain(&self, patience: Duration) {
+        tokio::join!(self.members.drain(patience), self.synced());
+    }
 }
 
 impl Agent {

@@ -105,12 +105,13 @@ async fn guard(app: Arc<App>, mut request: Request, route: Route) -> Response {
             if let Some(resumed) = resumed(&app, &handler, request.method()) {
                 Box::pin(resumed).await;
             }
+            let before = local_index(&app, &handler, request.method());
             let work = app.gate.pass(request, |request| {
                 let answers = &app.answers;
                 let local = move |request| idempotency::idempotent(answers, request, route);
                 forward::or_local(&app, &handler, request, local)
             });
-            (answer(&handler, work).await, true)
+            (answer(&handler, in_catalog(&app, before, work)).await, true)
         }
         Err(api_error) => {
             // Who has asked first whether to send the body has not sent it.
@@ -175,6 +176,31 @@ fn resumed<'a>(
         let mut readiness = app.view.readiness.clone();
         // The sender goes only when the daemon stops.
         async move { drop(readiness.wait_for(|now| !is_early(*now)).await) }
+    })
+}
+
+/// The index of the local store, if this daemon is in a cluster and the request may change that store.
+fn local_index(app: &App, handler: &str, method: &Method) -> Option<u64> {
+    const LOCAL: [&str; 4] = ["/v1/agent/", "/v1/rollcall/", "/ui/", "/-/reload"];
+    app.view.agent.cluster()?;
+    let writes = method != Method::GET && LOCAL.iter().any(|of| handler.starts_with(of));
+    writes.then(|| app.view.store.read().index())
+}
+
+/// Holds the response back until the catalog shows what has changed since this index.
+fn in_catalog<'a>(
+    app: &'a App,
+    before: Option<u64>,
+    work: BoxFuture<'a, Response>,
+) -> BoxFuture<'a, Response> {
+    let Some((before, cluster)) = before.zip(app.view.agent.cluster()) else { return work };
+    Box::pin(async move {
+        let response = work.await;
+        let has_changed = app.view.store.read().index() != before;
+        if has_changed {
+            cluster.synced().await;
+        }
+        response
     })
 }
 

@@ -128,7 +128,7 @@ async fn index(State(app): State<Arc<App>>, headers: HeaderMap) -> Response {
         ("/v1/agent/service/ID", "one instance"),
         ("/v1/agent/health/service/id/ID", "instance health as HTTP status: 200, 429, 503"),
         ("/v1/agent/self", "configuration and identity of this agent"),
-        ("/v1/agent/members", "cluster members: this node only"),
+        ("/v1/agent/members", "the daemons of the cluster"),
         ("/v1/agent/maintenance", "PUT ?enable=true|false&reason=: maintenance of the node"),
         ("/v1/agent/service/maintenance/ID", "PUT, likewise: maintenance of an instance"),
         ("/v1/kv/KEY", "GET, PUT, DELETE: key-value store; ?recurse, ?keys, ?cas=, ?acquire="),

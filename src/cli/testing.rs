@@ -94,6 +94,7 @@ pub(super) async fn run(
         super::Command::Undo(args) => super::register::undo(args, &mut out).await,
         super::Command::Recheck(args) => super::recheck::run(args, &mut out).await,
         super::Command::Maint(args) => super::maint::run(args, &mut out).await,
+        super::Command::Members(args) => super::members::run(args, &mut out).await,
         super::Command::Kv(args) => super::kv::run(args, &mut out).await,
         super::Command::Reload(args) => super::reload::run(args, &mut out).await,
         super::Command::Snapshot(args) => super::snapshot::run(args, &mut out).await,

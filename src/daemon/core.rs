@@ -5,7 +5,7 @@ use std::{path::Path, sync::Arc};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
-use super::{COMMAND_DEPTH, Fault, state, stops::Stops};
+use super::{COMMAND_DEPTH, Fault, cluster, state, stops::Stops};
 use crate::{
     agent::{
         Agent,
@@ -47,6 +47,10 @@ pub(super) struct Receivers {
 #[derive(Debug)]
 pub(super) struct Core {
     pub(super) store: Arc<Store>,
+    /// What clients read: the mirror of etcd in a cluster, otherwise `store`.
+    pub(super) catalog: Arc<Store>,
+    /// Until the daemon has joined its cluster.
+    pub(super) connection: Option<cluster::Connection>,
     pub(super) agent: Arc<Agent>,
     pub(super) leases: Renewer,
     pub(super) check_table: Arc<CheckTable>,
@@ -91,7 +95,8 @@ impl Core {
         agent.configure_holds(config.guard.clone(), config.damping.clone());
         agent.configure_tag_expiry(&config.tag_expiry);
         agent.set_local_clients(config.listen.http.ip().is_loopback());
-        let (leases, sessions) = expiry::leases(Arc::clone(&store), metrics.clone());
+        let (catalog, connection) = cluster::catalog(config, &store)?;
+        let (leases, sessions) = expiry::leases(Arc::clone(&catalog), metrics.clone());
         let network = Network::new(Policy::new(&config.egress))
             .with_api_egress(config.api_egress())
             .with_kubernetes_egress(&config.egress)
@@ -99,6 +104,8 @@ impl Core {
         let core = Self {
             agent: Arc::new(agent),
             store,
+            catalog,
+            connection,
             leases,
             check_table,
             events,

@@ -85,7 +85,7 @@ pub(super) fn start(
 /// Creates the responder, which answers from the store.
 fn responder(config: &Config, core: &Core) -> Responder {
     let zone = Zone::new(config.dns.clone(), &config.datacenter, config.node_name.as_str().into());
-    let directory = Registered(Arc::clone(&core.store));
+    let directory = Registered(Arc::clone(&core.catalog));
     let directory = Permitted { directory, access: core.access.clone() };
     Responder::new(zone, Arc::new(directory), core.metrics.clone())
         .with_datacenters(&core.agent.datacenters, core.access.clone())

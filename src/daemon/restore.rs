@@ -94,7 +94,7 @@ fn index_of(registry: &Path) -> anyhow::Result<u64> {
 
 /// Gives what root has written to the owner of the directory, whose daemon could not open it
 /// otherwise.
-fn give_to_owner(directory: &Path) -> io::Result<()> {
+pub(super) fn give_to_owner(directory: &Path) -> io::Result<()> {
     let owner = fs::metadata(directory)?;
     if !rustix::process::geteuid().is_root() || owner.uid() == 0 {
         return Ok(());

@@ -26,6 +26,7 @@ mod cluster;
 mod daemon;
 mod dashboards;
 mod direct;
+mod etcd_members;
 mod harmless;
 mod http;
 mod monitoring;

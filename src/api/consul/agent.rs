@@ -32,6 +32,7 @@ use crate::{
 
 mod control;
 mod health;
+mod members;
 pub(super) mod own;
 mod service;
 

@@ -37,8 +37,11 @@ fn failed(text: impl Into<String>) -> ApiError {
     ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, text)
 }
 
-/// Stops the daemon, as a signal would.
+/// Stops the daemon, as a signal would. A cluster then removes its node.
 async fn leave(State(app): State<Arc<App>>) {
+    if let Some(cluster) = app.view.agent.cluster() {
+        cluster.members.leave();
+    }
     app.view.leave.cancel();
 }
 
@@ -55,15 +58,22 @@ async fn join(State(app): State<Arc<App>>, Path(address): Path<String>) -> Resul
     if is_own { Ok(()) } else { Err(failed("join is not supported")) }
 }
 
-/// Removes a node from the catalog, unless it is our own.
+/// Removes a node from the catalog, unless it is that of a living daemon.
 async fn force_leave(
     State(app): State<Arc<App>>,
     Path(name): Path<String>,
 ) -> Result<(), ApiError> {
+    let unknown = || failed(format!("agent: No node found with name '{name}'"));
+    if let Some(cluster) = app.view.agent.cluster() {
+        cluster.catalog.catch_up().await?;
+        let node = cluster.catalog.read().node(&name).map(|node| node.name.clone());
+        Box::pin(cluster.forget(&node.ok_or_else(unknown)?)).await?;
+        return Ok(());
+    }
     let own = &app.view.node_name;
     let written = app.view.store.write(|tx| {
         let Some(node) = tx.node(&name).map(|node| node.name.clone()) else {
-            return Err(failed(format!("agent: No node found with name '{name}'")));
+            return Err(unknown());
         };
         if folded(&node) != folded(own) {
             tx.delete(Key::Node(node));

@@ -1,4 +1,4 @@
-//! The agent itself: its identity, version and metrics, and its cluster of one.
+//! The agent itself: its identity, version and metrics, and its members.
 
 use std::{net::SocketAddr, sync::Arc};
 
@@ -9,7 +9,10 @@ use serde_json::{Value, json};
 use crate::{
     agent::{CONSUL_VERSION, SERVER_PORT},
     api::{
-        auth::rule::{ANY_ROLE, PUBLIC, READ_METRICS, READ_OPERATOR, READ_OWN_NODE},
+        auth::{
+            Resource,
+            rule::{ANY_ROLE, PUBLIC, READ_METRICS, READ_OPERATOR, READ_OWN_NODE},
+        },
         consul::{coordinate, filter::field, filter_of, json, read::ReadRequest},
         error::ApiError,
         exposition,
@@ -61,16 +64,23 @@ async fn peers(State(app): State<Arc<App>>, asked: ReadRequest) -> Result<Respon
 
 async fn members(State(app): State<Arc<App>>, asked: ReadRequest) -> Result<Response, ApiError> {
     let filter = filter_of(&asked.params, field::MEMBER)?;
-    let mut member = member(&own_node(&app), app.datacenter());
+    let mut members = match app.view.agent.cluster() {
+        Some(cluster) => super::members::all(cluster, app.datacenter()),
+        None => vec![member(&own_node(&app), app.datacenter())],
+    };
+    let name = |member: &Value| member["Name"].as_str().unwrap_or_default().to_owned();
+    members.retain(|member| asked.caller.reads(Resource::Nodes, &name(member)));
     if asked.params.get("wan").is_some_and(|wan| !wan.is_empty()) {
-        member["Name"] = json!(format!("{}.{}", app.view.node_name, app.datacenter()));
-        member["Port"] = json!(8302);
+        for member in &mut members {
+            member["Name"] = json!(format!("{}.{}", name(member), app.datacenter()));
+            member["Port"] = json!(8302);
+        }
     }
-    let members: Vec<_> = [member].into_iter().filter(|member| filter.matches(member)).collect();
+    members.retain(|member| filter.matches(member));
     Ok(json(&asked.params, &members))
 }
 
-fn member(node: &Node, datacenter: &str) -> Value {
+pub(super) fn member(node: &Node, datacenter: &str) -> Value {
     json!({
         "Name": &*node.name,
         "Addr": &*node.address,

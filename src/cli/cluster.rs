@@ -1,0 +1,73 @@
+//! `rollcall cluster join`: moves the data of a single daemon to a cluster.
+
+use std::io::Write;
+
+use super::{Exit, file, many, run, show};
+use crate::{agent::cluster::join::Keep, daemon, store::Key};
+
+/// Arguments of `rollcall cluster`.
+#[derive(Debug, clap::Args)]
+#[group(skip)]
+pub(super) struct Args {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Command {
+    /// Move the keys, sessions and catalog entries of a stopped daemon to its cluster.
+    ///
+    /// Takes the options of `run`, with `cluster` in the configuration. Leaves a snapshot in the data
+    /// directory first. Start the daemon within a minute, or its sessions end.
+    Join(Join),
+}
+
+#[derive(Debug, clap::Args)]
+struct Join {
+    #[command(flatten)]
+    run: run::Args,
+    /// Which stays where both have an entry with different contents [default: change nothing].
+    #[arg(long, value_enum, value_name = "SIDE")]
+    keep: Option<Keep>,
+}
+
+pub(super) async fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit> {
+    let Command::Join(Join { run, keep }) = args.command;
+    let config = match run.into_inputs().load() {
+        Ok(loaded) => loaded.config,
+        Err(rejected) => {
+            show(&rejected.problems)?;
+            return Ok(Exit::Usage);
+        }
+    };
+    let path = |index: u64| config.data_dir.join(format!("before-join-{index}.snapshot"));
+    let save =
+        |snapshot: &[u8], index: u64| file::write(&path(index), snapshot, file::PRIVATE, true);
+    let joined = Box::pin(daemon::cluster::join_data(&config, keep, save)).await?;
+    let Some((moved, former)) = joined else {
+        writeln!(out, "nothing to move; the daemon can be started")?;
+        return Ok(Exit::Ok);
+    };
+    let count =
+        |what, is: fn(&Key) -> bool| many(moved.keys.iter().filter(|key| is(key)).count(), what);
+    let counts = [
+        count("node", |key| matches!(key, Key::Node(_))),
+        count("instance", |key| matches!(key, Key::Service(..))),
+        count("check", |key| matches!(key, Key::Check(..))),
+        count("key", |key| matches!(key, Key::Pair(_))),
+        count("session", |key| matches!(key, Key::Session(_))),
+    ];
+    writeln!(out, "moved {}; start the daemon now", counts.join(", "))?;
+    if moved.conflicts > 0 {
+        let side = if keep == Some(Keep::Local) { "data directory's" } else { "cluster's" };
+        writeln!(out, "kept the {side} contents in {}", many(moved.conflicts, "conflict"))?;
+    }
+    writeln!(out, "the former data is in {}", path(former).display())?;
+    if moved.index < former {
+        eprintln!(
+            "rollcall: the index goes back from {former} to {}, and with it the fencing tokens of locks",
+            moved.index
+        );
+    }
+    Ok(Exit::Ok)
+}

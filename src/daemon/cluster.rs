@@ -1,0 +1,113 @@
+//! Makes the daemon a member of its cluster, and prepares a single daemon's data for that.
+
+use std::{io, net::SocketAddr, sync::Arc, time::Duration};
+
+use anyhow::{Context as _, bail};
+use tokio::time::Instant;
+
+use super::{BindError, DataDir, Fault, config::Config, core::Core, restore, stops::Stops};
+use crate::{
+    agent::cluster::{
+        Cluster, Parts,
+        join::{self, Keep, Moved},
+    },
+    runtime::{etcd, tasks::Tasks},
+    store::{self, Store, etcd::Follower, row::Index},
+};
+
+/// The way to etcd, before anything runs.
+#[derive(Debug)]
+pub(super) struct Connection {
+    client: etcd::Client,
+    follower: Follower,
+}
+
+/// The catalog: a mirror of etcd, or the local store if the daemon is alone.
+pub(super) fn catalog(
+    config: &Config,
+    local: &Arc<Store>,
+) -> Result<(Arc<Store>, Option<Connection>), Fault> {
+    let Some(cluster) = &config.cluster else { return Ok((Arc::clone(local), None)) };
+    let client =
+        etcd::Client::new(&cluster.etcd).map_err(|said| Fault::Failed { name: "cluster", said })?;
+    let (catalog, follower) = store::etcd::open(client.clone(), &cluster.prefix());
+    Ok((catalog, Some(Connection { client, follower })))
+}
+
+/// Call it once the agent has started. Does not wait for etcd.
+pub(super) fn start(
+    core: &mut Core,
+    config: &Config,
+    http: SocketAddr,
+    stops: &Stops,
+    tasks: &mut Tasks,
+) -> Result<(), Fault> {
+    let (Some(settings), Some(connection)) = (&config.cluster, core.connection.take()) else {
+        return Ok(());
+    };
+    let Connection { client, follower } = connection;
+    tasks.spawn("mirror", Box::pin(follower.run(stops.listening.clone())));
+    let (agent, catalog) = (Arc::clone(&core.agent), Arc::clone(&core.catalog));
+    let parts = Parts { config: settings.clone(), agent, client, catalog, http };
+    Cluster::start(parts, tasks, &stops.listening).map_err(Fault::Thread)?;
+    Ok(())
+}
+
+/// Gives the node a moment to appear in the catalog before the daemon is ready, so that its first
+/// clients can create sessions. Probing has begun.
+pub(super) async fn introduce(core: &Core) {
+    if let Some(cluster) = core.agent.cluster() {
+        cluster.synced().await;
+    }
+}
+
+/// Tells the cluster of a planned stop. Returns what is left of the grace period.
+pub(super) async fn drain(core: &Core, grace: Duration) -> Duration {
+    let Some(cluster) = core.agent.cluster() else { return grace };
+    let start = Instant::now();
+    cluster.drain(grace).await;
+    grace.saturating_sub(start.elapsed())
+}
+
+/// Refuses data that a member of a cluster would not show.
+pub(super) fn admit(config: &Config, data: DataDir) -> Result<DataDir, BindError> {
+    if config.cluster.is_none() || join::unshared(&data.store.read()).is_empty() {
+        return Ok(data);
+    }
+    let source = io::Error::other(
+        "it has keys, sessions or catalog entries of a single daemon, which a member of a cluster \
+         would not show; move them to the cluster by `rollcall cluster join`, with the options of \
+         `rollcall run`",
+    );
+    Err(BindError::DataDir { path: config.data_dir.clone(), source })
+}
+
+/// Moves the data of a stopped daemon to its cluster, after handing a snapshot of it to `save`.
+/// Returns what was moved and the former index; `None` if there is nothing to move.
+pub(crate) async fn join_data(
+    config: &Config,
+    keep: Option<Keep>,
+    save: impl FnOnce(&[u8], Index) -> anyhow::Result<()>,
+) -> anyhow::Result<Option<(Moved, Index)>> {
+    let cluster = config.cluster.as_ref().context("the configuration has no `cluster`")?;
+    if !config.data_dir.join(super::REGISTRY).exists() {
+        bail!("{} has no registry; name the daemon's --data-dir", config.data_dir.display());
+    }
+    let data = DataDir::open(&config.data_dir)?;
+    let moved = async {
+        if join::unshared(&data.store.read()).is_empty() {
+            return Ok(None);
+        }
+        let former = join::own_node(&data.store.read()).map(|node| node.name.to_string());
+        if let Some(former) = former.filter(|name| *name != config.node_name) {
+            bail!("the data is that of the node {former:?}; to rename it, start it alone first");
+        }
+        let (snapshot, seen) = data.store.backup()?;
+        save(&snapshot, seen.index)?;
+        Ok(Some((Box::pin(join::join(cluster, &data.store, keep)).await?, seen.index)))
+    };
+    let moved = moved.await;
+    drop(data);
+    restore::give_to_owner(&config.data_dir)?;
+    moved
+}
