@@ -27,6 +27,7 @@ mod daemon;
 mod dashboards;
 mod direct;
 mod etcd_members;
+mod etcd_sources;
 mod harmless;
 mod http;
 mod monitoring;
