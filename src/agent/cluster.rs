@@ -11,6 +11,7 @@ use tokio_util::sync::CancellationToken;
 mod config;
 pub(crate) mod join;
 pub(crate) mod member;
+pub(crate) mod shared;
 mod sync;
 
 pub use self::config::Config;
