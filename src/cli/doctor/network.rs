@@ -99,9 +99,10 @@ fn targets(config: &Config) -> (Vec<(Target, Duration)>, usize) {
 fn back_ends(config: &Config) -> Vec<(Target, Duration)> {
     let alertmanagers = config.alertmanagers.iter().map(|url| config.alerting.destination(url));
     let webhooks = config.webhooks.iter().map(crate::sink::Webhook::destination);
-    let lists = config.discovery.iter().filter_map(|list| match &list.origin {
-        Origin::Url(destination) => Some(destination.address()),
-        Origin::Files(_) => None,
+    let lists = config.discovery.iter().flat_map(|list| match &list.origin {
+        Origin::Url(destination) => vec![destination.address()],
+        Origin::Etcd(source) => source.etcd.addresses(),
+        Origin::Files(_) => Vec::new(),
     });
     let addresses = alertmanagers.chain(webhooks).flatten().map(|to| to.address()).chain(lists);
     let target = |address: String| {

@@ -39,6 +39,11 @@ impl Config {
         self.login().map(drop)
     }
 
+    /// The `host:port` of each member.
+    pub(crate) fn addresses(&self) -> Vec<String> {
+        self.destinations().unwrap_or_default().iter().map(Destination::address).collect()
+    }
+
     pub(super) fn destinations(&self) -> Result<Vec<Destination>, String> {
         if self.endpoints.is_empty() {
             return Err("`endpoints` needs at least one URL".into());
