@@ -10,6 +10,7 @@ use crate::{
     agent::cluster::{
         Cluster, Parts,
         join::{self, Keep, Moved},
+        shared,
     },
     runtime::{etcd, tasks::Tasks},
     store::{self, Store, etcd::Follower, row::Index},
@@ -50,7 +51,7 @@ pub(super) fn start(
     let (agent, catalog) = (Arc::clone(&core.agent), Arc::clone(&core.catalog));
     let parts = Parts { config: settings.clone(), agent, client, catalog, http };
     Cluster::start(parts, tasks, &stops.listening).map_err(Fault::Thread)?;
-    Ok(())
+    shared::start(&core.agent, core.network.clone(), tasks, &stops.listening).map_err(Fault::Thread)
 }
 
 /// Gives the node a moment to appear in the catalog before the daemon is ready, so that its first

@@ -65,7 +65,7 @@ pub(super) struct Core {
     attempts: crate::monitor::state::Kept,
     native_histograms: bool,
     pub(super) tracer: Option<crate::runtime::traces::Tracer>,
-    network: Network,
+    pub(super) network: Network,
 }
 
 impl Core {

@@ -43,7 +43,11 @@ pub(in crate::api::consul) async fn register(
     let own = &app.view.node_name;
     let written = app.view.store.write(|tx| {
         require_to_register(&asked.caller, tx, &registration)?;
-        put(tx, own, &registration)
+        put(tx, own, &registration)?;
+        for check in &registration.checks {
+            app.view.agent.admit_shared(tx, &registration.node, &check.id)?;
+        }
+        Ok::<_, ApiError>(())
     });
     written.await?;
     Ok(json(&asked.params, &true))
