@@ -58,7 +58,7 @@ pub(super) async fn examine(config: &Config) -> Vec<Finding> {
         "while no anchor answers, failures of targets are ignored; see `self_health.anchors`";
     let silent = anchors.iter().filter(|it| it.report.attempt.outcome != "success");
     findings.extend(or_ok(failures("anchors", silent, help), "anchors", anchors.len(), "answered"));
-    let help = "start it, or correct the firewall or its URL in `alertmanagers`, `webhooks` or \
+    let help = "start it, or correct the firewall or its URL in `alertmanagers`, `webhooks`, `consul` or \
                 `discovery`";
     let closed = back_ends.iter().filter(|it| it.report.attempt.outcome != "success");
     let closed = failures("back ends", closed, help);
@@ -99,12 +99,14 @@ fn targets(config: &Config) -> (Vec<(Target, Duration)>, usize) {
 fn back_ends(config: &Config) -> Vec<(Target, Duration)> {
     let alertmanagers = config.alertmanagers.iter().map(|url| config.alerting.destination(url));
     let webhooks = config.webhooks.iter().map(crate::sink::Webhook::destination);
+    let consul = config.consul.iter().map(crate::source::consul::catalog::Config::destination);
     let lists = config.discovery.iter().flat_map(|list| match &list.origin {
         Origin::Url(destination) => vec![destination.address()],
         Origin::Etcd(source) => source.etcd.addresses(),
         Origin::Files(_) => Vec::new(),
     });
-    let addresses = alertmanagers.chain(webhooks).flatten().map(|to| to.address()).chain(lists);
+    let addresses =
+        alertmanagers.chain(webhooks).chain(consul).flatten().map(|to| to.address()).chain(lists);
     let target = |address: String| {
         let (spec, endpoint) = parse_url(&format!("tcp://{address}")).ok()?;
         Some((Target::new(Arc::new(Probe::prepare(&spec).ok()?), endpoint), PATIENCE))
