@@ -211,10 +211,10 @@ impl Writer {
 
     /// What is published about a check, if it rests on a current result of its present definition.
     fn finding(&self, one: &Followed) -> Option<Finding> {
-        let stats = self.check_table.check(&one.key)?.slot.read_numbers();
+        let latest = self.check_table.check(&one.key)?.slot.read_numbers();
         // What the egress policy forbids says nothing about the target.
-        let is_denied = stats.last_outcome == Some(Outcome::Failure(Reason::Denied));
-        if is_denied || stats.stale || stats.last_conclusive.is_none_or(|last| last < one.since) {
+        let is_denied = latest.last_outcome == Some(Outcome::Failure(Reason::Denied));
+        if is_denied || latest.stale || latest.last_conclusive.is_none_or(|last| last < one.since) {
             return None;
         }
         let tables = self.store.read();
@@ -225,7 +225,7 @@ impl Writer {
             Health::Critical => ("critical", Verdict::Critical),
             Health::Other => return None,
         };
-        let is_confirmed = verdict == stats.verdict;
+        let is_confirmed = verdict == latest.verdict;
         if !is_confirmed && row.since() < one.since {
             return None;
         }

@@ -88,21 +88,7 @@ fn two_data_centres_answer_for_each_other() {
         assert_eq!(said(&east, "GET", &path), (500, "No path to datacenter".into()));
     }
 
-    let (found, missing) = (ResponseCode::NoError, ResponseCode::NXDomain);
-    for (name, kind, code, records) in [
-        ("web.service.consul.", RecordType::A, found, "10.1.0.1"),
-        ("blue.WEB.service.west.dc.consul.", RecordType::A, found, "10.2.0.1"),
-        ("web.service.west.consul.", RecordType::SRV, found, "1 1 82 0a020001.addr.west.consul."),
-        ("0a020001.addr.west.consul.", RecordType::A, found, "10.2.0.1"),
-        ("db.node.west.consul.", RecordType::A, found, "10.2.0.9"),
-        ("alias.service.west.consul.", RecordType::A, found, "web.service.consul., 10.2.0.1"),
-        ("down.service.west.consul.", RecordType::A, missing, ""),
-        ("none.node.west.consul.", RecordType::A, missing, ""),
-        ("web.service.south.consul.", RecordType::A, missing, ""),
-        ("web.service.north.consul.", RecordType::A, ResponseCode::ServFail, ""),
-    ] {
-        assert_eq!(resolve(&east, name, kind), (code, records.into()), "{name}");
-    }
+    resolves_names(&east);
 
     let index = east.index("/v1/kv/a/b?dc=west");
     thread::scope(|scope| {
@@ -122,6 +108,24 @@ fn two_data_centres_answer_for_each_other() {
     assert_eq!(resolve(&east, "web.service.west.consul.", RecordType::A).0, ResponseCode::ServFail);
     let _west = start(folder.path(), "west", at_west, "");
     assert_eq!(resolve(&east, "web.service.west.consul.", RecordType::A).1, "10.2.0.1");
+}
+
+fn resolves_names(east: &Daemon) {
+    let (found, missing) = (ResponseCode::NoError, ResponseCode::NXDomain);
+    for (name, kind, code, records) in [
+        ("web.service.consul.", RecordType::A, found, "10.1.0.1"),
+        ("blue.WEB.service.west.dc.consul.", RecordType::A, found, "10.2.0.1"),
+        ("web.service.west.consul.", RecordType::SRV, found, "1 1 82 0a020001.addr.west.consul."),
+        ("0a020001.addr.west.consul.", RecordType::A, found, "10.2.0.1"),
+        ("db.node.west.consul.", RecordType::A, found, "10.2.0.9"),
+        ("alias.service.west.consul.", RecordType::A, found, "web.service.consul., 10.2.0.1"),
+        ("down.service.west.consul.", RecordType::A, missing, ""),
+        ("none.node.west.consul.", RecordType::A, missing, ""),
+        ("web.service.south.consul.", RecordType::A, missing, ""),
+        ("web.service.north.consul.", RecordType::A, ResponseCode::ServFail, ""),
+    ] {
+        assert_eq!(resolve(east, name, kind), (code, records.into()), "{name}");
+    }
 }
 
 #[test]

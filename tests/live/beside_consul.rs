@@ -186,10 +186,7 @@ fn its_catalog_shows_what_the_daemon_finds() {
     for (node, before) in before {
         assert_eq!(check(node), before);
     }
-    for service in ["denied", "post"] {
-        let output = daemon.json(&format!("/v1/health/checks/{service}"))[0]["Output"].to_string();
-        assert!(output.contains("egress"), "{output}");
-    }
+    tells_of_denied_checks(&daemon);
     assert!(!forbidden.exists() && check("quiet").is_null());
     assert_eq!(check("web"), written, "nothing is written without a change");
 
@@ -214,6 +211,13 @@ fn its_catalog_shows_what_the_daemon_finds() {
     assert_eq!(get("/v1/catalog/node/web"), Value::Null);
     assert_eq!(get("/v1/catalog/node/doomed")["Node"]["Node"], "doomed");
     shows("up", "critical");
+}
+
+fn tells_of_denied_checks(daemon: &Daemon) {
+    for service in ["denied", "post"] {
+        let output = daemon.json(&format!("/v1/health/checks/{service}"))[0]["Output"].to_string();
+        assert!(output.contains("egress"), "{output}");
+    }
 }
 
 #[test]

@@ -53,12 +53,10 @@ impl Api {
         path: String,
     ) -> impl Stream<Item = Result<T, String>> {
         stream::unfold((0, Duration::ZERO), move |(index, pause): (u64, Duration)| {
-            let call = match index {
-                0 => Call::get(path.clone(), TIMEOUT),
-                _ => {
-                    let path = format!("{path}&index={index}&wait={}s", WAIT.as_secs());
-                    Call::get(path, WAIT + TIMEOUT)
-                }
+            let call = if index == 0 {
+                Call::get(path.clone(), TIMEOUT)
+            } else {
+                Call::get(format!("{path}&index={index}&wait={}s", WAIT.as_secs()), WAIT + TIMEOUT)
             };
             async move {
                 sleep(pause).await;
