@@ -96,10 +96,28 @@ def secure_values():
     expect("the API's address", address in annotated["spec"]["containers"][0]["env"])
 
 
+def cluster_values():
+    """values-cluster.yaml gives daemons with volumes behind a Service, which the API server accepts"""
+    values = yaml.safe_load((CHART / "values-cluster.yaml").read_text())
+    objects = rendered(**values)
+    kinds = {"ConfigMap", "PodDisruptionBudget", "Service", "ServiceAccount"}
+    expect("the objects", {each["kind"] for each in objects}, kinds | {"StatefulSet"})
+    config = yaml.safe_load(only("ConfigMap", objects)["data"]["rollcall.yml"])
+    expect("each has its pod's address", config["cluster"]["advertise"], "${POD_IP}")
+    expect("no pods are discovered", "kubernetes" not in config)
+    ports = [port["port"] for port in only("Service", objects)["spec"]["ports"]]
+    expect("the ports", ports, [8500, 8502])
+    for each in objects:
+        each["metadata"] |= {"name": "cluster", "namespace": "default"}
+    stdin = yaml.safe_dump_all(objects)
+    run("kubectl", "create", "--dry-run=server", "--filename=-", stdin=stdin)
+
+
 def bad_values():
     """bad values are refused by name"""
     for value, named in {
         "image.pullPolicy=Sometimes": "pullPolicy",
+        "cluster.enabled=true": "config.cluster.etcd.endpoints",
         "hostnetwork=true": "hostnetwork",
         "config.kubernetes.pods=false": "pods",
         "config.kubernetes.readiness_gate=true": "readinessGate.enabled",

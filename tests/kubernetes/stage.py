@@ -133,6 +133,7 @@ def scenarios():
         partial(dashboard.every_panel_has_data, BEGAN),
         chart.bad_values,
         chart.secure_values,
+        chart.cluster_values,
         chart.rules_and_dashboards,
     )
     step(partial(outages.nothing_else, web[0]))

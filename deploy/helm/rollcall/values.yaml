@@ -26,6 +26,16 @@ config:
 secrets: []
 configMaps: []
 
+# Instead of an agent on each node: a StatefulSet of daemons that form one registry in an existing
+# etcd, behind a Service. Start from values-cluster.yaml; docs/cluster.md explains it.
+cluster:
+  enabled: false
+  replicas: 3
+  # Each daemon's volume, for what is registered with it.
+  storage: 1Gi
+  # Empty: the default class.
+  storageClassName: ""
+
 readinessGate:
   # Lets agents set the condition rollcall.dev/ready of pods that declare it as a readiness gate.
   # An admission policy limits each agent to that condition on its own node. Needs Kubernetes 1.30.

@@ -47,11 +47,27 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
   {{- end -}}
   {{- $_ := set $config "blackbox" (merge ($config.blackbox | default dict) (dict "modules_file" "/etc/rollcall/blackbox.yml" "listeners" (list "metrics"))) -}}
 {{- end -}}
-{{- $_ := set $kubernetes "enabled" true -}}
-{{- $_ := set $kubernetes "agent_selector" (include "rollcall.selector" .) -}}
-{{- $_ := set $kubernetes "readiness_gate" .Values.readinessGate.enabled -}}
 {{- $_ := set $config "listen" $listen -}}
-{{- $_ := set $config "kubernetes" $kubernetes -}}
+{{- if .Values.cluster.enabled -}}
+  {{- if not (dig "cluster" "etcd" "endpoints" list $config) -}}
+    {{- fail "cluster.enabled needs config.cluster.etcd.endpoints" -}}
+  {{- end -}}
+  {{- if not (or $config.insecure (and $config.tls $config.auth)) -}}
+    {{- fail "cluster.enabled opens the API to other pods; set config.tls and config.auth, or config.insecure" -}}
+  {{- end -}}
+  {{- if or .Values.readinessGate.enabled .Values.hostNetwork -}}
+    {{- fail "readinessGate and hostNetwork are for agents; install them as another release, without cluster.enabled" -}}
+  {{- end -}}
+  {{- $_ := merge $listen (dict "http" "0.0.0.0:8500" "grpc" "0.0.0.0:8502") -}}
+  {{- $_ := merge $config.cluster (dict "advertise" "${POD_IP}" "zone" "${ZONE:-default}") -}}
+  {{- $_ := set $config "watch_files" (dig "watch_files" true $config) -}}
+  {{- $_ := unset $config "kubernetes" -}}
+{{- else -}}
+  {{- $_ := set $kubernetes "enabled" true -}}
+  {{- $_ := set $kubernetes "agent_selector" (include "rollcall.selector" .) -}}
+  {{- $_ := set $kubernetes "readiness_gate" .Values.readinessGate.enabled -}}
+  {{- $_ := set $config "kubernetes" $kubernetes -}}
+{{- end -}}
 {{- toYaml $config -}}
 {{- end }}
 

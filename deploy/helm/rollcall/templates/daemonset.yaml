@@ -11,7 +11,7 @@
   {{- end -}}
 {{- end -}}
 apiVersion: apps/v1
-kind: DaemonSet
+kind: {{ ternary "StatefulSet" "DaemonSet" .Values.cluster.enabled }}
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace | quote }}
@@ -22,9 +22,25 @@ spec:
     matchLabels:
       {{- include "rollcall.selectorLabels" . | nindent 6 }}
   minReadySeconds: {{ .Values.minReadySeconds }}
+  {{- if .Values.cluster.enabled }}
+  replicas: {{ .Values.cluster.replicas }}
+  serviceName: {{ $name }}
+  podManagementPolicy: Parallel
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.cluster.storageClassName }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ .Values.cluster.storage }}
+  {{- end }}
   updateStrategy:
-    {{- if eq .Values.updateStrategy.type "OnDelete" }}
-    type: OnDelete
+    {{- if or .Values.cluster.enabled (eq .Values.updateStrategy.type "OnDelete") }}
+    type: {{ .Values.updateStrategy.type }}
     {{- else }}
     {{- toYaml .Values.updateStrategy | nindent 4 }}
     {{- end }}
@@ -49,8 +65,22 @@ spec:
       {{- dict $key . | toYaml | nindent 6 }}
       {{- end }}
       {{- end }}
+      {{- $security := deepCopy (.Values.podSecurityContext | default dict) }}
+      {{- if .Values.cluster.enabled }}
+      {{- $security = merge $security (dict "fsGroup" 65532 "fsGroupChangePolicy" "OnRootMismatch") }}
+      automountServiceAccountToken: false
+      topologySpreadConstraints:
+        {{- range $key := list "topology.kubernetes.io/zone" "kubernetes.io/hostname" }}
+        - topologyKey: {{ $key }}
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              {{- include "rollcall.selectorLabels" $ | nindent 14 }}
+        {{- end }}
+      {{- end }}
       securityContext:
-        {{- toYaml .Values.podSecurityContext | nindent 8 }}
+        {{- toYaml $security | nindent 8 }}
       containers:
         - name: rollcall
           {{- $tag := .Values.image.tag | default .Chart.AppVersion }}
@@ -62,11 +92,24 @@ spec:
             - --config=/etc/rollcall/rollcall.yml
             - --data-dir=/data
             - --node-name=$(NODE_NAME)
+            {{- if .Values.cluster.enabled }}
+            - --expand-env
+            {{- end }}
           env:
             - name: NODE_NAME
               valueFrom:
                 fieldRef:
-                  fieldPath: spec.nodeName
+                  fieldPath: {{ ternary "metadata.name" "spec.nodeName" .Values.cluster.enabled }}
+            {{- if .Values.cluster.enabled }}
+            - name: POD_IP
+              valueFrom:
+                fieldRef:
+                  fieldPath: status.podIP
+            - name: ZONE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
+            {{- end }}
             {{- $address := $config.listen.http }}
             {{- if include "rollcall.https" (list . "http") }}
             {{- $address = printf "https://%s" ($address | default "127.0.0.1:8500" | replace "0.0.0.0:" "127.0.0.1:" | replace "[::]:" "127.0.0.1:") }}
@@ -124,8 +167,10 @@ spec:
         - name: config
           configMap:
             name: {{ $name }}
+        {{- if not .Values.cluster.enabled }}
         - name: data
           emptyDir: {}
+        {{- end }}
         {{- range $index, $secret := .Values.secrets }}
         - name: secret-{{ $index }}
           secret:
