@@ -591,6 +591,40 @@ groups:
             status changes.
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallRegistryWriteFailing.md'
 
+      # Errors count as well: an etcd that is out of space renews leases and refuses writes.
+      - alert: RollcallClusterDisconnected
+        expr: |
+          max by (job, instance, node) (
+            rollcall_cluster_joined == 0
+            or rollcall_cluster_catalog_stale == 1
+            or increase(rollcall_cluster_sync_errors_total[1m]) > 10
+          )
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: A daemon is cut off from its cluster.
+          description: >-
+            The rollcall daemon {{ $labels.instance }} cannot read or write the catalog in etcd. It
+            goes on probing, but its clients get old answers and cannot take locks.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallClusterDisconnected.md'
+
+      # One alert for the cluster, from the daemons that are in contact with etcd.
+      - alert: RollcallClusterMemberFailed
+        expr: |
+          max by (job) (
+            rollcall_cluster_members{state="failed"} and ignoring (state) rollcall_cluster_joined == 1
+          ) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: A daemon of the cluster has failed.
+          description: >-
+            {{ $value }} daemon(s) of the cluster have stopped or cannot reach etcd. Their instances are
+            critical for all clients.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallClusterMemberFailed.md'
+
       # The gauge is set every 30 s.
       - alert: RollcallDeregistrationHeld
         expr: |

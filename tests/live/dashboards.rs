@@ -20,6 +20,8 @@ const EMPTY_OK: &[Excuse] = &[
     ("rollcall-daemon", "Notification errors", NOTIFIES),
     ("rollcall-daemon", "Notification queue fill", NOTIFIES),
     ("rollcall-daemon", "Open circuits", NOTIFIES),
+    ("rollcall-daemon", "Members", "this daemon is in no cluster"),
+    ("rollcall-daemon", "Instances waiting for etcd", "this daemon is in no cluster"),
 ];
 
 /// Why a panel is empty here. [`crate::direct`] shows that it has data otherwise.
