@@ -142,7 +142,8 @@ pub struct View {
     pub node_address: IpAddr,
     /// Manages what is registered with this daemon.
     pub agent: Arc<Agent>,
-    /// The catalog, as published to consumers.
+    /// What this daemon has on its disk. Unless it is in a cluster, that is also the catalog, as
+    /// published to consumers.
     pub store: Arc<Store>,
     /// Renews sessions.
     pub leases: Renewer,
@@ -172,6 +173,14 @@ pub struct View {
     pub tracer: Option<crate::runtime::traces::Tracer>,
     /// When the daemon started.
     pub started: Timestamp,
+}
+
+impl View {
+    /// What consumers see, with keys and sessions: a mirror of etcd in a cluster, otherwise
+    /// [`View::store`].
+    pub(crate) const fn catalog(&self) -> &Arc<Store> {
+        &self.leases.store
+    }
 }
 
 /// The stage of the daemon's life, as reported by `/-/ready`.

@@ -22,6 +22,7 @@ use super::{
 mod agent;
 mod catalog;
 mod choice;
+mod consistency;
 mod coordinate;
 pub(super) mod event;
 mod filter;

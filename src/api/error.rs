@@ -1,7 +1,10 @@
 //! Error responses.
 
 use super::auth::Denied;
-use crate::{model::limits::Exceeded, store::WriteError};
+use crate::{
+    model::limits::Exceeded,
+    store::{WriteError, etcd::Failure},
+};
 use axum::response::{IntoResponse, Response};
 use http::{HeaderName, HeaderValue, StatusCode, header};
 use std::time::Duration;
@@ -64,6 +67,18 @@ impl From<WriteError> for ApiError {
             return denied.clone().into();
         }
         let text = format!("{write_error}: {}", write_error.cause());
+        if let Some(failure) = write_error.failure() {
+            let status = match failure {
+                Failure::Unavailable(_) | Failure::Contended => StatusCode::SERVICE_UNAVAILABLE,
+                Failure::TooLarge(_) => StatusCode::PAYLOAD_TOO_LARGE,
+                Failure::Refused(_) => StatusCode::INTERNAL_SERVER_ERROR,
+                Failure::Unknown(_) => StatusCode::GATEWAY_TIMEOUT,
+            };
+            if matches!(failure, Failure::Refused(_) | Failure::Unknown(_)) {
+                error!(error = text, "Cannot write change to etcd");
+            }
+            return Self::new(status, text);
+        }
         error!(error = text, "Cannot write change to disk");
         Self::new(StatusCode::INTERNAL_SERVER_ERROR, text)
     }

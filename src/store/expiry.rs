@@ -36,6 +36,8 @@ const SWEEP: Duration = Duration::from_secs(60);
 #[derive(Debug, Clone)]
 pub struct Renewer {
     requests: mpsc::Sender<Renewal>,
+    /// The store that has the sessions: the catalog.
+    pub(crate) store: Arc<Store>,
 }
 
 /// The daemon is stopping: sessions are no longer renewed and no longer expire.
@@ -63,7 +65,8 @@ pub struct Expirer {
 pub fn leases(store: Arc<Store>, metrics: metrics::Daemon) -> (Renewer, Expirer) {
     let (sender, requests) = mpsc::channel(RENEWAL_DEPTH);
     let (queue, deadlines) = (DelayQueue::new(), HashMap::new());
-    (Renewer { requests: sender }, Expirer { store, requests, queue, deadlines, metrics })
+    let renewer = Renewer { requests: sender, store: Arc::clone(&store) };
+    (renewer, Expirer { store, requests, queue, deadlines, metrics })
 }
 
 impl Renewer {

@@ -166,7 +166,7 @@ async fn on_node(
     shape: impl Fn(&Node, &[Service]) -> Answer,
 ) -> Result<Response, ApiError> {
     let find = |tables: &Tables| tables.node(name).or_else(|| tables.node_by_id(name)).cloned();
-    let found = find(&app.view.store.read());
+    let found = find(&app.view.catalog().read());
     let topic = Topic::Node(folded(found.as_ref().map_or(name, |node| &node.name)).into());
     // The name may be the id of a node that does not exist yet. Its topic is unknown, so wait for
     // any node.

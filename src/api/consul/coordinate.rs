@@ -123,14 +123,14 @@ fn shown<'a>(all: impl IntoIterator<Item = &'a Arc<Coordinate>>) -> Vec<Value> {
 /// Our own node's coordinate.
 pub(super) fn own(app: &App) -> Value {
     let own = &app.view.node_name;
-    let existing = reported(&app.view.store.read(), own).cloned();
+    let existing = reported(&app.view.catalog().read(), own).cloned();
     place(&existing.unwrap_or_else(|| origin(own)))
 }
 
 /// The servers of all datacenters, which is only our own node.
 async fn of_datacenters(State(app): State<Arc<App>>, asked: ReadRequest) -> Response {
     let own = &app.view.node_name;
-    let coordinates = shown(&of(&app.view.store.read(), own, own));
+    let coordinates = shown(&of(&app.view.catalog().read(), own, own));
     let area =
         json!({ "Datacenter": app.datacenter(), "AreaID": "wan", "Coordinates": coordinates });
     respond(&asked.params, &[area])
@@ -201,7 +201,7 @@ async fn update(State(app): State<Arc<App>>, caller: Caller, body: Bytes) -> Res
     caller.require(Level::Write, Resource::Nodes, &update.node)?;
     update.validate()?;
     let Update { node, segment, coord: Coord { vec, error, adjustment, height } } = update;
-    let written = app.view.store.write(|tx| {
+    let written = app.view.catalog().transact(|tx| {
         let Some(existing) = tx.node(&node) else {
             let text = format!("unknown node {node:?}");
             return Err(ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, text));
@@ -212,7 +212,9 @@ async fn update(State(app): State<Arc<App>>, caller: Caller, body: Bytes) -> Res
             let text = format!("node {node:?} is already in {SEGMENTS} segments, the maximum");
             return Err(ApiError::bad(text));
         }
-        let (node, segment, stamp) = (existing.name.clone(), segment.into(), Stamp::default());
+        let (node, segment, stamp) =
+            (existing.name.clone(), segment.as_str().into(), Stamp::default());
+        let vec = vec.clone();
         tx.put(Coordinate { node, segment, vec, error, adjustment, height, stamp });
         Ok(())
     });

@@ -20,7 +20,12 @@ use crate::{
         params::Params,
         state::App,
     },
-    store::{Tables, Topic, Tx, kv::Entry, row},
+    store::{
+        Tables, Topic, Tx,
+        etcd::{Fence, Removal},
+        kv::Entry,
+        row,
+    },
 };
 
 /// A key as Consul shows it.
@@ -239,7 +244,7 @@ pub(super) async fn put(
     let flags = number(params, "flags")?.unwrap_or(0);
     let put = Put::parse(params)?;
     let entry = Entry { key, value: (*value).into(), flags };
-    let done = app.view.store.write(|tx| put.apply(tx, entry)).await?;
+    let done = app.view.catalog().transact(|tx| put.apply(tx, entry.clone())).await?;
     Ok(super::json(params, &done))
 }
 
@@ -267,11 +272,17 @@ pub(super) async fn delete(
                 true
             }
             None => {
-                tx.delete(row::Key::Pair(key));
+                tx.delete(row::Key::Pair(key.clone()));
                 true
             }
         })
     };
-    let done = app.view.store.write(delete).await?;
+    let catalog = app.view.catalog();
+    let done = if tree {
+        let removal = Removal::Tree(key.clone());
+        catalog.transact_removal(&removal, &Fence::default(), delete).await?.unfenced()
+    } else {
+        catalog.transact(delete).await?
+    };
     Ok(super::json(params, &done))
 }

@@ -3,7 +3,7 @@
 //! A response is built and encoded once for all identical requests at the same index, so a change
 //! costs each waiting client no more than the transfer. From the second client on, those that accept
 //! gzip share one compressed form of it. A client whose index lies in the future, as after data loss
-//! on our side, is answered at once.
+//! on our side, is answered at once; in a cluster, once the mirror is known to be current.
 
 use std::{
     collections::HashMap,
@@ -23,7 +23,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header, request::Part
 use serde::Serialize;
 use tokio::time::{Instant, sleep_until};
 
-use super::DEFAULT_POLICY;
+use super::{DEFAULT_POLICY, consistency::Staleness};
 use crate::{
     api::{
         Limits,
@@ -82,8 +82,8 @@ impl ReadRequest {
         self.peer.unwrap_or(std::net::Ipv4Addr::UNSPECIFIED.into())
     }
 
-    /// Rejects invalid or contradictory parameters. Responses are always fresh, so limits on their
-    /// age are otherwise ignored.
+    /// Rejects invalid or contradictory parameters. No response comes from a cache that could be old,
+    /// so `Cache-Control` is otherwise ignored.
     fn validate(&self) -> Result<(), ApiError> {
         self.params.validate_read()?;
         let Some(wishes) = &self.cache_control else { return Ok(()) };
@@ -278,7 +278,11 @@ pub(super) async fn read<T: Shown>(
     let wait = asked.params.wait(clock::now().millis().unsigned_abs())?;
     let deadline = Instant::now() + wait;
     let (point, effort) = (asked.point(), asked.effort());
-    let mut listener = app.view.store.listen(topics);
+    let catalog = app.view.catalog();
+    let mut staleness = Staleness::prepare(catalog, &asked.params, known).await?;
+    // Whoever watches a lock must learn that this daemon cannot tell any more.
+    let needs_etcd = catalog.is_shared() && asked.params.has("consistent");
+    let mut listener = catalog.listen(topics);
     let mut permit = None;
     let mut was_absent = false;
     loop {
@@ -286,7 +290,7 @@ pub(super) async fn read<T: Shown>(
             look(app, (&point, effort, asked.client()), topics, (&gather, &shape)).await?;
         let newest = seen.index;
         // The response has not changed since its own index, so nothing later needs to be on disk.
-        if !app.view.store.settled(Seen { index: shown.min(newest), ..seen }).await {
+        if !catalog.settled(Seen { index: shown.min(newest), ..seen }).await {
             continue;
         }
         if answer.packed.is_none() {
@@ -296,7 +300,9 @@ pub(super) async fn read<T: Shown>(
         let stays_absent = was_absent && answer.absent;
         let is_over = Instant::now() >= deadline || app.stop.is_cancelled();
         if is_over || (is_news && !stays_absent) {
-            return Ok(respond(asked, shown, answer));
+            let mut response = respond(asked, shown, answer);
+            staleness.mark(response.headers_mut());
+            return Ok(response);
         }
         was_absent = answer.absent;
         // It may be large, and many may wait.
@@ -308,7 +314,9 @@ pub(super) async fn read<T: Shown>(
             () = listener.changed() => {}
             () = sleep_until(deadline) => {}
             () = app.stop.cancelled() => {}
+            () = async { Box::pin(catalog.stale()).await }, if needs_etcd => {}
         }
+        staleness = Staleness::after_waiting(catalog, &asked.params)?;
     }
 }
 
@@ -323,7 +331,7 @@ async fn look<T: Shown>(
     ),
 ) -> Result<((Index, Index), Seen, Answer), ApiError> {
     let (indexes, seen, gathered) = {
-        let tables = app.view.store.read();
+        let tables = app.view.catalog().read();
         let index = tables.index_of(topics);
         let (indexes, seen) = ((index, tables.shown_index_of(topics)), tables.seen());
         if let Some(answer) = app.kept.get(point, index) {

@@ -30,6 +30,7 @@ use crate::{
     model::duration::Period,
     store::{
         Tables, Topic,
+        etcd::{Fence, Removal},
         expiry::Stopping,
         row::{self, Behavior},
         session::Untenable,
@@ -205,15 +206,15 @@ pub(super) async fn create(
     let is_blank = body.trim_ascii().is_empty();
     let wanted: Option<Wanted> = if is_blank { None } else { decode(&body)? };
     let session = wanted.unwrap_or_default().into_row(&app.view.node_name)?;
-    app.view.store.read().admit(&session.clone().into())?;
+    app.view.catalog().read().admit(&session.clone().into())?;
     let id = session.id.clone();
-    let written = app.view.store.write(|tx| {
+    let written = app.view.catalog().transact(|tx| {
         asked.caller.require(Level::Write, Resource::Sessions, &session.node)?;
         // A session shows whether its checks are critical. Every session may have the default one.
         for check in session.all_checks().filter(|check| **check != ALIVE) {
             asked.caller.require_check(Level::Read, tx, &session.node, check)?;
         }
-        tx.create_session(session).map_err(ApiError::from)
+        tx.create_session(session.clone()).map_err(ApiError::from)
     });
     written.await?;
     Ok(super::json(&asked.params, &json!({ "ID": id })))
@@ -252,8 +253,9 @@ pub(super) async fn destroy(
         tx.destroy_session(&id);
         Ok::<_, ApiError>(true)
     };
-    let done = app.view.store.write(destroy).await?;
-    Ok(super::json(&asked.params, &done))
+    let (removal, fence) = (Removal::Session(id.as_str().into()), Fence::default());
+    let done = app.view.catalog().transact_removal(&removal, &fence, destroy).await?;
+    Ok(super::json(&asked.params, &done.unfenced()))
 }
 
 pub(super) async fn renew(
@@ -262,12 +264,20 @@ pub(super) async fn renew(
     asked: ReadRequest,
 ) -> Result<Response, ApiError> {
     asked.params.validate_read()?;
+    let catalog = app.view.catalog();
+    // The session may have been created or destroyed at another daemon just now.
+    catalog.catch_up().await?;
     if asked.caller.is_checked() {
-        require_session(&asked.caller, &app.view.store.read(), &id)?;
+        require_session(&asked.caller, &catalog.read(), &id)?;
     }
     // Not 404, which would tell the client that its locks are lost.
     let stopping = |why: Stopping| ApiError::new(StatusCode::SERVICE_UNAVAILABLE, why.to_string());
-    match app.view.leases.renew(&id).await.map_err(stopping)? {
+    let renewed = if catalog.is_shared() {
+        catalog.renew_lease(&id).await?
+    } else {
+        app.view.leases.renew(&id).await.map_err(stopping)?
+    };
+    match renewed {
         Some(session) => Ok(super::json(&asked.params, &[Shown::from(&*session)])),
         None => Err(ApiError::new(StatusCode::NOT_FOUND, format!("Session id '{id}' not found"))),
     }

@@ -68,7 +68,7 @@ async fn raft(State(app): State<Arc<App>>, asked: ReadRequest) -> Response {
         "Leader": true,
         "ProtocolVersion": "3",
         "Voter": true,
-        "LastIndex": app.view.store.read().index(),
+        "LastIndex": app.view.catalog().read().index(),
     });
     respond(&asked.params, &json!({ "Servers": [server], "Index": 0 }))
 }
@@ -116,7 +116,7 @@ fn kept_autopilot(tables: &Tables) -> Autopilot {
 }
 
 async fn autopilot(State(app): State<Arc<App>>, asked: ReadRequest) -> Response {
-    respond(&asked.params, &kept_autopilot(&app.view.store.read()))
+    respond(&asked.params, &kept_autopilot(&app.view.catalog().read()))
 }
 
 async fn set_autopilot(
@@ -140,7 +140,7 @@ async fn set_autopilot(
         }
         Ok(true)
     };
-    let is_done = app.view.store.write(change).await?;
+    let is_done = app.view.catalog().transact(change).await?;
     Ok(respond(&asked.params, &is_done))
 }
 
@@ -155,7 +155,7 @@ async fn autopilot_health(State(app): State<Arc<App>>, asked: ReadRequest) -> Re
         "Leader": true,
         "LastContact": "0s",
         "LastTerm": 1,
-        "LastIndex": app.view.store.read().index(),
+        "LastIndex": app.view.catalog().read().index(),
         "Healthy": true,
         "Voter": true,
         "StableSince": app.view.started.to_string(),
@@ -165,7 +165,7 @@ async fn autopilot_health(State(app): State<Arc<App>>, asked: ReadRequest) -> Re
 }
 
 async fn usage(State(app): State<Arc<App>>, asked: ReadRequest) -> Response {
-    let tables = app.view.store.read();
+    let tables = app.view.catalog().read();
     let instances = tables.services().count();
     let own = tables.service(CONSUL).count();
     let usage = json!({

@@ -47,6 +47,15 @@ impl Store {
         self.attempt(fence, &mut change).await.map_err(WriteError::of)?
     }
 
+    /// Runs a transaction that only reads on the rows as they are here, and rolls it back.
+    pub(crate) fn inspect<T>(&self, read: impl FnOnce(&mut Tx<'_>) -> T) -> T {
+        let mut tables = self.tables.write().unwrap_or_else(PoisonError::into_inner);
+        let mut tx = Tx::new(&mut tables, Anchor::read());
+        let value = read(&mut tx);
+        tx.abandon();
+        value
+    }
+
     /// Runs a write, keeping etcd's failures apart from the errors of `change`.
     pub(super) async fn attempt<T, E: From<WriteError>>(
         &self,

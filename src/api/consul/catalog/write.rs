@@ -24,7 +24,9 @@ use crate::{
     },
     source::consul::{self, mesh},
     store::{
-        Key, Tables, Tx, folded,
+        Key, Tables, Tx,
+        etcd::{Fence, Removal},
+        folded,
         row::{
             Check, CheckShape, Extras, Map, Node, Origin, Service, ServiceShape, TaggedAddress,
             Weights,
@@ -41,7 +43,7 @@ pub(in crate::api::consul) async fn register(
     validate_datacenter(&app, &registration.datacenter)?;
     let registration = validated(registration)?;
     let own = &app.view.node_name;
-    let written = app.view.store.write(|tx| {
+    let written = app.view.catalog().transact(|tx| {
         require_to_register(&asked.caller, tx, &registration)?;
         put(tx, own, &registration)
     });
@@ -60,14 +62,20 @@ pub(in crate::api::consul) async fn deregister(
         return Err(refused("Must provide node"));
     }
     let own = &app.view.node_name;
-    let written = app.view.store.write(|tx| {
+    let remove = |tx: &mut Tx<'_>| {
         require_to_deregister(&asked.caller, tx, &wanted)?;
         if let Some(key) = removable(tx, own, &wanted) {
             tx.delete(key);
         }
         Ok::<_, ApiError>(())
-    });
-    written.await?;
+    };
+    let catalog = app.view.catalog();
+    if wanted.service_id.is_empty() && wanted.check_id.is_empty() {
+        let removal = Removal::Node(wanted.node.as_str().into());
+        catalog.transact_removal(&removal, &Fence::default(), remove).await?;
+    } else {
+        catalog.transact(remove).await?;
+    }
     Ok(json(&asked.params, &true))
 }
 
