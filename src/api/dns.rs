@@ -199,4 +199,8 @@ pub trait Directory: Send + Sync + 'static {
     fn nodes_at(&self, address: IpAddr) -> Vec<ArcStr>;
     /// The names of services with an instance that has this address of its own, each once.
     fn services_at(&self, address: IpAddr) -> Vec<ArcStr>;
+    /// Whether it knows what exists. If not, queries fail instead of finding nothing.
+    fn is_ready(&self) -> bool {
+        true
+    }
 }

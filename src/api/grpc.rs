@@ -6,6 +6,7 @@
 //! `SERVICE_UNKNOWN` until the name appears:
 //! <https://github.com/grpc/grpc/blob/master/doc/health-checking.md>. A watch is woken by every
 //! change to the check table, but only reports changes of its own status.
+//! In a cluster, services and instances are those of the catalog, on any node.
 //!
 //! Anybody may ask about the daemon. A service or an instance takes read on the service.
 
@@ -30,9 +31,11 @@ use super::{
 use crate::{
     model::Status,
     monitor::checks::{Changes, InstanceView},
+    store::Listener,
 };
 
 mod calls;
+mod catalog;
 mod excerpt;
 mod heartbeats;
 pub(super) mod registry;
@@ -93,7 +96,10 @@ impl Health for Answers {
             &self.calls.watches
         };
         let place = place(pool, "watches")?;
+        let catalog = self.calls.view.catalog();
+        let topics = catalog.is_shared().then(|| catalog::topics(&request.get_ref().service));
         let watcher = Watcher {
+            catalog: catalog.listen(&topics.unwrap_or_default()),
             name: request.into_inner().service,
             last: None,
             caller: caller.clone(),
@@ -141,6 +147,7 @@ struct Watcher {
     caller: Caller,
     last: Option<ServingStatus>,
     changes: Changes,
+    catalog: Listener,
     readiness: Receiver<Readiness>,
     calls: Arc<Calls>,
     _place: OwnedSemaphorePermit,
@@ -160,6 +167,7 @@ impl Watcher {
             }
             tokio::select! {
                 () = self.changes.wait() => {}
+                () = self.catalog.changed() => {}
                 Ok(()) = self.readiness.changed() => {}
             }
             tokio::time::sleep(SETTLE).await;
@@ -192,6 +200,11 @@ fn answer(view: &View, caller: &Caller, name: &str) -> ServingStatus {
             | Readiness::Starting
             | Readiness::Stopping => ServingStatus::NotServing,
         };
+    }
+    let catalog = view.catalog();
+    if catalog.is_shared() && !catalog.is_blank() {
+        let statuses = catalog::statuses(&catalog.read(), caller, name);
+        return if statuses.is_empty() { ServingStatus::ServiceUnknown } else { serving(statuses) };
     }
     let is_readable = |InstanceView { instance, .. }: &InstanceView| {
         caller.reads_observed(view, instance.service.as_str(), instance.id.as_str())

@@ -23,6 +23,10 @@ impl<D> Permitted<D> {
 }
 
 impl<D: Directory> Directory for Permitted<D> {
+    fn is_ready(&self) -> bool {
+        self.directory.is_ready()
+    }
+
     fn service(&self, name: &str) -> Vec<Instance> {
         let caller = self.access.dns();
         if !caller.reads(Resource::Services, name) {

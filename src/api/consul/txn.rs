@@ -11,7 +11,7 @@ use http::{HeaderName, HeaderValue, StatusCode};
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::Value;
 
-use super::{decode, kv::KvPair, read::ReadRequest};
+use super::{consistency::Staleness, decode, kv::KvPair, read::ReadRequest};
 use crate::{
     api::{
         auth::{Caller, Denied},
@@ -19,7 +19,10 @@ use crate::{
         offload::Shown,
         state::App,
     },
-    store::{Index, Tables, Tx, WriteError},
+    store::{
+        Index, Store, Tables, Tx, WriteError,
+        etcd::{Fence, Fenced},
+    },
 };
 
 mod catalog;
@@ -50,6 +53,19 @@ enum Given {
     Node(Value),
     Service(Value),
     Check(Value),
+}
+
+impl Given {
+    fn restamp(&mut self, actual: impl Fn(Index) -> Index) {
+        match self {
+            Self::Kv(found) => found.restamp(actual),
+            Self::Node(row) | Self::Service(row) | Self::Check(row) => {
+                for field in ["CreateIndex", "ModifyIndex"] {
+                    row[field] = actual(row[field].as_u64().unwrap_or(0)).into();
+                }
+            }
+        }
+    }
 }
 
 impl Shown for Given {
@@ -173,6 +189,23 @@ fn apply(
     if errors.is_empty() { Ok((results, tx.index())) } else { Err(Failure::Ops(errors)) }
 }
 
+/// Commits a transaction. Its results get its index, which in a cluster only etcd can tell.
+async fn write(
+    catalog: &Store,
+    run: impl FnMut(&mut Tx<'_>) -> Result<(Vec<Given>, Index), Failure>,
+) -> Result<(Vec<Given>, Index), Failure> {
+    let written = catalog.transact_fenced(&Fence::default(), run).await?;
+    let committed = if let Fenced::Held { index, .. } = &written { *index } else { 0 };
+    let (mut results, before) = written.unfenced();
+    if catalog.is_shared() {
+        let actual = |index: Index| if index > before { committed } else { index };
+        for given in &mut results {
+            given.restamp(actual);
+        }
+    }
+    Ok((results, before))
+}
+
 pub(super) async fn commit(
     State(app): State<Arc<App>>,
     asked: ReadRequest,
@@ -189,16 +222,26 @@ pub(super) async fn commit(
         return Err(ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, text));
     }
     let is_read = ops.iter().all(Op::is_read);
-    let own = &app.view.node_name;
-    let (mut results, index) =
-        match app.view.store.write(|tx| apply(tx, own, &asked.caller, &ops)).await {
-            Ok(done) => done,
-            Err(Failure::Refused(api_error)) => return Err(api_error),
-            Err(Failure::Ops(errors)) => {
-                let outcome = Outcome { results: None, errors: Some(errors) };
-                return Ok((StatusCode::CONFLICT, super::json(params, &outcome)).into_response());
-            }
-        };
+    let (catalog, own) = (app.view.catalog(), &app.view.node_name);
+    let run = |tx: &mut Tx<'_>| apply(tx, own, &asked.caller, &ops);
+    let mut staleness = Staleness::default();
+    let applied = if is_read && catalog.is_shared() {
+        staleness = Staleness::prepare(catalog, params, 0).await?;
+        catalog.inspect(run)
+    } else {
+        write(catalog, run).await
+    };
+    let (mut results, index) = match applied {
+        Ok(done) => done,
+        Err(Failure::Refused(api_error)) => return Err(api_error),
+        Err(Failure::Ops(errors)) => {
+            let outcome = Outcome { results: None, errors: Some(errors) };
+            let mut response =
+                (StatusCode::CONFLICT, super::json(params, &outcome)).into_response();
+            staleness.mark(response.headers_mut());
+            return Ok(response);
+        }
+    };
     for given in &mut results {
         if let Given::Node(node) = given {
             node["Datacenter"] = app.datacenter().into();
@@ -208,12 +251,13 @@ pub(super) async fn commit(
     let results = Some(results).filter(|results| !results.is_empty());
     let outcome = Outcome { results, errors: None };
     Ok(if is_read {
+        let is_stale = staleness.is_stale();
         let outcome = ReadOutcome {
             outcome,
             index,
-            last_contact: 0,
-            known_leader: true,
-            consistency_level: super::consistency(params),
+            last_contact: u64::try_from(staleness.age().as_nanos()).unwrap_or(u64::MAX),
+            known_leader: !is_stale,
+            consistency_level: if is_stale { "stale" } else { super::consistency(params) },
             not_modified: false,
             backend: 0,
             results_filtered: false,
@@ -221,7 +265,10 @@ pub(super) async fn commit(
         let fixed = [("x-consul-knownleader", "true"), ("x-consul-lastcontact", "0")];
         let fixed = fixed
             .map(|(name, value)| (HeaderName::from_static(name), HeaderValue::from_static(value)));
-        (fixed, app.offload.run(size, || super::json(params, &outcome)).await).into_response()
+        let body = app.offload.run(size, || super::json(params, &outcome)).await;
+        let mut response = (fixed, body).into_response();
+        staleness.mark(response.headers_mut());
+        response
     } else {
         app.offload.run(size, || super::json(params, &outcome)).await
     })

@@ -150,6 +150,9 @@ fn reply(
         serial: asking.now,
     };
     match name::place(zone, query.name()) {
+        Scope::Zone(..) | Scope::Reverse(..) if !directory.is_ready() => {
+            Reply::code(ResponseCode::ServFail)
+        }
         Scope::Zone(domain, asked) => {
             alias::answer(&question(domain), asked, &|instances| shuffle(instances, asking.seed))
         }

@@ -15,6 +15,10 @@ use crate::{
 pub struct Registered(pub Arc<Store>);
 
 impl Directory for Registered {
+    fn is_ready(&self) -> bool {
+        !self.0.is_blank()
+    }
+
     fn service(&self, name: &str) -> Vec<Instance> {
         let tables = self.0.read();
         let rows: Vec<_> = tables.checked_service(name).collect();

@@ -124,7 +124,7 @@ impl Registry for Handlers {
             return Err(Status::invalid_argument("service is required"));
         }
         let place = place(&self.calls.watches, "watches")?;
-        let catalog = Arc::clone(&self.calls.view.store);
+        let catalog = Arc::clone(self.calls.view.catalog());
         if catalog.read().index() == 0 {
             return Err(Status::unavailable("the catalog has not been read yet"));
         }

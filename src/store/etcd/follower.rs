@@ -69,6 +69,7 @@ async fn follow(store: &Arc<Store>, mirror: &Mirror) {
                     return;
                 }
                 mirror.status.send_modify(|status| status.stage = Stage::Listed);
+                store.topics.wake_all();
             }
             Update::Changed { revision, events } => {
                 let revision = Revision::new(&mirror.keys, index(revision), &events);
@@ -169,7 +170,6 @@ impl Store {
             drop(self.deltas.send(Arc::new([])));
         }
         self.settled.send_replace(settled);
-        self.topics.wake_all();
         drop(old);
     }
 

@@ -12,7 +12,7 @@ use crate::{
         consul::kv::KvPair,
         offload::Shown,
     },
-    store::{Tx, kv::Entry, row},
+    store::{Index, Tx, kv::Entry, row},
 };
 
 /// Most bytes of keys and values that the `get-tree` operations of a transaction return together.
@@ -37,6 +37,14 @@ impl Found {
 
     fn without_value(pair: &Arc<row::Pair>) -> Self {
         Self { pair: Arc::clone(pair), is_whole: false }
+    }
+
+    pub(super) fn restamp(&mut self, actual: impl Fn(Index) -> Index) {
+        let row::Stamp { create, modify } = self.pair.stamp;
+        let stamp = row::Stamp { create: actual(create), modify: actual(modify) };
+        if stamp != self.pair.stamp {
+            Arc::make_mut(&mut self.pair).stamp = stamp;
+        }
     }
 }
 
