@@ -17,6 +17,7 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 
+use self::backend::Shared;
 use super::*;
 use crate::{
     agent::passive::Engine,
@@ -37,7 +38,9 @@ use crate::{
 mod accepted;
 mod access;
 mod agent;
+mod backend;
 mod catalog;
+mod cluster;
 mod consul;
 mod events;
 mod explain;
@@ -70,6 +73,8 @@ struct Rig {
     limits: Limits,
     stop: CancellationToken,
     _tasks: Tasks,
+    /// Present if the catalog is in etcd.
+    shared: Option<Shared>,
 }
 
 /// An answer with its body read.
@@ -85,12 +90,18 @@ impl Rig {
         let rig = Self::bare();
         rig.view.agent.start(Ipv4Addr::LOCALHOST.into()).await.unwrap();
         rig.view.agent.resume().await;
+        rig.join();
         rig.register(instances).await;
         rig
     }
 
     /// Over a store without anything, not even our own node.
     fn bare() -> Self {
+        Self::on(Shared::if_asked())
+    }
+
+    /// The same with its catalog in etcd, or in its own store.
+    fn on(shared: Option<Shared>) -> Self {
         let (sender, orders) = mpsc::channel(1000);
         let (pushed, told) = mpsc::channel(1000);
         let (reload, reloads) = reload_channel();
@@ -115,7 +126,8 @@ impl Rig {
         let never = policy::damping::Config { suppress: u32::MAX, ..Default::default() };
         agent.configure_holds(off, never);
         let agent = Arc::new(agent);
-        let (leases, keeper) = crate::store::expiry::leases(Arc::clone(&store), metrics.clone());
+        let catalog = shared.as_ref().map_or(&store, |shared| &shared.replica.store);
+        let (leases, keeper) = crate::store::expiry::leases(Arc::clone(catalog), metrics.clone());
         let view = View {
             agent: Arc::clone(&agent),
             store,
@@ -144,6 +156,7 @@ impl Rig {
         Self {
             monitor,
             _tasks: tasks,
+            shared,
             view,
             orders,
             readiness,
@@ -157,10 +170,12 @@ impl Rig {
     async fn register(&self, instances: &[&str]) {
         let registrations = instances.iter().map(|text| registration(text)).collect();
         self.view.agent.configure(registrations).await;
+        self.settle();
     }
 
     fn router(&self) -> Router {
-        router::router(self.view.clone(), &self.limits, self.stop.clone())
+        self.settle();
+        self.holding_time(router::router(self.view.clone(), &self.limits, self.stop.clone()))
     }
 
     async fn ask(&self, method: Method, uri: &str) -> Answered {
@@ -185,7 +200,8 @@ impl Rig {
 
     /// The index of the last change.
     fn index(&self) -> u64 {
-        self.view.store.read().index()
+        self.settle();
+        self.view.catalog().read().index()
     }
 
     fn check(&self, instance: &str) -> Arc<Check> {
@@ -210,6 +226,7 @@ impl Rig {
         let dirty = self.view.registry.dirty();
         self.view.agent.publish_now(dirty.take_changed()).now_or_never().unwrap().unwrap();
         dirty.done();
+        self.settle();
     }
 
     fn pass(&self, instance: &str) {

@@ -22,6 +22,10 @@ mod keys;
 mod request;
 mod sessions;
 mod steps;
+#[cfg(test)]
+pub(crate) mod testing;
+#[cfg(test)]
+mod tests;
 
 pub(super) use self::sessions::end_sessions;
 pub(crate) use self::{follower::Follower, steps::Removal};

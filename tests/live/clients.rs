@@ -20,6 +20,7 @@ use crate::{
 };
 
 mod answers;
+mod cluster;
 mod discovery;
 mod rounds;
 mod secure;
@@ -65,14 +66,14 @@ pub(crate) struct Clients {
 }
 
 impl Clients {
-    fn find() -> Self {
+    fn find(folder: &str) -> Self {
         let missing = missing(PROGRAMS);
         assert!(
             missing.is_empty(),
             "the stage lacks {}; tests/run.sh installs what it needs and runs it",
             missing.join(", ")
         );
-        Self { folder: empty_folder("clients"), installed: installed(), python: own_python() }
+        Self { folder: empty_folder(folder), installed: installed(), python: own_python() }
     }
 
     /// A daemon that knows nothing yet.
@@ -142,13 +143,26 @@ pub(crate) fn alone() -> MutexGuard<'static, ()> {
 }
 
 #[test]
+fn clients_of_consul_hold_locks_across_daemons() {
+    let _alone = alone();
+    let clients = Clients::find("cluster-clients");
+    let statement = "the locks of the client for Go hold between processes on different daemons";
+    let mut proofs = Proofs::new();
+    match lacks("go") {
+        Some(reason) => proofs.skip(statement, &reason),
+        None => proofs.add(statement, || cluster::go_locks(&clients)),
+    }
+    proofs.conclude(&clients.folder);
+}
+
+#[test]
 fn clients_of_consul_work_as_they_are() {
     let _alone = alone();
     // The clients' own tests register checks of whatever addresses they like.
     if !crate::testing::in_own_network() {
         return;
     }
-    let clients = Clients::find();
+    let clients = Clients::find("clients");
     let mut proofs = Proofs::new();
     for (statement, client, step) in STATEMENTS {
         match client.and_then(lacks) {

@@ -184,6 +184,7 @@ async fn a_new_store_takes_over_what_the_state_file_says_is_out() {
     rig.view.registry.take_out(Some("kernel".into()), [("web-2".parse().unwrap(), "disk".into())]);
     rig.view.agent.start(Ipv4Addr::LOCALHOST.into()).await.unwrap();
     rig.view.agent.resume().await;
+    rig.join();
     rig.register(WEB).await;
     let checks = rig.get("/v1/agent/checks").await.json();
     assert_eq!(checks["_node_maintenance"]["Notes"], "kernel");

@@ -27,7 +27,16 @@ async fn first_entry() -> Value {
     rig.pass("web-1");
     let answer = rig.get("/v1/health/service/web").await;
     assert_eq!(answer.header("content-type"), "application/json");
-    answer.json()[0].clone()
+    let mut entry = answer.json()[0].clone();
+    // In a cluster, other writes come before the three that make the entry.
+    let skipped = if rig.shared.is_some() { rig.index() - 3 } else { 0 };
+    for part in ["/Node", "/Service", "/Checks/0", "/Checks/1"] {
+        for field in ["CreateIndex", "ModifyIndex"] {
+            let index = entry.pointer_mut(&format!("{part}/{field}")).unwrap();
+            *index = json!(index.as_u64().unwrap() - skipped);
+        }
+    }
+    entry
 }
 
 #[tokio::test]
@@ -343,7 +352,7 @@ async fn an_id_is_all_that_follows_the_prefix_decoded() {
 async fn reads_carry_consuls_headers() {
     let rig = Rig::new(WEB).await;
     let answer = rig.get("/v1/health/service/nothing?stale").await;
-    assert_eq!(answer.header("x-consul-index"), "1");
+    assert_eq!(answer.header("x-consul-index"), rig.at(0).to_string());
     let answer = rig.get("/v1/health/service/web?max_stale=5s").await;
     assert_eq!(answer.header("x-consul-index"), rig.index().to_string());
     assert_eq!(answer.header("x-consul-knownleader"), "true");

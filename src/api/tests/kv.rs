@@ -8,7 +8,15 @@ use crate::store::row;
 impl Rig {
     /// What a fresh daemon has in its store: its node with its own check.
     pub(super) async fn with_node() -> Self {
-        let rig = Self::bare();
+        Self::bare().and_node().await
+    }
+
+    /// The same for what only a single daemon does.
+    pub(super) async fn alone_with_node() -> Self {
+        Self::on(None).and_node().await
+    }
+
+    pub(super) async fn and_node(self) -> Self {
         let node = row::Node { name: "node-1".into(), ..row::Node::default() };
         let check = row::Check {
             id: "serfHealth".into(),
@@ -16,18 +24,20 @@ impl Rig {
             ..row::Check::default()
         };
         let check = check.on(&"node-1".into());
-        rig.put_rows([row::Row::from(node), check.into()]).await;
-        rig
+        self.put_rows([row::Row::from(node), check.into()]).await;
+        self
     }
 
     pub(super) async fn put_rows<const N: usize>(&self, rows: [row::Row; N]) {
-        let put = |tx: &mut crate::store::Tx<'_>| {
-            for row in rows {
-                tx.put(row);
+        let put = move |tx: &mut crate::store::Tx<'_>| {
+            for row in &rows {
+                tx.put(row.clone());
             }
             Ok::<_, WriteError>(())
         };
-        self.view.store.write(put).await.unwrap();
+        let Some(shared) = &self.shared else { return self.view.store.write(put).await.unwrap() };
+        let catalog = Arc::clone(self.view.catalog());
+        shared.replica.block_on(async move { catalog.transact(put).await }).unwrap();
     }
 
     pub(super) async fn send(&self, method: Method, uri: &str, body: impl Into<Body>) -> Answered {
@@ -53,10 +63,10 @@ async fn a_pair_has_all_of_consuls_fields() {
     let rig = Rig::bare();
     rig.put("/v1/kv/a?flags=3304740253564472344", "hi").await.says(200, "true");
     let answer = rig.get("/v1/kv/a").await;
-    assert_eq!(answer.header("x-consul-index"), "1");
+    assert_eq!(answer.header("x-consul-index"), rig.at(1).to_string());
     let pair = json!([{
         "LockIndex": 0, "Key": "a", "Flags": 3_304_740_253_564_472_344_u64, "Value": "aGk=",
-        "CreateIndex": 1, "ModifyIndex": 1,
+        "CreateIndex": rig.at(1), "ModifyIndex": rig.at(1),
     }]);
     assert_eq!(answer.json(), pair);
     rig.put("/v1/kv/a", "").await.says(200, "true");
@@ -71,7 +81,7 @@ async fn a_key_that_is_not_there_is_404_with_an_index() {
     {
         let answer = rig.get(uri).await;
         answer.says(404, "");
-        assert_eq!(answer.header("x-consul-index"), "1", "{uri}");
+        assert_eq!(answer.header("x-consul-index"), rig.at(0).to_string(), "{uri}");
         assert_eq!(answer.header("x-consul-lastcontact"), "0", "{uri}");
     }
     rig.get("/v1/kv/?keys").await.says(200, "[]");
@@ -95,7 +105,7 @@ async fn a_key_is_all_that_follows_decoded() {
         ("a+b", "a+b"),
     ] {
         rig.put(&format!("/v1/kv/{path}"), "x").await.says(200, "true");
-        assert!(rig.view.store.read().pair(key).is_some(), "{path}");
+        assert!(rig.view.catalog().read().pair(key).is_some(), "{path}");
         assert_eq!(rig.get(&format!("/v1/kv/{path}")).await.json()[0]["Key"], key);
     }
     assert_eq!(rig.put("/v1/kv/%FF", "x").await.status, 400);
@@ -121,7 +131,7 @@ async fn prefixes_list_pairs_and_keys() {
     let pairs = rig.get("/v1/kv/a?recurse=").await;
     let keys: Vec<_> = pairs.json().as_array().unwrap().iter().map(|p| p["Key"].clone()).collect();
     assert_eq!(keys, ["a/1", "a/b/2", "a/b/3", "ab"]);
-    assert_eq!(pairs.header("x-consul-index"), "4");
+    assert_eq!(pairs.header("x-consul-index"), rig.at(4).to_string());
     for (query, keys) in [
         ("a/?keys=True", r#"["a/1","a/b/2","a/b/3"]"#),
         ("a/?keys&separator=/", r#"["a/1","a/b/"]"#),
@@ -140,15 +150,15 @@ async fn compare_and_set_changes_nothing_unless_the_index_is_right() {
     rig.put("/v1/kv/a?cas=5", "x").await.says(200, "false");
     rig.put("/v1/kv/a?cas=0", "x").await.says(200, "true");
     rig.put("/v1/kv/a?cas=0", "y").await.says(200, "false");
-    rig.put("/v1/kv/a?cas=1", "y").await.says(200, "true");
+    rig.put(&format!("/v1/kv/a?cas={}", rig.at(1)), "y").await.says(200, "true");
     let index = rig.index();
-    rig.put("/v1/kv/a?cas=1", "z").await.says(200, "false");
+    rig.put(&format!("/v1/kv/a?cas={}", rig.at(1)), "z").await.says(200, "false");
     rig.put("/v1/kv/a", "y").await.says(200, "true");
     rig.ask(Method::DELETE, "/v1/kv/a?cas=0").await.says(200, "false");
     rig.ask(Method::DELETE, "/v1/kv/b?cas=0").await.says(200, "true");
     assert_eq!(rig.index(), index);
-    rig.ask(Method::DELETE, "/v1/kv/a?cas=2").await.says(200, "true");
-    assert_eq!(rig.get("/v1/kv/a").await.header("x-consul-index"), "3");
+    rig.ask(Method::DELETE, &format!("/v1/kv/a?cas={}", rig.at(2))).await.says(200, "true");
+    assert_eq!(rig.get("/v1/kv/a").await.header("x-consul-index"), rig.at(3).to_string());
 }
 
 #[tokio::test]
@@ -247,7 +257,8 @@ async fn a_held_read_wakes_when_its_own_key_changes() {
     let rig = Rig::bare();
     rig.put("/v1/kv/a", "1").await.says(200, "true");
     let started = tokio::time::Instant::now();
-    let (answer, ()) = tokio::join!(rig.get("/v1/kv/a?index=1&wait=60s"), async {
+    let uri = format!("/v1/kv/a?index={}&wait=60s", rig.at(1));
+    let (answer, ()) = tokio::join!(rig.get(&uri), async {
         tokio::time::sleep(Duration::from_secs(1)).await;
         rig.put("/v1/kv/ab", "other").await.says(200, "true");
         tokio::time::sleep(Duration::from_secs(1)).await;
@@ -255,14 +266,15 @@ async fn a_held_read_wakes_when_its_own_key_changes() {
     });
     assert_eq!(started.elapsed().as_secs(), 2);
     assert_eq!(answer.json()[0]["Value"], "Mg==");
-    assert_eq!(answer.header("x-consul-index"), "3");
+    assert_eq!(answer.header("x-consul-index"), rig.at(3).to_string());
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_held_read_of_a_prefix_sees_what_comes_and_what_goes() {
     let rig = Rig::bare();
     rig.put("/v1/kv/p/a", "1").await.says(200, "true");
-    let (answer, ()) = tokio::join!(rig.get("/v1/kv/p/?keys&index=1&wait=60s"), async {
+    let uri = format!("/v1/kv/p/?keys&index={}&wait=60s", rig.at(1));
+    let (answer, ()) = tokio::join!(rig.get(&uri), async {
         rig.put("/v1/kv/q", "x").await.says(200, "true");
         rig.put("/v1/kv/p/b", "x").await.says(200, "true");
     });
@@ -304,11 +316,11 @@ async fn a_key_that_never_was_tells_the_index_of_the_last_deletion_and_waits_for
         let answer = rig.get(&format!("/v1/kv/{key}")).await;
         answer.header("x-consul-index").parse::<u64>().unwrap()
     };
-    assert_eq!(index("never").await, 1);
+    assert_eq!(index("never").await, rig.at(0));
     for key in ["a", "b"] {
         rig.put(&format!("/v1/kv/{key}"), "x").await.says(200, "true");
     }
-    assert_eq!(index("never").await, 1);
+    assert_eq!(index("never").await, rig.at(0));
     let written = index("b").await;
     for key in ["a", "b"] {
         rig.ask(Method::DELETE, &format!("/v1/kv/{key}")).await.says(200, "true");
@@ -329,7 +341,8 @@ async fn a_key_that_never_was_tells_the_index_of_the_last_deletion_and_waits_for
 async fn who_waits_for_a_key_is_not_woken_while_it_is_not_there() {
     let rig = Rig::bare();
     let started = tokio::time::Instant::now();
-    let (answer, ()) = tokio::join!(rig.get("/v1/kv/a?index=1&wait=60s"), async {
+    let uri = format!("/v1/kv/a?index={}&wait=60s", rig.at(0));
+    let (answer, ()) = tokio::join!(rig.get(&uri), async {
         tokio::time::sleep(Duration::from_secs(5)).await;
         rig.put("/v1/kv/b", "x").await.says(200, "true");
         rig.ask(Method::DELETE, "/v1/kv/a").await.says(200, "true");

@@ -66,7 +66,7 @@ impl Rig {
 
     /// Writes a row as a release without limits did.
     async fn stored(&self, row: impl Into<Row>) {
-        self.view.store.write(|tx| Ok::<_, WriteError>(tx.put(row))).await.unwrap();
+        self.put_rows([row.into()]).await;
     }
 }
 

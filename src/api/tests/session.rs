@@ -28,10 +28,10 @@ async fn a_session_has_all_of_consuls_fields_and_defaults() {
     let shown = json!([{
         "ID": id, "Name": "", "Node": "node-1", "LockDelay": 15_000_000_000_u64,
         "Behavior": "release", "TTL": "", "NodeChecks": ["serfHealth"], "ServiceChecks": null,
-        "CreateIndex": 2, "ModifyIndex": 2,
+        "CreateIndex": rig.at(2), "ModifyIndex": rig.at(2),
     }]);
     let answer = rig.get(&format!("/v1/session/info/{id}")).await;
-    assert_eq!(answer.header("x-consul-index"), "2");
+    assert_eq!(answer.header("x-consul-index"), rig.at(2).to_string());
     assert_eq!(answer.json(), shown);
     assert_eq!(rig.get("/v1/session/list").await.json(), shown);
     assert_eq!(rig.get("/v1/session/node/NODE-1").await.json(), shown);
@@ -148,7 +148,7 @@ async fn a_lock_delay_is_read_as_consul_reads_it() {
 
 #[tokio::test(start_paused = true)]
 async fn a_session_that_is_not_renewed_ends_after_twice_its_time() {
-    let mut rig = Rig::with_node().await;
+    let mut rig = Rig::alone_with_node().await;
     let _keeper = rig.keep_sessions();
     let brief = rig.session(json!({"TTL": "10s", "Name": "brief"})).await;
     let lasting = rig.session(json!({"Name": "lasting"})).await;
@@ -168,7 +168,7 @@ async fn a_session_that_is_not_renewed_ends_after_twice_its_time() {
 
 #[tokio::test(start_paused = true)]
 async fn a_session_that_is_renewed_lives_on() {
-    let mut rig = Rig::with_node().await;
+    let mut rig = Rig::alone_with_node().await;
     let _keeper = rig.keep_sessions();
     let id = rig.session(json!({"TTL": "10s"})).await;
     for _ in 0..10 {
@@ -186,7 +186,7 @@ async fn a_session_that_is_renewed_lives_on() {
 
 #[tokio::test(start_paused = true)]
 async fn sessions_from_before_a_restart_have_their_full_time_again() {
-    let mut rig = Rig::with_node().await;
+    let mut rig = Rig::alone_with_node().await;
     let id = rig.session(json!({"TTL": "10s"})).await;
     tokio::time::sleep(Duration::from_secs(100)).await;
     let _keeper = rig.keep_sessions();
@@ -232,7 +232,7 @@ async fn a_session_ends_with_its_checks_and_its_node() {
 
 #[tokio::test]
 async fn a_renewal_while_the_daemon_stops_does_not_say_that_the_locks_are_lost() {
-    let mut rig = Rig::with_node().await;
+    let mut rig = Rig::alone_with_node().await;
     let id = rig.session(json!({"TTL": "10s"})).await;
     drop(rig.keeper.take());
     let answer = rig.put(&format!("/v1/session/renew/{id}"), "").await;
@@ -241,7 +241,7 @@ async fn a_renewal_while_the_daemon_stops_does_not_say_that_the_locks_are_lost()
 
 #[tokio::test(start_paused = true)]
 async fn sessions_whose_time_is_up_together_end_in_one_change() {
-    let mut rig = Rig::with_node().await;
+    let mut rig = Rig::alone_with_node().await;
     let _keeper = rig.keep_sessions();
     for _ in 0..50 {
         rig.session(json!({"TTL": "10s"})).await;

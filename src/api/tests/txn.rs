@@ -72,7 +72,7 @@ async fn one_failure_undoes_all() {
         ),
         (
             of("check-index", "a", "Index", json!(1)),
-            "failed index check for key \"a\", current modify index 3 != 1".to_owned(),
+            format!("failed index check for key \"a\", current modify index {} != 1", rig.at(3)),
         ),
         (
             of("check-session", "a", "Session", json!("x")),
@@ -110,20 +110,20 @@ async fn reads_alone_carry_what_reads_carry() {
     assert_eq!(answer.header("x-consul-lastcontact"), "0");
     assert_eq!(answer.header("content-type"), "application/json");
     let outcome = answer.json();
-    assert_eq!((&outcome["Index"], &outcome["KnownLeader"]), (&json!(2), &json!(true)));
+    assert_eq!((&outcome["Index"], &outcome["KnownLeader"]), (&json!(rig.at(2)), &json!(true)));
     let values: Vec<_> =
         outcome["Results"].as_array().unwrap().iter().map(|r| r["KV"]["Value"].clone()).collect();
     assert_eq!(values, [json!("eA=="), json!("eQ=="), Value::Null]);
     assert_eq!(outcome["Results"][2]["KV"]["ModifyIndex"], 0);
     let checked = json!([
-        {"KV": {"Verb": "check-index", "Key": "a/1", "Index": 1}},
+        {"KV": {"Verb": "check-index", "Key": "a/1", "Index": rig.at(1)}},
         {"KV": {"Verb": "check-session", "Key": "a/1", "Session": ""}},
         kv("check-not-exists", "b"),
     ]);
     let results = rig.txn(checked).await.json()["Results"].clone();
     assert_eq!(results.as_array().unwrap().len(), 2);
     assert_eq!(results[0]["KV"]["Value"], Value::Null);
-    assert_eq!(rig.index(), 2);
+    assert_eq!(rig.index(), rig.at(2));
 }
 
 #[tokio::test]
@@ -142,7 +142,7 @@ async fn a_transaction_has_limits() {
     }
     assert_eq!(rig.put("/v1/txn?dc=dc2", "[]").await.status, 500);
     assert_eq!(rig.txn(json!([])).await.json()["Results"], Value::Null);
-    assert_eq!(rig.index(), 1);
+    assert_eq!(rig.index(), rig.at(1));
 }
 
 fn node(verb: &str, index: u64) -> Value {
@@ -174,26 +174,26 @@ fn check(verb: &str, status: &str, index: u64) -> Value {
 async fn nodes_instances_and_checks_are_written_and_shown() {
     let rig = Rig::bare();
     let ops = json!([node("set", 0), service("cas", 0), check("set", "passing", 0)]);
-    let shown = rig.txn(ops).await.json();
+    let (shown, first) = (rig.txn(ops).await.json(), rig.at(1));
     let expected = json!([
         {"Node": {
             "ID": "b2ed5ef1-0000-4000-8000-000000000000", "Node": "n1", "Address": "10.0.0.1",
             "Datacenter": "dc1", "TaggedAddresses": {"lan": "10.0.0.1"},
-            "Meta": {"external-node": "true", "Key": "v"}, "CreateIndex": 1, "ModifyIndex": 1,
+            "Meta": {"external-node": "true", "Key": "v"}, "CreateIndex": first, "ModifyIndex": first,
         }},
         {"Service": {
             "ID": "web-1", "Service": "web", "Tags": ["a"], "Address": "", "Meta": {}, "Port": 80,
             "Weights": {"Passing": 1, "Warning": 1}, "EnableTagOverride": false, "Kind": "typical",
             "TaggedAddresses": {"lan": {"Address": "10.0.0.1", "Port": 80}},
             "Proxy": {"Mode": "", "MeshGateway": {}, "Expose": {}}, "Connect": {}, "PeerName": "",
-            "CreateIndex": 1, "ModifyIndex": 1,
+            "CreateIndex": first, "ModifyIndex": first,
         }},
         {"Check": {
             "Node": "n1", "CheckID": "web-1:tcp", "Name": "tcp", "Status": "passing", "Notes": "",
             "Output": "o", "ServiceID": "web-1", "ServiceName": "web", "ServiceTags": ["a"],
             "Type": "tcp", "Interval": "10s", "Timeout": "", "ExposedPort": 0,
             "Definition": {"TCP": "10.0.0.1:80", "Interval": "10s"},
-            "CreateIndex": 1, "ModifyIndex": 1,
+            "CreateIndex": first, "ModifyIndex": first,
         }},
     ]);
     assert_eq!(shown["Results"], expected);
@@ -203,11 +203,12 @@ async fn nodes_instances_and_checks_are_written_and_shown() {
         check("get", "", 0),
     ]);
     assert_eq!(rig.txn(read).await.json()["Results"], expected);
-    let changed = rig.txn(json!([check("cas", "critical", 1)])).await.json();
-    assert_eq!(changed["Results"][0]["Check"]["ModifyIndex"], 2);
-    let delete = json!([check("delete-cas", "", 2), service("delete", 0), node("delete", 0)]);
+    let changed = rig.txn(json!([check("cas", "critical", first)])).await.json();
+    assert_eq!(changed["Results"][0]["Check"]["ModifyIndex"], rig.at(2));
+    let delete =
+        json!([check("delete-cas", "", rig.at(2)), service("delete", 0), node("delete", 0)]);
     assert_eq!(rig.txn(delete).await.json()["Results"], Value::Null);
-    assert_eq!(rig.view.store.read().nodes().count(), 0);
+    assert_eq!(rig.view.catalog().read().nodes().count(), 0);
 }
 
 #[tokio::test]

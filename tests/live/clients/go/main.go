@@ -2,6 +2,8 @@
 //
 //	client ADDRESS        goes through all steps
 //	client ADDRESS hold   takes the lock, says so, and gives it back when its input ends
+//	client ADDRESS count FILE
+//	                      increments a key five times, each time under the lock and with FILE created
 //
 // Every step prints its name when it holds. The client's own tests cover far more; here is what
 // they leave out: several processes, and one life of a service from its registration to its end.
@@ -43,6 +45,12 @@ func main() {
 	client, err := api.NewClient(&api.Config{Address: address})
 	if err != nil {
 		fail("client", err)
+	}
+	if len(os.Args) > 3 {
+		if err := count(client, os.Args[3]); err != nil {
+			fail("count", err)
+		}
+		return
 	}
 	if len(os.Args) > 2 {
 		if err := hold(client); err != nil {
@@ -168,14 +176,50 @@ func hold(c *api.Client) error {
 	if err != nil {
 		return err
 	}
-	if _, err := lock.Lock(nil); err != nil {
+	lost, err := lock.Lock(nil)
+	if err != nil {
 		return err
 	}
 	fmt.Println("held")
+	go func() {
+		<-lost
+		fmt.Println("lost")
+	}()
 	if _, err := io.Copy(io.Discard, os.Stdin); err != nil {
 		return err
 	}
 	return lock.Unlock()
+}
+
+// count reads and writes a key without comparing, which is only right if the lock excludes others.
+func count(c *api.Client, marker string) error {
+	lock, err := c.LockKey(lockKey)
+	if err != nil {
+		return err
+	}
+	for i := 0; i < 5; i++ {
+		if _, err := lock.Lock(nil); err != nil {
+			return err
+		}
+		file, err := os.OpenFile(marker, os.O_CREATE|os.O_EXCL, 0o600)
+		if err != nil {
+			return fmt.Errorf("two processes have the lock: %w", err)
+		}
+		pair, _, err := c.KV().Get("go/count", nil)
+		if err != nil {
+			return err
+		}
+		if pair == nil {
+			pair = &api.KVPair{Key: "go/count"}
+		}
+		time.Sleep(50 * time.Millisecond)
+		pair.Flags++
+		_, err = c.KV().Put(pair, nil)
+		if err := errors.Join(err, file.Close(), os.Remove(marker), lock.Unlock()); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 type holder struct {

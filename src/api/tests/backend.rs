@@ -1,0 +1,139 @@
+//! Puts the catalog of a rig into a real etcd. With `ROLLCALL_TEST_CATALOG=etcd` every rig has one,
+//! so that the same tests hold for both kinds of store.
+
+use std::{
+    sync::{
+        Mutex,
+        atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed},
+    },
+    thread,
+};
+
+use axum::middleware::{Next, from_fn};
+
+use super::*;
+use crate::{
+    agent::cluster::{self, Cluster, Parts},
+    runtime::etcd::{self, testing::Etcd},
+    store::etcd::testing::Replica,
+};
+
+thread_local! {
+    /// One for each test, so that its revisions have no gaps.
+    static ETCD: Etcd = quick_etcd();
+}
+
+/// One member that elects itself at once.
+pub(super) fn quick_etcd() -> Etcd {
+    Etcd::start_with(1, &["--heartbeat-interval=10", "--election-timeout=100"])
+}
+
+/// The part of a rig that is in a cluster.
+pub(super) struct Shared {
+    pub(super) replica: Replica,
+    config: cluster::Config,
+    /// The index before the first write.
+    origin: u64,
+    tasks: Mutex<Option<Tasks>>,
+}
+
+impl Shared {
+    pub(super) fn new(etcd: &Etcd, replica: Replica, prefix: &str) -> Self {
+        let etcd = etcd::Config { endpoints: etcd.endpoints(), ..Default::default() };
+        let config = cluster::Config { etcd, prefix: prefix.to_owned(), ..Default::default() };
+        let origin = replica.store.read().index();
+        Self { replica, config, origin, tasks: Mutex::default() }
+    }
+
+    /// An empty catalog, if the environment asks for etcd.
+    pub(super) fn if_asked() -> Option<Self> {
+        static RIGS: AtomicUsize = AtomicUsize::new(0);
+        assert_eq!(std::env::var_os("ROLLCALL_TEST_CATALOG")?, "etcd");
+        let prefix = format!("/{}/", RIGS.fetch_add(1, Relaxed));
+        Some(ETCD.with(|etcd| Self::new(etcd, Replica::new(etcd, &prefix), &prefix)))
+    }
+}
+
+impl Rig {
+    /// Makes the agent, which has started, a member of its cluster if it has one.
+    pub(super) fn join(&self) {
+        let Some(shared) = &self.shared else { return };
+        let Replica { client, store, stop, .. } = &shared.replica;
+        let parts = Parts {
+            config: shared.config.clone(),
+            agent: Arc::clone(&self.view.agent),
+            client: client.clone(),
+            catalog: Arc::clone(store),
+            http: (Ipv4Addr::LOCALHOST, 8500).into(),
+        };
+        let stop = stop.clone();
+        let tasks = shared.replica.block_on(async move {
+            let mut tasks = Tasks::default();
+            let cluster = Cluster::start(parts, &mut tasks, &stop).unwrap();
+            while cluster.catalog.read().node(cluster.members.name()).is_none() {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+            tasks
+        });
+        *shared.tasks.lock().unwrap() = Some(tasks);
+    }
+
+    /// Blocks until the catalog shows what the agent has done.
+    pub(super) fn settle(&self) {
+        if let Some((shared, cluster)) = self.shared.as_ref().zip(self.view.agent.cluster()) {
+            let cluster = cluster.clone();
+            shared.replica.block_on(async move { cluster.synced().await });
+        }
+    }
+
+    /// The index of the write with this number in a bare rig; with 0, that of an empty catalog.
+    pub(super) fn at(&self, write: u64) -> u64 {
+        (self.shared.as_ref().map_or(0, |shared| shared.origin) + write).max(1)
+    }
+
+    /// Keeps paused time from advancing while a request waits for etcd, which takes real time.
+    pub(super) fn holding_time(&self, router: Router) -> Router {
+        if self.shared.is_none() {
+            return router;
+        }
+        let blocked = self.view.metrics.blocking_queries.clone();
+        let open = Arc::new(AtomicUsize::new(0));
+        router.layer(from_fn(move |request: Request<Body>, next: Next| {
+            let (blocked, open) = (blocked.clone(), Arc::clone(&open));
+            async move {
+                let (_request, is_done) = Open::new(&open);
+                let before = blocked.get();
+                // Time stands still while a blocking task runs. Of many requests, a few suffice.
+                if open.load(Relaxed) <= 8 {
+                    tokio::task::spawn_blocking(move || {
+                        for _ in 0..2000 {
+                            if is_done.load(Relaxed) || blocked.get() > before {
+                                break;
+                            }
+                            thread::sleep(Duration::from_millis(1));
+                        }
+                    });
+                }
+                next.run(request).await
+            }
+        }))
+    }
+}
+
+/// Counts a request until it is dropped.
+struct Open(Arc<AtomicUsize>, Arc<AtomicBool>);
+
+impl Open {
+    fn new(count: &Arc<AtomicUsize>) -> (Self, Arc<AtomicBool>) {
+        let is_done = Arc::new(AtomicBool::new(false));
+        count.fetch_add(1, Relaxed);
+        (Self(Arc::clone(count), Arc::clone(&is_done)), is_done)
+    }
+}
+
+impl Drop for Open {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Relaxed);
+        self.1.store(true, Relaxed);
+    }
+}

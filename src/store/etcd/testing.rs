@@ -1,0 +1,69 @@
+//! A mirror of a real etcd for unit tests.
+
+use std::{
+    sync::{Arc, mpsc},
+    time::Duration,
+};
+
+use tokio::runtime::{Builder, Runtime};
+use tokio_util::sync::CancellationToken;
+
+use crate::{
+    runtime::etcd::{
+        Client,
+        testing::{self, Etcd},
+    },
+    store::Store,
+};
+
+/// A mirror with a runtime of its own, so that it follows etcd while a test blocks or pauses time.
+#[derive(Debug)]
+pub(crate) struct Replica {
+    pub(crate) store: Arc<Store>,
+    pub(crate) client: Client,
+    pub(crate) stop: CancellationToken,
+    runtime: Option<Runtime>,
+}
+
+impl Replica {
+    /// A mirror that has caught up.
+    pub(crate) fn new(etcd: &Etcd, prefix: &str) -> Self {
+        let replica = Self::start(etcd, prefix);
+        replica.wait_fresh();
+        replica
+    }
+
+    /// A mirror that may not have reached etcd yet.
+    pub(crate) fn start(etcd: &Etcd, prefix: &str) -> Self {
+        let runtime = Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
+        let (client, stop) = (testing::client(etcd), CancellationToken::new());
+        let (store, follower) = super::open(client.clone(), prefix);
+        runtime.spawn(follower.run(stop.clone()));
+        Self { store, client, stop, runtime: Some(runtime) }
+    }
+
+    pub(crate) fn wait_fresh(&self) {
+        let store = Arc::clone(&self.store);
+        self.block_on(async move { store.fresh().await });
+    }
+
+    /// Runs a future on the mirror's runtime, and blocks the thread until it is done.
+    #[track_caller]
+    pub(crate) fn block_on<T: Send + 'static>(
+        &self,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> T {
+        let (done, result) = mpsc::sync_channel(1);
+        self.runtime.as_ref().unwrap().spawn(async move { drop(done.send(work.await)) });
+        result.recv_timeout(Duration::from_secs(60)).unwrap()
+    }
+}
+
+impl Drop for Replica {
+    fn drop(&mut self) {
+        self.stop.cancel();
+        if let Some(runtime) = self.runtime.take() {
+            runtime.shutdown_background();
+        }
+    }
+}
