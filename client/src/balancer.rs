@@ -207,7 +207,7 @@ mod tests {
         pick(&balancer, 1).succeeded();
         pick(&balancer, 1).unreachable();
         advance(SHORTEST_EJECTION).await;
-        assert_eq!(ports(&balancer, 1), [1]);
+        assert_eq!(ports(&balancer, 2), [2, 1]);
     }
 
     #[tokio::test(start_paused = true)]

@@ -43,8 +43,8 @@ async fn a_registration_moves_to_the_second_registry_and_is_cleaned_up_there() {
     let registration = client.register(service()).await.unwrap();
     assert_eq!(registration.listing(), Listing::Second);
     assert_eq!(statuses(&second, "web"), ["passing"]);
-    let explained = second.get("/v1/rollcall/explain/web-127.0.0.1-1").text();
-    assert!(explained.contains("10s") && !explained.contains("20s"), "{explained}");
+    let explained = second.json("/v1/rollcall/explain/web-127.0.0.1-1");
+    assert_eq!(explained[0]["timeout_seconds"], 10.0, "half the TTL");
     let web = client.follow("web").await.unwrap();
     assert_eq!(ports(&web), [1]);
     proxy.cut();

@@ -111,8 +111,8 @@ async fn a_watch_starts_anew_with_a_token_that_cannot_be_resumed() {
     Watch::open(daemon.grpc, &future).await.expect(&["snapshot a:1=Passing"]).await;
 
     // More than the store remembers: that matters only if the service has changed, too.
-    for _ in 0..100 {
-        put(&daemon, "/v1/kv/large", &json!("x".repeat(400_000)));
+    for round in 0..50 {
+        put(&daemon, "/v1/kv/large", &json!([round, "x".repeat(400_000)]));
     }
     Watch::open(daemon.grpc, &token).await.expect(&[""]).await;
     timed(&daemon, "web", "a", 2);
