@@ -183,8 +183,9 @@ async fn open(
     ping: pb::RangeRequest,
     create: pb::WatchCreateRequest,
 ) -> Result<Streaming<pb::WatchResponse>, Failure> {
-    // A watch would report an expired token as a lack of permission.
-    to.clone().range(ping).await?;
+    // A watch would report an expired token as a lack of permission, and a compaction only
+    // after it has been confirmed.
+    to.clone().range(pb::RangeRequest { revision: create.start_revision, ..ping }).await?;
     let mut responses = to.watch(create).await?;
     // The first only confirms the watch.
     response(&mut responses).await?;

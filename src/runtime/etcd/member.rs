@@ -32,8 +32,10 @@ pub(super) struct Member {
     pub(super) destination: Destination,
     login: Option<Login>,
     connection: Mutex<Option<Connection>>,
-    /// Connections with a lower serial number have failed.
+    /// Connections with a lower serial number are replaced.
     serial: AtomicU64,
+    /// Those below this number need another channel too, and not only another token.
+    sound: AtomicU64,
 }
 
 /// A connection on which the member has answered.
@@ -55,7 +57,8 @@ pub(super) async fn within<T>(
 
 impl Member {
     pub(super) fn new(destination: Destination, login: Option<Login>) -> Self {
-        Self { destination, login, connection: Mutex::new(None), serial: AtomicU64::new(0) }
+        let (serial, sound) = (AtomicU64::new(0), AtomicU64::new(0));
+        Self { destination, login, connection: Mutex::new(None), serial, sound }
     }
 
     /// The connection, which is made if need be. Concurrent callers share one attempt's time.
@@ -64,11 +67,13 @@ impl Member {
         let result = within(timeout, async {
             let mut kept = self.connection.lock().await;
             let serial = self.serial.load(Ordering::Relaxed);
-            kept.take_if(|connection| connection.serial < serial);
+            let old = kept.take_if(|connection| connection.serial < serial);
             if let Some(connection) = &*kept {
                 return Ok(connection.clone());
             }
-            let connection = Box::pin(self.connect(serial)).await?;
+            let old = old.filter(|old| old.serial >= self.sound.load(Ordering::Relaxed));
+            let channel = old.map_or_else(|| self.destination.grpc_channel(), |old| old.channel);
+            let connection = Box::pin(self.connect(channel, serial)).await?;
             Ok(kept.insert(connection).clone())
         });
         match result.await {
@@ -79,11 +84,16 @@ impl Member {
 
     /// Makes the next call connect and log in anew.
     pub(super) fn discard(&self, connection: &Connection) {
+        self.sound.fetch_max(connection.serial + 1, Ordering::Relaxed);
+        self.log_out(connection);
+    }
+
+    /// Makes the next call log in anew. The channel stays, so that reads still test that of a watch.
+    pub(super) fn log_out(&self, connection: &Connection) {
         self.serial.fetch_max(connection.serial + 1, Ordering::Relaxed);
     }
 
-    async fn connect(&self, serial: u64) -> Result<Connection, Failure> {
-        let channel = self.destination.grpc_channel();
+    async fn connect(&self, channel: Channel, serial: u64) -> Result<Connection, Failure> {
         let mut connection = Connection { channel, token: None, serial };
         within(CONNECT, connection.clone().greet()).await?;
         if let Some(login) = &self.login {
@@ -118,6 +128,12 @@ impl Connection {
             Err(status) if status.message().ends_with("authentication is not enabled") => Ok(None),
             Err(status) => Err(status.into()),
         }
+    }
+
+    /// Whether a login may help. Without a token, etcd takes a client certificate's name for the user.
+    pub(super) const fn lacks_login(&self, failure: &Failure) -> bool {
+        matches!(failure, Failure::LoggedOut(_))
+            || (self.token.is_none() && matches!(failure, Failure::Final(Error::Refused(_))))
     }
 
     fn request<T>(&self, message: T) -> Request<T> {

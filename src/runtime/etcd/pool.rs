@@ -110,8 +110,8 @@ impl Pool {
             let connection = member.connection().await.map_err(|why| self.avoid(number, why))?;
             match within(timeout, Box::pin(call(connection.clone()))).await {
                 Ok(answer) => return Ok(answer),
-                Err(Failure::LoggedOut(_)) if may_log_in => {
-                    member.discard(&connection);
+                Err(failure) if may_log_in && connection.lacks_login(&failure) => {
+                    member.log_out(&connection);
                     may_log_in = false;
                 }
                 Err(failure) => {
