@@ -129,7 +129,7 @@ def measure(binary: Path, checks: int, directory: Path) -> bool:
         daemon.configure(cluster={"etcd": {"endpoints": endpoints}, "lease": f"{LEASE}s"})
     for daemon in three:
         daemon.start()
-    lab.wait("three daemons", lambda: lab.is_steady(three, 0))
+    lab.wait_until_steady(three, 0)
     propagation(etcd, three)
 
     register_nodes(three[0], {})
@@ -142,7 +142,7 @@ def measure(binary: Path, checks: int, directory: Path) -> bool:
 
     register_nodes(three[0], {"external-node": "true"})
     time.sleep(INTERVAL * 1.3)
-    lab.wait("the steady state", lambda: lab.is_steady(three, checks), 300, pause=3)
+    lab.wait_until_steady(three, checks, 300)
     time.sleep(INTERVAL * 1.3)
     revision, before = etcd[0].revision(), targets.owners(checks)
     held = [
@@ -151,7 +151,7 @@ def measure(binary: Path, checks: int, directory: Path) -> bool:
     print(f"bytes per instance, probing a third: {(memory(three[2]) - empty) // checks}")
 
     fourth.start()
-    lab.wait("the join", lambda: lab.is_steady(daemons, checks), 300, pause=3)
+    lab.wait_until_steady(daemons, checks, 300)
     after = targets.owners(checks)
     moved = sum(before[check] != owner for check, owner in after.items())
     held.append(bounded("checks moved by a join, over the ideal share", moved / (checks / 4), 1.25))

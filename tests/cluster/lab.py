@@ -14,6 +14,7 @@ from typing import Any
 # The address of the test itself, on the bridge that joins the hosts.
 BRIDGE = "10.77.0.1"
 PREFIX = "/rollcall/v1/"
+SLOTS = 4096
 
 # What a request raises when its server is down, stopped or cut off.
 UNREACHABLE = (OSError, http.client.HTTPException)
@@ -186,15 +187,21 @@ class Daemon(Host):
         return totals
 
 
-def is_steady(daemons: list[Daemon], checks: int) -> bool:
-    """Whether every daemon has its share, every check one owner, and every status is written."""
-    each = [daemon.totals() for daemon in daemons]
-    slots, probed, unwritten = (
-        [totals.get(f"rollcall_shared_{name}", 0) for totals in each]
-        for name in ("slots", "checks", "unwritten")
-    )
-    is_even = min(slots) > 0.8 * 4096 / len(daemons) and sum(slots) == 4096
-    return is_even and sum(probed) == checks and not any(unwritten)
+def wait_until_steady(daemons: list[Daemon], checks: int, seconds: float = 60) -> None:
+    """Until every daemon has its share, every check one owner, and every status is written."""
+    seen: dict[str, list[float]] = {}
+
+    def is_steady() -> bool:
+        each = [daemon.totals() for daemon in daemons]
+        for name in ("slots", "checks", "unwritten"):
+            seen[name] = [totals.get(f"rollcall_shared_{name}", 0) for totals in each]
+        is_even = min(seen["slots"]) > 0.8 * SLOTS / len(daemons) and sum(seen["slots"]) == SLOTS
+        return is_even and sum(seen["checks"]) == checks and not any(seen["unwritten"])
+
+    try:
+        wait("the checks are divided", is_steady, seconds, pause=seconds / 100)
+    except TimeoutError as error:
+        raise TimeoutError(f"{error}: {seen}") from None
 
 
 def external(node: str, service: str, checks: dict[str, dict[str, str]]) -> dict[str, object]:

@@ -84,7 +84,7 @@ class Stage:
         for member in self.etcd:
             lab.wait(f"{member.name} answers", member.revision)
         count = len(self.world.names)
-        lab.wait("the checks are divided", lambda: lab.is_steady(self.daemons, count), pause=0.5)
+        lab.wait_until_steady(self.daemons, count)
         self.published()
 
     def recover(self):
