@@ -22,12 +22,11 @@ mod tests;
 
 use self::entry::{Difference, Entry};
 pub(super) use self::entry::{is_agents_check, is_agents_service};
-use super::{Cluster, Config};
+use super::Cluster;
 use crate::store::{
     Change, Compacted, Deltas, Index, Key, Row, Subscription, WriteError,
     etcd::{Failure, Fence, Fenced},
     folded,
-    row::Service,
 };
 
 /// Maximum number of instances in a transaction.
@@ -58,11 +57,6 @@ enum Error {
     Fenced,
     #[error("the local store has rolled a change back")]
     RolledBack,
-}
-
-/// Whether an instance of the local store belongs in the catalog under the own node.
-fn is_copied(config: &Config, row: &Service) -> bool {
-    !config.shared_services.iter().any(|name| **name == *row.name)
 }
 
 #[derive(Debug)]
@@ -279,7 +273,7 @@ impl<'a> Syncer<'a> {
         let Cluster { local, catalog, .. } = self.cluster;
         let (node, wanted, seen) = {
             let tables = local.read();
-            let entries = ids.iter().map(|id| self.wanted(Entry::read(&tables, &self.node, id)));
+            let entries = ids.iter().map(|id| Self::wanted(Entry::read(&tables, &self.node, id)));
             (tables.node(&self.node).cloned(), entries.collect::<Vec<_>>(), tables.seen())
         };
         let (Some(node), true) = (node.map(Row::Node), local.settled(seen).await) else {
@@ -321,9 +315,8 @@ impl<'a> Syncer<'a> {
         Ok(())
     }
 
-    fn wanted(&self, entry: Entry) -> Entry {
-        let is_copied = |row: &Service| is_copied(&self.cluster.config, row);
-        if entry.id.is_empty() || entry.service.as_ref().is_some_and(is_copied) {
+    fn wanted(entry: Entry) -> Entry {
+        if entry.id.is_empty() || entry.service.is_some() {
             entry.public()
         } else {
             Entry { id: entry.id, ..Entry::default() }

@@ -14,6 +14,7 @@ use serde_json::Value;
 use super::{consistency::Staleness, decode, kv::KvPair, read::ReadRequest};
 use crate::{
     api::{
+        View,
         auth::{Caller, Denied},
         error::ApiError,
         offload::Shown,
@@ -169,11 +170,10 @@ struct ReadOutcome {
     results_filtered: bool,
 }
 
-/// Applies all operations and reports all errors, not only the first. `own` is the name of our own
-/// node.
+/// Applies all operations and reports all errors, not only the first.
 fn apply(
     tx: &mut Tx<'_>,
-    own: &str,
+    view: &View,
     caller: &Caller,
     ops: &[Op],
 ) -> Result<(Vec<Given>, Index), Failure> {
@@ -181,7 +181,10 @@ fn apply(
     let mut room = kv::MAX_RETURNED;
     for (op_index, op) in ops.iter().enumerate() {
         op.require(caller, tx).map_err(|denied| Failure::Refused(denied.into()))?;
-        match op.apply(tx, own, caller, &mut room) {
+        let applied = op.apply(tx, &view.node_name, caller, &mut room);
+        let admit =
+            |given| op.check.iter().try_for_each(|op| op.admit(&view.agent, tx)).map(|()| given);
+        match applied.and_then(admit) {
             Ok(given) => results.extend(given),
             Err(what) => errors.push(OpError { op_index, what }),
         }
@@ -222,8 +225,8 @@ pub(super) async fn commit(
         return Err(ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, text));
     }
     let is_read = ops.iter().all(Op::is_read);
-    let (catalog, own) = (app.view.catalog(), &app.view.node_name);
-    let run = |tx: &mut Tx<'_>| apply(tx, own, &asked.caller, &ops);
+    let catalog = app.view.catalog();
+    let run = |tx: &mut Tx<'_>| apply(tx, &app.view, &asked.caller, &ops);
     let mut staleness = Staleness::default();
     let applied = if is_read && catalog.is_shared() {
         staleness = Staleness::prepare(catalog, params, 0).await?;

@@ -73,7 +73,7 @@ fn render(directory: &Directory, filter: &Filter) -> Response {
     let view = directory.view();
     let frame = Frame::new(view, "Catalog");
     let (mut counts, mut admitted) = (Counts::default(), Vec::new());
-    let tables = directory.catalog().read();
+    let tables = view.catalog().read();
     for service in tables.services().filter(|row| directory.shows(row)) {
         let status = judge::worst(checks(&tables, service).map(status));
         counts.add(status);
@@ -102,7 +102,7 @@ fn render(directory: &Directory, filter: &Filter) -> Response {
         frame,
         filter,
         summary: format!("{passing} of {} passing", format::many(counts.total(), "instance")),
-        is_stale: directory.catalog().is_stale(),
+        is_stale: view.catalog().is_stale(),
         statuses: filter.statuses(&counts),
         instances,
         pager,

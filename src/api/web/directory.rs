@@ -14,7 +14,7 @@ use crate::{
     },
     model::ServiceName,
     monitor::checks::{InstanceRef, InstanceView},
-    store::{Store, row::Service},
+    store::row::Service,
 };
 
 /// About the cost of looking at an instance, in bytes of a response that cost as much.
@@ -64,15 +64,9 @@ impl Directory {
         self.app.offload.run(size, work).await
     }
 
-    pub(super) fn catalog(&self) -> &Store {
-        let cluster = self.view().agent.cluster();
-        let store: &Arc<Store> = cluster.map_or(&self.view().store, |cluster| &cluster.catalog);
-        store
-    }
-
     /// The same for work that looks at every instance of the catalog.
     pub(super) async fn offload_catalog<T>(&self, work: impl FnOnce() -> T) -> T {
-        let size = self.catalog().read().count().services * INSTANCE_COST;
+        let size = self.view().catalog().read().count().services * INSTANCE_COST;
         self.app.offload.run(size, work).await
     }
 

@@ -7,6 +7,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use crate::{
+    agent::Agent,
     api::{
         auth::{Caller, Denied, Level, Resource},
         consul::catalog::{body::Definition, kept},
@@ -340,6 +341,14 @@ impl CheckOp {
     /// Requires the permission on the check that has the id now.
     pub(super) fn require(&self, caller: &Caller, tables: &Tables) -> Result<(), Denied> {
         caller.require_check(level(&self.verb), tables, &self.check.node, self.id())
+    }
+
+    /// After the operation, rejects a check that a cluster would have to probe, but cannot.
+    pub(super) fn admit(&self, agent: &Agent, tables: &Tables) -> Result<(), String> {
+        if self.verb == "get" {
+            return Ok(());
+        }
+        agent.admit_shared(tables, &self.check.node, self.id()).map_err(|why| why.to_string())
     }
 
     /// Applies the operation. Returns the resulting check, or why the operation failed.

@@ -331,8 +331,11 @@ impl Owner {
         let response = survey.response(survey::path(check));
         let is_answer =
             Evidence::of_last(stats.last_outcome.and_then(Outcome::reason)) == Evidence::Answer;
+        // A firewall may refuse in the target's place, but there may be nobody else to ask.
+        let is_only = self.agent.check_table.count_instances() == 1;
         response.is_some_and(|at| at + since.elapsed() >= now)
-            || (!survey.spans_addresses() && (is_answer || since.elapsed() >= OVERDUE))
+            || (is_answer && is_only)
+            || (!survey.spans_addresses() && since.elapsed() >= OVERDUE)
     }
 
     /// Reports a transition as the monitor does for other checks.
