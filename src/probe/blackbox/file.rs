@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     regexp::Regexp,
-    value::{Any, Bytes, Secret, Size, Timeout, hide_headers},
+    value::{Any, Bytes, Secret, Size, Timeout, hide_headers, or_default},
 };
 
 /// Reads the first document of a text.
@@ -36,7 +36,7 @@ pub(super) fn show<T: Serialize>(part: &T) -> String {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct File {
-    #[serde(default)]
+    #[serde(default, deserialize_with = "or_default")]
     pub(super) modules: BTreeMap<String, Module>,
 }
 
@@ -95,15 +95,19 @@ pub(super) struct Http {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) preferred_ip_protocol: Option<String>,
     pub(super) ip_protocol_fallback: Yes,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "or_default")]
     pub(super) valid_status_codes: Vec<u16>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "or_default")]
     pub(super) valid_http_versions: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) method: Option<String>,
-    #[serde(skip_serializing_if = "BTreeMap::is_empty", serialize_with = "hide_headers")]
+    #[serde(
+        skip_serializing_if = "BTreeMap::is_empty",
+        serialize_with = "hide_headers",
+        deserialize_with = "or_default"
+    )]
     pub(super) headers: BTreeMap<String, String>,
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(skip_serializing_if = "BTreeMap::is_empty", deserialize_with = "or_default")]
     pub(super) http_headers: BTreeMap<String, HeaderSource>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) body: Option<Bytes>,
@@ -118,13 +122,13 @@ pub(super) struct Http {
     pub(super) no_follow_redirects: Option<bool>,
     pub(super) fail_if_ssl: bool,
     pub(super) fail_if_not_ssl: bool,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "or_default")]
     pub(super) fail_if_body_matches_regexp: Vec<Regexp>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "or_default")]
     pub(super) fail_if_body_not_matches_regexp: Vec<Regexp>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "or_default")]
     pub(super) fail_if_header_matches: Vec<HeaderMatch>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "or_default")]
     pub(super) fail_if_header_not_matches: Vec<HeaderMatch>,
     #[serde(skip_serializing)]
     pub(super) fail_if_body_json_matches_cel: Option<Any>,
@@ -132,6 +136,7 @@ pub(super) struct Http {
     pub(super) fail_if_body_json_not_matches_cel: Option<Any>,
     pub(super) enable_http2: Yes,
     pub(super) enable_http3: bool,
+    #[serde(deserialize_with = "or_default")]
     pub(super) tls_config: Tls,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) basic_auth: Option<BasicAuth>,
@@ -145,7 +150,7 @@ pub(super) struct Http {
     pub(super) oauth2: Option<Any>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) proxy_url: Option<Secret>,
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(skip_serializing_if = "BTreeMap::is_empty", deserialize_with = "or_default")]
     pub(super) proxy_connect_header: BTreeMap<String, Vec<Secret>>,
     pub(super) skip_resolve_phase_with_proxy: bool,
     pub(super) proxy_from_environment: bool,
@@ -157,11 +162,11 @@ pub(super) struct Http {
 #[derive(Clone, PartialEq, Default, Deserialize, Serialize)]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct HeaderSource {
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "or_default")]
     pub(super) values: Vec<Secret>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "or_default")]
     pub(super) secrets: Vec<Secret>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "or_default")]
     pub(super) files: Vec<PathBuf>,
 }
 
@@ -247,9 +252,10 @@ pub(super) struct Tcp {
     pub(super) ip_protocol_fallback: Yes,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) source_ip_address: Option<String>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "or_default")]
     pub(super) query_response: Vec<Step>,
     pub(super) tls: bool,
+    #[serde(deserialize_with = "or_default")]
     pub(super) tls_config: Tls,
 }
 
@@ -257,9 +263,10 @@ pub(super) struct Tcp {
 #[derive(Clone, PartialEq, Default, Deserialize, Serialize)]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct Unix {
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "or_default")]
     pub(super) query_response: Vec<Step>,
     pub(super) tls: bool,
+    #[serde(deserialize_with = "or_default")]
     pub(super) tls_config: Tls,
 }
 
@@ -271,7 +278,7 @@ pub(super) struct Step {
     pub(super) expect: Option<Regexp>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) expect_bytes: Option<Bytes>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "or_default")]
     pub(super) labels: Vec<Label>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) send: Option<Bytes>,
@@ -305,11 +312,15 @@ pub(super) struct Dns {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) transport_protocol: Option<String>,
     pub(super) dns_over_tls: bool,
+    #[serde(deserialize_with = "or_default")]
     pub(super) tls_config: Tls,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "or_default")]
     pub(super) valid_rcodes: Vec<String>,
+    #[serde(deserialize_with = "or_default")]
     pub(super) validate_answer_rrs: Records,
+    #[serde(deserialize_with = "or_default")]
     pub(super) validate_authority_rrs: Records,
+    #[serde(deserialize_with = "or_default")]
     pub(super) validate_additional_rrs: Records,
 }
 
@@ -318,13 +329,13 @@ pub(super) struct Dns {
 #[serde(deny_unknown_fields, default)]
 #[expect(clippy::struct_field_names, reason = "they are the keys of the file")]
 pub(super) struct Records {
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "or_default")]
     pub(super) fail_if_matches_regexp: Vec<Regexp>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "or_default")]
     pub(super) fail_if_all_match_regexp: Vec<Regexp>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "or_default")]
     pub(super) fail_if_not_matches_regexp: Vec<Regexp>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "or_default")]
     pub(super) fail_if_none_matches_regexp: Vec<Regexp>,
 }
 
@@ -353,9 +364,10 @@ pub(super) struct Grpc {
     pub(super) ip_protocol_fallback: Yes,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) service: Option<String>,
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(skip_serializing_if = "BTreeMap::is_empty", deserialize_with = "or_default")]
     pub(super) metadata: BTreeMap<String, Vec<Secret>>,
     pub(super) tls: bool,
+    #[serde(deserialize_with = "or_default")]
     pub(super) tls_config: Tls,
 }
 
