@@ -18,9 +18,10 @@ pub struct Listen {
     /// Address and port of DNS, over UDP and TCP; port 0 picks one that is free for both, `off`
     /// disables DNS.
     pub dns: Binding,
-    /// Address and port of a listener that serves only `/metrics`, `/-/healthy`, `/-/ready`, the
-    /// status page and `/probe` if `blackbox.listeners` says so, and so may be open to other hosts without `insecure`; or `off`. `[::]` stands for
-    /// all addresses of both families, or of IPv4 on a host without IPv6.
+    /// Address and port of a listener that serves only `/metrics`, `/-/healthy`, `/-/ready` and the
+    /// status page, and so may be open to other hosts without `insecure`; or `off`. `[::]` stands for
+    /// all addresses of both families, or of IPv4 on a host without IPv6. `blackbox.listeners` can add
+    /// `/probe`.
     pub metrics: Binding,
 }
 

@@ -66,6 +66,7 @@ pub(crate) async fn run(config: Config, modules: Modules) -> anyhow::Result<()> 
         listeners
             .spawn("http", api::serve::routed(listener, router, metrics.clone(), stop.clone()));
     }
+    others.spawn("ticker", tick());
     if let Some(every) = reload_every {
         others.spawn("reloader", follow(Arc::clone(&server), file, every));
     }
@@ -89,6 +90,14 @@ async fn bind(address: SocketAddr) -> anyhow::Result<TcpListener> {
         return listen_for_metrics(Binding::At(address)).await?.context("no listener");
     }
     Ok(listen("/probe", address).await?)
+}
+
+/// Keeps a timer pending that is due before the deadline of most probes. Setting a timer that is the
+/// next one due wakes the runtime, which would cost each request two system calls.
+async fn tick() {
+    loop {
+        sleep(Duration::from_secs(1)).await;
+    }
 }
 
 /// Reloads whenever the contents of the file have changed.

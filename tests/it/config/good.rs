@@ -348,7 +348,8 @@ fn the_schema_describes_what_is_read() {
     let names: Vec<_> = schema["$defs"].as_object().unwrap().keys().map(String::as_str).collect();
     expect!["AccessControl Alerting Auth Basic Certificate Check CheckDefaults Checks ClientCertificate ConsulCheckTls Damping Dial Discovery Dns DnsQuery Duration Egress EgressApi Etcd Exec Format Grpc Guard H2ping HeaderExpectation Http Icmp Instance JsonExpectation Kubernetes Limits Listen Log Metrics PerTarget Permission Pods Proxy RequestKinds RequestLimit Role Scheduler SelfHealth ServerTls Service StatusPage Tcp TcpStep Tls Token TraceProtocol Traces Udp Webhook"].assert_eq(&names.join(" "));
     let check = &schema["$defs"]["Check"];
-    let ways = rollcall::probe::Protocol::probed().count();
+    // And `module`.
+    let ways = rollcall::probe::Protocol::probed().count() + 1;
     assert_eq!(check["oneOf"].as_array().map(Vec::len), Some(ways));
     assert!(schema["$defs"]["CheckDefaults"]["properties"].get("http").is_none());
     assert!(!text.contains("null"), "{text}");

@@ -175,7 +175,8 @@ async fn a_reader_reads_everything_and_changes_nothing() {
             let (status, text) = guarded.attempt("reader", &case, uri).await;
             // Flagger can only post its question.
             let is_read = case.method == Method::GET || case.route == native::gate::PATH;
-            let is_refused = !is_read || case.is_for_admins;
+            // Prometheus can only ask for a probe with GET.
+            let is_refused = !is_read || case.is_for_admins || case.route == "/probe";
             assert_eq!(status == 403, is_refused, "{} {uri}: {text}", case.method);
             reveals |= text.contains("hush");
         }
