@@ -20,7 +20,8 @@ pub struct Listen {
     pub dns: Binding,
     /// Address and port of a listener that serves only `/metrics`, `/-/healthy`, `/-/ready` and the
     /// status page, and so may be open to other hosts without `insecure`; or `off`. `[::]` stands for
-    /// all addresses of both families, or of IPv4 on a host without IPv6.
+    /// all addresses of both families, or of IPv4 on a host without IPv6. `blackbox.listeners` can add
+    /// `/probe`.
     pub metrics: Binding,
 }
 
