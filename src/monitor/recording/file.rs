@@ -43,12 +43,12 @@ struct Saved {
 
 #[derive(Default, Serialize, Deserialize)]
 struct Service {
-    checks: Vec<Check>,
+    checks: Vec<SavedSubject>,
     entries: Vec<Row>,
 }
 
 #[derive(Serialize, Deserialize)]
-struct Check {
+struct SavedSubject {
     instance: ArcStr,
     check: ArcStr,
     protocol: String,
@@ -145,7 +145,7 @@ impl Service {
         let (mut checks, mut positions) = (Vec::new(), HashMap::new());
         let row = |entry: &Entry| {
             let position = *positions.entry(Arc::as_ptr(&entry.subject)).or_insert_with(|| {
-                checks.push(Check::of(&entry.subject));
+                checks.push(SavedSubject::of(&entry.subject));
                 checks.len() - 1
             });
             let input = match entry.input {
@@ -191,7 +191,7 @@ impl Service {
     }
 }
 
-impl Check {
+impl SavedSubject {
     fn of(Subject { key, protocol, thresholds, tags, meta }: &Subject) -> Self {
         Self {
             instance: key.instance.shared(),
