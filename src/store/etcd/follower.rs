@@ -63,8 +63,8 @@ async fn follow(store: &Arc<Store>, mirror: &Mirror) {
                         status.stage = Stage::Listed;
                     }
                 });
-                let (store, keys) = (Arc::clone(store), mirror.keys.clone());
-                let listed = spawn_blocking(move || store.replace(tables(&keys, listing.kvs)));
+                let (target, keys) = (Arc::clone(store), mirror.keys.clone());
+                let listed = spawn_blocking(move || target.replace(tables(&keys, listing.kvs)));
                 if listed.await.is_err() {
                     return;
                 }
