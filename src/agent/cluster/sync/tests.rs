@@ -6,14 +6,14 @@ use super::*;
 use crate::{
     agent::{
         ALIVE,
-        cluster::{member, member::Membership},
+        cluster::{Config, member, member::Membership},
         rows,
     },
     model::clock,
     runtime::{etcd, metrics},
     store::{
         Store, Tx,
-        row::{Check, CheckShape, Extras, Health, Origin, ServiceShape},
+        row::{Check, CheckShape, Extras, Health, Origin, Service, ServiceShape},
     },
 };
 
