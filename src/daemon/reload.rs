@@ -232,6 +232,7 @@ impl Reloader {
         if check_table.services().is_empty()
             && !config.kubernetes.enabled
             && config.discovery.is_empty()
+            && config.remote_config.is_none()
         {
             info!(
                 "Started with an empty registry; to fill it, define services in a file, check it \

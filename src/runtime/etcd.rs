@@ -18,9 +18,11 @@ mod member;
 pub(crate) mod op;
 pub(crate) mod pb;
 mod pool;
-#[cfg(all(test, feature = "live"))]
+#[cfg(test)]
+#[cfg(feature = "live")]
 pub(crate) mod testing;
-#[cfg(all(test, feature = "live"))]
+#[cfg(test)]
+#[cfg(feature = "live")]
 mod tests;
 
 use self::pool::{Kind, Pool};
@@ -113,14 +115,6 @@ impl Client {
         let request = Keys::one(key).request();
         let mut response = self.range(request).await?;
         Ok((response.kvs.pop(), response.revision()))
-    }
-
-    /// All keys that begin with `prefix`.
-    pub(crate) async fn list(&self, prefix: impl Into<Vec<u8>>) -> Result<Listing, Error> {
-        let keys = Keys::prefix(prefix);
-        // This also finds a member that answers, sooner than a page's timeout would.
-        let revision = self.range(keys.ping()).await?.revision();
-        list_at(&self.calls, keys, revision).await
     }
 
     pub(crate) async fn txn(&self, request: pb::TxnRequest) -> Result<pb::TxnResponse, Error> {

@@ -111,7 +111,7 @@ impl Fetcher {
                 problem = None;
                 match update {
                     Update::Listed(mut all) => {
-                        value = all.kvs.pop().map(|kv| Bytes::from(kv.value))
+                        value = all.kvs.pop().map(|kv| Bytes::from(kv.value));
                     }
                     Update::Changed { mut events, .. } => {
                         let put = events.pop().filter(|event| !event.is_delete());

@@ -1,9 +1,6 @@
 //! The operations of a transaction.
 
-use super::{
-    Keys,
-    pb::{self, request_op::Request},
-};
+use super::pb::{self, request_op::Request};
 
 pub(crate) fn put(key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>) -> pb::RequestOp {
     put_leased(key, value, 0)
@@ -20,28 +17,15 @@ pub(crate) fn put_leased(
 }
 
 pub(crate) fn delete(key: impl Into<Vec<u8>>) -> pb::RequestOp {
-    delete_range(Keys::one(key))
-}
-
-pub(crate) fn delete_prefix(prefix: impl Into<Vec<u8>>) -> pb::RequestOp {
-    delete_range(Keys::prefix(prefix))
-}
-
-pub(crate) fn get(key: impl Into<Vec<u8>>) -> pb::RequestOp {
-    of(Request::RequestRange(Keys::one(key).request()))
-}
-
-pub(crate) fn get_prefix(prefix: impl Into<Vec<u8>>) -> pb::RequestOp {
-    of(Request::RequestRange(Keys::prefix(prefix).request()))
+    of(Request::RequestDeleteRange(pb::DeleteRangeRequest {
+        key: key.into(),
+        ..Default::default()
+    }))
 }
 
 /// A transaction within the transaction.
 pub(crate) fn txn(request: pb::TxnRequest) -> pb::RequestOp {
     of(Request::RequestTxn(request))
-}
-
-fn delete_range(Keys { key, range_end }: Keys) -> pb::RequestOp {
-    of(Request::RequestDeleteRange(pb::DeleteRangeRequest { key, range_end, prev_kv: false }))
 }
 
 fn of(request: Request) -> pb::RequestOp {

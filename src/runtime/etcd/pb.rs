@@ -29,17 +29,6 @@ impl TxnResponse {
     }
 }
 
-impl ResponseOp {
-    /// The answer, if the operation was a read.
-    pub(crate) const fn range(&self) -> Option<&RangeResponse> {
-        if let Some(response_op::Response::ResponseRange(range)) = &self.response {
-            Some(range)
-        } else {
-            None
-        }
-    }
-}
-
 impl Event {
     pub(crate) fn is_delete(&self) -> bool {
         self.r#type() == event::EventType::Delete

@@ -31,10 +31,13 @@ async fn news(follow: &mut Follow) -> String {
         loop {
             match follow.next().await {
                 Update::Listed(all) => {
-                    return format!("all {}", Vec::from_iter(all.kvs.iter().map(key)).join(" "));
+                    return format!(
+                        "all {}",
+                        all.kvs.iter().map(key).collect::<Vec<_>>().join(" ")
+                    );
                 }
                 Update::Changed { events, .. } => {
-                    return Vec::from_iter(events.iter().map(event)).join(" ");
+                    return events.iter().map(event).collect::<Vec<_>>().join(" ");
                 }
                 Update::CutOff(_) | Update::Resumed => {}
             }
@@ -76,8 +79,8 @@ async fn transactions_compare_and_limits_are_told() {
         let request = pb::TxnRequest { compare: vec![condition.clone()], ..ops([]) };
         assert_eq!(client.txn(request).await.unwrap().succeeded, holds, "{condition:?}");
     }
-    let read = client.txn(ops([op::get_prefix("/k/"), op::delete_prefix("/k/")])).await.unwrap();
-    assert_eq!(read.responses[0].range().unwrap().kvs[0].value, b"1");
+    assert_eq!(client.get("/k/a").await.unwrap().0.unwrap().value, b"1");
+    client.txn(ops([op::txn(ops([op::delete("/k/a")]))])).await.unwrap();
     assert_eq!(client.get("/k/a").await, Ok((None, revision + 1)));
 
     for request in [
@@ -111,7 +114,7 @@ async fn a_list_has_all_pages_at_one_revision_however_large() {
     for n in 0..6 {
         client.txn(ops([op::put(format!("/large/{n}"), vec![0; 1 << 20])])).await.unwrap();
     }
-    assert_eq!(client.list("/large/").await.unwrap().kvs.len(), 6);
+    assert_eq!(news(&mut client.follow("/large/")).await.matches("/large/").count(), 6);
     for n in 0..6 {
         assert_eq!(news(&mut follow).await, format!("+/large/{n}"));
     }
