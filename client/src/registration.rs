@@ -278,7 +278,7 @@ impl Lease {
     async fn stand_by(&mut self, mut first: watch::Receiver<Outcome<()>>) {
         loop {
             tokio::select! {
-                () = until(&mut first, is_unavailable) => {}
+                () = until(&mut first, |now| matches!(now, Some(Err(Error::Unavailable { .. })))) => {}
                 () = self.clean_up() => {}
             }
             tokio::select! {
@@ -312,10 +312,6 @@ impl Lease {
         }
         Ok(())
     }
-}
-
-const fn is_unavailable(outcome: &Outcome<()>) -> bool {
-    matches!(outcome, Some(Err(Error::Unavailable { .. })))
 }
 
 async fn until(outcome: &mut watch::Receiver<Outcome<()>>, holds: fn(&Outcome<()>) -> bool) {

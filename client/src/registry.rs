@@ -87,12 +87,16 @@ impl Registry {
     pub(crate) fn note<T>(&self, to: &watch::Sender<Outcome<T>>, outcome: Result<T, Error>) {
         let was_failing = matches!(*to.borrow(), Some(Err(_)));
         match &outcome {
-            Err(error) if !was_failing => warn!(%error, "Lost the registry; retrying"),
+            Err(error) if !was_failing => log_loss(error),
             Ok(_) if was_failing => info!(registry = %self.url, "The registry is back"),
             Ok(_) | Err(_) => {}
         }
         to.send_replace(Some(outcome));
     }
+}
+
+fn log_loss(error: &Error) {
+    warn!(%error, "Lost the registry; retrying");
 }
 
 /// Waits for an answer that is due at once.
