@@ -440,7 +440,7 @@ fn assemble(source: &Arc<Source>, inputs: &Inputs, problems: &mut Vec<Problem>) 
     }
     let auth = file.as_ref().and_then(|file| auth::policy(&mut reader, &root, file));
     let blackbox = blackbox.unwrap_or_default();
-    file.map(|file| Config { blackbox, auth, discovery, ..mean(file, overrides, roll) })
+    file.map(|file| Config { auth, blackbox, discovery, ..mean(file, overrides, roll) })
 }
 
 /// The address that represents a node whose HTTP API listens at `http`.

@@ -104,7 +104,7 @@ impl Modules {
             match module.prepared() {
                 Ok(_) => {}
                 Err(Unusable::Settings(problem)) => {
-                    errors.push(format!("module `{name}`: {problem}"))
+                    errors.push(format!("module `{name}`: {problem}"));
                 }
                 Err(Unusable::File(problem)) => {
                     warnings.push(format!("probes of module `{name}` will fail: {problem}"));

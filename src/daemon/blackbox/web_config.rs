@@ -7,7 +7,7 @@ use std::{
 };
 
 use anyhow::{Context as _, bail};
-use serde::{Deserialize, de::IgnoredAny};
+use serde::Deserialize;
 
 use crate::api::tls;
 
@@ -15,7 +15,7 @@ use crate::api::tls;
 #[serde(deny_unknown_fields, default)]
 struct File {
     tls_server_config: Option<Tls>,
-    basic_auth_users: BTreeMap<String, IgnoredAny>,
+    basic_auth_users: Option<BTreeMap<String, String>>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -39,7 +39,7 @@ pub(crate) fn read(path: &Path) -> anyhow::Result<Option<tls::Config>> {
 fn parse(text: &str, folder: &Path) -> anyhow::Result<Option<tls::Config>> {
     let options = serde_saphyr::options! { with_snippet: false };
     let file: File = serde_saphyr::from_str_with_options(text, options)?;
-    if !file.basic_auth_users.is_empty() {
+    if file.basic_auth_users.is_some_and(|users| !users.is_empty()) {
         bail!("`basic_auth_users` is not supported; use client certificates");
     }
     let Some(tls) = file.tls_server_config else { return Ok(None) };

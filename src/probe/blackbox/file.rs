@@ -91,6 +91,7 @@ impl Default for Yes {
 #[derive(Clone, PartialEq, Default, Deserialize, Serialize)]
 #[serde(deny_unknown_fields, default)]
 #[expect(clippy::struct_excessive_bools, reason = "they are independent settings")]
+#[expect(clippy::struct_field_names, reason = "they are the keys of the file")]
 pub(super) struct Http {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) preferred_ip_protocol: Option<String>,
@@ -296,6 +297,7 @@ pub(super) struct Label {
 /// The section `dns`.
 #[derive(Clone, PartialEq, Default, Deserialize, Serialize)]
 #[serde(deny_unknown_fields, default)]
+#[expect(clippy::struct_field_names, reason = "they are the keys of the file")]
 pub(super) struct Dns {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) preferred_ip_protocol: Option<String>,

@@ -71,7 +71,7 @@ fn translate(pattern: &str) -> String {
             ('[' | '&' | '~', true) => out.extend(['\\', character]),
             // After a range's dash or a class, it cannot begin a range.
             ('-', true) if out.ends_with(['-', ']']) && !out.ends_with(r"\]") => {
-                out.push_str(r"\-")
+                out.push_str(r"\-");
             }
             ('{', false) if !is_repetition(rest) => out.push_str(r"\{"),
             _ => out.push(character),
