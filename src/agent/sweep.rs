@@ -10,10 +10,13 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use super::{ALIVE, Agent, CONSUL};
-use crate::store::{Key, Tables, Tx, WriteError, row::Origin};
+use crate::store::{Key, Row, Store, Tables, Tx, WriteError, row::Origin};
 
 /// The time between sweeps.
 pub const SWEEP_EVERY: Duration = Duration::from_secs(60);
+
+/// Most rows that are removed from a cluster's catalog with one write.
+const BATCH: usize = 60;
 
 impl Agent {
     /// Sweeps periodically until `stop`.
@@ -42,6 +45,9 @@ impl Agent {
 
     /// Removes instances and checks that others have put on this node. Returns their number.
     pub async fn sweep_foreign(&self) -> Result<usize, WriteError> {
+        if let Some(cluster) = self.cluster() {
+            return self.sweep_shared(&cluster.catalog).await;
+        }
         if self.foreign(&self.store.read()).is_empty() {
             return Ok(0);
         }
@@ -50,6 +56,25 @@ impl Agent {
             Ok(self.foreign(tx).into_iter().filter(|key| tx.delete(key.clone())).count())
         };
         self.store.write(remove).await
+    }
+
+    /// The same in a cluster's catalog, which waits for the next sweep while etcd is away.
+    async fn sweep_shared(&self, catalog: &Store) -> Result<usize, WriteError> {
+        let foreign = if catalog.is_stale() { Vec::new() } else { self.foreign(&catalog.read()) };
+        let is_foreign = |row: Row| {
+            matches!(&row, Row::Service(row) if row.origin == Origin::Catalog)
+                || matches!(&row, Row::Check(row) if row.origin == Origin::Catalog)
+        };
+        let mut removed = 0;
+        for keys in foreign.chunks(BATCH) {
+            let remove = |tx: &mut Tx<'_>| {
+                let goes =
+                    |key: &&Key| tx.row(key).is_some_and(is_foreign) && tx.delete(Key::clone(key));
+                Ok::<_, WriteError>(keys.iter().filter(goes).count())
+            };
+            removed += catalog.transact(remove).await?;
+        }
+        Ok(removed)
     }
 
     fn foreign(&self, tables: &Tables) -> Vec<Key> {
