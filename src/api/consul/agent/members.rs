@@ -30,6 +30,12 @@ pub(super) fn all(cluster: &Cluster, datacenter: &str) -> Vec<Value> {
     all.into_iter().map(|(it, status)| shown(it, status, datacenter)).collect()
 }
 
+/// This daemon as a member.
+pub(super) fn own(cluster: &Cluster, datacenter: &str) -> Value {
+    let own = cluster.members.own();
+    shown(&own, if own.state == State::Active { ALIVE } else { LEAVING }, datacenter)
+}
+
 fn shown(of: &Member, status: u8, datacenter: &str) -> Value {
     let (name, id, address) = (of.name.clone(), of.id.clone(), of.address.to_string().into());
     let mut shown = member(&Node { name, id, address, ..Node::default() }, datacenter);

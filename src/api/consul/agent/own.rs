@@ -124,7 +124,10 @@ async fn own(State(app): State<Arc<App>>, asked: ReadRequest) -> Response {
         },
         "DebugConfig": debug_config(&app, &node),
         "Coord": coordinate::own(&app),
-        "Member": member(&node, app.datacenter()),
+        "Member": match app.view.agent.cluster() {
+            Some(cluster) => super::members::own(cluster, app.datacenter()),
+            None => member(&node, app.datacenter()),
+        },
         "Stats": stats(&app),
         "Meta": node.meta.clone().unwrap_or_default(),
         "xDS": {},
