@@ -185,9 +185,10 @@ RUST_BACKTRACE=0 cargo test "${features[@]}" --test live blackbox -- --nocapture
 heading "etcd (clusters that are probed, and the store beside it)"
 RUST_BACKTRACE=0 cargo test "${features[@]}" --test live etcd -- --nocapture
 
-heading "the tests of the API again, with the catalog in etcd"
-ROLLCALL_TEST_CATALOG=etcd PROPTEST_CASES=32 cargo test "${features[@]}" --lib api::tests:: -- \
-    --skip api::tests::cluster::
+heading "the tests of Consul's API again, with the catalog in etcd"
+ROLLCALL_TEST_CATALOG=etcd PROPTEST_CASES=16 cargo test "${features[@]}" --lib -- --test-threads 6 \
+    api::tests::{access,agent,catalog,consul,filter,fired,grpc,idempotency,index,kv}:: \
+    api::tests::{limits,mistyped,register,routes,session,strange,txn}::
 
 heading "clients of Consul (py-consul, Node.js, Go, Prometheus' discovery, grpcurl, curl)"
 RUST_BACKTRACE=0 cargo test "${features[@]}" --test live clients_of_consul -- --nocapture

@@ -87,12 +87,15 @@ struct Answered {
 impl Rig {
     /// `service instance check url` each.
     async fn new(instances: &[&str]) -> Self {
-        let rig = Self::bare();
-        rig.view.agent.start(Ipv4Addr::LOCALHOST.into()).await.unwrap();
-        rig.view.agent.resume().await;
-        rig.join();
-        rig.register(instances).await;
-        rig
+        Self::bare().started(instances).await
+    }
+
+    async fn started(self, instances: &[&str]) -> Self {
+        self.view.agent.start(Ipv4Addr::LOCALHOST.into()).await.unwrap();
+        self.view.agent.resume().await;
+        self.join();
+        self.register(instances).await;
+        self
     }
 
     /// Over a store without anything, not even our own node.

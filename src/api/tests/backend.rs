@@ -15,7 +15,7 @@ use super::*;
 use crate::{
     agent::cluster::{self, Cluster, Parts},
     runtime::etcd::{self, testing::Etcd},
-    store::etcd::testing::Replica,
+    store::{CheckRef, etcd::testing::Replica},
 };
 
 thread_local! {
@@ -82,7 +82,15 @@ impl Rig {
     pub(super) fn settle(&self) {
         if let Some((shared, cluster)) = self.shared.as_ref().zip(self.view.agent.cluster()) {
             let cluster = cluster.clone();
-            shared.replica.block_on(async move { cluster.synced().await });
+            let local = Arc::clone(&self.view.store);
+            shared.replica.block_on(async move {
+                cluster.synced().await;
+                // Outputs follow within a second, unless they are cut.
+                let began = tokio::time::Instant::now();
+                while lacks_outputs(&cluster.catalog, &local) && began.elapsed().as_secs() < 2 {
+                    tokio::time::sleep(Duration::from_millis(5)).await;
+                }
+            });
         }
     }
 
@@ -102,12 +110,12 @@ impl Rig {
             let (blocked, open) = (blocked.clone(), Arc::clone(&open));
             async move {
                 let (_request, is_done) = Open::new(&open);
-                let before = blocked.get();
+                let (before, may_block) = (blocked.get(), request.method() == Method::GET);
                 // Time stands still while a blocking task runs. Of many requests, a few suffice.
                 if open.load(Relaxed) <= 8 {
                     tokio::task::spawn_blocking(move || {
                         for _ in 0..2000 {
-                            if is_done.load(Relaxed) || blocked.get() > before {
+                            if is_done.load(Relaxed) || (may_block && blocked.get() > before) {
                                 break;
                             }
                             thread::sleep(Duration::from_millis(1));
@@ -118,6 +126,14 @@ impl Rig {
             }
         }))
     }
+}
+
+fn lacks_outputs(catalog: &Store, local: &Store) -> bool {
+    let checks: Vec<_> = local.read().each_check().map(CheckRef::unpack).collect();
+    checks.iter().any(|own| {
+        let copy = catalog.read().check(&own.node, &own.id);
+        copy.is_some_and(|copy| (&copy.output, copy.judged) != (&own.output, own.judged))
+    })
 }
 
 /// Counts a request until it is dropped.

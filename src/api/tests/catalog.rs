@@ -393,7 +393,8 @@ async fn what_others_put_on_our_node_goes_with_the_next_sweep() {
 
 #[tokio::test(start_paused = true)]
 async fn our_node_is_swept_every_minute() {
-    let rig = Rig::new(&[]).await;
+    // Paused time would not wait for the sweep's write to etcd.
+    let rig = Rig::on(None).started(&[]).await;
     let stop = CancellationToken::new();
     let shown = async || rig.get("/v1/catalog/service/x").await.body != "[]";
     tokio::join!(Arc::clone(&rig.view.agent).sweep(stop.clone()), async {

@@ -67,7 +67,7 @@ async fn an_event_for_others_is_dropped_here() {
         ..row::ServiceShape::default()
     };
     let web = row::Service { id: "web-1".into(), shape: shape.into(), ..row::Service::default() };
-    rig.put_rows([row::Row::from(web)]).await;
+    rig.view.store.write(|tx| Ok::<_, WriteError>(tx.put(web))).await.unwrap();
     let router = rig.router();
     for (query, seen) in [
         ("node=^node-1$", true),

@@ -59,7 +59,8 @@ async fn a_service_serves_while_one_instance_does() {
     for unknown in ["other", "other/web-1", "web/", "/web-1"] {
         assert_eq!(served.check(unknown).await, Err(Code::NotFound), "{unknown}");
     }
-    served.rig.view.registry.maintain_node(Some("test".into())).await;
+    served.rig.view.agent.maintain_node(Some("test".into())).await.unwrap();
+    served.rig.settle();
     assert_eq!(served.check("web").await, Ok(ServingStatus::NotServing));
 }
 

@@ -163,7 +163,7 @@ async fn grpc_tells_of_readable_services_until_the_token_is_revoked() {
 #[tokio::test]
 async fn dns_knows_what_its_role_may_read() {
     let guarded = Guarded::new().await;
-    let View { store, access, .. } = guarded.rig.view.clone();
+    let (store, access) = (Arc::clone(guarded.rig.view.catalog()), guarded.rig.view.access.clone());
     let dns = Permitted { directory: Registered(store), access };
     let known = || {
         [
