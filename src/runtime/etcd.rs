@@ -19,7 +19,6 @@ pub(crate) mod op;
 pub(crate) mod pb;
 mod pool;
 #[cfg(test)]
-#[cfg(feature = "live")]
 pub(crate) mod testing;
 #[cfg(test)]
 #[cfg(feature = "live")]

@@ -16,7 +16,7 @@ pub(crate) fn create_revision(key: impl Into<Vec<u8>>, revision: i64) -> pb::Com
     of(Keys::one(key), CompareResult::Equal, TargetUnion::CreateRevision(revision))
 }
 
-#[cfg(all(test, feature = "live"))]
+#[cfg(test)]
 pub(crate) fn value(key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>) -> pb::Compare {
     of(Keys::one(key), CompareResult::Equal, TargetUnion::Value(value.into()))
 }

@@ -65,7 +65,7 @@ impl Client {
     }
 
     /// What is left of a lease, in whole seconds; nothing if it has ended.
-    #[cfg(all(test, feature = "live"))]
+    #[cfg(test)]
     pub(crate) async fn time_to_live(&self, lease: i64) -> Result<Option<Duration>, Error> {
         match self.calls.call(READ, |to| to.time_to_live(lease)).await {
             Err(Error::LeaseNotFound) => Ok(None),

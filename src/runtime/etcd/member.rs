@@ -194,7 +194,7 @@ impl Connection {
     }
 
     /// Returns the lease's seconds.
-    #[cfg(all(test, feature = "live"))]
+    #[cfg(test)]
     pub(super) async fn time_to_live(self, id: i64) -> Result<i64, Failure> {
         let request = self.request(pb::LeaseTimeToLiveRequest { id });
         Ok(LeaseClient::new(self.channel).lease_time_to_live(request).await?.into_inner().ttl)
