@@ -115,7 +115,7 @@ fn external_checks_in_etcd_are_held_to_the_rules_of_the_api() {
     rig.settle(0);
     for (definition, status, text) in [
         (json!({ "ScriptArgs": ["true"], "Interval": "1s" }), 400, "never run commands"),
-        (json!({ "TCP": "no port", "Interval": "1s" }), 400, "Invalid check"),
+        (json!({ "TCP": "127.0.0.1:1", "Interval": "9999h" }), 400, "Invalid check"),
         (json!({ "TCP": "127.0.0.2:1", "Interval": "1s" }), 403, "Invalid check"),
     ] {
         let answer = rig.register("db", "db", &definition);
