@@ -25,6 +25,9 @@ pub(crate) const SLICES: usize = 10;
 /// In how many of them both groups need results.
 const LEAST_SLICES: usize = 3;
 
+/// For a go, the canary needs a result in one of this many slices at the end.
+const LAST_SLICES: usize = 3;
+
 /// The chance of rolling back a canary that equals its baseline, over all comparisons together.
 const SIGNIFICANCE: f64 = 0.05;
 
@@ -258,7 +261,12 @@ fn test_errors(groups: &[Measure; 2], tolerance: Tolerance, level: f64) -> Optio
         (wilson(canary, level)?, wilson(baseline, level)?);
     let low = estimate - margin.max(canary_below.hypot(baseline_above));
     let high = estimate + margin.max(canary_above.hypot(baseline_below));
-    Some(Test::new(estimate, [low.max(-1.0), high.min(1.0)], 0.0, tolerance.errors))
+    let mut test = Test::new(estimate, [low.max(-1.0), high.min(1.0)], 0.0, tolerance.errors);
+    // A canary that has crashed and left the registry has no errors.
+    if canary.slices[SLICES - LAST_SLICES..].iter().all(|slice| slice.count == 0) {
+        test.decision = test.decision.max(Decision::Inconclusive);
+    }
+    Some(test)
 }
 
 fn test_latency(groups: &[Measure; 2], tolerance: Tolerance, level: f64) -> Option<Test> {

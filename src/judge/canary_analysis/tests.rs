@@ -151,6 +151,27 @@ fn nothing_goes_without_evidence() {
 }
 
 #[test]
+fn a_canary_that_has_vanished_does_not_go() {
+    for (slices, outcome, expected) in [
+        (8, Outcome::Success, Decision::Go),
+        (7, Outcome::Success, Decision::Inconclusive),
+        (7, FAILED, Decision::Rollback),
+    ] {
+        let mut samples = Samples::default();
+        for (group, slices, outcome) in
+            [(Group::Canary, slices, outcome), (Group::Baseline, SLICES, Outcome::Success)]
+        {
+            let key = &key(&format!("{group:?}"), "http");
+            for probe in 0..slices * 50 {
+                let (slice, duration) = (probe / 50, Duration::from_millis(5));
+                samples.add(group, Sample { key, protocol: "http", slice, outcome, duration });
+            }
+        }
+        assert_eq!(decide(&samples.compare(Tolerance::default())), expected, "{slices}");
+    }
+}
+
+#[test]
 fn checks_that_are_named_after_their_instances_are_compared_by_protocol() {
     let compared = steady(["a", "b"], |_, _| (Outcome::Success, 5000));
     assert_eq!((&*compared[0].check, decide(&compared)), ("tcp", Decision::Go));
