@@ -92,11 +92,11 @@ impl Remote {
     pub(super) async fn accept(&mut self, document: Arc<Document>) {
         info!(serial = document.serial, "Remote configuration accepted");
         self.is_refused = false;
-        if self.accepted.as_ref() != Some(&document) {
-            let bytes = self.offered.as_deref().unwrap_or_default().to_vec();
-            if let Err(error) = files::replace(self.copy.clone(), bytes).await {
-                warn!(%error, "Cannot save a copy of the remote configuration");
-            }
+        // The same text may come with another signature, which the next start may need.
+        let bytes = self.offered.as_deref().unwrap_or_default().to_vec();
+        let is_saved = tokio::fs::read(&self.copy).await.is_ok_and(|saved| saved == bytes);
+        if !is_saved && let Err(error) = files::replace(self.copy.clone(), bytes).await {
+            warn!(%error, "Cannot save a copy of the remote configuration");
         }
         self.accepted = Some(document);
     }

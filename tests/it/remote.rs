@@ -104,6 +104,12 @@ fn a_url_is_polled_and_a_missing_document_changes_nothing() {
     assert_eq!(services(&daemon), ["local"]);
     publish(&server, &defining("web"));
     wait_for("it is applied", || services(&daemon) == ["web"]);
+    // The next start may have `public_keys`.
+    config(folder.path(), "keygen signing.key").unwrap();
+    let signed = sign(folder.path(), &defining("web"));
+    publish(&server, &signed);
+    let copy = folder.path().join("data/remote-config.yml");
+    wait_for("the copy is signed", || fs::read_to_string(&copy).is_ok_and(|text| text == signed));
     let before = daemon.metric(FAILURES);
     server.request("DELETE", "/v1/kv/my%20app/config");
     wait_for("it is missed", || daemon.metric(FAILURES) > before);
