@@ -134,6 +134,10 @@ impl Follower {
             let awaits_second = self.settings.second.is_some() && others.is_none();
             if let Some(Ok(others)) = others {
                 self.others = Some(others);
+            } else if let (Some(Ok(own)), Some(stale)) = (&own, &mut self.others) {
+                // These are back at the first registry, which alone can tell when they fail.
+                let back: HashSet<_> = own.iter().map(Instance::address).collect();
+                stale.retain(|one| !back.contains(&one.address()));
             }
             let is_down = matches!(own, Some(Err(_)));
             if let Some(own) = own {

@@ -53,6 +53,10 @@ async fn a_registration_moves_to_the_second_registry_and_is_cleaned_up_there() {
     let first = daemon_at(folders[0].path(), address);
     wait_for("it is at the first", || registration.listing() == Listing::First);
     assert_eq!(statuses(&first, "web"), ["passing"]);
+    wait_for("the first lists it", || web.instances().iter().any(|one| one.is_local));
+    registration.report(Health::Critical, "");
+    wait_for("the second's last list does not hide the failure", || ports(&web).is_empty());
+    registration.report(Health::Passing, "");
     proxy.restore();
     wait_for("the second is cleaned up", || statuses(&second, "web").is_empty());
 
