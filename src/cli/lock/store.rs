@@ -35,7 +35,7 @@ pub(super) trait Store {
     fn release(&self, claim: &Claim) -> impl Future<Output = anyhow::Result<bool>>;
 }
 
-/// A session to create. By the daemon's default, it also depends on the node's own health.
+/// A session to create.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct NewSession {
@@ -44,6 +44,9 @@ pub(super) struct NewSession {
     ttl: String,
     lock_delay: String,
     behavior: &'static str,
+    /// Empty. With the default, a cluster ends the session as soon as its daemon fails, while the
+    /// holder counts on a whole TTL and cannot be told.
+    node_checks: &'static [&'static str],
 }
 
 impl NewSession {
@@ -57,6 +60,7 @@ impl NewSession {
             ttl: client::duration(ttl.into()),
             lock_delay: client::duration(lock_delay.into()),
             behavior: "release",
+            node_checks: &[],
         }
     }
 }

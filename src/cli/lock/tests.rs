@@ -495,7 +495,7 @@ async fn over_the_wire_it_is_consuls_api() {
     assert_eq!(
         daemon.asked(),
         [
-            r#"PUT /v1/session/create {"Name":"me","TTL":"90s","LockDelay":"0s","Behavior":"release"}"#,
+            r#"PUT /v1/session/create {"Name":"me","TTL":"90s","LockDelay":"0s","Behavior":"release","NodeChecks":[]}"#,
             "GET /v1/kv/a%2Fk?consistent=",
             &format!("PUT /v1/kv/a%2Fk?acquire=s-1&{flags} me"),
             "GET /v1/kv/a%2Fk?consistent=&index=17&wait=1ms",
