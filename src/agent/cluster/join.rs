@@ -103,7 +103,7 @@ pub(crate) async fn join(
     let (catalog, follower) = store::etcd::open(client.clone(), &config.prefix());
     let (mut tasks, stop) = (Tasks::default(), CancellationToken::new());
     tasks.spawn("mirror", Box::pin(follower.run(stop.clone())));
-    catalog.fresh().await;
+    read_catalog(&catalog).await?;
     let mut groups = unshared(&local.read());
     let keys: Vec<Key> = groups.iter().flatten().map(Row::key).collect();
     let conflicts = resolve(&catalog.read(), &mut groups, keep)?;
@@ -134,6 +134,19 @@ pub(crate) async fn join(
     deleted.await?;
     let index = cluster.catalog.read().index();
     Ok(Moved { keys, conflicts, index })
+}
+
+/// Waits until the mirror is fresh. The list may take any time, but the write that follows it never
+/// succeeds if the user may only read, or if etcd is out of space.
+async fn read_catalog(catalog: &Store) -> anyhow::Result<()> {
+    let mut was_listed = false;
+    while timeout(PATIENCE, catalog.fresh()).await.is_err() {
+        if was_listed && let Err(error) = catalog.catch_up().await {
+            bail!("cannot write to etcd: {}; nothing was changed", error.cause());
+        }
+        was_listed = !catalog.is_blank();
+    }
+    Ok(())
 }
 
 /// Counts the rows that the catalog has with other contents, and leaves them out if those stay.
