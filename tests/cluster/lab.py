@@ -174,7 +174,8 @@ class Daemon(Host):
         (self.directory / "rollcall.yml").write_text(json.dumps(settings))
 
     def start(self) -> None:
-        self.spawn([str(self.binary), "run", "--config", "rollcall.yml"])
+        # Targets go first: one that gets no CPU is really down.
+        self.spawn(["nice", str(self.binary), "run", "--config", "rollcall.yml"])
 
     def totals(self) -> dict[str, float]:
         """Every metric, summed over its labels."""
