@@ -15,7 +15,6 @@ pub(crate) mod shared;
 mod sync;
 
 pub use self::config::Config;
-pub(crate) use self::config::Quorum;
 use self::member::{Member, Membership, State, lease::Holder};
 use super::Agent;
 use crate::{

@@ -138,6 +138,7 @@ fn a_daemon_is_seen_by_all_until_it_dies_or_leaves() {
     }
     assert_eq!(dig(&b), "10.1.2.3");
     assert!(serves_by_grpc(&b));
+    assert!(b.get("/ui/catalog").text().contains("web-1"));
     assert_eq!(b.json("/v1/agent/services"), json!({}));
     wait_for("all are listed", || members(&b) == ["a alive", "b alive", "c alive"]);
 

@@ -273,7 +273,7 @@ impl<'a> Syncer<'a> {
         let Cluster { local, catalog, .. } = self.cluster;
         let (node, wanted, seen) = {
             let tables = local.read();
-            let entries = ids.iter().map(|id| Self::wanted(Entry::read(&tables, &self.node, id)));
+            let entries = ids.iter().map(|id| Entry::read(&tables, &self.node, id).public());
             (tables.node(&self.node).cloned(), entries.collect::<Vec<_>>(), tables.seen())
         };
         let (Some(node), true) = (node.map(Row::Node), local.settled(seen).await) else {
@@ -313,14 +313,6 @@ impl<'a> Syncer<'a> {
             self.retagged.remove(id);
         }
         Ok(())
-    }
-
-    fn wanted(entry: Entry) -> Entry {
-        if entry.id.is_empty() || entry.service.is_some() {
-            entry.public()
-        } else {
-            Entry { id: entry.id, ..Entry::default() }
-        }
     }
 
     /// Copies tags from the catalog, unless the instance has been registered again meanwhile.
