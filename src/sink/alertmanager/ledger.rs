@@ -90,7 +90,7 @@ impl Ledger {
         is_complete: bool,
         now: Timestamp,
     ) -> Vec<Arc<Alert>> {
-        let Findings { firing, undecided, exists, elsewhere } = findings;
+        let Findings { firing, undecided, exists, may_move, elsewhere } = findings;
         let mut before = self.firing.remove(service).unwrap_or_default();
         let (mut after, mut changed) = (BTreeMap::new(), Vec::new());
         for alert in firing {
@@ -117,7 +117,7 @@ impl Ledger {
             let alert = Arc::new(Alert { ended: Some(now), ..Alert::clone(&alert) });
             changed.push(Arc::clone(&alert));
             // Repeated later, the end could undo the next alert, which another daemon has sent.
-            if !alert.is_shared {
+            if !(alert.is_shared || may_move) {
                 self.resolved.insert(labels, alert);
             }
         }

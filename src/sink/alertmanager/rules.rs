@@ -31,6 +31,8 @@ pub(super) const SEVERITIES: [&str; 2] = ["critical", "warning"];
 pub(crate) struct Rules {
     labels: BTreeMap<String, String>,
     check_down: bool,
+    /// Whether other daemons probe the rest of the targets, and may take over these.
+    may_move: bool,
     runbook_base: String,
     external_url: Option<Url>,
     /// A service that has an alert of its own.
@@ -45,6 +47,8 @@ pub(super) struct Findings {
     pub(super) undecided: BTreeSet<Labels>,
     /// Whether the service has any instance.
     pub(super) exists: bool,
+    /// Whether another daemon may take over its targets, and send alerts with the same labels.
+    pub(super) may_move: bool,
     pub(super) elsewhere: Elsewhere,
 }
 
@@ -118,6 +122,7 @@ impl Rules {
         Self {
             labels,
             check_down: config.check_down.unwrap_or(sees_all),
+            may_move: !sees_all,
             runbook_base: config.runbook_base.trim_end_matches('/').to_owned(),
             external_url: config.external_url.as_ref().and_then(|url| url.parse().ok()),
             exempt,
@@ -151,6 +156,7 @@ impl Rules {
         }
         let mut findings = Findings {
             exists: !instances.is_empty(),
+            may_move: self.may_move,
             elsewhere: Elsewhere::new(shared, instances),
             ..Findings::default()
         };

@@ -198,6 +198,19 @@ fn the_end_of_an_alert_is_repeated_for_a_quarter_of_an_hour() {
     assert_eq!((ledger.due(at(909)).len(), ledger.due(at(910)).len()), (2, 0));
 }
 
+#[test]
+fn the_end_of_an_alert_is_sent_once_if_another_agent_may_have_its_target() {
+    let rig = Rig::new("".as_ref(), &["a"]);
+    rig.observe("a", FAILS);
+    let (at, service) = (clock::Timestamp::from_seconds, "web.shop".parse().unwrap());
+    let rules = Rules::new(&Alerting::default(), false, "peers");
+    let mut ledger = Ledger::default();
+    let down = rules.evaluate(&rig.alerter.check_table.service("web.shop"), &[], at(0));
+    ledger.update(&service, down, true, at(0));
+    let ended = ledger.update(&service, rules.evaluate(&[], &[], at(10)), true, at(10));
+    assert_eq!((ended.len(), ledger.due(at(60)).len()), (1, 0));
+}
+
 /// A cluster in which each of these targets has the status, and something has always changed.
 #[derive(Debug)]
 struct Catalog(std::sync::Mutex<Vec<(&'static str, Status)>>);
