@@ -83,7 +83,9 @@ pub(super) fn url(target: &str) -> Result<(HttpUrl, Option<User>), Fault> {
 
 /// A target of any module, safe to display.
 pub(super) fn shown(target: &str) -> String {
-    let start = target.find("://").map_or(0, |at| at + 3);
+    // A target without a scheme may have a URL in its path or query.
+    let scheme = target.split_once("://").filter(|(scheme, _)| !scheme.contains(['/', '?', '@']));
+    let start = scheme.map_or(0, |(scheme, _)| scheme.len() + 3);
     let authority = target[start..].split(['/', '?']).next().unwrap_or_default();
     let text = match authority.rfind('@') {
         Some(at) => format!("{}xxxxx{}", &target[..start], &target[start + at..]),

@@ -41,6 +41,17 @@ fn assert_has(report: &Report, line: &str) {
 }
 
 #[test]
+fn the_password_in_a_target_is_hidden_with_and_without_a_scheme() {
+    for (target, shown) in [
+        ("https://me:pw@a/", "https://xxxxx@a/"),
+        ("me:pw@a:80", "xxxxx@a:80"),
+        ("me:pw@a/in?next=https://b/", "xxxxx@a/in?next=https://b/"),
+    ] {
+        assert_eq!(super::http::shown(target), shown);
+    }
+}
+
+#[test]
 fn what_is_not_supported_is_refused_by_name() {
     for (module, named) in [
         ("prober: http, http: { enable_http3: true }", "`enable_http3` is not supported"),
