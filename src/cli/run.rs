@@ -169,5 +169,6 @@ pub(super) fn raise_open_files_limit() {
 }
 
 async fn serve(config: Config, reloader: Reloader, hang_up: Signal) -> anyhow::Result<Stopped> {
-    Ok(Box::pin(Daemon::bind(config, reloader).await?.reloading_on(hang_up).run()).await?)
+    let daemon = Box::pin(Daemon::bind(config, reloader)).await?;
+    Ok(Box::pin(daemon.reloading_on(hang_up).run()).await?)
 }

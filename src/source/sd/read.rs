@@ -79,7 +79,7 @@ async fn fetch(client: &Client, refresh: Duration) -> Part {
 }
 
 /// A file that a wildcard no longer matches is gone, with its targets. A file that is named in full
-/// and missing is a failure.
+/// and missing is a failure, and so is a missing folder: its volume may not be mounted.
 fn read_files(patterns: &[String]) -> Result<Vec<(String, Part)>, String> {
     let options = glob::MatchOptions { require_literal_leading_dot: true, ..Default::default() };
     let mut parts = Vec::new();
@@ -87,6 +87,12 @@ fn read_files(patterns: &[String]) -> Result<Vec<(String, Part)>, String> {
         if glob::Pattern::escape(pattern) == *pattern {
             parts.push((pattern.clone(), read_file(Path::new(pattern))));
             continue;
+        }
+        let is_plain =
+            |folder: &&str| !folder.is_empty() && glob::Pattern::escape(folder) == *folder;
+        if let Some(folder) = Path::new(pattern).ancestors().filter_map(Path::to_str).find(is_plain)
+        {
+            fs::metadata(folder).map_err(|error| format!("{folder}: {error}"))?;
         }
         for path in glob::glob_with(pattern, options).map_err(|error| error.to_string())? {
             let path = path.map_err(|error| error.to_string())?;

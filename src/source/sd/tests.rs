@@ -83,4 +83,9 @@ async fn a_broken_file_keeps_its_targets_and_a_removed_one_loses_them() {
     fs::remove_file(path("b.yml")).unwrap();
     let (found, problem) = read().await;
     assert!(found == "b:2" && problem.contains("b.yml: No such file"), "{found} {problem}");
+    fs::write(path("a.json"), "[{ \"targets\": [\"a:3\"] }]").unwrap();
+    assert_eq!(read().await.0, "a:3 b:2");
+    fs::remove_dir_all(folder.path()).unwrap();
+    let (found, problem) = read().await;
+    assert!(found == "a:3 b:2" && problem.contains("No such file"), "{found} {problem}");
 }
