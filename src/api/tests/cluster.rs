@@ -89,9 +89,9 @@ async fn a_read_waits_for_a_mirror_that_lags() {
         let store = Arc::clone(&store);
         let set = move |tx: &mut Tx<'_>| {
             tx.set(Entry { key: key.into(), value: [].into(), flags: 0 });
-            (0..1000).for_each(|n| {
-                _ = tx.put(row::Pair { key: format!("{key}/{n}").into(), ..Default::default() })
-            });
+            for n in 0..1000 {
+                tx.put(row::Pair { key: format!("{key}/{n}").into(), ..Default::default() });
+            }
             Ok::<_, WriteError>(())
         };
         // The other mirror cannot apply the write while its tables are locked.
@@ -202,7 +202,7 @@ async fn what_is_too_large_for_etcd_is_refused_whole_or_removed_in_steps() {
     let etcd = quick_etcd();
     let (a, b) = daemons(&etcd).await;
     let sets = (0..128).map(|n| json!({"KV": {"Verb": "set", "Key": format!("txn/{n}")}}));
-    let done = a.put("/v1/txn", Value::from_iter(sets).to_string()).await.json();
+    let done = a.put("/v1/txn", sets.collect::<Value>().to_string()).await.json();
     assert_eq!(done["Results"][127]["KV"]["ModifyIndex"], b.get("/v1/kv/txn/0").await.index());
     a.catalog(web("web")).await;
     a.fill(2500, |tx, n| {
