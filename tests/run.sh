@@ -187,7 +187,7 @@ RUST_BACKTRACE=0 cargo test "${features[@]}" --test live etcd -- --nocapture
 
 heading "the tests of Consul's API again, with the catalog in etcd"
 ROLLCALL_TEST_CATALOG=etcd PROPTEST_CASES=16 cargo test "${features[@]}" --lib -- --test-threads 6 \
-    api::tests::{access,agent,catalog,consul,filter,fired,grpc,idempotency,index,kv}:: \
+    api::tests::{access::indirect,agent,catalog,consul,filter,fired,grpc,idempotency,index,kv}:: \
     api::tests::{limits,mistyped,register,routes,session,strange,txn}::
 
 heading "clients of Consul (py-consul, Node.js, Go, Prometheus' discovery, grpcurl, curl)"
