@@ -19,6 +19,9 @@ pub(crate) trait ClusterChecks: Debug + Send + Sync {
     /// Those of a service, whichever daemon owns them.
     fn of_service(&self, service: &ServiceName) -> Vec<SharedCheck>;
 
+    /// Whether the catalog may have changed without this daemon knowing.
+    fn is_stale(&self) -> bool;
+
     /// The services of which one has changed, come or gone since the last call, perhaps without an event.
     fn take_changed(&self) -> BTreeSet<ServiceName>;
 }

@@ -4,7 +4,12 @@
 //! look. So a missed event, a deregistration and a restart need no cases of their own. `ledger`
 //! knows which alerts fire and which have ended; `peer` delivers them to one Alertmanager.
 
-use std::{collections::BTreeSet, path::PathBuf, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
+    sync::Arc,
+    time::Duration,
+};
 
 use futures_util::future::join_all;
 use tokio::{
@@ -23,9 +28,9 @@ mod rules;
 mod tests;
 
 pub(crate) use self::rules::Rules;
-use self::{alert::Alert, ledger::Ledger, peer::Peer};
+use self::{alert::Alert, ledger::Ledger, peer::Peer, rules::Findings};
 use crate::{
-    model::{ServiceName, Status, clock},
+    model::{Cause, CheckKey, ServiceName, Status, Transition, clock},
     monitor::{
         checks::{Changes, CheckTable},
         cluster::ClusterChecks,
@@ -44,6 +49,9 @@ const REVIEW_EVERY: Duration = Duration::from_secs(1);
 /// After an evaluation, the next waits this many times as long as it took. That bounds the CPU time
 /// that a large service with a stream of transitions can take.
 const REST: u32 = 9;
+
+/// Shared checks that have just stopped being critical.
+type Recovered = BTreeMap<ServiceName, Vec<CheckKey>>;
 
 /// The task that raises, repeats and resolves alerts.
 #[derive(Debug)]
@@ -101,6 +109,7 @@ impl Alerter {
         let (mut was_complete, mut is_saved) = (false, true);
         loop {
             let (mut services, mut is_resend) = (BTreeSet::new(), false);
+            let mut recovered = Recovered::new();
             tokio::select! {
                 // In this order, a start sends each alert once.
                 biased;
@@ -108,21 +117,22 @@ impl Alerter {
                 _ = review.tick() => {
                     services = self.to_review(&ledger, &mut changes, was_complete);
                     services.extend(self.cluster.iter().flat_map(|cluster| cluster.take_changed()));
+                    services.extend(ledger.settling(clock::now()));
                     was_complete = *self.is_complete.borrow();
                     if !is_saved {
                         is_saved = self.save(&ledger).await;
                     }
                 }
-                Some(event) = events.next() => self.note(event, &mut services),
+                Some(event) = events.next() => self.note(event, &mut services, &mut recovered),
             }
             while let Some(event) = events.try_next() {
-                self.note(event, &mut services);
+                self.note(event, &mut services, &mut recovered);
             }
             if is_resend {
                 services.extend(self.check_table.services().into_iter().chain(ledger.services()));
             }
             let started = Instant::now();
-            let news = self.update(&mut ledger, services).await;
+            let news = self.update(&mut ledger, services, &recovered).await;
             is_saved &= news.is_empty();
             send(&if is_resend { ledger.due(clock::now()) } else { news });
             sleep(started.elapsed() * REST).await;
@@ -149,7 +159,20 @@ impl Alerter {
     }
 
     /// Adds the services that an event may have changed the alerts of.
-    fn note(&self, event: Result<Arc<Event>, Missed>, services: &mut BTreeSet<ServiceName>) {
+    fn note(
+        &self,
+        event: Result<Arc<Event>, Missed>,
+        services: &mut BTreeSet<ServiceName>,
+        recovered: &mut Recovered,
+    ) {
+        if let Ok(event) = &event
+            && event.transition.from == Status::Critical
+            && matches!(event.transition.cause, Cause::Probe { .. })
+            && self.check_table.check(&event.transition.key).is_some_and(|it| it.slot.is_shared())
+        {
+            let Transition { service, key, .. } = &event.transition;
+            recovered.entry(service.clone()).or_default().push(key.clone());
+        }
         match event {
             // A target that passes for the first time changes little, and a start has many.
             Ok(event) if (event.transition.from, event.transition.to) == FIRST_PASS => {}
@@ -163,15 +186,28 @@ impl Alerter {
         &self,
         ledger: &mut Ledger,
         services: BTreeSet<ServiceName>,
+        recovered: &Recovered,
     ) -> Vec<Arc<Alert>> {
         let mut changed = Vec::new();
         for service in services {
             let is_complete = *self.is_complete.borrow();
             let instances = self.check_table.service(service.as_str());
             let shared = self.cluster.as_ref().map(|cluster| cluster.of_service(&service));
-            let findings =
-                self.rules.evaluate(&instances, &shared.unwrap_or_default(), clock::now());
-            changed.extend(ledger.update(&service, findings, is_complete, clock::now()));
+            let (shared, now) = (shared.unwrap_or_default(), clock::now());
+            let mut take = |mut findings: Findings| {
+                findings.elsewhere.is_stale = self.cluster.as_ref().is_some_and(|it| it.is_stale());
+                ledger.update(&service, findings, is_complete, now)
+            };
+            // A check that recovers as soon as it has arrived has alerts that only its former owner
+            // has sent. They must be known here to be ended.
+            let inherited = recovered.get(&service);
+            let inherited =
+                inherited.map(|keys| self.rules.evaluate_as_if(&instances, &shared, keys, now));
+            let earlier = inherited.map(&mut take).unwrap_or_default();
+            let news = take(self.rules.evaluate(&instances, &shared, now));
+            let latest: BTreeSet<_> = news.iter().map(|alert| Arc::clone(&alert.labels)).collect();
+            changed.extend(earlier.into_iter().filter(|alert| !latest.contains(&alert.labels)));
+            changed.extend(news);
             yield_now().await;
         }
         for severity in rules::SEVERITIES {

@@ -14,8 +14,15 @@ use crate::model::{ServiceName, clock::Timestamp};
 /// For how long the end of an alert is repeated, for an Alertmanager that has missed it.
 const RESOLVED_FOR: Duration = Duration::from_secs(15 * 60);
 
+/// How long after a target has moved the catalog is believed about it. A daemon that returns to the
+/// cluster may learn of the move before it learns of the status.
+const SETTLING: Duration = Duration::from_secs(3);
+
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
+    /// Alerts whose targets another daemon probes since then. They are not repeated, but ended: that
+    /// daemon may never have sent them, or have ended them before this one sent them last.
+    moved: BTreeMap<ServiceName, BTreeMap<Labels, (Arc<Alert>, Timestamp)>>,
     firing: BTreeMap<ServiceName, BTreeMap<Labels, Arc<Alert>>>,
     resolved: BTreeMap<Labels, Arc<Alert>>,
     /// How many fire, by severity.
@@ -74,7 +81,15 @@ impl Ledger {
 
     /// The services that have alerts.
     pub(super) fn services(&self) -> impl Iterator<Item = ServiceName> {
-        self.firing.keys().cloned()
+        self.firing.keys().chain(self.moved.keys()).cloned()
+    }
+
+    /// The services with a target that has just moved.
+    pub(super) fn settling(&self, now: Timestamp) -> impl Iterator<Item = ServiceName> {
+        let recent = self.moved.iter().filter(move |(_, alerts)| {
+            alerts.values().any(|(_, at)| now.since(*at) < SETTLING * 3)
+        });
+        recent.map(|(service, _)| service.clone())
     }
 
     pub(super) fn firing(&self, severity: &str) -> usize {
@@ -92,8 +107,10 @@ impl Ledger {
     ) -> Vec<Arc<Alert>> {
         let Findings { firing, undecided, exists, may_move, elsewhere } = findings;
         let mut before = self.firing.remove(service).unwrap_or_default();
+        let mut moved = self.moved.remove(service).unwrap_or_default();
         let (mut after, mut changed) = (BTreeMap::new(), Vec::new());
         for alert in firing {
+            moved.remove(&alert.labels);
             let known = before.remove(&alert.labels);
             let since = known.as_ref().map_or(alert.since, |known| known.since);
             let alert = Arc::new(Alert { since, ..alert });
@@ -112,6 +129,7 @@ impl Ledger {
             }
             *self.counts.entry(alert.severity().to_owned()).or_insert(1) -= 1;
             if alert.is_shared && elsewhere.owns(&labels) {
+                moved.insert(labels, (alert, now));
                 continue;
             }
             let alert = Arc::new(Alert { ended: Some(now), ..Alert::clone(&alert) });
@@ -120,6 +138,20 @@ impl Ledger {
             if !(alert.is_shared || may_move) {
                 self.resolved.insert(labels, alert);
             }
+        }
+        moved.retain(|labels, (alert, at)| {
+            let is_over = if elsewhere.owns(labels) {
+                now.since(*at) >= SETTLING && elsewhere.has_recovered(labels)
+            } else {
+                !undecided.contains(labels)
+            };
+            changed.extend(
+                is_over.then(|| Arc::new(Alert { ended: Some(now), ..Alert::clone(alert) })),
+            );
+            !is_over
+        });
+        if !moved.is_empty() {
+            self.moved.insert(service.clone(), moved);
         }
         if !after.is_empty() {
             self.firing.insert(service.clone(), after);

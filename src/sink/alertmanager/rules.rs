@@ -13,7 +13,7 @@ use url::Url;
 
 use super::alert::{Alert, Labels};
 use crate::{
-    model::{Outcome, Status, clock::Timestamp},
+    model::{CheckId, CheckKey, Outcome, Status, clock::Timestamp},
     monitor::{
         checks::{Check, InstanceView, discovered},
         cluster::SharedCheck,
@@ -56,6 +56,10 @@ pub(super) struct Findings {
 #[derive(Debug, Default)]
 pub(super) struct Elsewhere {
     targets: HashSet<ArcStr>,
+    /// The targets and checks that are critical; without a check, those that have no status.
+    unhealthy: HashSet<(ArcStr, ArcStr)>,
+    /// Whether all this may be out of date.
+    pub(super) is_stale: bool,
     /// By the id of the check.
     counts: BTreeMap<ArcStr, Count>,
     /// Those without a status, whose id is not known either.
@@ -82,6 +86,10 @@ impl Elsewhere {
                 continue;
             }
             found.targets.insert(instance.shared());
+            if matches!(status, Status::Critical | Status::Unknown) {
+                let check = check.as_ref().map(CheckId::shared).unwrap_or_default();
+                found.unhealthy.insert((instance.shared(), check));
+            }
             match check.as_ref().map(|check| found.counts.entry(check.shared()).or_default()) {
                 Some(count) if *status == Status::Critical => count.critical += 1,
                 Some(count) => count.healthy += 1,
@@ -91,9 +99,16 @@ impl Elsewhere {
         found
     }
 
-    /// Whether an alert is about a target that has moved. Its new owner repeats or ends it.
+    /// Whether an alert is about a target that has moved. Its new owner repeats it.
     pub(super) fn owns(&self, labels: &Labels) -> bool {
         labels.get("target").is_some_and(|target| self.targets.contains(target.as_str()))
+    }
+
+    /// Whether the catalog shows that the alert about such a target is over.
+    pub(super) fn has_recovered(&self, labels: &Labels) -> bool {
+        let label = |name: &str| ArcStr::from(labels.get(name).map_or("", String::as_str));
+        let is_unhealthy = |check| self.unhealthy.contains(&(label("target"), check));
+        !(self.is_stale || is_unhealthy(label("check")) || is_unhealthy(ArcStr::new()))
     }
 
     /// Whether an alert about a whole check, all of whose targets have moved, may still be true.
@@ -141,6 +156,18 @@ impl Rules {
         shared: &[SharedCheck],
         now: Timestamp,
     ) -> Findings {
+        self.evaluate_as_if(instances, shared, &[], now)
+    }
+
+    /// Like [`Rules::evaluate`], as if the checks in `failing` were critical.
+    pub(super) fn evaluate_as_if(
+        &self,
+        instances: &[InstanceView],
+        shared: &[SharedCheck],
+        failing: &[CheckKey],
+        now: Timestamp,
+    ) -> Findings {
+        let failing: HashSet<_> = failing.iter().collect();
         let mut tallies = BTreeMap::<_, Tally<'_>>::new();
         let checks = instances.iter().flat_map(|instance| &instance.checks);
         for check in checks.filter(|check| check.service.as_str() != self.exempt) {
@@ -148,6 +175,9 @@ impl Rules {
             let tally = tallies.entry(key).or_default();
             tally.any = Some(check);
             match check.slot.status() {
+                _ if !failing.is_empty() && failing.contains(&check.key()) => {
+                    tally.critical.push(check)
+                }
                 Status::Critical => tally.critical.push(check),
                 Status::Unknown => tally.unknown.push(check),
                 Status::Passing | Status::Warning => tally.healthy += 1,

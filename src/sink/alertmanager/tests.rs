@@ -225,6 +225,10 @@ impl ClusterChecks for Catalog {
         self.0.lock().unwrap().iter().map(shared).collect()
     }
 
+    fn is_stale(&self) -> bool {
+        false
+    }
+
     fn take_changed(&self) -> BTreeSet<ServiceName> {
         ["web.shop".parse().unwrap()].into()
     }
@@ -255,4 +259,49 @@ async fn alerts_on_shared_checks_count_the_cluster_and_do_not_end_when_a_check_m
         assert_eq!(rig.sent_within(120_000).await, "", "another daemon may have sent news since");
     })
     .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_heir_of_a_check_ends_alerts_that_it_has_never_sent() {
+    let folder = tempfile::tempdir().unwrap();
+    let rig = Rig::new(folder.path(), &["a"]);
+    let check = Arc::clone(&rig.alerter.check_table.checks()[0]);
+    check.slot.agree(Status::Passing);
+    rig.run(async {
+        assert_eq!(rig.sent_within(2_000).await, "");
+        let observation = Observation::new(clock::now(), Duration::ZERO, Outcome::Success).into();
+        rig.events.push(Transition {
+            service: check.service.clone(),
+            key: check.key(),
+            from: Status::Critical,
+            to: Status::Passing,
+            at: clock::now(),
+            cause: Cause::Probe { observation, consecutive: 1 },
+        });
+        assert_eq!(rig.sent_within(5).await, "-* -a");
+    })
+    .await;
+}
+
+#[test]
+fn a_former_owner_ends_its_alert_when_a_current_catalog_shows_the_recovery() {
+    let rig = Rig::new("".as_ref(), &["a"]);
+    let check = Arc::clone(&rig.alerter.check_table.checks()[0]);
+    check.slot.agree(Status::Critical);
+    let (rules, mut ledger) = (Rules::new(&Alerting::default(), false, ""), Ledger::default());
+    let mut step = |second, here: &[crate::monitor::checks::InstanceView], status, is_stale| {
+        let now = clock::Timestamp::from_seconds(second);
+        let shared = Catalog(vec![("a", status)].into()).of_service(&check.service);
+        let mut findings = rules.evaluate(here, &shared, now);
+        findings.elsewhere.is_stale = is_stale;
+        let news = ledger.update(&check.service, findings, true, now);
+        (news.iter().map(|alert| alert.ended.is_some()).collect::<Vec<_>>(), ledger.due(now).len())
+    };
+    let here = rig.alerter.check_table.service("web.shop");
+    assert_eq!(step(0, &here, Status::Critical, false), (vec![false], 1));
+    assert_eq!(step(1, &[], Status::Passing, false), (vec![], 0), "the mirror may lag");
+    assert_eq!(step(10, &[], Status::Critical, false), (vec![], 0));
+    assert_eq!(step(20, &[], Status::Passing, true), (vec![], 0));
+    assert_eq!(step(30, &[], Status::Passing, false), (vec![true], 0));
+    assert_eq!(step(40, &[], Status::Passing, false), (vec![], 0));
 }

@@ -31,6 +31,11 @@ impl Keys {
         format!("{}writes/{slot}", self.0)
     }
 
+    /// Names the last status write of a daemon, which may not have got the answer.
+    pub(super) fn receipt(&self, daemon: &str) -> String {
+        format!("{}receipts/{daemon}", self.0)
+    }
+
     /// Put by every write that takes an instance out of service.
     pub(super) fn guard(&self) -> String {
         format!("{}guard", self.0)
@@ -67,7 +72,7 @@ fn decode<T: DeserializeOwned + Default>(kv: &pb::KeyValue) -> T {
 pub(super) struct Daemon {
     pub(super) zone: ArcStr,
     pub(super) draining: bool,
-    /// A digest of the ids of its configured shared checks.
+    /// A digest of the ids and targets of its configured shared checks.
     pub(super) configured: u64,
     #[serde(skip)]
     pub(super) lease: i64,
@@ -245,7 +250,7 @@ impl Board {
         let entry = &mut self.slots[Slot::parse(slot)?.index()];
         match kind {
             "claims" => {
-                entry.claim = exists.then(|| Claim { lease, token: revision, ..decode(kv) })
+                entry.claim = exists.then(|| Claim { lease, token: revision, ..decode(kv) });
             }
             "calls" => put(&mut entry.calls, daemon, exists.then(|| decode(kv))),
             "votes" => {

@@ -302,7 +302,8 @@ impl Owner {
         self.claims_due.get_or_insert(0);
         let is_active = board.daemons.get(&shared.name).is_some_and(|own| !own.draining);
         let has_claims = || Slot::all().any(|slot| self.token(&board, slot).is_some());
-        let must_wait = || is_active || (!board.assignment.is_empty() && has_claims());
+        let must_wait =
+            || is_active || self.writing.is_taken || (!board.assignment.is_empty() && has_claims());
         if self.is_draining && !(self.link.incarnation.is_some() && must_wait()) {
             self.stop_guard.take();
         }

@@ -81,8 +81,8 @@ impl Assignment {
         let (mut zones, mut voters) = (vec![zone], Vec::new());
         while voters.len() < count {
             let best = left.iter().enumerate().min_by_key(|(_, daemon)| {
-                let votes = zones.iter().filter(|taken| daemon.zone == **taken).count();
-                (votes, daemon.zone == zone, Reverse(daemon.score(slot)))
+                let crowd = zones.iter().filter(|taken| daemon.zone == **taken).count();
+                (crowd, daemon.zone == zone, Reverse(daemon.score(slot)))
             });
             let Some((at, _)) = best else { break };
             let daemon = left.swap_remove(at);

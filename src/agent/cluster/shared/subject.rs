@@ -10,7 +10,7 @@ use crate::{
     judge::Verdict,
     model::{InstanceId, hash},
     monitor::checks::{CheckSpec, Instance, Registration},
-    probe::{Endpoint, Host},
+    probe::{Endpoint, Host, Target},
     source::consul::{Context, Naming, Programs, UniqueIds, external},
     store::{
         CheckRef, Tables, folded,
@@ -105,15 +105,20 @@ pub(super) fn agreed(row: CheckRef<'_>) -> Verdict {
 #[derive(Debug, Default)]
 pub(super) struct Configured {
     pub(super) instances: HashMap<ArcStr, Registration>,
-    /// Equal for daemons that have the same instances and checks.
+    /// Equal for daemons that have the same instances, and checks of the same targets.
     pub(super) digest: u64,
 }
 
 impl Configured {
     pub(super) fn new(registrations: Vec<Registration>) -> Self {
         let hashes = registrations.iter().flat_map(|Registration { instance, checks }| {
-            let ids = checks.iter().map(|check| check.definition.id.as_str()).chain([""]);
-            ids.map(|check| hash::check(instance.id.as_str(), check))
+            let targets = checks.iter().map(|check| {
+                let endpoint = check.endpoint.as_ref().unwrap_or(&instance.endpoint).clone();
+                let target = Target::new(std::sync::Arc::clone(&check.definition.probe), endpoint);
+                format!("{} {}", check.definition.id, target.url())
+            });
+            let all = targets.chain([instance.endpoint.to_string()]);
+            all.map(|text| hash::check(instance.id.as_str(), &text))
         });
         // Without its lowest bits, every reader of JSON can hold it.
         let digest = hashes.fold(0, u64::wrapping_add) >> 11;
@@ -134,9 +139,10 @@ impl Definitions<'_> {
     /// What is probed for a subject, and why any of its checks is not.
     pub(super) fn registration(&self, subject: &Subject) -> (Option<Registration>, Vec<String>) {
         let Some(instance) = self.instance(subject) else {
-            let problem = match subject.is_configured() {
-                true => "this daemon's configuration does not have it",
-                false => "the name of its service is not valid",
+            let problem = if subject.is_configured() {
+                "this daemon's configuration does not have it"
+            } else {
+                "the name of its service is not valid"
             };
             return (None, vec![problem.to_owned()]);
         };

@@ -131,6 +131,10 @@ impl ClusterChecks for Agent {
         instances.flat_map(crate::store::Checked::checks).filter_map(shown).collect()
     }
 
+    fn is_stale(&self) -> bool {
+        self.cluster().is_some_and(|cluster| cluster.catalog.is_stale())
+    }
+
     fn take_changed(&self) -> BTreeSet<ServiceName> {
         let changed = self.shared().map(|shared| &shared.changed);
         changed

@@ -117,12 +117,14 @@ pub(super) struct Voter {
     changed: BTreeSet<Slot>,
     /// The version of the board that has been looked at.
     seen: u64,
+    /// First probes count as due since then, which puts them ahead of repeated ones.
+    started: Instant,
 }
 
 impl Voter {
     pub(super) fn new(agent: Arc<Agent>, shared: Arc<Shared>, self_health: SelfHealth) -> Self {
         let (polls, due, changed) = Default::default();
-        Self { agent, shared, self_health, polls, due, changed, seen: 0 }
+        Self { agent, shared, self_health, polls, due, changed, seen: 0, started: Instant::now() }
     }
 
     /// Never returns.
@@ -150,7 +152,7 @@ impl Voter {
 
     /// Opens and closes polls as the calls come and go.
     fn follow(&mut self, board: &Board) {
-        let (seen, now) = (std::mem::replace(&mut self.seen, board.version), Instant::now());
+        let (seen, first) = (std::mem::replace(&mut self.seen, board.version), self.started);
         for slot in Slot::all().filter(|slot| board.slot(*slot).changed > seen) {
             let mut before = self.polls.remove(&slot).unwrap_or_default();
             let mut polls = HashMap::new();
@@ -158,8 +160,8 @@ impl Voter {
             let asked = asked.filter(|calls| calls.voters.contains(&self.shared.name));
             for call in asked.flat_map(|calls| &calls.checks) {
                 let poll = before.remove(&call.round).unwrap_or_else(|| {
-                    self.due.insert((now, (slot, call.round)));
-                    Poll::new(call.clone(), now)
+                    self.due.insert((first, (slot, call.round)));
+                    Poll::new(call.clone(), first)
                 });
                 polls.insert(call.round, poll);
             }

@@ -68,7 +68,7 @@ fn explain(view: &View, instance: &Instance, check: &CheckSpec) -> Option<Explan
     let mut holding = vec![Holding::new("owner", owner)];
     holding.extend(votes(view, Some(&row)));
     let endpoint = check.endpoint.as_ref().unwrap_or(&instance.endpoint).clone();
-    let stats = Stats { status, changed: row.judged.then(|| row.since()), ..Stats::default() };
+    let known = Stats { status, changed: row.judged.then(|| row.since()), ..Stats::default() };
     Some(Explanation {
         id: format!("{}:{}", instance.id, definition.id),
         consul_id: Some(row.id.to_string()),
@@ -79,7 +79,7 @@ fn explain(view: &View, instance: &Instance, check: &CheckSpec) -> Option<Explan
         target: Target::new(std::sync::Arc::clone(&definition.probe), endpoint).url(),
         interval_seconds: definition.schedule.interval.as_secs_f64(),
         timeout_seconds: definition.schedule.timeout.as_secs_f64(),
-        observed: Observed::of(&stats),
+        observed: Observed::of(&known),
         published: Some(Published::of(&row)),
         thresholds: Thresholds::of(&definition.thresholds),
         ahead: Vec::new(),

@@ -63,7 +63,9 @@ pub(super) struct Call {
     reason: Option<Reason>,
     /// What the votes have decided last.
     decided: Option<Verdict>,
-    /// Whether they still do, and are current.
+    /// The number of the owner's results when they turned against the target; one more must follow.
+    results_before: Option<u64>,
+    /// Whether they still decide, and are current.
     is_confirmed: bool,
     /// The daemons whose votes differ from that.
     dissenters: Vec<ArcStr>,
@@ -271,6 +273,7 @@ impl Owner {
                     own,
                     reason,
                     decided: None,
+                    results_before: None,
                     is_confirmed: false,
                     dissenters: Vec::new(),
                     tally: (0, 0),
@@ -294,10 +297,10 @@ impl Owner {
         let (call, slot) = (case.call.as_mut()?, sources.subject.slot);
         let quorum = self.shared.cluster.config.quorum;
         let agree = usize::from(quorum.agree);
-        let voters = self.voters(sources.board, slot);
-        let cast = voters.iter().map(|voter| sources.board.slot(slot).ballot(voter, call.round));
-        let cast = cast.map(|ballot| ballot.map_or(Vote::Pending, |ballot| ballot.vote));
-        let mut votes: Vec<_> = [call.own].into_iter().chain(cast).collect();
+        let asked = self.voters(sources.board, slot);
+        let ballots = asked.iter().map(|voter| sources.board.slot(slot).ballot(voter, call.round));
+        let others = ballots.map(|ballot| ballot.map_or(Vote::Pending, |ballot| ballot.vote));
+        let mut votes: Vec<_> = [call.own].into_iter().chain(others).collect();
         let is_linked = self.link.incarnation.is_some();
         let critical = votes.iter().filter(|vote| **vote == Vote::Critical).count();
         call.tally = (critical, votes.len());
@@ -306,8 +309,8 @@ impl Owner {
             votes.resize(quorum.of.into(), Vote::Pending);
         }
         let is_overdue = if is_linked {
-            let asked = call.since.max(self.link.since).max(self.link.daemons_changed);
-            asked.elapsed() > PATIENCE + case.check.definition.schedule.timeout
+            let since = call.since.max(self.link.since).max(self.link.daemons_changed);
+            since.elapsed() > PATIENCE + case.check.definition.schedule.timeout
         } else {
             let is_outvoted = call.decided.is_some_and(|verdict| verdict != Verdict::Critical);
             call.since.elapsed() > self.lease_time() && !is_outvoted
@@ -316,9 +319,20 @@ impl Owner {
         if verdict.is_none() && is_overdue && self.is_credible(&case.check, stats, call.since) {
             verdict = quorum::decide_without_pending(agree, &votes);
         }
+        // An owner that has long been outvoted may have backed off, and its path may work again.
+        let overturns = verdict == Some(Verdict::Critical)
+            && call.decided.is_some_and(|before| before != Verdict::Critical);
+        if !overturns || call.own != Vote::Critical {
+            call.results_before = None;
+        } else if call.results_before.is_none_or(|before| results(stats) <= before) {
+            if call.results_before.replace(results(stats)).is_none() {
+                self.rechecks.push_back(case.check.key());
+            }
+            verdict = None;
+        }
         call.is_confirmed = verdict.is_some() && is_linked;
         call.decided = verdict.or(call.decided);
-        let named = [&self.shared.name].into_iter().chain(&voters).zip(&votes);
+        let named = [&self.shared.name].into_iter().chain(&asked).zip(&votes);
         let dissenters = named.filter(|(_, vote)| verdict.is_some_and(|it| vote.dissents(it)));
         call.dissenters = dissenters.map(|(name, _)| name.clone()).collect();
         verdict

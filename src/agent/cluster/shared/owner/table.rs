@@ -135,7 +135,7 @@ impl Owner {
     }
 
     pub(super) fn follow_configuration(&mut self) {
-        self.configured = self.shared.configured.borrow().clone();
+        self.configured.clone_from(&self.shared.configured.borrow());
         self.outdate(Subject::is_configured);
         let ids = self.configured.iter().flat_map(|configured| configured.instances.keys());
         self.outdated.extend(ids.filter_map(|id| Subject::new(NODE, id)));
@@ -252,13 +252,11 @@ impl Owner {
             let is_same = |case: &Case| {
                 case.check.key() == check.key() && case.check.consul_id() == check.consul_id()
             };
-            match former.iter().position(is_same) {
-                Some(at) => former.swap_remove(at).continued_by(check),
-                None => {
-                    let row = subject.row(tables, &check.public_id());
-                    Case::new(check, row.map_or(Verdict::Unknown, subject::agreed))
-                }
+            if let Some(at) = former.iter().position(is_same) {
+                return former.swap_remove(at).continued_by(check);
             }
+            let row = subject.row(tables, &check.public_id());
+            Case::new(check, row.map_or(Verdict::Unknown, subject::agreed))
         });
         let mut cases: Vec<_> = cases.collect();
         cases.shrink_to_fit();

@@ -9,6 +9,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use arcstr::ArcStr;
 use futures_util::{FutureExt as _, future::BoxFuture};
 use serde::Serialize;
+use tokio::time::sleep;
 use tracing::debug;
 
 use super::{
@@ -132,6 +133,18 @@ impl Batch {
     }
 }
 
+/// Whether the write with this receipt has been applied. Waits until etcd and the mirror can tell.
+async fn is_applied(shared: &Shared, receipt: &str) -> bool {
+    loop {
+        if let Ok((found, _)) = shared.cluster.client.get(shared.keys.receipt(&shared.name)).await
+            && shared.cluster.catalog.catch_up().await.is_ok()
+        {
+            return found.is_some_and(|kv| kv.value == receipt.as_bytes());
+        }
+        sleep(RETRY).await;
+    }
+}
+
 /// The edit that makes a row this one; `None` if it is.
 fn put(tables: &Tables, row: Row) -> Option<Edit> {
     let key = row.key();
@@ -154,14 +167,21 @@ impl Owner {
         if batch.edits.is_empty() {
             return None;
         }
-        let (fence, catalog) =
-            (batch.fence(&self.shared, self.index), Arc::clone(&self.shared.cluster.catalog));
+        let (shared, receipt) = (Arc::clone(&self.shared), uuid::Uuid::new_v4().to_string());
+        let mut fence = batch.fence(&shared, self.index);
+        fence.ops.push(op::put(shared.keys.receipt(&shared.name), receipt.as_str()));
         let writing = async move {
+            let catalog = &shared.cluster.catalog;
             let outcome = match catalog.transact_fenced(&fence, |tx| batch.apply(tx)).await {
                 Ok(Fenced::Held { .. }) => Outcome::Committed,
                 Ok(Fenced::Lost) => Outcome::Overtaken,
                 Err(outcome) => outcome,
             };
+            // Its transitions are this daemon's to report, even if the slots have moved by then.
+            let is_unsure = matches!(&outcome, Outcome::Failed(error) if matches!(error.failure(), Some(Failure::Unknown(_))));
+            if is_unsure && is_applied(&shared, &receipt).await {
+                return Answer::Write(batch, Outcome::Committed);
+            }
             Answer::Write(batch, outcome)
         };
         Some(writing.boxed())
@@ -216,8 +236,8 @@ impl Owner {
         let (check, verdict) = (Arc::clone(&case.check), case.agreement.agreed);
         let Some(found) = subject.row(tables, &check.public_id()) else { return };
         let (row, own) = (found.unpack(), check.slot.read());
-        let stats = Stats { verdict, ..own.clone() };
-        let candidate = Candidate { check: &check, stats: &stats, row: &row };
+        let agreed = Stats { verdict, ..own.clone() };
+        let candidate = Candidate { check: &check, stats: &agreed, row: &row };
         let holds = &self.agent.publisher.shared_holds;
         let decision = holds.decide(tables, &self.agent.check_table, candidate, reports);
         let Some(status) = rows::health(decision.status) else { return };
@@ -304,7 +324,7 @@ impl Owner {
             self.with_cases(&update.subject, |_, cases| {
                 match cases.iter_mut().find(|case| case.check.definition.id == update.check) {
                     Some(case) if is_committed => {
-                        case.agreement.committed(update.verdict, update.stored)
+                        case.agreement.committed(update.verdict, update.stored);
                     }
                     Some(case) => case.agreement.failed(is_unsure.then_some(update.stored)),
                     None => {}
