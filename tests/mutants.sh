@@ -15,6 +15,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 patches=(tests/mutants/*.patch)
 if [[ ${1-} == --check ]]; then
+    patches+=(tests/mutants/cluster/*.patch)
     for patch in "${patches[@]}"; do
         git apply --check "$patch" || { echo "mutants.sh: $patch does not apply" >&2; exit 1; }
     done
