@@ -35,7 +35,7 @@ class Stage:
             etcd = {"endpoints": self.relay.endpoints}
             daemon.configure(
                 cluster={"etcd": etcd, "zone": zone, "quorum": {"agree": agree, "of": of}},
-                alertmanagers=[f"http://{lab.BRIDGE}:9093"],
+                alertmanagers=[f"http://{lab.BRIDGE}:{port}" for port in (9093, PORT)],
                 webhooks=[{"url": f"http://{lab.BRIDGE}:{PORT}/webhook"}],
                 # Either would hide a false verdict from the checker.
                 guard={"enabled": False},
@@ -153,8 +153,12 @@ def main():
             print(
                 write.revision, f"{write.at - stage.began:.2f}", write.key, write.value, file=file
             )
+    with (DIRECTORY / "alerts").open("w") as file:
+        for at, sender, alert in stage.world.posts:
+            times = alert["startsAt"], alert["endsAt"]
+            print(f"{at - stage.began:.2f}", sender, alert["labels"].get("target"), *times, file=file)
     if not (checker.check(stage) and settled):
-        sys.exit(f"seed {arguments.seed} failed; the logs and etcd's history are in {DIRECTORY}")
+        sys.exit(f"seed {arguments.seed} failed; logs, alerts and etcd's history are in {DIRECTORY}")
 
 
 if __name__ == "__main__":

@@ -23,6 +23,8 @@ class World:
         self.probes = defaultdict(list)
         self.pages = defaultdict(list)
         self.hooks = defaultdict(dict)
+        # What the daemons tell Alertmanager, for whoever looks into a failure.
+        self.posts = []
 
     def url(self, name):
         return f"http://{TARGETS[int(name[1:]) % 2]}:{PORT}/{name}"
@@ -40,8 +42,10 @@ class World:
         """The address that probed the target most often of late."""
         return Counter(self.probes[name][-3:]).most_common(1)[0][0]
 
-    def notified(self, path, body):
-        if path == "/alertmanager":
+    def notified(self, sender, path, body):
+        if path == "/api/v2/alerts":
+            self.posts += [(time.monotonic(), sender, alert) for alert in body]
+        elif path == "/alertmanager":
             for alert in body["alerts"]:
                 self.pages[alert["labels"]["target"].split("/")[0]].append(alert["status"])
         else:
@@ -59,7 +63,7 @@ class World:
 
             def do_POST(self):
                 body = self.rfile.read(int(self.headers["Content-Length"]))
-                world.notified(self.path, json.loads(body))
+                world.notified(self.client_address[0], self.path, json.loads(body))
                 self.answer(200)
 
             def answer(self, status):

@@ -9,7 +9,10 @@ use super::{
     alert::{Alert, Labels},
     rules::Findings,
 };
-use crate::model::{ServiceName, clock::Timestamp};
+use crate::model::{
+    ServiceName,
+    clock::{self, Timestamp},
+};
 
 /// For how long the end of an alert is repeated, for an Alertmanager that has missed it.
 const RESOLVED_FOR: Duration = Duration::from_secs(15 * 60);
@@ -35,6 +38,8 @@ struct Saved {
     labels: Labels,
     annotations: BTreeMap<String, String>,
     since_ms: i64,
+    #[serde(default)]
+    is_shared: bool,
 }
 
 impl Ledger {
@@ -50,13 +55,18 @@ impl Ledger {
             Vec::new()
         });
         let mut ledger = Self::default();
-        for Saved { labels, annotations, since_ms } in saved {
+        for Saved { labels, annotations, since_ms, is_shared } in saved {
             let Some(Ok(service)) = labels.get("service_name").map(|name| name.parse()) else {
                 continue;
             };
             let since = Timestamp::from_millis(since_ms);
-            let alert =
-                Alert { labels, annotations, link: None, since, ended: None, is_shared: false };
+            let alert = Alert { labels, annotations, link: None, since, ended: None, is_shared };
+            if is_shared {
+                // Other daemons have probed its target meanwhile.
+                let moved = ledger.moved.entry(service).or_default();
+                moved.insert(Arc::clone(&alert.labels), (alert.into(), clock::now()));
+                continue;
+            }
             *ledger.counts.entry(alert.severity().to_owned()).or_default() += 1;
             ledger
                 .firing
@@ -72,9 +82,12 @@ impl Ledger {
             labels: Arc::clone(&alert.labels),
             annotations: alert.annotations.clone(),
             since_ms: alert.since.millis(),
+            is_shared: alert.is_shared,
         };
-        // After a restart, shared checks have other owners.
-        let all = self.firing.values().flat_map(BTreeMap::values).filter(|alert| !alert.is_shared);
+        let moved = self.moved.values().flat_map(BTreeMap::values).map(|(alert, _)| alert);
+        // An alert about a whole shared check is kept up by the owners of its targets.
+        let all = self.firing.values().flat_map(BTreeMap::values).chain(moved);
+        let all = all.filter(|alert| !alert.is_shared || alert.labels.contains_key("target"));
         let all: Vec<_> = all.map(saved).collect();
         serde_json::to_vec(&all).expect("maps of strings are JSON")
     }
@@ -143,7 +156,7 @@ impl Ledger {
             let is_over = if elsewhere.owns(labels) {
                 now.since(*at) >= SETTLING && elsewhere.has_recovered(labels)
             } else {
-                !undecided.contains(labels)
+                !(undecided.contains(labels) || elsewhere.is_stale)
             };
             changed.extend(
                 is_over.then(|| Arc::new(Alert { ended: Some(now), ..Alert::clone(alert) })),

@@ -305,3 +305,29 @@ fn a_former_owner_ends_its_alert_when_a_current_catalog_shows_the_recovery() {
     assert_eq!(step(30, &[], Status::Passing, false), (vec![true], 0));
     assert_eq!(step(40, &[], Status::Passing, false), (vec![], 0));
 }
+
+#[tokio::test]
+async fn a_restarted_owner_ends_its_alert_only_when_a_current_catalog_shows_the_recovery() {
+    let folder = tempfile::tempdir().unwrap();
+    let rig = Rig::new(folder.path(), &["a"]);
+    let check = Arc::clone(&rig.alerter.check_table.checks()[0]);
+    check.slot.agree(Status::Critical);
+    let (rules, mut ledger) = (Rules::new(&Alerting::default(), false, ""), Ledger::default());
+    let findings = rules.evaluate(&rig.alerter.check_table.service("web.shop"), &[], clock::now());
+    assert_eq!(ledger.update(&check.service, findings, true, clock::now()).len(), 1);
+    std::fs::write(&rig.alerter.file, ledger.to_json()).unwrap();
+
+    let mut ledger = Ledger::load(&rig.alerter.file).await;
+    let now = clock::now().after(Duration::from_secs(10));
+    assert!(ledger.due(now).is_empty(), "its present owner repeats it");
+    let mut step = |catalog: Vec<(&'static str, Status)>, is_stale| {
+        let shared = Catalog(catalog.into()).of_service(&check.service);
+        let mut findings = rules.evaluate(&[], &shared, now);
+        findings.elsewhere.is_stale = is_stale;
+        let news = ledger.update(&check.service, findings, true, now);
+        news.iter().map(|alert| alert.ended.is_some()).collect::<Vec<_>>()
+    };
+    assert!(step(vec![], true).is_empty(), "the catalog has not been read");
+    assert!(step(vec![("a", Status::Critical)], false).is_empty());
+    assert_eq!(step(vec![("a", Status::Passing)], false), [true]);
+}
