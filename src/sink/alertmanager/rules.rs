@@ -176,7 +176,7 @@ impl Rules {
             tally.any = Some(check);
             match check.slot.status() {
                 _ if !failing.is_empty() && failing.contains(&check.key()) => {
-                    tally.critical.push(check)
+                    tally.critical.push(check);
                 }
                 Status::Critical => tally.critical.push(check),
                 Status::Unknown => tally.unknown.push(check),
