@@ -225,7 +225,10 @@ fn the_guard_counts_all_daemons_on_etcd() {
     assert_eq!(rig.alerts().iter().filter(|it| it.ends_with('*')).count(), 1, "{:?}", rig.alerts());
     rig.world().down.clear();
     rig.expect(|rig| rig.failing("web"), &[]);
-    wait_until("every alert ends", SOON, || rig.alerts().len() == 26);
+    wait_for("every alert ends, once", SOON, || {
+        let alerts = rig.alerts();
+        if alerts.len() == 26 { Ok(()) } else { Err(format!("{alerts:?}")) }
+    });
     wait_until("every recovery is reported", SOON, || rig.changes().len() == 24);
 }
 

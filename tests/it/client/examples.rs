@@ -52,6 +52,7 @@ fn no_call_is_lost_through_a_rolling_restart_and_a_stop_of_the_registry() {
     let daemon = daemon_at(folder.path(), stage.registry);
     let mut addresses = [3, 4, 5].map(own_address);
     let mut servers = addresses.map(|address| stage.server(address, "5"));
+    wait_for("all are registered", || statuses(&daemon, "demo") == ["passing"; 3]);
     let client = stage.start("grpc_client", &[]);
     for address in addresses {
         wait_for_calls(&client, address);
