@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use self::rig::{LEASE, Rig, SOON, relay, sum};
 use crate::{
-    rig::{run, wait_until, words},
+    rig::{run, wait_for, wait_until, words},
     support::daemon::program,
 };
 
