@@ -182,8 +182,8 @@ RUST_BACKTRACE=0 cargo test "${features[@]}" --test live the_daemon -- --nocaptu
 heading "/probe beside blackbox_exporter"
 RUST_BACKTRACE=0 cargo test "${features[@]}" --test live blackbox -- --nocapture
 
-heading "etcd (clusters that are probed, and the store beside it)"
-RUST_BACKTRACE=0 cargo test "${features[@]}" --test live etcd -- --nocapture
+heading "etcd (clusters that are probed, the store beside it, members, shared checks)"
+RUST_BACKTRACE=0 cargo test "${features[@]}" --test live etcd -- --nocapture --test-threads 1
 
 heading "the tests of Consul's API again, with the catalog in etcd"
 ROLLCALL_TEST_CATALOG=etcd PROPTEST_CASES=16 cargo test "${features[@]}" --lib -- --test-threads 6 \
