@@ -20,7 +20,8 @@ from pathlib import Path
 import lab
 
 LEASE = 5
-INTERVAL = 20
+# That of an external check which names none.
+INTERVAL = 30
 NODES = 100
 
 
@@ -143,7 +144,7 @@ def measure(binary: Path, checks: int, directory: Path) -> bool:
     register_nodes(three[0], {"external-node": "true"})
     time.sleep(INTERVAL * 1.3)
     lab.wait_until_steady(three, checks, 300)
-    time.sleep(INTERVAL * 1.3)
+    time.sleep(5)
     revision, before = etcd[0].revision(), targets.owners(checks)
     held = [
         bounded("writes to etcd while every check was probed", etcd[0].revision() - revision, 0)
@@ -157,14 +158,15 @@ def measure(binary: Path, checks: int, directory: Path) -> bool:
     held.append(bounded("checks moved by a join, over the ideal share", moved / (checks / 4), 1.25))
 
     orphans = {check for check, owner in after.items() if owner == fourth.address}
-    count, killed, last = len(orphans), time.time(), 0.0
+    count, killed, times = len(orphans), time.time(), []
     fourth.end()
-    for at, prober, check in targets.probes(LEASE + INTERVAL * 1.3):
+    for at, prober, check in targets.probes(LEASE + 10):
         if check in orphans and prober != fourth.address:
             orphans.remove(check)
-            last = at - killed
-    what = f"seconds until all {count} checks of a killed daemon were probed again"
-    held.append(bounded(what, float("inf") if orphans else last, LEASE + 3))
+            times.append(at - killed)
+    print(f"seconds until the first check of a killed daemon was probed again: {min(times):.2f}")
+    what = f"seconds until all {count} were"
+    held.append(bounded(what, float("inf") if orphans else max(times), LEASE + 3))
     return all(held)
 
 
