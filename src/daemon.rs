@@ -238,16 +238,26 @@ impl Daemon {
 
         let fault = supervise(&mut tasks, &mut stop, &core.leave).await;
         announce_stop(&core, grace);
-        tokio::select! {
-            stopped = wind_up(&core, &stops, &mut tasks, grace, &saver) => match (fault, stopped) {
-                (Some(fault), _) => Err(fault),
-                (None, Err(error)) => Err(Fault::State(error)),
-                (None, Ok(())) => Ok(Stopped::InOrder),
-            },
-            () = stop.next() => {
-                warn!("Second signal received; stopping immediately");
-                Ok(Stopped::AtOnce)
-            }
+        let stopping = Box::pin(wind_up(&core, &stops, &mut tasks, grace, &saver));
+        finish(stopping, fault, &mut stop).await
+    }
+}
+
+/// Waits for the end of an orderly stop, or for a second signal.
+async fn finish(
+    stopping: impl Future<Output = Result<(), checkpoint::Error>>,
+    fault: Option<Fault>,
+    stop: &mut Stop,
+) -> Result<Stopped, Fault> {
+    tokio::select! {
+        stopped = stopping => match (fault, stopped) {
+            (Some(fault), _) => Err(fault),
+            (None, Err(error)) => Err(Fault::State(error)),
+            (None, Ok(())) => Ok(Stopped::InOrder),
+        },
+        () = stop.next() => {
+            warn!("Second signal received; stopping immediately");
+            Ok(Stopped::AtOnce)
         }
     }
 }

@@ -96,9 +96,7 @@ impl Publisher {
                 () = dirty.wait() => (Vec::new(), Vec::new(), false),
             };
             changed.append(&mut dirty.take_changed());
-            if let Some(shared) = self.shared.get() {
-                shared.notice(&changed);
-            }
+            self.tell_owner(&changed);
             let later = if is_over { Output::Now } else { Output::Later };
             let is_written = self.publish_or_retry(changed, later).await
                 & self.publish_or_retry(output, Output::Now).await;
@@ -114,6 +112,13 @@ impl Publisher {
                 // New changes have to wait too, since writing them would fail as well.
                 drop(timeout(RETRY, stop.cancelled()).await);
             }
+        }
+    }
+
+    /// In a cluster, the owner of shared checks publishes those among these.
+    fn tell_owner(&self, changed: &[CheckKey]) {
+        if let Some(shared) = self.shared.get() {
+            shared.notice(changed);
         }
     }
 
