@@ -1,7 +1,7 @@
 //! Removes tags and metadata whose time to live has passed.
 //!
 //! Only instances that clients have registered with this daemon lose any: a file or a source would put
-//! them back. Each instance that has something to lose has a note with its [`Age`]. Registering deletes
+//! them back. Each instance that has something to lose has a note with its `Age`. Registering deletes
 //! the note and the next round writes a new one, so nothing expires early.
 
 use std::{

@@ -1,7 +1,7 @@
 //! The single results of chosen services: kept for a replay or a release gate, or passed on to a gate
 //! that is watching.
 //!
-//! A class remembers that nobody wants its results ([`Extras`]), so other checks never get here.
+//! A class remembers that nobody wants its results (`Extras`), so other checks never get here.
 
 use std::{
     collections::{HashMap, VecDeque},

@@ -3,7 +3,7 @@
 //! A module is prepared once, when its file is read. Aiming it at a target only parses the target.
 //! Names, connections, TLS and the protocols are those of all other probes, under the same egress
 //! policy; each file below this one adds the exporter's way of judging and reporting one probe type.
-//! A module is run on request, by an [`Exporter`], or on a schedule, as a check.
+//! A module is run on request, by an `Exporter`, or on a schedule, as a check.
 
 mod address;
 mod check;
