@@ -3,7 +3,7 @@
 
     PYTHONPATH=tests/cluster tests/netns.sh benches/cluster.py BINARY [--checks N]
 
-Takes about five minutes, and fails if a bound is missed. Who probed what and when is read from the
+Takes about four minutes, and fails if a bound is missed. Who probed what and when is read from the
 access log of nginx, which plays every target.
 """
 
