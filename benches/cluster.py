@@ -44,8 +44,9 @@ class Targets:
         with self.log.open() as log:
             log.seek(0, 2)
             time.sleep(seconds)
+            # nginx appends whole lines.
             lines = log.readlines()
-        for line in lines[1:-1]:
+        for line in lines:
             at, prober, check = line.split()
             yield float(at), prober, check
 
