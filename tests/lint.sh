@@ -11,11 +11,18 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 # Files that are older than these checks. Any other file is covered without being listed.
 exempt=(
-    .ci/run
     alerts/check.sh
     benches/run.sh
     dashboards/check.py
     deploy/demo/run.sh
+    tests/compat/check-fixture.py
+    tests/compat/check-later-fixture.py
+    tests/compat/common.py
+    tests/compat/later.py
+    tests/compat/make-fixture.py
+    tests/compat/make-later-fixture.py
+    tests/compat/rust-shapes.py
+    tests/compat/surface.py
     tests/cost.sh
     tests/debian.sh
     tests/image.sh
@@ -26,7 +33,6 @@ exempt=(
     tests/live/health.py
     tests/mutants.sh
     tests/powercut.sh
-    tests/run.sh
     tests/unit.sh
 )
 
