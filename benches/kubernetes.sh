@@ -19,7 +19,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 source tests/kubernetes/setup.sh
 
 reason=$(obstacle)
-[[ -z $reason ]] || die "this machine cannot run the cluster: ${reason#cluster: }"
+[[ -z $reason ]] || die "$reason"
 install_tools >&2 <<'END'
 nginx nginx-light
 prometheus-blackbox-exporter prometheus-blackbox-exporter

@@ -1,6 +1,9 @@
 # shellcheck shell=bash
 # Installs conda-forge's packages for tests: programs that Debian lacks. To be sourced.
 
+# Names the client for conda-forge that this machine has; fails if there is none.
+conda_tool() { command -v micromamba || command -v mamba || command -v conda; }
+
 # conda_install PREFIX PACKAGE...
 #
 # Makes PREFIX an environment with exactly these packages (`name` or `name=version`), whose programs
@@ -18,10 +21,7 @@ conda_install() {
     if [[ -f $stamp && $(<"$stamp") == "$*" ]]; then
         return 0
     fi
-    for tool in micromamba mamba conda ''; do
-        ! command -v "$tool" >/dev/null || break
-    done
-    if [[ -z $tool ]]; then
+    if ! tool=$(conda_tool); then
         echo "cannot install $* from conda-forge: none of micromamba, mamba and conda is on PATH" >&2
         return 1
     fi

@@ -187,7 +187,7 @@ def operator_objects():
     """the API server accepts the PodMonitor and the PrometheusRule"""
     crds = os.environ["PROMETHEUS_OPERATOR_CRDS"]
     if not crds:
-        return "PROMETHEUS_OPERATOR_CRDS names no directory"
+        return "the PodMonitor and the PrometheusRule: PROMETHEUS_OPERATOR_CRDS names no directory"
     run("kubectl", "apply", "--server-side", "--filename", Path(crds))
     run(
         "kubectl",

@@ -5,7 +5,7 @@ import time
 from lab import CLUSTER, call, expect, run, until
 from monitoring import health, inhibited, labels, notifications, notified, total
 from reloading import containers
-from workloads import create_pod, fail, mend, target_of
+from workloads import create_pod, fail, mend, ready_pods, target_of
 
 NAMED = 'ALERTS{alertname="RollcallNodeUnreachable",alertstate="firing"}'
 
@@ -102,6 +102,8 @@ def api_outage(pod):
         90,
     )
     create_pod("shop", "afterwards", nodeName="node1")
+    # After the outage kubelet itself may take a minute to hear of a new pod.
+    ready_pods("shop", "afterwards")
     until("a pod that is created afterwards", lambda: health("afterwards.shop"), [1])
     after = labels(
         checks.replace("}", ',target!="afterwards.shop"}'), "target", "check", "node"

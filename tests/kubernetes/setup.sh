@@ -12,11 +12,13 @@ export PATH=$PATH:/usr/sbin
 cluster=$PWD/tests/kubernetes/cluster.sh
 venv=$PWD/target/kubernetes/venv
 
-# obstacle: prints why this machine cannot run the cluster, if it cannot.
+# obstacle: prints why the cluster cannot run here, if it cannot.
 obstacle() {
-    "$cluster" check 2>&1 || return 0
-    if [[ ! -e $ROLLCALL_K8S_DIR/tools/done || ! -x target/conda/prometheus/bin/prometheus ]]; then
-        type -P micromamba mamba conda | grep -q . || echo "needs micromamba, mamba or conda"
+    local reason
+    if ! reason=$("$cluster" check 2>&1); then
+        echo "NOT TESTED: Kubernetes ${reason#cluster: }"
+    elif [[ ! -e $ROLLCALL_K8S_DIR/tools/done || ! -x target/conda/prometheus/bin/prometheus ]]; then
+        conda_tool >/dev/null || echo "NOT INSTALLED: Kubernetes needs micromamba, mamba or conda"
     fi
 }
 
@@ -30,8 +32,9 @@ install_tools() {
     )
     ((${#packages[@]} == 0)) || install_packages "${packages[@]}"
     "$cluster" install
-    # Debian's Prometheus is built without the discovery of Kubernetes.
-    conda_install target/conda/prometheus prometheus
+    # Debian's Prometheus is built without the discovery of Kubernetes. The list is the one of
+    # tests/live/clients/install.sh, as another would replace the environment.
+    conda_install target/conda/prometheus 'prometheus>=2.34'
     if ! "$venv/bin/python" -c 'import yaml' 2>/dev/null; then
         python3 -m venv --clear "$venv"
         "$venv/bin/python" -m pip install -q --disable-pip-version-check 'PyYAML>=6'
