@@ -4,14 +4,19 @@
 #
 #   tests/deny.sh             what needs no network beyond the crates themselves
 #   tests/deny.sh advisories  known vulnerabilities; downloads RustSec's database
+#   tests/deny.sh --install   only install what is needed
 set -euo pipefail
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 if ! command -v cargo-deny >/dev/null; then
     # shellcheck source=tests/conda.sh
     source tests/conda.sh
-    conda_install target/conda/cargo-deny 'cargo-deny>=0.18' || exit 77
+    conda_install target/conda/cargo-deny 'cargo-deny>=0.18' || {
+        echo "NOT INSTALLED: cargo-deny, from conda-forge"
+        exit 77
+    }
     PATH=$PWD/target/conda/cargo-deny/bin:$PATH
 fi
+[[ ${1-} != --install ]] || exit 0
 (($#)) || set -- bans licenses sources
 cargo deny --locked check --allow duplicate --allow license-not-encountered "$@"

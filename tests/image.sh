@@ -21,7 +21,7 @@ daemon=
 
 say() { printf '%s\n' "$*"; }
 die() { say "image.sh: $*" >&2; exit 1; }
-skip() { say "image.sh: SKIPPED: $*"; exit 0; }
+skip() { say "NOT ${2:-TESTED}: the image: $1"; exit 77; }
 
 passed=0
 ok() { say "ok    $*"; passed=$((passed + 1)); }
@@ -78,8 +78,8 @@ install() {
     DEBIAN_FRONTEND=noninteractive apt-get install -qq -y --no-install-recommends "$@" >/dev/null
 }
 
-command -v buildah >/dev/null || install buildah || skip "buildah is not here and cannot be installed"
-[[ $EUID == 0 ]] || die "needs root, to mount the image and to change to the daemon's user"
+command -v buildah >/dev/null || install buildah || skip "buildah is not here and cannot be installed" INSTALLED
+[[ $EUID == 0 ]] || skip "needs root, to mount the image and to change to the daemon's user"
 for need in curl:curl readelf:binutils ip:iproute2 setpriv:util-linux musl-gcc:musl-tools; do
     command -v "${need%:*}" >/dev/null || install "${need#*:}" || die "needs ${need%:*}"
 done

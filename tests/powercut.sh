@@ -4,17 +4,25 @@
 # is mounted again before the next start. Needs root, a loop device, ext4, and python3 for the ioctl.
 #
 #   tests/powercut.sh [ROUNDS]    120 by default
+#
+# CRASH_PROGRAM names a build of tests/crash; otherwise cargo makes one, with POWERCUT_PROFILE.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 skip() {
-    echo "power cut: skipped: $1"
-    exit 0
+    echo "NOT ${2:-TESTED}: power cuts: $1"
+    exit 77
 }
 
 ((EUID == 0)) || skip "needs root"
-command -v mkfs.ext4 >/dev/null || skip "needs mkfs.ext4 (e2fsprogs)"
-command -v python3 >/dev/null || skip "needs python3"
+command -v mkfs.ext4 >/dev/null || skip "needs mkfs.ext4 (e2fsprogs)" INSTALLED
+command -v python3 >/dev/null || skip "needs python3" INSTALLED
+
+# A container that started meanwhile would get a copy of the mount, and keep it from ending.
+if [[ -z ${POWERCUT_OWN_MOUNTS-} ]]; then
+    unshare --mount true 2>/dev/null || skip "needs a mount namespace"
+    POWERCUT_OWN_MOUNTS=yes exec unshare --mount tests/powercut.sh "$@"
+fi
 
 work=$(mktemp -d)
 mounted=$work/mounted
@@ -42,6 +50,7 @@ mount -o loop "$work/image" "$mounted" 2>/dev/null || skip "no loop device can b
 "$work/power" cut </dev/null 2>/dev/null || skip "ext4 here cannot be shut down"
 "$work/power" restore
 
+program=(cargo test ${POWERCUT_PROFILE:+--profile "$POWERCUT_PROFILE"} --locked --all-features --test crash --)
+[[ -z ${CRASH_PROGRAM-} ]] || program=("$CRASH_PROGRAM")
 CRASH_ROUNDS=${1:-120} CRASH_DIR=$mounted CRASH_CUT=$work/power RUST_BACKTRACE=0 \
-    cargo test ${POWERCUT_PROFILE:+--profile "$POWERCUT_PROFILE"} --locked --all-features \
-    --test crash -- --nocapture kill
+    "${program[@]}" --nocapture kill

@@ -1,239 +1,206 @@
 #!/usr/bin/env bash
-# Runs all tests, and installs what they need before: on a machine with a Rust toolchain and
-# access to Debian's packages, PyPI and crates.io (for the clients of Consul also to npm, conda-forge
-# and Go's module proxy: what cannot be had is skipped, and said), this is the only command. Runs from anywhere,
-# as often as you like; what is installed already is left alone. Stops at the first failure.
+# Runs the stages of tests/stages.sh, after installing and building what they need. Goes on after a
+# failure, and ends with each stage's time and every skip. Runs from anywhere; see docs/testing.md.
 #
-#   tests/run.sh            everything
-#   tests/run.sh quick      format, lints, unit and integration tests
-#   tests/run.sh --install  only install what is needed
+#   tests/run.sh [OPTION...]           the default stages
+#   tests/run.sh [OPTION...] quick     format, lints, unit and integration tests
+#   tests/run.sh [OPTION...] release   the default stages, the image, costs, and long rounds of faults
+#   tests/run.sh [OPTION...] STAGE...  only these
+#
+#   --list     name the stages
+#   --install  only install what they need
+#   --strict   fail on any skip; with CI=true, a skip for want of a program fails anyway
+#   --serial   one stage at a time
 set -euo pipefail
 export LC_ALL=C
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-venv=target/live-venv
-clients=target/live-clients
-began=$SECONDS
+logs=target/test-logs
+capacity=$(($(nproc) * 100))
+# Ends a stage that hangs, so that there is a summary.
+limit=45m
 
-# What could not be tested here; told at the end.
-untested=()
+ci=
+if [[ ${CI:-false} != false ]]; then
+    ci=yes
+    # A checkout that is built once has no use for these.
+    export CARGO_PROFILE_DEV_DEBUG=${CARGO_PROFILE_DEV_DEBUG:-0} CARGO_INCREMENTAL=${CARGO_INCREMENTAL:-0}
+fi
 
-# One set of features for every cargo command, so that nothing is compiled twice.
-features=(--locked --all-features)
+# --- Which stages -------------------------------------------------------------------------
 
-# Begins a stage, and notes how long the one before has taken.
-stages=() stage='' stage_began=$SECONDS
-heading() {
-    [[ -z $stage ]] || stages+=("$(printf '%5d s  %s' $((SECONDS - stage_began)) "$stage")")
-    stage=$1 stage_began=$SECONDS
-    printf '\n=== [%3d s] %s\n' $((SECONDS - began)) "$1"
-}
+strict='' serial='' only_install='' words=()
+for word; do
+    case $word in
+        --strict) strict=yes ;;
+        --serial) serial=yes ;;
+        --install) only_install=yes ;;
+        --list) exec tests/stages.sh --list ;;
+        -*) sed -n '5,13s/^# \?//p' tests/run.sh >&2 && exit 2 ;;
+        *) words+=("$word") ;;
+    esac
+done
+((${#words[@]})) || words=(default)
 
-finish() {
-    heading "time of each stage"
-    printf '%s\n' "${stages[@]}"
-    for what in "${untested[@]}"; do
-        heading "NOT TESTED: $what"
+declare -A load=()
+declare -A sets=([quick]='quick default release' [default]='default release' [release]=release)
+stages=()
+while read -r name set share _; do
+    load[$name]=$share
+    for word in "${words[@]}"; do
+        if [[ " $name ${sets[$set]} " == *" $word "* ]]; then
+            stages+=("$name")
+            break
+        fi
     done
-    heading "$1"
-    exit 0
+done < <(tests/stages.sh --list)
+for word in "${words[@]}"; do
+    if [[ ! -v load[$word] && ! -v sets[$word] ]]; then
+        echo "$0: there is no stage $word; see $0 --list" >&2
+        exit 2
+    fi
+done
+[[ -z $only_install ]] || exec tests/install.sh "${stages[@]}"
+
+# --- Running ------------------------------------------------------------------------------
+
+declare -A running=() began=() took=() verdict=()
+ended=() skips=()
+
+say() { printf '[%4d s] %s\n' "$SECONDS" "$*"; }
+
+# In a session of its own, which Linux gives its own share of the CPUs, and which can be ended whole.
+start() {
+    local idle=()
+    # Without a build, no stage has deadlines to give way to.
+    [[ ${load[$1]-} != idle || ! -v verdict[build] ]] || idle=(--idle)
+    say "$1 begins"
+    began[$1]=$SECONDS
+    # A shell has its background jobs ignore SIGINT, and tests send it.
+    env --default-signal setsid timeout --verbose --kill-after=30 "$limit" \
+        tests/stages.sh "${idle[@]}" "$1" </dev/null >"$logs/$1.log" 2>&1 &
+    running[$1]=$!
 }
 
-case ${1-} in
-    '' | quick | --install) ;;
-    *) echo "usage: $0 [quick | --install]" >&2 && exit 2 ;;
-esac
-
-# --- Installing ---------------------------------------------------------------------------
-
-source tests/conda.sh
-source tests/debian.sh
-
-# Names the Debian packages whose programs are missing.
-missing_packages() {
-    packages_of_missing <<'END'
-cc gcc
-cc libc6-dev
-nginx nginx-light
-redis-server redis-server
-etcd etcd-server
-etcdctl etcd-client
-gunicorn gunicorn
-tinyproxy tinyproxy-bin
-mariadbd mariadb-server
-mariadb mariadb-client
-prometheus prometheus
-promtool prometheus
-prometheus-alertmanager prometheus-alertmanager
-amtool prometheus-alertmanager
-prometheus-blackbox-exporter prometheus-blackbox-exporter
-python3 python3
-dig bind9-dnsutils
-curl curl
-haproxy haproxy
-script bsdutils
-openssl openssl
-node nodejs
-npm npm
-go golang-go
-setpriv util-linux
-unshare util-linux
-ip iproute2
-nft nftables
-strace strace
-valgrind valgrind
-mkfs.ext4 e2fsprogs
-END
-    # Debian keeps the part of Python that makes environments in a package of its own.
-    python3 -c 'import ensurepip, venv' 2>/dev/null || echo python3-venv
+# conclude STAGE STATUS: judges a stage by its exit status and the skips in its log.
+conclude() {
+    local name=$1 status=$2 found skip result=ok
+    mapfile -t found < <(grep -aoE 'NOT (TESTED|INSTALLED): .*' "$logs/$name.log" | sort -u)
+    if ((status == 77 && ${#found[@]} == 0)); then
+        found=("SKIPPED: $(tail -n 1 "$logs/$name.log")")
+    fi
+    ((status != 77)) || result=skipped
+    ((status == 0 || status == 77)) || result=FAILED
+    for skip in "${found[@]}"; do
+        skips+=("$name: $skip")
+        if [[ $strict || ($ci && $skip != 'NOT TESTED: '*) ]]; then
+            result=FAILED
+        fi
+    done
+    ended+=("$name")
+    verdict[$name]=$result took[$name]=$((SECONDS - began[$name]))
+    say "$name: $result after ${took[$name]} s"
+    if [[ $result == FAILED ]]; then
+        tail -n 120 "$logs/$name.log" | cut -c 1-500 | sed 's/^/    | /'
+    else
+        sed -n 's/^test result: /    /p' "$logs/$name.log"
+    fi
 }
 
-install_all() {
-    local packages component
-    mapfile -t packages < <(missing_packages | sort -u)
-    if ((${#packages[@]})); then
-        install_packages "${packages[@]}"
-    fi
-    if ! "$venv/bin/python" -c 'import grpc, grpc_health, opentelemetry.proto' 2>/dev/null; then
-        rm -rf "$venv"
-        python3 -m venv "$venv"
-        "$venv/bin/python" -m pip install -q 'grpcio>=1.60' 'grpcio-health-checking>=1.60' opentelemetry-proto
-    fi
-    tests/live/clients/install.sh "$clients" "$venv/bin/python"
-    conda_install target/conda/grpcurl grpcurl || untested+=("grpcurl: it could not be installed")
-    conda_install target/conda/consul consul || untested+=("beside Consul: it could not be installed")
-    tests/lint.sh --install
-    tests/browser/run.sh --install
-    for component in rustfmt clippy; do
-        cargo "${component/rustfmt/fmt}" --version >/dev/null 2>&1 || rustup component add "$component"
+# Waits until at least one stage has ended.
+await_some() {
+    local name status before=${#running[@]}
+    while ((${#running[@]} == before)); do
+        sleep 0.2
+        for name in "${!running[@]}"; do
+            ! kill -0 "${running[$name]}" 2>/dev/null || continue
+            status=0
+            wait "${running[$name]}" || status=$?
+            unset "running[$name]"
+            conclude "$name" "$status"
+        done
     done
 }
 
-# --- Testing ------------------------------------------------------------------------------
+# Whether a stage can begin beside those that run.
+fits() {
+    local name sum=0 busy=0
+    ((${#running[@]})) || return 0
+    [[ -z $serial ]] || return 1
+    for name in "${!running[@]}" "$1"; do
+        case ${load[$name]} in
+            all) return 1 ;;
+            idle) ;;
+            *) sum=$((sum + load[$name])) busy=$((busy + 1)) ;;
+        esac
+    done
+    [[ ${load[$1]} == idle ]] || ((busy == 1 || sum <= capacity))
+}
 
-heading "install what the tests need"
-install_all
-[[ ${1-} != --install ]] || exit 0
+interrupt() {
+    trap '' INT TERM
+    ((${#running[@]} == 0)) || kill -TERM "${running[@]}" 2>/dev/null || true
+    wait
+    exit 130
+}
+trap interrupt INT TERM
 
-heading "format"
-cargo fmt --all -- --check
+mkdir -p "$logs"
+say "the logs are in $logs"
 
-heading "lints"
-cargo clippy "${features[@]}" --all-targets -- -D warnings
-cargo clippy --locked --no-default-features -- -D warnings
-
-heading "lints of scripts (shellcheck, ruff, mypy)"
-tests/lint.sh
-
-heading "unit and integration tests"
-tests=(cargo test "${features[@]}" --lib --bins --test it)
-"${tests[@]}" --no-run
-# Some tests run the examples of the client.
-cargo build "${features[@]}" --examples
-if tests/netns.sh true; then
-    tests/netns.sh --strict "${tests[@]}" --offline
-else
-    untested+=("whatever needs a network namespace: this machine allows none")
-    "${tests[@]}"
-fi
-
-[[ ${1-} != quick ]] || finish "quick tests passed"
-
-heading "documentation"
-RUSTDOCFLAGS='-D warnings' cargo doc "${features[@]}" --no-deps
-cargo test "${features[@]}" --doc client/src
-
-heading "licences, sources and bans of dependencies (cargo deny)"
-denied=0
-tests/deny.sh || denied=$?
-case $denied in
-    0) ;;
-    77) untested+=("cargo deny: it cannot be installed") ;;
-    *) exit "$denied" ;;
-esac
-
-heading "what earlier releases offered and stored"
-if [[ -d ../shared ]]; then
-    compat=(env ROLLCALL_BIN="$PWD/target/debug/rollcall" PYTHONDONTWRITEBYTECODE=1 python3)
-    "${compat[@]}" ../shared/compat/check-fixture.py
-    "${compat[@]}" ../shared/compat/surface.py --check
-else
-    echo "skipped: there is no ../shared"
-    untested+=("compatibility with earlier releases: there is no ../shared")
-fi
-
-heading "planted bugs still apply"
-tests/mutants.sh --check
-
-heading "what survives: kills, power cuts, failing and full disks"
-RUST_BACKTRACE=0 cargo test "${features[@]}" --test crash -- --nocapture --test-threads 1
-tests/powercut.sh 15
-
-heading "rules, runbooks and routing (promtool, amtool)"
-alerts/check.sh
-
-heading "dashboards"
-python3 dashboards/check.py
-
-heading "live stage (nginx, Redis, etcd, gRPC, gunicorn, MariaDB, Prometheus, Alertmanager)"
-RUST_BACKTRACE=0 cargo test "${features[@]}" --test live the_daemon -- --nocapture
-
-heading "/probe beside blackbox_exporter"
-RUST_BACKTRACE=0 cargo test "${features[@]}" --test live blackbox -- --nocapture
-
-heading "etcd (clusters that are probed, the store beside it, members, shared checks)"
-RUST_BACKTRACE=0 cargo test "${features[@]}" --test live etcd -- --nocapture --test-threads 1
-
-heading "the tests of Consul's API again, with the catalog in etcd"
-ROLLCALL_TEST_CATALOG=etcd PROPTEST_CASES=16 cargo test "${features[@]}" --lib -- --test-threads 6 \
-    api::tests::{access::indirect,agent,catalog,consul,filter,fired,grpc,idempotency,index,kv}:: \
-    api::tests::{limits,mistyped,register,routes,session,strange,txn}::
-
-heading "clients of Consul (py-consul, Node.js, Go, Prometheus' discovery, grpcurl, curl)"
-RUST_BACKTRACE=0 cargo test "${features[@]}" --test live clients_of_consul -- --nocapture
-
-heading "a cluster under faults (three etcd members, five daemons, Alertmanager)"
-faulted=0
-tests/cluster/run.sh target/debug/rollcall || faulted=$?
-case $faulted in
-    0) ;;
-    77) untested+=("a cluster under faults: this machine allows no network namespace") ;;
-    *) exit "$faulted" ;;
-esac
-
-heading "beside a real Consul"
-RUST_BACKTRACE=0 cargo test "${features[@]}" --test live beside_consul -- --nocapture
-
-heading "web page (Chromium)"
-tests/browser/run.sh target/debug/rollcall
-
-heading "demo"
-DEMO_BINARY=$PWD/target/debug/rollcall DEMO_HTTP_PORT=28500 DEMO_GRPC_PORT=28502 \
-    DEMO_WEB_PORT=28081 DEMO_CACHE_PORT=28379 DEMO_PROMETHEUS_PORT=28090 \
-    DEMO_ALERTMANAGER_PORT=28093 DEMO_PAGER_PORT=28094 deploy/demo/run.sh --once
-
-heading "systemd unit"
-tests/unit.sh "$PWD/target/debug/rollcall"
-
-heading "container image"
-PROFILE=fast tests/image.sh
-
-heading "what a probe costs, in instructions and system calls"
-optimised=(target/image/cargo/*/fast/rollcall)
-if [[ ! -x ${optimised[0]} ]]; then
-    # There was no image to be built here.
-    cargo build --locked --package rollcall --profile fast
-    optimised=(target/fast/rollcall)
-fi
-tests/cost.sh "${optimised[0]}"
-
-heading "Kubernetes (the Helm chart on three nodes, Prometheus, Alertmanager)"
-tests/kubernetes/run.sh "${optimised[0]}"
-
-# A client that could not be had is told once more at the end.
-for missing in "$clients"/*.missing; do
-    [[ ! -e $missing ]] || untested+=("client $(basename "$missing" .missing): $(<"$missing")")
+tests/install.sh --compiler
+for name in "${stages[@]}"; do
+    if [[ ${load[$name]} != idle ]]; then
+        start build
+        break
+    fi
 done
 
-finish "all tests passed"
+# In the foreground, where sudo can ask for a password.
+say "install begins"
+began[install]=$SECONDS
+status=0
+tests/install.sh "${stages[@]}" >"$logs/install.log" 2>&1 || status=$?
+conclude install "$status"
+((${#running[@]} == 0)) || await_some
+
+waiting=("${stages[@]}")
+while ((${#waiting[@]} + ${#running[@]})); do
+    later=()
+    for name in "${waiting[@]}"; do
+        if [[ ${verdict[build]-} == FAILED && ${load[$name]} != idle ]]; then
+            began[$name]=$SECONDS
+            echo "not run, as the build has failed" >"$logs/$name.log"
+            conclude "$name" 1
+        elif fits "$name"; then
+            start "$name"
+        else
+            later+=("$name")
+        fi
+    done
+    waiting=("${later[@]}")
+    ((${#running[@]} == 0)) || await_some
+done
+
+# --- The summary --------------------------------------------------------------------------
+
+printf '\n%-12s %-8s %8s %8s\n' stage result began took
+passed=0 failed=()
+for name in "${ended[@]}"; do
+    printf '%-12s %-8s %6d s %6d s\n' "$name" "${verdict[$name]}" "${began[$name]}" "${took[$name]}"
+    case ${verdict[$name]} in
+        ok) passed=$((passed + 1)) ;;
+        FAILED) failed+=("$name") ;;
+    esac
+done
+printf '\nin all: %d min %d s\n' $((SECONDS / 60)) $((SECONDS % 60))
+((${#skips[@]} == 0)) || printf '%s\n' "${skips[@]}"
+again=
+for name in "${failed[@]}"; do
+    echo "failed: $logs/$name.log"
+    [[ ! -v load[$name] ]] || again+=" $name"
+done
+[[ -z $again ]] || echo "to repeat: ${ci:+CI=true }tests/run.sh${strict:+ --strict}$again"
+echo "stages: $passed passed, ${#failed[@]} failed, $((${#ended[@]} - passed - ${#failed[@]})) skipped"
+((${#failed[@]} == 0))

@@ -19,7 +19,7 @@ work=
 
 say() { printf '%s\n' "$*"; }
 die() { say "unit.sh: $*" >&2; exit 1; }
-skip() { say "unit.sh: SKIPPED: $*"; exit 0; }
+skip() { say "NOT ${2:-TESTED}: the unit: $1"; exit 77; }
 passed=0
 ok() { say "ok    $*"; passed=$((passed + 1)); }
 
@@ -53,7 +53,7 @@ install() {
     DEBIAN_FRONTEND=noninteractive apt-get install -qq -y --no-install-recommends "$@" >/dev/null
 }
 
-command -v systemd-analyze >/dev/null || install systemd || skip "systemd-analyze cannot be installed"
+command -v systemd-analyze >/dev/null || install systemd || skip "systemd-analyze cannot be installed" INSTALLED
 if (($# == 0)); then
     cargo build --quiet --locked
     binary=target/debug/rollcall
@@ -77,9 +77,9 @@ ok "the configuration is valid"
 # --- At work -----------------------------------------------------------------------------------
 
 command -v systemd-nspawn >/dev/null || install systemd-container ||
-    skip "the rest: systemd-container cannot be installed ($passed passed)"
+    skip "the rest: systemd-container cannot be installed ($passed passed)" INSTALLED
 command -v curl >/dev/null || install curl || die "needs curl"
-[[ $EUID == 0 ]] || die "needs root, to boot a container"
+[[ $EUID == 0 ]] || skip "the rest: needs root, to boot a container ($passed passed)"
 
 mkdir "$work/top" "$work/out"
 mount -t tmpfs tmpfs "$work/top"
@@ -142,7 +142,7 @@ allowed=$(cat /proc/sys/fs/nr_open)
 is "open files" "$(metric process_max_fds)" "$((allowed < 1048576 ? allowed : 1048576))"
 ports=$(ask /v1/rollcall/self | python3 -c 'import json, sys; print(json.load(sys.stdin)["ports"]["max"])')
 is "it knows what ports there are" "$ports" "$(awk '{ print $2 - $1 + 1 }' /proc/sys/net/ipv4/ip_local_port_range)"
-well() { ask '/v1/health/service/rollcall?passing' | grep -q '"ServiceID": *"rollcall"'; }
+well() { ask '/v1/health/service/rollcall?passing' | grep '"ServiceID": *"rollcall"' >/dev/null; }
 within 30 well
 echo "ok    a probe succeeds under all restrictions"
 

@@ -233,7 +233,7 @@ fetch() { curl --silent --show-error --fail --max-time 5 "$@"; }
 count() { fetch "http://127.0.0.1:$http/v1/health/state/$1" | { grep -o '"CheckID"' || true; } | wc -l; }
 all_well() { (($(count any) > 1 && $(count any) == $(count passing))); }
 query() { promtool query instant "http://127.0.0.1:$prometheus" "$1"; }
-finds() { query "$1" | grep -q '=>'; }
+finds() { query "$1" | grep '=>' >/dev/null; }
 
 say "waiting until all is well"
 within 30 "rollcall is ready" fetch "http://127.0.0.1:$http/-/ready"

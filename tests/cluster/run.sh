@@ -8,6 +8,9 @@
 set -euo pipefail
 
 here=$(dirname "${BASH_SOURCE[0]}")
-"$here/../netns.sh" true 2>/dev/null || exit 77
+"$here/../netns.sh" true 2>/dev/null || {
+    echo "NOT TESTED: a cluster under faults: this machine allows no network namespace"
+    exit 77
+}
 export PATH=$PATH:/usr/sbin:/sbin PYTHONDONTWRITEBYTECODE=1
 exec "$here/../netns.sh" python3 -u "$here/main.py" "$@"
