@@ -12,10 +12,12 @@ global:
 route:
   receiver: default
   # What one person mends together: one check of one service. Never group by `target`,
-  # or a failed rack is a hundred notifications.
+  # or a failed rack is a hundred notifications; nor by `daemon`, or a rule that steps in
+  # for a daemon opens a second incident.
   group_by: [alertname, namespace, service_name, check]
   group_wait: 30s
-  group_interval: 5m
+  # Also the longest that the end of an outage goes untold.
+  group_interval: 1m
   repeat_interval: 4h
   routes:
     # The heartbeat: sent on about every minute, for ever. The short repeat_interval is
@@ -26,18 +28,28 @@ route:
       group_wait: 0s
       group_interval: 1m
       repeat_interval: 50s
-    # In Kubernetes, an alert about a target has the target's namespace. Add one such route
-    # for each team. Alerts about nodes and agents have none, and take the routes below.
-    - matchers:
-        - namespace="shop"
-        - severity=~"critical|warning"
-      receiver: team-shop
+    # The daemon has confirmed the failure. The wait only gathers alerts that are sent together.
     - matchers:
         - severity="critical"
       receiver: page
+      group_wait: 2s
+      # In Kubernetes, an alert about a target has the target's namespace. Add one such route
+      # for each team. Alerts about nodes and agents have none.
+      routes: &teams
+        - matchers:
+            - namespace="shop"
+          receiver: team-shop
+    # The first target of a total outage may be seen a probe or a scrape before the others. Its
+    # ticket waits for the page that mutes it.
+    - matchers:
+        - alertname="RollcallTargetDown"
+      receiver: ticket
+      group_wait: 75s
+      routes: *teams
     - matchers:
         - severity="warning"
       receiver: ticket
+      routes: *teams
     - matchers:
         - severity=~"info|none"
       receiver: "null"
@@ -47,25 +59,54 @@ route:
 # labels. Without that, in a shared Alertmanager, any critical alert without these labels
 # would mute every warning without them.
 inhibit_rules:
-  # A page about a check or target makes its tickets needless.
+  # A page about a check or target makes its tickets needless. What a daemon sends about its
+  # own instances has the label `daemon`, and says nothing about those of other daemons.
   - source_matchers:
       - severity="critical"
       - alertname=~"Rollcall.*"
       - check=~".+"
+      - daemon=""
     target_matchers:
       - severity=~"warning|info"
       - alertname=~"Rollcall.*"
       - check=~".+"
     equal: [service_name, check, target]
 
-  # When a whole check is down, its single targets and its error budget say nothing new.
+  # When a whole check is down, its error budget and its latency say nothing new.
   - source_matchers:
       - alertname="RollcallCheckDown"
       - check=~".+"
     target_matchers:
-      - alertname=~"RollcallTargetDown|RollcallErrorBudgetBurn"
+      - alertname=~"RollcallErrorBudgetBurn|RollcallProbeLatencyHigh|RollcallProbesInconclusive"
       - check=~".+"
     equal: [service_name, check]
+
+  # Nor do its single targets: all of them, or those of the daemon that has sent the page.
+  - source_matchers:
+      - alertname="RollcallCheckDown"
+      - check=~".+"
+      - daemon=""
+    target_matchers:
+      - alertname="RollcallTargetDown"
+      - check=~".+"
+    equal: [service_name, check]
+  - source_matchers:
+      - alertname="RollcallCheckDown"
+      - check=~".+"
+    target_matchers:
+      - alertname=~"RollcallTargetDown|RollcallCheckUnknown"
+      - check=~".+"
+    equal: [service_name, check, daemon]
+
+  # A rule has stepped in for a daemon that could not deliver. When the daemon gets through
+  # after all, its alert is no news.
+  - source_matchers:
+      - alertname=~"RollcallCheckDown|RollcallTargetDown|RollcallCheckUnknown"
+      - daemon=""
+    target_matchers:
+      - alertname=~"RollcallCheckDown|RollcallTargetDown|RollcallCheckUnknown"
+      - daemon=~".+"
+    equal: [alertname, service_name, check, protocol, target]
 
   # A node that is cut off explains the alerts about its pods and its agent. Those about a
   # whole workload have no `node`, and still reach its team.

@@ -120,6 +120,15 @@ check_annotations() {
     ' <<<"$alerts")"
 }
 
+# Scrapes may be a minute apart, and late. A range must hold one of them, or two to show a change.
+check_ranges() {
+    complain_if "$(cat "${rule_files[@]}" | grep -v '^ *#' | tr -d '\n' |
+        grep -oE '\b[a-z_]+\( *[A-Za-z_:0-9]+(\{[^}]*\})?\[[0-9]+[sm]\]' | awk -F'[[(]' '
+        { seconds = $NF * ($NF ~ /m/ ? 60 : 1) }
+        seconds < ($1 ~ /_over_time$/ ? 60 : 150) { print "too short: " $0 }
+        END { if (NR == 0) print "no ranges found" }')"
+}
+
 check_firing() {
     complain_if "$(awk -F'|' '
         NR == FNR { if ($1 == "firing") seen[$2 "|" $3 "|" $4] = 1; next }
@@ -224,6 +233,7 @@ done
 step "every rule is understood by this script" check_understood
 step "every alert has a known severity" check_severity
 step "every alert has its three annotations" check_annotations
+step "every range suits a scrape interval of a minute" check_ranges
 step "every alert and severity has a firing case" check_firing
 step "every alert has a silent case" check_silent
 step "every tested alert exists" check_tested_exist

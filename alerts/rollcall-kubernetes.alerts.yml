@@ -10,7 +10,7 @@ groups:
       # named if all of them fail. An agent that is cut off sees all its peers down, so one of the
       # witnesses must not be unreachable itself, unless no path at all works.
       #
-      # keep_firing_for outlasts that of RollcallTargetDown, which this alert inhibits.
+      # keep_firing_for: the node's pods, whose alerts this one inhibits, are seen to recover later.
       - alert: RollcallNodeUnreachable
         expr: |
           max by (job, node) (
@@ -33,7 +33,7 @@ groups:
             )
           )
         for: 1m
-        keep_firing_for: 3m
+        keep_firing_for: 90s
         labels:
           severity: critical
         annotations:
@@ -43,7 +43,7 @@ groups:
             down or cut off from the pod network, or its agent is not running.
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallNodeUnreachable.md'
 
-      # Such a check stays unknown and counts in no ratio, so no other alert tells of it.
+      # Such a check stays unknown and counts in no ratio. RollcallCheckUnknown leaves it out.
       - alert: RollcallPodUnreachable
         expr: |
           label_replace(label_replace(

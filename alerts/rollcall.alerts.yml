@@ -158,6 +158,12 @@ groups:
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallErrorBudgetBurn.md'
 
   # What the probes say about services and targets.
+  #
+  # A daemon may send the first three alerts itself. Each of these rules has two parts:
+  # - It begins for what no daemon has delivered (rollcall_alert_delivered). `for` spans two
+  #   scrapes, because a single one may fall between a verdict and its delivery.
+  # - Once it fires (ALERTS), it goes on until the trouble ends, whatever is delivered meanwhile.
+  #   Handing back to the daemon would notify again.
   - name: rollcall-checks.alerts
     rules:
       # Targets without a verdict or with a stale one are not known to be down. So the critical
@@ -166,9 +172,12 @@ groups:
       # An agent that reaches none of several peers is cut off. It is believed about the pods of
       # its node (series with a `target_node`), but not about other targets.
       #
-      # A daemon that sends this alert or the next itself is left out for as long as that works.
+      # The alert of a daemon with shared checks counts the targets of all daemons.
       #
-      # keep_firing_for bridges the time without a verdict when a target moves to another agent.
+      # It ends when no target is critical, or 90 s after the majority is back: targets are seen to
+      # recover one by one, and the last would get a ticket. It also outlasts 150 s in which the
+      # failing targets have no verdict, as when they move to another agent. (keep_firing_for
+      # would do that after a recovery and in maintenance too.)
       - alert: RollcallCheckDown
         expr: |
           label_replace(
@@ -176,7 +185,13 @@ groups:
             and
             sum by (job, target_namespace, check, service_name, protocol) (
               rollcall_targets{state="critical"}
-              unless on (job, instance) rollcall_alerts_direct{alert="RollcallCheckDown"} == 1
+              unless on (job, instance, check, service_name, protocol)
+              rollcall_alert_delivered{alert="RollcallCheckDown"} == 1
+              unless on (job, check, service_name, protocol)
+              (
+                rollcall_alert_delivered{alert="RollcallCheckDown"} == 1
+                and on (job, instance) rollcall_shared_checks > 0
+              )
               unless on (job, instance, target_node)
               (
                 count by (job, instance) (rollcall_target_healthy{service_name="rollcall-peers"} == 0) > 1
@@ -187,10 +202,51 @@ groups:
               >
             sum by (job, target_namespace, check, service_name, protocol) (
               rollcall_targets{state=~"passing|warning|stale"}
+            )
+            or
+            (
+              check:rollcall_targets_healthy:ratio
+              or
+              0 * group by (job, target_namespace, check, service_name, protocol) (
+                ALERTS{alertname="RollcallCheckDown"}
+              )
+            )
+            and on (job, target_namespace, check, service_name, protocol)
+            ALERTS{alertname="RollcallCheckDown", alertstate="firing"}
+            and
+            (
+              sum by (job, target_namespace, check, service_name, protocol) (
+                rollcall_targets{state="critical"}
+              ) > 0
+              and
+              max_over_time((
+                sum by (job, target_namespace, check, service_name, protocol) (
+                  rollcall_targets{state="critical"}
+                )
+                -
+                sum by (job, target_namespace, check, service_name, protocol) (
+                  rollcall_targets{state=~"passing|warning|stale"}
+                )
+              )[90s:15s]) > 0
+              or
+              max_over_time(
+                sum by (job, target_namespace, check, service_name, protocol) (
+                  rollcall_targets{state="critical"}
+                )[150s:15s]
+              ) > 0
+              unless
+              max_over_time(
+                sum by (job, target_namespace, check, service_name, protocol) (
+                  rollcall_targets{state="critical"}
+                )[150s:15s]
+              )
+                <=
+              sum by (job, target_namespace, check, service_name, protocol) (
+                rollcall_targets{state!="unknown"}
+              )
             ),
           "namespace", "$1", "target_namespace", "(.+)")
-        for: 2m
-        keep_firing_for: 2m
+        for: 1m
         labels:
           severity: critical
         annotations:
@@ -202,22 +258,35 @@ groups:
 
       # One daemon that sees the target down is enough here, unless it is cut off (see above).
       # With many vantage points prefer `avg by (…) (rollcall_target_healthy) < 0.5`.
+      #
+      # `for` is that of RollcallCheckDown, so that Prometheus sends and repeats them together.
+      # The alert outlasts 150 s without a verdict, unless maintenance is the reason.
       - alert: RollcallTargetDown
         expr: |
           label_replace(label_replace(
             min by (job, target_namespace, target_node, check, service_name, protocol, target) (
               rollcall_target_healthy{service_name!="rollcall-peers"}
-              unless on (job, instance) rollcall_alerts_direct{alert="RollcallTargetDown"} == 1
+              unless on (job, instance, check, service_name, protocol, target)
+              rollcall_alert_delivered{alert="RollcallTargetDown"} == 1
               unless on (job, instance, target_node)
               (
                 count by (job, instance) (rollcall_target_healthy{service_name="rollcall-peers"} == 0) > 1
                 unless on (job, instance)
                 rollcall_target_healthy{service_name="rollcall-peers"} == 1
               )
-            ) == 0,
+            ) == 0
+            or
+            min by (job, target_namespace, target_node, check, service_name, protocol, target) (
+              rollcall_target_healthy
+              or on (job, target_namespace, check, service_name, protocol, target)
+              last_over_time(rollcall_target_healthy[150s])
+              unless on (job, instance, check, service_name, protocol)
+              rollcall_targets{state="maintenance"} > 0
+            ) == 0
+            and on (job, target_namespace, target_node, check, service_name, protocol, target)
+            ALERTS{alertname="RollcallTargetDown", alertstate="firing"},
           "namespace", "$1", "target_namespace", "(.+)"), "node", "$1", "target_node", "(.+)")
         for: 1m
-        keep_firing_for: 2m
         labels:
           severity: warning
         annotations:
@@ -226,6 +295,49 @@ groups:
             Target {{ $labels.target }} of service {{ $labels.service_name }} has been failing its
             {{ $labels.protocol }} check {{ $labels.check }} for more than a minute.
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallTargetDown.md'
+
+      # A new target is unknown until its first probe, so that counts only if probes of the check
+      # are inconclusive, or after ten minutes. Pods that were never reached are left to
+      # RollcallPodUnreachable. The last term outlasts a failed scrape.
+      - alert: RollcallCheckUnknown
+        expr: |
+          label_replace(
+            sum by (job, target_namespace, check, service_name, protocol) (
+              (
+                rollcall_targets{service_name!="rollcall-peers", state="stale"} > 0
+                or
+                rollcall_targets{service_name!="rollcall-peers", state="unknown"} > 0
+                and on (job, instance, check, service_name, protocol)
+                (
+                  increase(rollcall_probe_inconclusive_total[5m]) > 0
+                  or
+                  min_over_time(rollcall_targets{state="unknown"}[10m]) > 0
+                  and rollcall_targets{state="unknown"} offset 10m
+                )
+                unless on (job, instance, check, service_name, protocol)
+                sum by (job, instance, check, service_name, protocol) (rollcall_target_unreachable)
+                  >=
+                sum by (job, instance, check, service_name, protocol) (rollcall_targets{state="unknown"})
+              )
+              unless on (job, instance, check, service_name, protocol)
+              rollcall_alert_delivered{alert="RollcallCheckUnknown"} == 1
+            )
+            or
+            sum by (job, target_namespace, check, service_name, protocol) (
+              last_over_time(rollcall_targets{state=~"unknown|stale"}[150s])
+            ) > 0
+            and on (job, target_namespace, check, service_name, protocol)
+            ALERTS{alertname="RollcallCheckUnknown", alertstate="firing"},
+          "namespace", "$1", "target_namespace", "(.+)")
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: Targets of a check have no current result.
+          description: >-
+            {{ $value }} of the targets of {{ $labels.protocol }} check {{ $labels.check }} of service
+            {{ $labels.service_name }} stay unknown or stale. Their failure would go unnoticed.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallCheckUnknown.md'
 
       # max: every daemon that probes the target counts the same changes. round: increase()
       # extrapolates five changes to a little more.
@@ -249,6 +361,9 @@ groups:
 
       # The quantile is interpolated within a bucket: probes of 1.1 s give 2.485 s. The exact
       # durations overrule it, where they are exported. TTL checks and aliases send no probes.
+      #
+      # The timeouts of an outage stay in the quantile for five minutes, and must not raise a
+      # ticket when its page has ended.
       - alert: RollcallProbeLatencyHigh
         expr: |
           label_replace(
@@ -261,7 +376,13 @@ groups:
             )
               <= 0.8 * max by (job, target_namespace, check, service_name) (
                 rollcall_check_timeout_seconds
-              ),
+              )
+            unless
+            (
+              min_over_time(check:rollcall_targets_healthy:ratio[5m]) < 0.5
+              unless on (job, target_namespace, check, service_name, protocol)
+              ALERTS{alertname="RollcallProbeLatencyHigh", alertstate="firing"}
+            ),
           "namespace", "$1", "target_namespace", "(.+)")
         for: 10m
         labels:
@@ -274,12 +395,17 @@ groups:
             than 80% of the timeout.
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallProbeLatencyHigh.md'
 
+      # In the last 14 days, or the last quarter of a shorter life; critical in the last 3 days or
+      # the last tenth. Where the lifetime is not exported, the days alone count.
       - alert: RollcallCertificateExpiry
         expr: |
           label_replace(label_replace(
             min by (job, target_namespace, target_node, check, service_name, target) (
-              rollcall_target_cert_expiry_timestamp_seconds
-            ) - time() < 14 * 86400,
+              rollcall_target_cert_expiry_timestamp_seconds - time() < 14 * 86400
+              unless
+              rollcall_target_cert_expiry_timestamp_seconds - time()
+                >= rollcall_target_cert_lifetime_seconds / 4
+            ),
           "namespace", "$1", "target_namespace", "(.+)"), "node", "$1", "target_node", "(.+)")
         for: 1h
         labels:
@@ -296,8 +422,11 @@ groups:
         expr: |
           label_replace(label_replace(
             min by (job, target_namespace, target_node, check, service_name, target) (
-              rollcall_target_cert_expiry_timestamp_seconds
-            ) - time() < 3 * 86400,
+              rollcall_target_cert_expiry_timestamp_seconds - time() < 3 * 86400
+              unless
+              rollcall_target_cert_expiry_timestamp_seconds - time()
+                >= rollcall_target_cert_lifetime_seconds / 10
+            ),
           "namespace", "$1", "target_namespace", "(.+)"), "node", "$1", "target_node", "(.+)")
         for: 10m
         labels:
@@ -591,14 +720,31 @@ groups:
             status changes.
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallRegistryWriteFailing.md'
 
-      # Errors count as well: an etcd that is out of space renews leases and refuses writes.
+      # One alert for the cluster.
+      - alert: RollcallEtcdFull
+        expr: max by (job) (rollcall_cluster_etcd_full) == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: The cluster's etcd is out of space.
+          description: >-
+            etcd refuses the writes of the daemons of the job {{ $labels.job }} for lack of space.
+            They go on probing, but the catalog is frozen and clients cannot take locks.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallEtcdFull.md'
+
+      # Errors count as well: etcd may renew leases and refuse writes. irate ends the alert with
+      # the errors. A full etcd is left to RollcallEtcdFull.
       - alert: RollcallClusterDisconnected
         expr: |
           max by (job, instance, node) (
             rollcall_cluster_joined == 0
             or rollcall_cluster_catalog_stale == 1
-            or increase(rollcall_cluster_sync_errors_total[1m]) > 10
+            or
+            60 * rate(rollcall_cluster_sync_errors_total[150s]) > 10
+            and irate(rollcall_cluster_sync_errors_total[150s]) > 0
           )
+          unless on (job, instance) rollcall_cluster_etcd_full == 1
         for: 2m
         labels:
           severity: critical

@@ -43,10 +43,10 @@ tests:
       - eval_time: 4m
         alertname: RollcallCheckDown
         exp_alerts: []
-      - eval_time: 6m
+      - eval_time: 5m
         alertname: RollcallCheckDown
         exp_alerts: []
-      - eval_time: 8m
+      - eval_time: 6m
         alertname: RollcallCheckDown
         exp_alerts:
           - exp_labels:
@@ -59,13 +59,12 @@ tests:
               summary: Fewer than half of the targets of a check are healthy.
               description: "Only 40% of the targets of http check http of service web are healthy."
               runbook_url: docs/runbooks/RollcallCheckDown.md
-      - eval_time: 13m
+      - eval_time: 11m
         alertname: RollcallCheckDown
         exp_alerts: []
 
-  # Two daemons look at web-1; one that sees it down is enough. It heals at minute 6, and
-  # keep_firing_for holds the alert for two more minutes.
-  - name: target down, kept firing for a while after it heals
+  # Two daemons look at web-1; one that sees it down is enough. It heals at minute 6.
+  - name: target down, until it heals
     interval: 1m
     input_series:
       - series: rollcall_target_healthy{job="rollcall", instance="a:8500", check="http", service_name="web", target="web-1", protocol="http"}
@@ -92,12 +91,12 @@ tests:
               summary: A target is failing its health check.
               description: "Target web-1 of service web has been failing its http check http for more than a minute."
               runbook_url: docs/runbooks/RollcallTargetDown.md
-      - eval_time: 7m
+      - eval_time: 5m
         alertname: RollcallTargetDown
         exp_alerts:
           - exp_labels: *web_1
             exp_annotations: *web_1_down
-      - eval_time: 8m
+      - eval_time: 6m
         alertname: RollcallTargetDown
         exp_alerts: []
 
@@ -298,3 +297,54 @@ tests:
               summary: Probes of a check have stopped.
               description: "No target of check http of service web has been probed for 5m 0s, more than five intervals. Its status is out of date."
               runbook_url: docs/runbooks/RollcallProbesStalled.md
+
+  - name: thresholds follow the lifetime; a target is named by it and by the time left after an hour
+    interval: 1m
+    input_series:
+      - series: rollcall_target_cert_expiry_timestamp_seconds{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="6d-37h"}
+        values: 136800x60
+      - series: rollcall_target_cert_lifetime_seconds{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="6d-37h"}
+        values: 518400x60
+      - series: rollcall_target_cert_expiry_timestamp_seconds{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="6d-34h"}
+        values: 126000x60
+      - series: rollcall_target_cert_lifetime_seconds{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="6d-34h"}
+        values: 518400x60
+      - series: rollcall_target_cert_expiry_timestamp_seconds{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="6d-15h"}
+        values: 57600x60
+      - series: rollcall_target_cert_lifetime_seconds{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="6d-15h"}
+        values: 518400x60
+      - series: rollcall_target_cert_expiry_timestamp_seconds{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="6d-14h"}
+        values: 54000x60
+      - series: rollcall_target_cert_lifetime_seconds{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="6d-14h"}
+        values: 518400x60
+      - series: rollcall_target_cert_expiry_timestamp_seconds{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="90d-15d"}
+        values: 1299600x60
+      - series: rollcall_target_cert_lifetime_seconds{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="90d-15d"}
+        values: 7776000x60
+      - series: rollcall_target_cert_expiry_timestamp_seconds{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="90d-13d"}
+        values: 1126800x60
+      - series: rollcall_target_cert_lifetime_seconds{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="90d-13d"}
+        values: 7776000x60
+      - series: rollcall_target_cert_expiry_timestamp_seconds{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="90d-4d"}
+        values: 349200x60
+      - series: rollcall_target_cert_lifetime_seconds{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="90d-4d"}
+        values: 7776000x60
+      - series: rollcall_target_cert_expiry_timestamp_seconds{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="90d-2d"}
+        values: 176400x60
+      - series: rollcall_target_cert_lifetime_seconds{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="90d-2d"}
+        values: 7776000x60
+    promql_expr_test:
+      - expr: count by (target) (ALERTS{alertname="RollcallCertificateExpiry", alertstate="firing", severity="warning"})
+        eval_time: 60m
+        exp_samples:
+          - { labels: '{target="6d-34h"}', value: 1 }
+          - { labels: '{target="6d-15h"}', value: 1 }
+          - { labels: '{target="6d-14h"}', value: 1 }
+          - { labels: '{target="90d-13d"}', value: 1 }
+          - { labels: '{target="90d-4d"}', value: 1 }
+          - { labels: '{target="90d-2d"}', value: 1 }
+      - expr: count by (target) (ALERTS{alertname="RollcallCertificateExpiry", alertstate="firing", severity="critical"})
+        eval_time: 60m
+        exp_samples:
+          - { labels: '{target="6d-14h"}', value: 1 }
+          - { labels: '{target="90d-2d"}', value: 1 }

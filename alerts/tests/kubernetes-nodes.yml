@@ -91,7 +91,7 @@ tests:
               summary: No other node reaches a node over the pod network.
               description: "None of the agents that probe the agent on node n3 reach it. The node is down or cut off from the pod network, or its agent is not running."
               runbook_url: docs/runbooks/RollcallNodeUnreachable.md
-      - eval_time: 8m45s
+      - eval_time: 7m15s
         alertname: RollcallNodeUnreachable
         exp_alerts:
           - exp_labels:
@@ -102,7 +102,7 @@ tests:
               summary: No other node reaches a node over the pod network.
               description: "None of the agents that probe the agent on node n3 reach it. The node is down or cut off from the pod network, or its agent is not running."
               runbook_url: docs/runbooks/RollcallNodeUnreachable.md
-      - eval_time: 9m
+      - eval_time: 7m30s
         alertname: RollcallNodeUnreachable
         exp_alerts: []
     promql_expr_test:

@@ -82,3 +82,38 @@ tests:
       - eval_time: 14m
         alertname: RollcallClusterMemberFailed
         exp_alerts: []
+
+  - name: a full etcd is one page, whatever else it causes
+    interval: 1m
+    input_series:
+      - series: rollcall_cluster_etcd_full{job="rollcall", instance="a:8500"}
+        values: 0x1 1x7 0x5
+      - series: rollcall_cluster_sync_errors_total{job="rollcall", instance="a:8500"}
+        values: 0x1 100+100x7 800x5
+      - series: rollcall_cluster_etcd_full{job="rollcall", instance="b:8500"}
+        values: 0x1 1x7 0x5
+      - series: rollcall_cluster_sync_errors_total{job="rollcall", instance="b:8500"}
+        values: 0x1 100+100x7 800x5
+      - series: rollcall_cluster_catalog_stale{job="rollcall", instance="a:8500"}
+        values: 0x1 1x7 0x5
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: RollcallEtcdFull
+        exp_alerts: []
+      - eval_time: 3m
+        alertname: RollcallEtcdFull
+        exp_alerts:
+          - exp_labels:
+              job: rollcall
+              severity: critical
+            exp_annotations:
+              summary: The cluster's etcd is out of space.
+              description: "etcd refuses the writes of the daemons of the job rollcall for lack of space. They go on probing, but the catalog is frozen and clients cannot take locks."
+              runbook_url: docs/runbooks/RollcallEtcdFull.md
+      - eval_time: 10m
+        alertname: RollcallEtcdFull
+        exp_alerts: []
+    promql_expr_test:
+      - expr: count(count_over_time(ALERTS{alertname="RollcallClusterDisconnected", alertstate="firing"}[1h]))
+        eval_time: 15m
+        exp_samples: []

@@ -65,32 +65,3 @@ tests:
               summary: A daemon reaches none of its Alertmanagers and webhooks.
               description: "Most notifications of the rollcall daemon b:8500 fail, to every receiver."
               runbook_url: docs/runbooks/RollcallNotificationErrorsEverywhere.md
-
-  - name: the rules take over when the daemon's own alerts stop arriving
-    interval: 1m
-    input_series:
-      - series: rollcall_target_healthy{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="web-1"}
-        values: 0x20
-      - series: rollcall_targets{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", state="critical"}
-        values: 1x20
-      - series: rollcall_targets{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", state="passing"}
-        values: 0x20
-      - series: rollcall_alerts_direct{job="rollcall", instance="a:8500", alert="RollcallCheckDown"}
-        values: 1x10 0x10
-      - series: rollcall_alerts_direct{job="rollcall", instance="a:8500", alert="RollcallTargetDown"}
-        values: 1x10 0x10
-    alert_rule_test:
-      - eval_time: 10m
-        alertname: RollcallCheckDown
-        exp_alerts: []
-      - eval_time: 10m
-        alertname: RollcallTargetDown
-        exp_alerts: []
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing", alertname=~"Rollcall(Check|Target)Down"})
-        eval_time: 14m
-        exp_samples:
-          - labels: '{alertname="RollcallCheckDown"}'
-            value: 1
-          - labels: '{alertname="RollcallTargetDown"}'
-            value: 1

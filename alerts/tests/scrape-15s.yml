@@ -183,6 +183,8 @@ tests:
         exp_samples:
           - labels: '{alertname="RollcallCheckDown", job="rollcall", check="http", service_name="down", protocol="http", severity="critical"}'
             value: 1
+          - labels: '{alertname="RollcallCheckUnknown", job="rollcall", check="http", service_name="stale", protocol="http", severity="warning"}'
+            value: 1
 
   - name: changes of state count once, however many daemons see them
     interval: 15s
@@ -298,4 +300,18 @@ tests:
         eval_time: 3m
         exp_samples:
           - labels: '{alertname="RollcallAbstaining", job="rollcall", instance="a:8500", severity="critical"}'
+            value: 1
+
+  - name: a daemon whose writes to etcd keep failing, and one with a single burst of errors
+    interval: 15s
+    input_series:
+      - series: rollcall_cluster_sync_errors_total{job="rollcall", instance="a:8500"}
+        values: 0+15x40
+      - series: rollcall_cluster_sync_errors_total{job="rollcall", instance="b:8500"}
+        values: 0x8 500x32
+    promql_expr_test:
+      - expr: group without (alertstate) (count_over_time(ALERTS{alertstate="firing", alertname!~"RollcallWatchdog|RollcallDown"}[1d]))
+        eval_time: 10m
+        exp_samples:
+          - labels: '{alertname="RollcallClusterDisconnected", job="rollcall", instance="a:8500", severity="critical"}'
             value: 1

@@ -278,8 +278,8 @@ if [[ -n $once ]]; then
     title "amtool alert query"
     amtool alert query --alertmanager.url="http://127.0.0.1:$alertmanager"
 
-    title "half a minute later somebody is told: $state/notifications.log"
-    within 60 "a ticket is opened" grep -q ' /ticket$' "$state/notifications.log"
+    title "75 seconds later somebody is told: $state/notifications.log"
+    within 120 "a ticket is opened" grep -q ' /ticket$' "$state/notifications.log"
     cat "$state/notifications.log"
 
     title "web-2 comes back: $start_it"

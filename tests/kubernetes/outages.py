@@ -27,7 +27,7 @@ def broken_pod(pod):
     until("its health", lambda: health(target_of(pod)), [1])
     fail(pod)
     alert, *_ = until(
-        "a notification", lambda: notified(target=target_of(pod)), seconds=150
+        "a notification", lambda: notified(target=target_of(pod)), seconds=200
     )
     wanted = {
         "receiver": "team-shop",

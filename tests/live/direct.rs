@@ -24,12 +24,12 @@ const QUIET: Duration = Duration::from_secs(10);
 
 /// Two Alertmanagers with the shipped routes and no wait for pages, which gossip with each other.
 fn start_pair(folder: &Path, ports: [u16; 2], sink: u16) -> [Process; 2] {
-    let config = rewrite(&shipped("alertmanager.yml"), |key, _| match key {
+    let config = rewrite(&shipped("alertmanager.yml"), |key, old| match key {
+        "group_wait" if old == "2s" => Some("0s"),
         "group_wait" => Some("2s"),
         "group_interval" => Some("3s"),
         _ => None,
     });
-    let config = config.replace("  receiver: page\n", "  receiver: page\n      group_wait: 0s\n");
     let config = config.replace("127.0.0.1:9099", &format!("127.0.0.1:{sink}"));
     fs::write(folder.join("alertmanager.yml"), config).unwrap();
     let gossip: [u16; 2] = free_ports();

@@ -221,7 +221,7 @@ fn write_prometheus(folder: &Path, ports: &Ports, pages: &[String]) {
 
 fn write_alertmanager(folder: &Path, ports: &Ports) {
     let config = rewrite(&shipped("alertmanager.yml"), |key, old| match (key, old) {
-        ("group_wait" | "repeat_interval", "30s" | "50s") => Some("1s"),
+        ("group_wait", _) | ("repeat_interval", "50s") => Some("1s"),
         ("group_interval", _) => Some("2s"),
         _ => None,
     });
