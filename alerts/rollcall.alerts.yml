@@ -167,12 +167,13 @@ groups:
   - name: rollcall-checks.alerts
     rules:
       # Targets without a verdict or with a stale one are not known to be down. So the critical
-      # ones must outnumber those that were healthy when last probed.
+      # ones must outnumber those that were healthy when last probed. The recorded ratio may be an
+      # evaluation behind, which would let the tickets go first, so it decides nothing.
       #
       # An agent that reaches none of several peers is cut off. It is believed about the pods of
       # its node (series with a `target_node`), but not about other targets.
       #
-      # The alert of a daemon with shared checks counts the targets of all daemons.
+      # The alert of a daemon in a cluster counts the targets of all daemons.
       #
       # It ends when no target is critical, or 90 s after the majority is back: targets are seen to
       # recover one by one, and the last would get a ticket. It also outlasts 150 s in which the
@@ -181,7 +182,13 @@ groups:
       - alert: RollcallCheckDown
         expr: |
           label_replace(
-            check:rollcall_targets_healthy:ratio < 0.5
+            sum by (job, target_namespace, check, service_name, protocol) (
+              rollcall_targets{service_name!="rollcall-peers", state=~"passing|warning"}
+            )
+              /
+            sum by (job, target_namespace, check, service_name, protocol) (
+              rollcall_targets{state!~"maintenance|stale"}
+            )
             and
             sum by (job, target_namespace, check, service_name, protocol) (
               rollcall_targets{state="critical"}
@@ -190,7 +197,7 @@ groups:
               unless on (job, check, service_name, protocol)
               (
                 rollcall_alert_delivered{alert="RollcallCheckDown"} == 1
-                and on (job, instance) rollcall_shared_checks > 0
+                and on (job, instance) rollcall_cluster_joined
               )
               unless on (job, instance, target_node)
               (
@@ -396,11 +403,15 @@ groups:
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallProbeLatencyHigh.md'
 
       # In the last 14 days, or the last quarter of a shorter life; critical in the last 3 days or
-      # the last tenth. Where the lifetime is not exported, the days alone count.
+      # the last tenth. Where the lifetime is not exported, the days alone count. The chain is
+      # the verified path, whose issuers may expire before the target's own certificate.
       - alert: RollcallCertificateExpiry
         expr: |
           label_replace(label_replace(
             min by (job, target_namespace, target_node, check, service_name, target) (
+              rollcall_target_cert_chain_expiry_timestamp_seconds - time()
+                < clamp_max(rollcall_target_cert_chain_lifetime_seconds / 4, 14 * 86400)
+              or
               rollcall_target_cert_expiry_timestamp_seconds - time() < 14 * 86400
               unless
               rollcall_target_cert_expiry_timestamp_seconds - time()
@@ -422,6 +433,9 @@ groups:
         expr: |
           label_replace(label_replace(
             min by (job, target_namespace, target_node, check, service_name, target) (
+              rollcall_target_cert_chain_expiry_timestamp_seconds - time()
+                < clamp_max(rollcall_target_cert_chain_lifetime_seconds / 10, 3 * 86400)
+              or
               rollcall_target_cert_expiry_timestamp_seconds - time() < 3 * 86400
               unless
               rollcall_target_cert_expiry_timestamp_seconds - time()

@@ -348,3 +348,41 @@ tests:
         exp_samples:
           - { labels: '{target="6d-14h"}', value: 1 }
           - { labels: '{target="90d-2d"}', value: 1 }
+
+  - name: an intermediate expires before the target's own certificate
+    interval: 1m
+    input_series:
+      - series: rollcall_target_cert_expiry_timestamp_seconds{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="15d"}
+        values: 6912000x60
+      - series: rollcall_target_cert_lifetime_seconds{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="15d"}
+        values: 7776000x60
+      - series: rollcall_target_cert_chain_expiry_timestamp_seconds{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="15d"}
+        values: 1296000x60
+      - series: rollcall_target_cert_chain_lifetime_seconds{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="15d"}
+        values: 86400000x60
+      - series: rollcall_target_cert_expiry_timestamp_seconds{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="13d"}
+        values: 6912000x60
+      - series: rollcall_target_cert_lifetime_seconds{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="13d"}
+        values: 7776000x60
+      - series: rollcall_target_cert_chain_expiry_timestamp_seconds{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="13d"}
+        values: 1123200x60
+      - series: rollcall_target_cert_chain_lifetime_seconds{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="13d"}
+        values: 86400000x60
+      - series: rollcall_target_cert_expiry_timestamp_seconds{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="2d"}
+        values: 6912000x60
+      - series: rollcall_target_cert_lifetime_seconds{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="2d"}
+        values: 7776000x60
+      - series: rollcall_target_cert_chain_expiry_timestamp_seconds{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="2d"}
+        values: 172800x60
+      - series: rollcall_target_cert_chain_lifetime_seconds{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="2d"}
+        values: 86400000x60
+    promql_expr_test:
+      - expr: count by (target) (ALERTS{alertname="RollcallCertificateExpiry", alertstate="firing", severity="warning"})
+        eval_time: 60m
+        exp_samples:
+          - { labels: '{target="13d"}', value: 1 }
+          - { labels: '{target="2d"}', value: 1 }
+      - expr: count by (target) (ALERTS{alertname="RollcallCertificateExpiry", alertstate="firing", severity="critical"})
+        eval_time: 60m
+        exp_samples:
+          - { labels: '{target="2d"}', value: 1 }

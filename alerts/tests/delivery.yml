@@ -96,8 +96,8 @@ tests:
         values: 0x6
       - series: rollcall_alert_delivered{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", alert="RollcallCheckDown"}
         values: 1x6
-      - series: rollcall_shared_checks{job="rollcall", instance="a:8500"}
-        values: 2x6
+      - series: rollcall_cluster_joined{job="rollcall", instance="a:8500"}
+        values: 1x6
     promql_expr_test:
       - expr: count by (service_name) (ALERTS{alertname="RollcallCheckDown", alertstate="firing"})
         eval_time: 5m
