@@ -93,7 +93,6 @@ test_program() {
     jq --exit-status --raw-output --arg source "$(pwd -P)/$1" \
         'select(.target.src_path == $source and .profile.test) | .executable' "$built"
 }
-export CARGO_MANIFEST_DIR=$PWD
 
 stage_build() {
     mkdir -p "$(dirname "$built")"
@@ -130,14 +129,21 @@ stage_drill() {
     tests/drill/run.sh target/debug/rollcall
 }
 
+# Snapshot tests find their files by this. Cargo must not see it, or it builds `ring` again.
+without_cargo() { export CARGO_MANIFEST_DIR=$PWD; }
+
 stage_unit() {
     local source
+    without_cargo
     for source in client/src/lib.rs src/main.rs src/lib.rs; do
         step isolated --strict "$(test_program "$source")"
     done
 }
 
-stage_integration() { isolated --strict "$(test_program tests/it/main.rs)"; }
+stage_integration() {
+    without_cargo
+    isolated --strict "$(test_program tests/it/main.rs)"
+}
 
 stage_cluster() {
     needs_namespace
@@ -160,6 +166,7 @@ stage_etcd() { live 2 "${etcd_modules[@]}"; }
 stage_consul() { live 2 "${consul_modules[@]}"; }
 
 stage_catalog() {
+    without_cargo
     needs_namespace
     ROLLCALL_TEST_CATALOG=etcd PROPTEST_CASES=16 tests/netns.sh "$(test_program src/lib.rs)" --test-threads 4 \
         api::tests::{access::indirect,agent,catalog,consul,filter,fired,grpc,idempotency,index,kv}:: \
