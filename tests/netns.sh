@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Runs a command in a new network namespace that has only loopback, so that nothing it sends can
-# leave the machine. Without root, the command runs as root of a new user namespace.
+# leave the machine. Without root, the command has all capabilities in a new user namespace. It
+# keeps its user id: as root, servers would try to change to users that the namespace lacks.
 #
 #   tests/netns.sh COMMAND...           exits as the command does
 #   tests/netns.sh --strict COMMAND...  also fails if the command tried to reach another address
@@ -23,7 +24,7 @@ if [[ ${1-} != --inside ]]; then
     fi
     # Root in a container may lack the capability, and still be allowed a user namespace.
     flags=(--net)
-    unshare --net true 2>/dev/null || flags+=(--user --map-root-user)
+    unshare --net true 2>/dev/null || flags+=(--user --map-current-user --keep-caps)
     exec unshare "${flags[@]}" -- "$BASH" "${BASH_SOURCE[0]}" --inside "$@"
 fi
 shift

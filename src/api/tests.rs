@@ -40,6 +40,7 @@ mod access;
 mod agent;
 mod backend;
 mod catalog;
+#[cfg(feature = "live")]
 mod cluster;
 mod consul;
 mod events;

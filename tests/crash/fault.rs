@@ -14,8 +14,10 @@ use crate::{
     support::{
         daemon::{Daemon, Launcher},
         http::{Client, Request},
+        wait::wait_for,
     },
-    writer::{self, Moment, OnError, Writer, Wrong},
+    testing::{not_installed, not_tested},
+    writer::{self, Answers, Moment, OnError, Writer, Wrong},
 };
 
 /// Ends the writing, also when a test fails meanwhile.
@@ -28,8 +30,8 @@ impl Drop for End<'_> {
 }
 
 /// Lets writers write while something is done to the disk. What is refused must not have been made.
-fn write_during(daemon: &Daemon, writers: &mut [Writer], what: impl FnOnce()) {
-    let is_over = AtomicBool::new(false);
+fn write_during(daemon: &Daemon, writers: &mut [Writer], what: impl FnOnce(&Answers)) {
+    let (is_over, answers) = (AtomicBool::new(false), &Answers::default());
     let wrong: Vec<Wrong> = thread::scope(|scope| {
         let writing: Vec<_> = writers
             .iter_mut()
@@ -37,12 +39,12 @@ fn write_during(daemon: &Daemon, writers: &mut [Writer], what: impl FnOnce()) {
                 let (mut client, is_over) = (connect(daemon), &is_over);
                 scope.spawn(move || {
                     let moment = || if is_over.load(Relaxed) { Moment::Over } else { Moment::Well };
-                    writer.write(&mut client, OnError::GoOn, &moment)
+                    writer.write(&mut client, OnError::GoOn, &moment, answers)
                 })
             })
             .collect();
         let end = End(&is_over);
-        what();
+        what(answers);
         drop(end);
         writing.into_iter().filter_map(|writing| writing.join().unwrap().err()).collect()
     });
@@ -78,7 +80,7 @@ fn is_there(program: &str, argument: &str) -> bool {
 #[test]
 fn a_sync_that_fails_is_a_write_refused() {
     if !is_there("strace", "-V") {
-        println!("skipped: needs strace");
+        not_installed("needs strace");
         return;
     }
     let folder = tempfile::tempdir().unwrap();
@@ -89,10 +91,14 @@ fn a_sync_that_fails_is_a_write_refused() {
     let mut strace = Command::new("strace");
     strace.args(["-D", "-f", "-qq", "-o", "/dev/null", "-e", "trace=fdatasync", "-e", failing]);
     let daemon = start(Launcher::through(strace), &data);
-    write_during(&daemon, &mut writers, || thread::sleep(Duration::from_secs(3)));
+    write_during(&daemon, &mut writers, |answers| {
+        thread::sleep(Duration::from_secs(3));
+        wait_for("syncs fail and succeed", || {
+            answers.acknowledged() > 50 && answers.refused() > 10
+        });
+    });
     let (acknowledged, refused) = totals(&writers);
     println!("syncs that fail: {acknowledged} writes acknowledged, {refused} refused, none lost");
-    assert!(acknowledged > 50 && refused > 10, "{acknowledged} acknowledged, {refused} refused");
     compare_after_kill(daemon, &data, &mut writers);
 }
 
@@ -117,25 +123,25 @@ impl Drop for Small<'_> {
 fn a_full_disk_refuses_writes_until_there_is_room() {
     let folder = tempfile::tempdir().unwrap();
     let Some(small) = Small::mount(folder.path()) else {
-        println!("skipped: needs root to mount a small file system");
+        not_tested("needs root to mount a small file system");
         return;
     };
     let data = small.0.join("data");
     let mut writers = writers();
     let daemon = start(Launcher::new(), &data);
-    write_during(&daemon, &mut writers, || thread::sleep(Duration::from_millis(200)));
+    write_during(&daemon, &mut writers, write_a_while);
     let (before, refused) = totals(&writers);
     assert_eq!(refused, 0);
     let ballast = small.0.join("ballast");
     // As much as there is room for.
     fs::write(&ballast, vec![1; 12 << 20]).unwrap_err();
     let mut client = connect(&daemon);
-    write_during(&daemon, &mut writers, || {
+    write_during(&daemon, &mut writers, |answers| {
         thread::sleep(Duration::from_millis(500));
+        wait_for("writes are refused", || answers.refused() > 10);
         assert_reads_go_on(&mut client);
     });
     let (during, refused) = totals(&writers);
-    assert!(refused > 10, "{during} acknowledged, {refused} refused");
     let answer =
         client.send(Request::new("PUT", "/v1/kv/large").body(&vec![b'x'; 100_000])).unwrap();
     assert_eq!(
@@ -145,15 +151,19 @@ fn a_full_disk_refuses_writes_until_there_is_room() {
         answer.text()
     );
     fs::remove_file(&ballast).unwrap();
-    write_during(&daemon, &mut writers, || thread::sleep(Duration::from_millis(200)));
+    write_during(&daemon, &mut writers, write_a_while);
     let (after, refused_after) = totals(&writers);
     println!(
         "full disk: {before} acknowledged before, {refused} refused during, {} after",
         after - during
     );
     assert_eq!(refused_after, refused, "it has recovered");
-    assert!(after > during + 10, "it writes again");
     compare_after_kill(daemon, &data, &mut writers);
+}
+
+fn write_a_while(answers: &Answers) {
+    thread::sleep(Duration::from_millis(200));
+    wait_for("writes are acknowledged", || answers.acknowledged() > 10);
 }
 
 fn assert_reads_go_on(client: &mut Client) {

@@ -24,6 +24,8 @@ mod daemon;
 mod fault;
 #[path = "../support/lib.rs"]
 mod support;
+#[path = "../../src/testing.rs"]
+mod testing;
 mod writer;
 
 use std::{
@@ -38,14 +40,20 @@ use std::{
 
 use crate::{
     daemon::{connect, start},
-    support::daemon::{Daemon, Launcher},
-    writer::{Chance, Moment, OnError, Writer, Wrong},
+    support::{
+        daemon::{Daemon, Launcher},
+        wait::{TIMEOUT, poll},
+    },
+    writer::{Answers, Chance, Moment, OnError, Writer, Wrong},
 };
 
 const WRITERS: usize = 6;
 
 /// Longest time that is written in a round; long enough that a snapshot ends in some rounds.
 const ROUND: Duration = Duration::from_millis(150);
+
+/// A round lasts for a random number of writes below this at least, however slow the machine is.
+const WRITES: u64 = 60;
 
 /// Rounds after which it begins with an empty directory: so that the start of the log is tried as
 /// often as what comes later.
@@ -108,8 +116,11 @@ fn kill_again_and_again(data: &Path, rounds: u32, chance: &mut Chance, tally: &m
         (0..WRITERS).map(|number| Writer::new(number, chance.below(u64::MAX))).collect();
     let mut daemon = start(Launcher::new(), data);
     for _ in 0..rounds {
-        let time = Duration::from_millis(chance.below(ROUND.as_millis().try_into().unwrap()));
-        let wrong = write_until_killed(&mut daemon, &mut writers, time);
+        // One draw for both, so that some rounds end before the first answer.
+        let permille = chance.below(1000);
+        let (time, writes) =
+            (ROUND * u32::try_from(permille).unwrap() / 1000, WRITES * permille / 1000);
+        let wrong = write_until_killed(&mut daemon, &mut writers, time, writes);
         for wrong in wrong {
             tally.add(wrong);
         }
@@ -133,30 +144,38 @@ fn kill_again_and_again(data: &Path, rounds: u32, chance: &mut Chance, tally: &m
     }
 }
 
-/// Lets all writers write until the daemon is killed after a time.
-fn write_until_killed(daemon: &mut Daemon, writers: &mut [Writer], time: Duration) -> Vec<Wrong> {
+/// Lets all writers write until the daemon is killed after a time and a number of acknowledged writes.
+fn write_until_killed(
+    daemon: &mut Daemon,
+    writers: &mut [Writer],
+    time: Duration,
+    writes: u64,
+) -> Vec<Wrong> {
     let mut power = env::var("CRASH_CUT").ok().map(Power::new);
-    let is_cut = AtomicBool::new(false);
+    let (is_cut, answers) = (AtomicBool::new(false), &Answers::default());
     thread::scope(|scope| {
         let writing: Vec<_> = writers
             .iter_mut()
             .map(|writer| {
                 let mut client = connect(daemon);
                 let moment = || if is_cut.load(SeqCst) { Moment::Cut } else { Moment::Well };
-                scope.spawn(move || writer.write(&mut client, OnError::Stop, &moment))
+                scope.spawn(move || writer.write(&mut client, OnError::Stop, &moment, answers))
             })
             .collect();
         thread::sleep(time);
+        let enough = || (answers.acknowledged() >= writes).then_some(()).ok_or(());
+        let written = poll(TIMEOUT, Duration::from_millis(1), enough);
         if let Some(power) = &mut power {
             is_cut.store(true, SeqCst);
             power.cut();
         }
         daemon.process.kill();
         let ended = writing.into_iter().map(|writing| writing.join().unwrap());
-        let wrong = ended.filter_map(Result::err).collect();
+        let wrong: Vec<_> = ended.filter_map(Result::err).collect();
         if let Some(power) = &mut power {
             power.restore();
         }
+        assert!(written.is_ok(), "fewer than {writes} writes: {answers:?}, {wrong:?}");
         wrong
     })
 }

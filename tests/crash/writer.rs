@@ -5,7 +5,11 @@
 //! thing it knows the last acknowledged version, and which write was under way when the daemon
 //! went away: that one may have been made or not.
 
-use std::{collections::BTreeMap, io};
+use std::{
+    collections::BTreeMap,
+    io,
+    sync::atomic::{AtomicU64, Ordering::Relaxed},
+};
 
 use serde_json::{Value, json};
 
@@ -72,6 +76,23 @@ pub(crate) struct Writer {
     pub(crate) index: u64,
 }
 
+/// Counts the answers to all writers while they write, so that a test can wait for enough of them.
+#[derive(Debug, Default)]
+pub(crate) struct Answers {
+    acknowledged: AtomicU64,
+    refused: AtomicU64,
+}
+
+impl Answers {
+    pub(crate) fn acknowledged(&self) -> u64 {
+        self.acknowledged.load(Relaxed)
+    }
+
+    pub(crate) fn refused(&self) -> u64 {
+        self.refused.load(Relaxed)
+    }
+}
+
 /// When an answer comes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Moment {
@@ -117,6 +138,7 @@ impl Writer {
         client: &mut Client,
         on_error: OnError,
         moment: &dyn Fn() -> Moment,
+        answers: &Answers,
     ) -> Result<(), Wrong> {
         let all: Vec<_> = self.things.keys().cloned().collect();
         while moment() != Moment::Over {
@@ -139,15 +161,18 @@ impl Writer {
                 }
                 (200, _) => {
                     self.acknowledged += 1;
+                    answers.acknowledged.fetch_add(1, Relaxed);
                     *self.thing(*kind, id) =
                         Thing { known: version, doubt: Vec::new(), modified: 0 };
                 }
                 (500..=599, OnError::Stop) => {
                     self.refused += 1;
+                    answers.refused.fetch_add(1, Relaxed);
                     return Ok(());
                 }
                 (500..=599, OnError::GoOn) => {
                     self.refused += 1;
+                    answers.refused.fetch_add(1, Relaxed);
                     self.thing(*kind, id).doubt.clear();
                 }
                 (status, _) => {

@@ -134,7 +134,7 @@ fn programs_have_none_of_the_daemons_capabilities() {
         command
     };
     if !privileged().arg("true").status().is_ok_and(|status| status.success()) {
-        eprintln!("skipped: needs root, and setpriv");
+        crate::testing::not_tested("needs root, and setpriv");
         return;
     }
     let folder = tempfile::tempdir().unwrap();
@@ -202,6 +202,7 @@ fn a_kill_loses_no_count_of_failures() {
     let web = Web::start();
     web.answers(500);
     let config = write_config(folder.path(), &[("web-1", web.address)], "");
+    fs::write(&config, fs::read_to_string(&config).unwrap().replace("150ms", "30s")).unwrap();
     let failures = |daemon: &Daemon| {
         let services = daemon.json("/v1/rollcall/services");
         services[0]["instances"][0]["checks"][0]["consecutive_failures"].as_u64().unwrap()
@@ -210,14 +211,16 @@ fn a_kill_loses_no_count_of_failures() {
     wait_for("it has failed often", || failures(&daemon) > 10);
     let before = failures(&daemon);
     wait_for("it has failed again", || failures(&daemon) > before);
+    // No further probe ends, however late the kill comes.
+    web.takes(Duration::from_secs(60));
+    let last = failures(&daemon);
     daemon.process.signal(Signal::KILL);
     daemon.ended();
 
-    // So that there are next to no results from now on.
-    fs::write(&config, fs::read_to_string(&config).unwrap().replace("200ms", "1h")).unwrap();
     let daemon = Daemon::start(folder.path(), Some(&config));
     let after = failures(&daemon);
-    assert!((before..before + 5).contains(&after), "{before} before, {after} after");
+    // One probe may have been under way.
+    assert!((before..=last + 1).contains(&after), "{before} and {last} before, {after} after");
 }
 
 /// An HTTP target on all loopback addresses that fails two requests of three to each.
@@ -249,6 +252,8 @@ fn no_check_goes_critical_because_a_kill_lost_results() {
     // The target counts requests, and that of a tripwire could take the one that succeeds.
     let only_probes = "check_defaults: { tripwire: false }\n";
     let config = write_config(folder.path(), &targets.collect::<Vec<_>>(), only_probes);
+    // On a busy machine the one success must not become a timeout.
+    fs::write(&config, fs::read_to_string(&config).unwrap().replace("150ms", "30s")).unwrap();
     for life in 0..8 {
         let daemon = Daemon::start(folder.path(), Some(&config));
         let (probes, many) = ("rollcall_scheduler_lag_seconds_count", f64::from(200 + 7 * life));
@@ -269,7 +274,7 @@ fn nothing_that_was_shown_is_undone_by_a_kill() {
 services:
 - name: clock
   instances: [{ id: clock-1, address: 127.0.0.1, port: 1 }]
-  checks: [{ id: now, exec: { args: [date, +%s%N] }, interval: 1s, timeout: 900ms }]
+  checks: [{ id: now, exec: { args: [date, +%s%N] }, interval: 1s, timeout: 30s }]
 ";
     fs::write(&config, text).unwrap();
     // Both grow with each probe.

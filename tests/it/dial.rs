@@ -44,7 +44,7 @@ fn a_host_without_a_route_says_nothing_of_its_targets() {
     };
     let may = Command::new("unshare").args(["--user", "--map-root-user", "--net", "true"]).status();
     if !may.is_ok_and(|status| status.success()) {
-        // Not everybody may have a network of his own.
+        crate::testing::not_tested("needs a user namespace");
         return;
     }
     for url in

@@ -44,6 +44,7 @@ fn isolated(script: &str) -> Command {
 /// nothing if this user may not create a namespace.
 fn verdicts(setup: &str, timeout: &str) -> Vec<(String, String)> {
     if !isolated("true").status().is_ok_and(|status| status.success()) {
+        crate::testing::not_tested("needs a user namespace");
         return Vec::new();
     }
     let script = format!(

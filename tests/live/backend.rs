@@ -6,10 +6,7 @@
 
 use std::{collections::BTreeMap, fmt::Debug};
 
-use crate::{
-    clients,
-    rig::{empty_folder, missing},
-};
+use crate::rig::{empty_folder, missing};
 
 mod embedded;
 mod etcd;
@@ -145,7 +142,9 @@ impl Pair {
 
 #[test]
 fn the_store_does_what_etcd_does() {
-    let _alone = clients::alone();
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let missing = missing(&["etcd", "setpriv"]);
     assert!(missing.is_empty(), "this stage lacks {}; see tests/run.sh", missing.join(", "));
     let folder = empty_folder("backend");

@@ -51,7 +51,7 @@ impl Consul {
     /// `None` if the test has run in another process, or cannot run.
     fn new() -> Option<Self> {
         if !program().exists() {
-            println!("NOT TESTED: there is no {}; tests/run.sh installs it", program().display());
+            crate::testing::not_installed(&format!("there is no {}", program().display()));
             return None;
         }
         if !crate::testing::in_own_network() {

@@ -13,7 +13,6 @@ use regex::Regex;
 
 use self::servers::{Servers, fill};
 use crate::{
-    clients,
     http::{encode, get},
     monitoring,
     rig::{empty_folder, free_ports},
@@ -125,7 +124,9 @@ fn compare(case: &str, [exporter, rollcall]: [u16; 2]) -> Vec<String> {
 
 #[test]
 fn rollcall_reports_what_blackbox_exporter_does() {
-    let _alone = clients::alone();
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let folder = empty_folder("blackbox");
     let servers = Servers::start(&folder);
     fs::write(folder.join("blackbox.yml"), include_str!("blackbox/modules.yml")).unwrap();

@@ -11,7 +11,6 @@ use std::{
     env, fs,
     path::{Path, PathBuf},
     process::{Command, Output},
-    sync::{Mutex, MutexGuard, PoisonError},
 };
 
 use crate::{
@@ -136,15 +135,11 @@ fn tells_of_failure(line: &str) -> bool {
     ["FAIL", "ERROR", "XPASS", "panic:", "Error:"].iter().any(|word| line.contains(word))
 }
 
-/// The stages are about times of milliseconds, too: one at a time.
-pub(crate) fn alone() -> MutexGuard<'static, ()> {
-    static STAGE: Mutex<()> = Mutex::new(());
-    STAGE.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 #[test]
 fn clients_of_consul_hold_locks_across_daemons() {
-    let _alone = alone();
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let clients = Clients::find("cluster-clients");
     let statement = "the locks of the client for Go hold between processes on different daemons";
     let mut proofs = Proofs::new();
@@ -157,8 +152,6 @@ fn clients_of_consul_hold_locks_across_daemons() {
 
 #[test]
 fn clients_of_consul_work_as_they_are() {
-    let _alone = alone();
-    // The clients' own tests register checks of whatever addresses they like.
     if !crate::testing::in_own_network() {
         return;
     }

@@ -10,7 +10,6 @@ use rustix::process::Signal;
 use serde_json::json;
 
 use crate::{
-    clients,
     http::{answers_ok, post_json},
     rig::{Proofs, SOON, empty_folder, free_ports, missing, run, wait_for, words},
     support::{daemon::program, process::Process},
@@ -51,7 +50,9 @@ const STATEMENTS: &[Statement] = &[
 
 #[test]
 fn an_etcd_cluster_is_judged_as_a_whole() {
-    let _alone = clients::alone();
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let missing = missing(&["etcd", "setpriv"]);
     assert!(missing.is_empty(), "this stage lacks {}; see tests/run.sh", missing.join(", "));
     let mut proofs = Proofs::new();
@@ -64,7 +65,9 @@ fn an_etcd_cluster_is_judged_as_a_whole() {
 
 #[test]
 fn an_etcd_cluster_is_judged_through_a_learner() {
-    let _alone = clients::alone();
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let folder = empty_folder("learner");
     let [voter, voter_peer, learner, learner_peer] = free_ports();
     let all = format!("voter=http://127.0.0.1:{voter_peer}");

@@ -6,7 +6,7 @@ use std::{fs, net::TcpListener, path::Path, thread, time::Duration};
 use serde_json::Value;
 
 use crate::{
-    clients, dashboards,
+    dashboards,
     http::{encode, get_json},
     monitoring::{self, rewrite, shipped},
     rig::{empty_folder, free_ports, wait_for, wait_until},
@@ -82,7 +82,9 @@ fn outages(sink: &Sink) -> Vec<String> {
 
 #[test]
 fn the_daemon_alerts_once_per_outage_through_a_pair_of_alertmanagers() {
-    let _alone = clients::alone();
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let folder = empty_folder("direct");
     let [http, prometheus, hook, first, second, web, db] = free_ports();
     let sink = Sink::start(hook);

@@ -130,6 +130,9 @@ fn holder(daemon: &Daemon, key: &str) -> Value {
 
 #[test]
 fn a_daemon_is_seen_by_all_until_it_dies_or_leaves() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let cluster = Cluster::new();
     let (a, b, c) = (cluster.start("a"), cluster.start("b"), cluster.start("c"));
     register(&a, "web-1");
@@ -170,6 +173,9 @@ fn a_daemon_is_seen_by_all_until_it_dies_or_leaves() {
 
 #[test]
 fn a_restarted_daemon_takes_its_key_over_and_a_second_of_its_name_waits() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let cluster = Cluster::new();
     let (a, b) = (cluster.start("a"), cluster.start("b"));
     register(&a, "web-1");
@@ -199,6 +205,9 @@ fn a_restarted_daemon_takes_its_key_over_and_a_second_of_its_name_waits() {
 
 #[test]
 fn without_etcd_daemons_go_on_and_afterwards_only_the_differences_are_written() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let mut cluster = Cluster::new();
     let (a, b) = (cluster.start("a"), cluster.start("b"));
     for id in ["steady", "flapping", "failing", "gone"] {
@@ -255,6 +264,9 @@ fn without_etcd_daemons_go_on_and_afterwards_only_the_differences_are_written() 
 
 #[test]
 fn the_data_of_a_single_daemon_joins_without_loss() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let cluster = Cluster::new();
     let single = cluster.alone("a", "a").ready();
     register(&single, "web-1");

@@ -26,6 +26,9 @@ fn ports(daemon: &Daemon, query: &str) -> Vec<u16> {
 
 #[test]
 fn registrations_are_followed_through_a_disconnect_a_compaction_and_a_restart() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let mut targets = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
     targets.sort_by_key(|target| target.local_addr().unwrap());
     let addresses = targets.each_ref().map(|target| target.local_addr().unwrap());
@@ -79,6 +82,9 @@ fn registrations_are_followed_through_a_disconnect_a_compaction_and_a_restart() 
 
 #[test]
 fn a_remote_configuration_is_watched_with_tls_and_a_login() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let folder = temporary_folder().unwrap();
     let authority = Authority::new(folder.path(), "ca");
     let mut etcd = Etcd::start_tls(&authority, &["--bcrypt-cost=4"]);

@@ -57,7 +57,9 @@ struct Probed {
 
 #[test]
 fn the_daemon_harms_no_server_with_default_checks() {
-    let _alone = clients::alone();
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let missing = missing(PROGRAMS);
     assert!(missing.is_empty(), "this stage lacks {}; see tests/run.sh", missing.join(", "));
     let mut proofs = Proofs::new();

@@ -6,11 +6,11 @@
 //! daemon's store with etcd; a fifth, [`harmless`], probes servers that an idle connection can hurt.
 //!
 //! Everything is started once and the statements are proved in order, each with a line of output.
-//! One that fails does not keep the next from being tried. Nothing listens but on loopback, on
-//! ports that were free; configurations, data and logs are left in `target/tmp/live`.
+//! One that fails does not keep the next from being tried. Each test has a network namespace of
+//! its own, so they can run side by side; configurations, data and logs are left in `target/tmp`.
 //!
-//! `tests/run.sh` installs the programs that are needed and runs this; by hand it is
-//! `cargo test --all-features --test live -- --nocapture`.
+//! `tests/run.sh live etcd consul` installs the programs that are needed and runs this; by hand it is
+//! `cargo test --all-features --test live MODULE:: -- --nocapture`.
 
 #![allow(
     clippy::unwrap_used,
@@ -144,7 +144,9 @@ const STATEMENTS: &[Statement] = &[
 
 #[test]
 fn the_daemon_does_what_it_says_beside_real_programs() {
-    let _alone = clients::alone();
+    if !testing::in_own_network() {
+        return;
+    }
     let mut proofs = Proofs::new();
     let mut stage = Stage::start();
     for (statement, step) in STATEMENTS {

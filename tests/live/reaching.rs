@@ -6,7 +6,6 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair}
 use serde_json::{Value, json};
 
 use crate::{
-    clients,
     http::{accepts, answers_ok},
     rig::{SOON, free_ports, missing, wait_for},
     support::{
@@ -82,7 +81,9 @@ fn service(name: &str, port: u16, http: &Value) -> Value {
 
 #[test]
 fn the_daemon_reaches_targets_in_every_way() {
-    let _alone = clients::alone();
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let missing = missing(&["/usr/sbin/nginx", "tinyproxy"]);
     assert!(missing.is_empty(), "this stage lacks {}; see tests/run.sh", missing.join(", "));
     let temporary = tempfile::tempdir().unwrap();

@@ -3,17 +3,16 @@
 
 use std::{
     env, fs,
-    net::TcpListener,
     panic::{AssertUnwindSafe, catch_unwind},
     path::{Path, PathBuf},
     process::{Command, Output},
-    sync::atomic::{AtomicU16, Ordering},
     time::Duration,
 };
 
 use tokio::time::Instant;
 
-use crate::support::wait::poll;
+pub(crate) use crate::support::ports::free_ports;
+use crate::{support::wait::poll, testing::not_installed};
 
 /// Between two looks at something that is waited for.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -28,12 +27,12 @@ pub(crate) struct Proofs {
     began: Instant,
     proved: usize,
     failed: Vec<String>,
-    skipped: Vec<String>,
+    skipped: usize,
 }
 
 impl Proofs {
     pub(crate) fn new() -> Self {
-        Self { began: Instant::now(), proved: 0, failed: Vec::new(), skipped: Vec::new() }
+        Self { began: Instant::now(), proved: 0, failed: Vec::new(), skipped: 0 }
     }
 
     /// Runs a step and says whether it proved its statement. One that did not keeps the later ones
@@ -53,19 +52,16 @@ impl Proofs {
         }
     }
 
-    /// Leaves a statement out that cannot be tried here.
+    /// Leaves a statement out that needs a program which could not be installed.
     pub(crate) fn skip(&mut self, statement: &str, reason: &str) {
-        println!("SKIP {statement}: {reason}");
-        self.skipped.push(format!("{statement}: {reason}"));
+        not_installed(&format!("{statement}: {reason}"));
+        self.skipped += 1;
     }
 
     /// Fails if a statement was not proved. `folder` is where the logs are.
     pub(crate) fn conclude(self, folder: &Path) {
         let Self { proved, failed, skipped, .. } = self;
-        println!("{proved} statements proved, {} not, {} not tried", failed.len(), skipped.len());
-        for statement in skipped {
-            println!("NOT TRIED: {statement}");
-        }
+        println!("{proved} statements proved, {} not, {skipped} not tried", failed.len());
         assert!(
             failed.is_empty(),
             "not proved:\n  {}\nthe logs are in {}",
@@ -105,25 +101,6 @@ pub(crate) fn run(command: &mut Command) -> Output {
 pub(crate) fn words(output: &Output) -> String {
     let both = [output.stdout.as_slice(), output.stderr.as_slice()].concat();
     String::from_utf8_lossy(&both).into_owned()
-}
-
-/// Ports on loopback that nobody uses; no port is given out twice.
-///
-/// They lie below those the kernel gives to clients. Above, a probe of a closed port could be given
-/// that very port for its own end and connect to itself, and a server could not come back to its
-/// port because some client has it.
-pub(crate) fn free_ports<const N: usize>() -> [u16; N] {
-    static TAKEN: AtomicU16 = AtomicU16::new(0);
-    let range = fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").unwrap();
-    let end: u16 = range.split_whitespace().next().unwrap().parse().unwrap();
-    // Two stages on one machine should not try the same ones.
-    let start = 10_000 + u16::try_from(std::process::id() % 10_000).unwrap();
-    std::array::from_fn(|_| {
-        let mut next = || start + TAKEN.fetch_add(1, Ordering::Relaxed);
-        let mut candidates = std::iter::repeat_with(&mut next).take_while(|port| *port < end);
-        let free = |port: &u16| TcpListener::bind(("127.0.0.1", *port)).is_ok();
-        candidates.find(free).expect("a port is free")
-    })
 }
 
 /// Where `tests/run.sh` has put a Python with gRPC; `LIVE_PYTHON` names another.

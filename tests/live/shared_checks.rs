@@ -7,19 +7,20 @@ use std::{collections::BTreeSet, fmt::Write as _, thread, time::Duration};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use self::rig::{LEASE, Rig, SOON, relay, sum};
+use self::rig::{LEASE, Rig, relay, sum};
 use crate::{
-    rig::{run, wait_for, wait_until, words},
+    rig::{SOON, run, wait_for, wait_until, words},
     support::daemon::program,
 };
 
 /// Long enough for a few probes of every check, and for what would follow from them.
 const QUIET: Duration = Duration::from_secs(3);
 
-/// Twelve instances of `web` that a daemon reaches at the port of its path.
+/// Twelve instances of `web` that a daemon reaches at the port of its path. No probe times out, also on
+/// a busy machine: a target fails only when a test says so.
 fn web(port: u16, failures: u32) -> String {
     let mut text = format!(
-        "check_defaults: {{ interval: 500ms, timeout: 400ms, failures_before_critical: {failures}, \
+        "check_defaults: {{ interval: 500ms, timeout: 10s, failures_before_critical: {failures}, \
          success_before_passing: 1, tripwire: false }}\nservices:\n- name: web\n  instances:\n"
     );
     for n in 0..12 {
@@ -49,6 +50,9 @@ fn probed_since(rig: &Rig, then: Instant) -> BTreeSet<String> {
 
 #[test]
 fn external_checks_are_divided_through_etcd_and_move_without_a_gap() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let mut rig = Rig::new("shared-moves", |_| String::new());
     (0..2).for_each(|n| rig.start(n));
     let http = |id: &str, interval| json!({ "HTTP": format!("http://127.0.0.1:{}/{id}", rig.paths[0]), "Interval": interval });
@@ -63,14 +67,19 @@ fn external_checks_are_divided_through_etcd_and_move_without_a_gap() {
 
     let (revision, began) = (rig.etcd.revision(), Instant::now());
     assert_eq!(rig.register("fast", "fast0", &again).0, 200);
+    let two_intervals = began..began + Duration::from_secs(4);
     thread::sleep(Duration::from_secs(4));
     assert_eq!(
         rig.etcd.revision(),
         revision,
         "nothing is written, not for the same registration either"
     );
-    let probes =
-        rig.world().probes.iter().filter(|(at, _, id)| *at > began && id.starts_with('f')).count();
+    let probes = rig
+        .world()
+        .probes
+        .iter()
+        .filter(|(at, _, id)| two_intervals.contains(at) && id.starts_with('f'))
+        .count();
     assert!((30..=90).contains(&probes), "{probes} probes: each check has one owner");
     assert_eq!(rig.sum("rollcall_quorum_probes_total"), 0);
 
@@ -110,6 +119,9 @@ fn external_checks_are_divided_through_etcd_and_move_without_a_gap() {
 
 #[test]
 fn external_checks_in_etcd_are_held_to_the_rules_of_the_api() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let mut rig = Rig::new("shared-rules", |_| "egress: { deny: [127.0.0.2/32] }".to_owned());
     rig.start(0);
     rig.settle(0);
@@ -136,6 +148,9 @@ fn external_checks_in_etcd_are_held_to_the_rules_of_the_api() {
 
 #[test]
 fn a_quorum_through_etcd_outvotes_a_daemon_that_is_cut_off() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let mut rig = three_daemons("shared-quorum", |port| web(port, 2));
     let id = "rollcall-shared/w0";
     let (owner, before) = (rig.owner(id), rig.sum("rollcall_quorum_probes_total"));
@@ -180,6 +195,7 @@ fn a_quorum_through_etcd_outvotes_a_daemon_that_is_cut_off() {
     rig.world().down.insert("w0".to_owned());
     rig.expect(Rig::alerts, &["+w0", "-w0", "+w0"]);
     rig.expect(|rig| rig.failing("web"), &["w0"]);
+    rig.expect(Rig::changes, &["w0 critical", "w0 passing", "w0 critical"]);
     rig.daemons.remove(&owner).unwrap().stop();
     rig.settle(12);
     let heir = rig.owner(id);
@@ -193,6 +209,9 @@ fn a_quorum_through_etcd_outvotes_a_daemon_that_is_cut_off() {
 
 #[test]
 fn without_etcd_alerts_go_on_and_only_what_has_changed_is_written_afterwards() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let mut rig = three_daemons("shared-outage", |port| web(port, 2));
     let owner = rig.owner("rollcall-shared/w0");
     rig.etcd.kill(0);
@@ -207,6 +226,7 @@ fn without_etcd_alerts_go_on_and_only_what_has_changed_is_written_afterwards() {
     rig.etcd.restart(0);
     rig.expect(|rig| rig.failing("web"), &["w0"]);
     rig.settle(12);
+    rig.expect(Rig::changes, &["w0 critical"]);
     thread::sleep(QUIET);
     assert_eq!(rig.failing("web"), ["w0"]);
     assert_eq!(rig.changes(), ["w0 critical"]);
@@ -215,14 +235,27 @@ fn without_etcd_alerts_go_on_and_only_what_has_changed_is_written_afterwards() {
 
 #[test]
 fn the_guard_counts_all_daemons_on_etcd() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let guard =
         |port| web(port, 1) + "guard: { max_share: 50%, min_failures: 2, release_after: 5m }";
     let rig = three_daemons("shared-guard", guard);
     rig.world().down.extend((0..12).map(|n| format!("w{n}")));
     wait_until("the rest is held", SOON, || rig.sum("rollcall_published_held") == 6);
     wait_until("all are reported", SOON, || rig.changes().len() == 12);
-    assert_eq!((rig.failing("web").len(), rig.sum("rollcall_target_healthy")), (6, 0));
-    assert_eq!(rig.alerts().iter().filter(|it| it.ends_with('*')).count(), 1, "{:?}", rig.alerts());
+    // Alerts, and the rows in each daemon's mirror, arrive by other ways than the webhooks.
+    let state = || {
+        let alerts = rig.alerts();
+        let of_check = alerts.iter().filter(|it| it.ends_with('*')).count();
+        (rig.failing("web").len(), rig.sum("rollcall_target_healthy"), alerts.len(), of_check)
+    };
+    wait_for("half are published, and all alert", SOON, || match state() {
+        (6, 0, 13, 1) => Ok(()),
+        other => Err(format!("{other:?} {:?}", rig.alerts())),
+    });
+    thread::sleep(QUIET);
+    assert_eq!(state(), (6, 0, 13, 1), "{:?}", rig.alerts());
     rig.world().down.clear();
     rig.expect(|rig| rig.failing("web"), &[]);
     wait_for("every alert ends, once", SOON, || {
@@ -234,6 +267,9 @@ fn the_guard_counts_all_daemons_on_etcd() {
 
 #[test]
 fn a_streak_moves_through_etcd_with_its_check() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let mut rig = three_daemons("shared-streak", |port| web(port, 1000));
     let id = "rollcall-shared/w0";
     let owner = rig.owner(id);
@@ -251,6 +287,9 @@ fn a_streak_moves_through_etcd_with_its_check() {
 
 #[test]
 fn etcd_refuses_the_write_of_an_owner_that_has_lost_its_claim() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let mut rig = Rig::new("shared-fence", |port| web(port, 1));
     let (endpoint, gate) = relay(&rig.endpoint);
     (rig.endpoint, rig.quorum) = (endpoint, "{ agree: 1, of: 1 }");
@@ -268,7 +307,8 @@ fn etcd_refuses_the_write_of_an_owner_that_has_lost_its_claim() {
     rig.etcd.ctl(&["put", &claim, r#"{"v":1,"daemon":"another"}"#]);
     drop(held);
     wait_until("it has let go", SOON, || rig.sum("rollcall_shared_checks") == 11);
+    let fenced = || rig.sum(r#"rollcall_shared_writes_total{result="fenced"}"#);
+    wait_until("its write is refused", SOON, || fenced() > 0);
     thread::sleep(Duration::from_secs(1));
-    assert_eq!((rig.failing("web"), rig.changes()), (vec![], vec![]));
-    assert_eq!(rig.sum(r#"rollcall_shared_writes_total{result="fenced"}"#), 1);
+    assert_eq!((rig.failing("web"), rig.changes(), fenced()), (vec![], vec![], 1));
 }

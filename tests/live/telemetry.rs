@@ -6,7 +6,6 @@ use std::{fs, path::Path, process::Command, time::Duration};
 use serde_json::{Value, json};
 
 use crate::{
-    clients,
     http::{accepts, encode, get_json},
     monitoring,
     rig::{empty_folder, free_ports, own_python, run, wait_for, words},
@@ -106,7 +105,9 @@ fn follow_an_exemplar(prometheus: u16, receiver: &Receiver, series: &str, transp
 
 #[test]
 fn the_daemon_sends_traces_by_http_and_exemplars_by_open_metrics() {
-    let _alone = clients::alone();
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let folder = empty_folder("open-metrics");
     let receiver = Receiver::start(&folder);
     let settings = format!(
@@ -142,7 +143,9 @@ fn the_daemon_sends_traces_by_http_and_exemplars_by_open_metrics() {
 
 #[test]
 fn the_daemon_sends_traces_by_grpc_and_native_histograms_by_protobuf() {
-    let _alone = clients::alone();
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let folder = empty_folder("protobuf");
     let receiver = Receiver::start(&folder);
     let endpoint = format!("http://127.0.0.1:{}", receiver.otlp[0]);
@@ -176,6 +179,9 @@ fn the_daemon_sends_traces_by_grpc_and_native_histograms_by_protobuf() {
 
 #[test]
 fn the_daemon_traces_failures_whatever_the_share() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let folder = empty_folder("failures");
     let receiver = Receiver::start(&folder);
     let settings =

@@ -1,11 +1,10 @@
-//! A real etcd cluster on loopback, and `etcdctl` for it.
+//! A real etcd cluster on loopback, and `etcdctl` for it. A test that starts one needs a network
+//! namespace of its own.
 
 use std::{
     io::Write as _,
-    net::TcpListener,
     path::Path,
     process::{Command, Stdio},
-    sync::atomic::{AtomicU16, Ordering},
 };
 
 use rustix::process::Signal;
@@ -14,6 +13,7 @@ use tempfile::TempDir;
 
 use super::{
     pki::{Authority, Pair},
+    ports::free_ports,
     process::Process,
     wait::{INTERVAL, TIMEOUT, poll},
 };
@@ -64,10 +64,13 @@ impl Etcd {
     }
 
     fn launch(count: usize, scheme: &str, flags: Vec<String>, ctl_flags: Vec<String>) -> Self {
-        let member = |_| Member {
-            client: format!("{scheme}://127.0.0.1:{}", free_port()),
-            peer: format!("http://127.0.0.1:{}", free_port()),
-            process: None,
+        let member = |_| {
+            let [client, peer] = free_ports();
+            Member {
+                client: format!("{scheme}://127.0.0.1:{client}"),
+                peer: format!("http://127.0.0.1:{peer}"),
+                process: None,
+            }
         };
         let folder = TempDir::new().expect("there is a folder for temporary files");
         let mut etcd = Self { members: (0..count).map(member).collect(), flags, ctl_flags, folder };
@@ -98,6 +101,8 @@ impl Etcd {
         let (Member { client, peer, .. }, name) = (&self.members[member], format!("etcd-{member}"));
         let mut command = Command::new("etcd");
         command.args(["--name", &name, "--data-dir", &name]).args(&self.flags);
+        // No test cuts its power, and on a busy disk a sync can outlast a lease.
+        command.arg("--unsafe-no-fsync");
         command.args(["--listen-client-urls", client, "--advertise-client-urls", client]);
         command.args(["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer]);
         command.args(["--initial-cluster", &peers.collect::<Vec<_>>().join(",")]);
@@ -177,13 +182,4 @@ impl Etcd {
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         if output.status.success() { Ok(text(&output.stdout)) } else { Err(text(&output.stderr)) }
     }
-}
-
-/// A port below those that the kernel hands out, so that it stays free while its member is down.
-fn free_port() -> u16 {
-    static TAKEN: AtomicU16 = AtomicU16::new(0);
-    let first = u16::try_from(std::process::id() % 100).expect("it is below 100") * 100;
-    let next = || 22_000 + (first + TAKEN.fetch_add(1, Ordering::Relaxed) % 10_000) % 10_000;
-    let is_free = |port: &u16| TcpListener::bind(("127.0.0.1", *port)).is_ok();
-    std::iter::repeat_with(next).find(is_free).expect("a port is free")
 }

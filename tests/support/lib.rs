@@ -10,6 +10,7 @@ pub(crate) mod etcd;
 pub(crate) mod firewall;
 pub(crate) mod http;
 pub(crate) mod pki;
+pub(crate) mod ports;
 pub(crate) mod process;
 pub(crate) mod responder;
 pub(crate) mod wait;

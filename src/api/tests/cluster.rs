@@ -61,6 +61,9 @@ impl Rig {
 
 #[tokio::test]
 async fn increments_at_two_daemons_are_never_lost_and_seen_at_once() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let etcd = quick_etcd();
     let (a, b) = daemons(&etcd).await;
     a.put("/v1/kv/n?flags=0", "").await.says(200, "true");
@@ -82,6 +85,9 @@ async fn increments_at_two_daemons_are_never_lost_and_seen_at_once() {
 
 #[tokio::test]
 async fn a_read_waits_for_a_mirror_that_lags() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let etcd = quick_etcd();
     let (a, b) = daemons(&etcd).await;
     let (store, writer) = (Arc::clone(a.view.catalog()), &a.shared.as_ref().unwrap().replica);
@@ -111,6 +117,9 @@ async fn a_read_waits_for_a_mirror_that_lags() {
 
 #[tokio::test]
 async fn a_daemon_that_starts_later_shows_the_same_indexes() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     const READS: [&str; 9] = [
         "health/service/web",
         "health/service/none",
@@ -148,6 +157,9 @@ async fn a_daemon_that_starts_later_shows_the_same_indexes() {
 
 #[tokio::test]
 async fn a_blocking_query_moves_between_daemons_and_misses_nothing() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let etcd = quick_etcd();
     let (a, b) = daemons(&etcd).await;
     a.catalog(web("web-1")).await;
@@ -170,6 +182,9 @@ async fn a_blocking_query_moves_between_daemons_and_misses_nothing() {
 
 #[tokio::test]
 async fn a_session_is_renewed_anywhere_and_ends_with_its_lease_and_a_delay_everywhere() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let etcd = quick_etcd();
     let (a, mut b) = daemons(&etcd).await;
     let _keeper = b.keep_sessions();
@@ -199,6 +214,9 @@ async fn a_session_is_renewed_anywhere_and_ends_with_its_lease_and_a_delay_every
 
 #[tokio::test]
 async fn what_is_too_large_for_etcd_is_refused_whole_or_removed_in_steps() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let etcd = quick_etcd();
     let (a, b) = daemons(&etcd).await;
     let sets = (0..128).map(|n| json!({"KV": {"Verb": "set", "Key": format!("txn/{n}")}}));
@@ -224,6 +242,9 @@ async fn what_is_too_large_for_etcd_is_refused_whole_or_removed_in_steps() {
 
 #[tokio::test]
 async fn a_session_whose_locks_are_too_large_for_one_write_still_ends() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let etcd = quick_etcd();
     let (a, mut b) = daemons(&etcd).await;
     let _keeper = b.keep_sessions();
@@ -250,6 +271,9 @@ async fn a_session_whose_locks_are_too_large_for_one_write_still_ends() {
 
 #[tokio::test]
 async fn without_etcd_reads_are_marked_stale_and_writes_are_refused() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let mut etcd = quick_etcd();
     let a = daemon(&etcd).and_node().await;
     let session = a.session(json!({"TTL": "100s"})).await;
@@ -292,6 +316,9 @@ async fn without_etcd_reads_are_marked_stale_and_writes_are_refused() {
 
 #[tokio::test]
 async fn a_write_that_etcd_does_not_answer_has_an_unknown_outcome() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let etcd = quick_etcd();
     let a = daemon(&etcd);
     a.put("/v1/kv/k", "1").await.says(200, "true");

@@ -6,6 +6,8 @@
 mod etcd;
 #[path = "../../../tests/support/pki.rs"]
 pub(crate) mod pki;
+#[path = "../../../tests/support/ports.rs"]
+mod ports;
 #[path = "../../../tests/support/process.rs"]
 mod process;
 #[path = "../../../tests/support/wait.rs"]

@@ -60,6 +60,9 @@ fn a_prefix_ends_at_the_next_one() {
 
 #[tokio::test]
 async fn transactions_compare_and_limits_are_told() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let etcd = Etcd::start(1);
     let client = client(&etcd);
     let revision = put(&client, "/k/a", "1").await.unwrap();
@@ -97,6 +100,9 @@ async fn transactions_compare_and_limits_are_told() {
 
 #[tokio::test]
 async fn a_list_has_all_pages_at_one_revision_however_large() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let etcd = Etcd::start(1);
     let client = client(&etcd);
     let mut follow = client.follow("/large/");
@@ -122,6 +128,9 @@ async fn a_list_has_all_pages_at_one_revision_however_large() {
 
 #[tokio::test]
 async fn a_lease_takes_its_keys_with_it() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let etcd = Etcd::start(1);
     let client = client(&etcd);
     let lease = client.grant(Duration::from_millis(59_500)).await.unwrap();
@@ -141,6 +150,9 @@ async fn a_lease_takes_its_keys_with_it() {
 
 #[tokio::test]
 async fn a_watch_resumes_and_lists_again_when_history_is_gone() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let mut etcd = Etcd::start(1);
     let client = client(&etcd);
     put(&client, "/k/a", "").await.unwrap();
@@ -177,6 +189,9 @@ async fn a_watch_resumes_and_lists_again_when_history_is_gone() {
 
 #[tokio::test]
 async fn a_frozen_follower_and_a_lost_quorum_are_noticed() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let mut etcd = Etcd::start(3);
     let leader = etcd.leader();
     let (frozen, third) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -217,6 +232,9 @@ async fn a_frozen_follower_and_a_lost_quorum_are_noticed() {
 
 #[tokio::test]
 async fn tls_and_a_login_that_expires() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let folder = tempfile::tempdir().unwrap();
     let authority = Authority::new(folder.path(), "ca");
     let mut etcd = Etcd::start_tls(&authority, &["--auth-token-ttl=2", "--bcrypt-cost=4"]);

@@ -155,6 +155,9 @@ const RACES: &[(&str, Write, Write, bool)] = &[
 
 #[tokio::test]
 async fn racing_writes_end_as_if_one_had_followed_the_other_and_only_related_ones_repeat() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let etcd = Etcd::start(1);
     for (number, (what, first, second, repeats)) in RACES.iter().enumerate() {
         let prefix = format!("/{number}/");
@@ -181,6 +184,9 @@ async fn racing_writes_end_as_if_one_had_followed_the_other_and_only_related_one
 
 #[tokio::test]
 async fn a_write_that_changes_nothing_is_decided_on_what_is_current() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let etcd = Etcd::start(1);
     let (one, other) = (Replica::new(&etcd, "/p/"), Replica::new(&etcd, "/p/"));
     race(&one, &other, |tx| set(tx, "k"), |tx| tx.delete_tree("k")).await;
@@ -189,6 +195,9 @@ async fn a_write_that_changes_nothing_is_decided_on_what_is_current() {
 
 #[tokio::test]
 async fn a_lost_fence_writes_nothing_and_is_told_from_a_conflict() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let etcd = Etcd::start(1);
     let (one, other) = (Replica::new(&etcd, "/p/"), Replica::new(&etcd, "/p/"));
     etcd.ctl(&["put", "owner", "me"]);
@@ -222,6 +231,9 @@ async fn a_lost_fence_writes_nothing_and_is_told_from_a_conflict() {
 
 #[tokio::test]
 async fn a_mirror_of_an_etcd_that_has_lost_its_data_starts_over() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let mut etcd = Etcd::start(1);
     let mirror = Replica::new(&etcd, "/p/");
     for _ in 0..20 {
@@ -240,6 +252,9 @@ async fn a_mirror_of_an_etcd_that_has_lost_its_data_starts_over() {
 
 #[tokio::test]
 async fn a_value_that_cannot_be_read_does_not_hide_the_others() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let etcd = Etcd::start(1);
     let one = Replica::new(&etcd, "/p/");
     etcd.ctl(&["put", "/p/catalog/kv/broken", "{"]);

@@ -1,10 +1,6 @@
 //! grpcurl needs no proto file.
 
-use std::{
-    io::{self, Write as _},
-    path::Path,
-    process::Command,
-};
+use std::{path::Path, process::Command};
 
 use serde_json::json;
 
@@ -15,9 +11,7 @@ const GRPCURL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/conda/grpcurl
 #[test]
 fn it_lists_and_calls_the_health_service() {
     if !Path::new(GRPCURL).exists() {
-        // Unlike `eprintln!`, this is not captured by the test harness.
-        writeln!(io::stderr(), "NOT TESTED: grpcurl; tests/run.sh gets it from conda-forge")
-            .unwrap();
+        crate::testing::not_installed("needs grpcurl");
         return;
     }
     let folder = tempfile::tempdir().unwrap();

@@ -11,11 +11,12 @@ use std::{
     time::Duration,
 };
 
+use rollcall::model::hash;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use crate::{
-    rig::{empty_folder, free_ports, wait_for},
+    rig::{SOON, empty_folder, free_ports, wait_for},
     sink::Sink,
     support::{
         daemon::{Daemon, Launcher, QUIET, UNTHROTTLED},
@@ -23,10 +24,8 @@ use crate::{
     },
 };
 
-pub(super) const SOON: Duration = Duration::from_secs(30);
-
-/// The time of the daemons' leases.
-pub(super) const LEASE: Duration = Duration::from_secs(3);
+/// The time of the daemons' leases. One that ends because the machine is busy would move checks.
+pub(super) const LEASE: Duration = Duration::from_secs(6);
 
 /// What the targets do, and what they have seen.
 #[derive(Debug, Default)]
@@ -109,7 +108,7 @@ webhooks: [{{ url: 'http://127.0.0.1:{hook}/changes' }}]
 
     /// Waits until the daemons have divided this many checks, and written their statuses.
     pub(super) fn settle(&self, checks: u64) {
-        let fair = 4096 / self.daemons.len() as u64;
+        let shares = self.shares();
         wait_for("the checks are divided", SOON, || {
             let slots: Vec<_> =
                 self.daemons.values().map(|it| sum(it, "rollcall_shared_slots")).collect();
@@ -118,14 +117,27 @@ webhooks: [{{ url: 'http://127.0.0.1:{hook}/changes' }}]
             let judged = self.daemons.values().map(|daemon| {
                 daemon.get("/metrics").text().matches("\nrollcall_target_healthy{").count() as u64
             });
-            let state = (slots.iter().sum::<u64>(), counts, judged.sum::<u64>());
-            let is_fair = slots.iter().all(|slots| slots.abs_diff(fair) < fair / 8);
-            if is_fair && state == (4096, [checks, 0], checks) {
+            let state = (counts, judged.sum::<u64>());
+            if slots == shares && state == ([checks, 0], checks) {
                 Ok(())
             } else {
                 Err(format!("{slots:?} {state:?}"))
             }
         });
+    }
+
+    /// How many slots each daemon is to own. They move in batches, so nearly as many is not the end.
+    fn shares(&self) -> Vec<u64> {
+        let seeds: Vec<_> =
+            self.daemons.keys().map(|n| hash::check(&format!("d{n}"), "")).collect();
+        let mut shares = vec![0; seeds.len()];
+        for slot in 0..4096 {
+            let score = |n: &usize| hash::mix(seeds[*n] ^ hash::mix(slot));
+            shares[(0..seeds.len()).max_by_key(score).unwrap()] += 1;
+        }
+        let fair = 4096 / seeds.len() as u64;
+        assert!(shares.iter().all(|share: &u64| share.abs_diff(fair) < fair / 8), "{shares:?}");
+        shares
     }
 
     /// The daemon that probes an instance.
@@ -204,7 +216,6 @@ pub(super) fn sum(daemon: &Daemon, start: &str) -> u64 {
 /// Serves `/{target}` on a path. Returns its port.
 fn serve(path: usize, world: Arc<Mutex<World>>) -> u16 {
     let answer = move |mut stream: &TcpStream| -> io::Result<()> {
-        stream.set_read_timeout(Some(Duration::from_secs(1)))?;
         let head = BufReader::new(stream).lines().map_while(Result::ok);
         let head: Vec<_> = head.take_while(|line| !line.is_empty()).collect();
         let Some(target) = head.first().and_then(|line| line.split([' ', '/']).nth(2)) else {
@@ -223,7 +234,12 @@ fn serve(path: usize, world: Arc<Mutex<World>>) -> u16 {
     };
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
-    thread::spawn(move || listener.incoming().flatten().for_each(|stream| drop(answer(&stream))));
+    thread::spawn(move || {
+        for stream in listener.incoming().flatten() {
+            let answer = answer.clone();
+            thread::spawn(move || answer(&stream));
+        }
+    });
     port
 }
 

@@ -42,7 +42,7 @@ async fn a_socket_is_used_again_if_that_is_wanted() {
 #[tokio::test]
 async fn a_socket_that_is_used_again_gets_a_new_sequence_number() {
     if !renumber::is_allowed() {
-        eprintln!("skipped: needs CAP_NET_ADMIN");
+        crate::testing::not_tested("needs CAP_NET_ADMIN");
         return;
     }
     let server = Server::answering(OK).await;
