@@ -7,20 +7,21 @@ default:
 fmt:
     cargo fmt
 
-# Everything the compiler can say.
+# Format, lints and documentation.
 lint:
-    cargo fmt --check
-    cargo clippy --all-targets --all-features -- -D warnings
-    RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --all-features
+    tests/run.sh format scripts clippy docs
 
-# Unit and integration tests.
-test:
-    cargo build --examples --all-features
-    cargo test --lib --bins --test it --all-features
+# Unit and integration tests, or these stages; `tests/run.sh --list` names them.
+test *stages="unit integration":
+    tests/run.sh {{stages}}
 
-# All tests, also those with real services; installs what they need.
+# The default stages, as in CI.
 all:
     tests/run.sh
+
+# Also the image, the cost of a probe and long rounds of faults; any skip fails.
+release:
+    tests/run.sh --strict release
 
 # Rewrite what is generated: docs/metrics.md, docs/configuration.md, snapshots.
 update:
@@ -29,7 +30,7 @@ update:
 
 # Licences, sources and duplicate versions of dependencies.
 deny:
-    cargo deny check bans licenses sources
+    tests/run.sh deny
 
 # The benchmarks; see docs/performance.md.
 bench:
