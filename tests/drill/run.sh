@@ -16,7 +16,7 @@ if (($# == 0)); then
 fi
 for program in python3 prometheus promtool prometheus-alertmanager etcd faketime; do
     command -v "$program" >/dev/null || {
-        echo "NOT TESTED: the drill: $program is missing"
+        echo "NOT INSTALLED: the drill: $program is missing"
         exit 77
     }
 done
