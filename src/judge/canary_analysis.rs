@@ -8,9 +8,11 @@
 //! - a floor for data that happen to be uniform: Newcombe's score interval for error rates. For
 //!   latencies, [`INSTANCE_SPREAD`] widens the interval over slices.
 //!
-//! Latencies are compared as logarithms, which makes their mean the geometric one.
+//! An error rate is a share of time: each result weighs as much as the time since the one before, so
+//! that neither confirmations nor back-off change it. Latencies are compared as logarithms, which
+//! makes their mean the geometric one.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{array, collections::BTreeMap, time::Duration};
 
 use statrs::distribution::{ContinuousCDF as _, Normal, StudentsT};
 
@@ -20,7 +22,7 @@ use crate::model::{CheckId, CheckKey, InstanceId, Outcome};
 mod tests;
 
 /// The number of slices of the period.
-pub(crate) const SLICES: usize = 10;
+const SLICES: usize = 10;
 
 /// In how many of them both groups need results.
 const LEAST_SLICES: usize = 3;
@@ -33,6 +35,9 @@ const SIGNIFICANCE: f64 = 0.05;
 
 /// The least standard deviation that is assumed of the log latencies of equal instances.
 const INSTANCE_SPREAD: f64 = 0.15;
+
+/// The weight of a result that comes at the same moment as the one before, in seconds.
+const LEAST_WEIGHT: f64 = 1e-6;
 
 /// One side of the comparison.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -67,16 +72,19 @@ impl Default for Tolerance {
 }
 
 /// The results of both groups. Its size does not depend on the number of probes.
-#[derive(Debug, Default)]
-pub(crate) struct Samples([BTreeMap<CheckKey, Series>; 2]);
+#[derive(Debug)]
+pub(crate) struct Samples {
+    period: Duration,
+    groups: [BTreeMap<CheckKey, Series>; 2],
+}
 
 /// A result of a probe.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Sample<'a> {
     pub(crate) key: &'a CheckKey,
     pub(crate) protocol: &'static str,
-    /// Less than [`SLICES`].
-    pub(crate) slice: usize,
+    /// When it came, counted from the start of the period.
+    pub(crate) at: Duration,
     pub(crate) outcome: Outcome,
     pub(crate) duration: Duration,
 }
@@ -84,8 +92,12 @@ pub(crate) struct Sample<'a> {
 #[derive(Debug, Default)]
 struct Series {
     protocol: &'static str,
-    /// One for each error, zero for each success.
+    /// When the last result came; `None` if the next one does not follow on it.
+    last: Option<Duration>,
+    /// One for each error, zero for each success, weighted by the seconds since the result before.
     errors: Slices,
+    /// The same for results without one before, each with a weight of one.
+    first_errors: Slices,
     /// The logarithms of the seconds that answers took.
     latency: Slices,
 }
@@ -95,6 +107,8 @@ type Slices = [Sum; SLICES];
 #[derive(Debug, Clone, Copy, Default)]
 struct Sum {
     count: u32,
+    weight: f64,
+    /// Of the values times their weights.
     total: f64,
 }
 
@@ -142,11 +156,19 @@ struct Measure {
 
 impl Sum {
     fn of(value: f64) -> Self {
-        Self { count: 1, total: value }
+        Self { count: 1, weight: 1.0, total: value }
     }
 
     fn plus(self, other: Self) -> Self {
-        Self { count: self.count.saturating_add(other.count), total: self.total + other.total }
+        Self {
+            count: self.count.saturating_add(other.count),
+            weight: self.weight + other.weight,
+            total: self.total + other.total,
+        }
+    }
+
+    fn weighted(self, by: f64) -> Self {
+        Self { count: self.count, weight: self.weight * by, total: self.total * by }
     }
 
     fn over(values: &[f64]) -> Self {
@@ -154,21 +176,64 @@ impl Sum {
     }
 
     fn mean(self) -> Option<f64> {
-        (self.count > 0).then(|| self.total / f64::from(self.count))
+        (self.count > 0).then(|| self.total / self.weight)
     }
 }
 
+impl Series {
+    /// Adds a result that stands for the time `from..to`, which may reach over several slices.
+    fn spread(&mut self, error: f64, [from, to]: [Duration; 2], period: Duration) {
+        let (first, last) = (slice(from, period), slice(to, period));
+        let start = |slice| period.as_secs_f64() * number(slice) / number(SLICES);
+        for (slice, sum) in self.errors.iter_mut().enumerate().take(last + 1).skip(first) {
+            let begins = if slice == first { from.as_secs_f64() } else { start(slice) };
+            let ends = if slice == last { to.as_secs_f64() } else { start(slice + 1) };
+            let part = Sum::of(error).weighted((ends - begins).max(LEAST_WEIGHT));
+            *sum = sum.plus(Sum { count: u32::from(slice == last), ..part });
+        }
+    }
+
+    /// A result without one before it weighs as much as the others do on average.
+    fn weighted_errors(&self) -> Slices {
+        let all = self.errors.iter().copied().fold(Sum::default(), Sum::plus);
+        let usual = if all.count == 0 { 1.0 } else { all.weight / f64::from(all.count) };
+        array::from_fn(|slice| self.errors[slice].plus(self.first_errors[slice].weighted(usual)))
+    }
+}
+
+fn slice(at: Duration, period: Duration) -> usize {
+    let slice = at.as_micros() * SLICES as u128 / period.as_micros().max(1);
+    usize::try_from(slice).unwrap_or(usize::MAX).min(SLICES - 1)
+}
+
 impl Samples {
+    /// No results yet, of a period of this length.
+    pub(crate) fn new(period: Duration) -> Self {
+        Self { period, groups: Default::default() }
+    }
+
+    /// Leaves out the time from a check's last result to its next.
+    pub(crate) fn interrupt(&mut self, group: Group, key: &CheckKey) {
+        if let Some(series) = self.groups[group as usize].get_mut(key) {
+            series.last = None;
+        }
+    }
+
     /// Adds a result. A warning is an error, but has a latency.
     pub(crate) fn add(&mut self, group: Group, sample: Sample<'_>) {
-        let Sample { key, protocol, slice, outcome, duration } = sample;
+        let Sample { key, protocol, at, outcome, duration } = sample;
         if matches!(outcome, Outcome::Inconclusive(_)) {
             return;
         }
         let new = || Series { protocol, ..Series::default() };
-        let series = self.0[group as usize].entry(key.clone()).or_insert_with(new);
+        let series = self.groups[group as usize].entry(key.clone()).or_insert_with(new);
+        let slice = slice(at, self.period);
         let add = |slices: &mut Slices, value| slices[slice] = slices[slice].plus(Sum::of(value));
-        add(&mut series.errors, f64::from(outcome != Outcome::Success));
+        let error = f64::from(outcome != Outcome::Success);
+        match series.last.replace(at) {
+            Some(last) => series.spread(error, [last.min(at), at], self.period),
+            None => add(&mut series.first_errors, error),
+        }
         if !matches!(outcome, Outcome::Failure(_)) {
             add(&mut series.latency, duration.max(Duration::from_micros(1)).as_secs_f64().ln());
         }
@@ -177,13 +242,13 @@ impl Samples {
     /// Compares the groups check by check.
     pub(crate) fn compare(&self, tolerance: Tolerance) -> Vec<Comparison> {
         let mut groups_of: BTreeMap<&CheckId, [bool; 2]> = BTreeMap::new();
-        for (group, all) in self.0.iter().enumerate() {
+        for (group, all) in self.groups.iter().enumerate() {
             for key in all.keys() {
                 groups_of.entry(&key.check).or_default()[group] = true;
             }
         }
         let mut checks: BTreeMap<&str, [Vec<_>; 2]> = BTreeMap::new();
-        for (group, all) in self.0.iter().enumerate() {
+        for (group, all) in self.groups.iter().enumerate() {
             for (key, series) in all {
                 // Clients of Consul often name each check after its instance.
                 let is_common = groups_of[&key.check] == [true; 2];
@@ -194,8 +259,8 @@ impl Samples {
         // Bonferroni's correction, for two tests of each check.
         let level = 1.0 - SIGNIFICANCE / (2.0 * number(checks.len()));
         let compare = |(check, groups): (&str, [Vec<_>; 2])| {
-            let errors = groups.each_ref().map(|all| Measure::of(all, |series| &series.errors));
-            let latency = groups.each_ref().map(|all| Measure::of(all, |series| &series.latency));
+            let errors = groups.each_ref().map(|all| Measure::of(all, Series::weighted_errors));
+            let latency = groups.each_ref().map(|all| Measure::of(all, |series| series.latency));
             let [canary, baseline] = [0, 1].map(|group| Figures {
                 instances: errors[group].instances.len(),
                 probes: errors[group].count(),
@@ -218,12 +283,12 @@ pub(crate) fn decide(comparisons: &[Comparison]) -> Decision {
 }
 
 impl Measure {
-    fn of(all: &[(&InstanceId, &Series)], measure: fn(&Series) -> &Slices) -> Self {
+    fn of(all: &[(&InstanceId, &Series)], measure: fn(&Series) -> Slices) -> Self {
         let (mut instances, mut slices) = (BTreeMap::<_, Sum>::new(), Slices::default());
         for (instance, series) in all {
             let own = instances.entry(instance).or_default();
             for (slice, sum) in slices.iter_mut().zip(measure(series)) {
-                (*slice, *own) = (slice.plus(*sum), own.plus(*sum));
+                (*slice, *own) = (slice.plus(sum), own.plus(sum));
             }
         }
         Self { instances: instances.into_values().filter_map(Sum::mean).collect(), slices }

@@ -19,7 +19,7 @@ use self::question::{Question, Window};
 use super::{ApiError, App, Caller, Params, replay};
 use crate::{
     api::auth::{Level, Resource},
-    judge::canary_analysis::{self as analysis, Decision, Group, SLICES, Sample, Samples},
+    judge::canary_analysis::{self as analysis, Decision, Group, Sample, Samples},
     model::{Status, clock},
     monitor::recording::{Entry, Input},
 };
@@ -142,7 +142,7 @@ async fn watch(app: &App, question: &Question, time: Duration) -> Result<Samples
     }
     let entries = check_table.watch_results(service);
     let mut entries = entries.ok_or_else(|| ApiError::too_many(Duration::from_secs(10)))?;
-    let (started, mut samples) = (Instant::now(), Samples::default());
+    let (started, mut samples) = (Instant::now(), Samples::new(time));
     let mut end = std::pin::pin!(sleep(time));
     loop {
         tokio::select! {
@@ -152,7 +152,7 @@ async fn watch(app: &App, question: &Question, time: Duration) -> Result<Samples
             }
             Some(entry) = entries.recv() => {
                 if let Some(group) = question.group_of(&entry.subject) {
-                    add(&mut samples, group, &entry, slice(started.elapsed(), time));
+                    add(&mut samples, group, &entry, started.elapsed());
                 }
             }
         }
@@ -168,24 +168,26 @@ fn look_back(question: &Question, entries: &[Entry], time: Duration) -> Report {
     let first = grouped.iter().position(|(group, _)| *group == Group::Canary);
     let grouped = &grouped[first.unwrap_or(0)..];
     let start = grouped.first().map_or(now, |(_, entry)| entry.ended());
-    let (time, mut samples) = (now.since(start), Samples::default());
+    let time = now.since(start);
+    let mut samples = Samples::new(time);
     for (group, entry) in grouped {
-        add(&mut samples, *group, entry, slice(entry.ended().since(start), time));
+        add(&mut samples, *group, entry, entry.ended().since(start));
     }
     Report::of(question, &samples, time)
 }
 
-fn slice(passed: Duration, period: Duration) -> usize {
-    let slice = passed.as_micros() * SLICES as u128 / period.as_micros().max(1);
-    usize::try_from(slice).unwrap_or(usize::MAX).min(SLICES - 1)
-}
-
-fn add(samples: &mut Samples, group: Group, entry: &Entry, slice: usize) {
-    if let Input::Result(outcome) = entry.input
-        && entry.before.status() != Status::Maintenance
-    {
-        let (key, protocol) = (&entry.subject.key, entry.subject.protocol.as_str());
-        samples.add(group, Sample { key, protocol, slice, outcome, duration: entry.duration() });
+/// Adds an entry that came so long after the start of the period.
+fn add(samples: &mut Samples, group: Group, entry: &Entry, at: Duration) {
+    let (key, protocol) = (&entry.subject.key, entry.subject.protocol.as_str());
+    // Nothing is known of the time before the first result, or of that in which the daemon was down.
+    if entry.before.streak().since_gap().is_empty() {
+        samples.interrupt(group, key);
+    }
+    match entry.input {
+        Input::Result(outcome) if entry.before.status() != Status::Maintenance => {
+            samples.add(group, Sample { key, protocol, at, outcome, duration: entry.duration() });
+        }
+        Input::Result(_) | Input::Maintenance(_) => samples.interrupt(group, key),
     }
 }
 

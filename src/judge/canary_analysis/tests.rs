@@ -37,6 +37,10 @@ fn key(instance: &str, check: &str) -> CheckKey {
     CheckKey { instance: instance.parse().unwrap(), check: check.parse().unwrap() }
 }
 
+fn seconds(count: usize) -> Duration {
+    Duration::from_secs(count as u64)
+}
+
 /// Close to a standard normal variable.
 fn noise(random: &mut Xoshiro256PlusPlus) -> f64 {
     (random.random::<f64>() + random.random::<f64>() + random.random::<f64>() - 1.5) * 2.0
@@ -45,7 +49,7 @@ fn noise(random: &mut Xoshiro256PlusPlus) -> f64 {
 impl Scene {
     fn decide(self, seed: u64) -> Decision {
         let random = &mut Xoshiro256PlusPlus::seed_from_u64(seed);
-        let mut samples = Samples::default();
+        let mut samples = Samples::new(seconds(self.probes));
         for (group, (more, factor)) in
             [(Group::Canary, self.regression), (Group::Baseline, (0.0, 1.0))]
         {
@@ -61,8 +65,8 @@ impl Scene {
                     let fails = is_down || random.random::<f64>() < more;
                     let outcome = if fails { FAILED } else { Outcome::Success };
                     let duration = Duration::from_secs_f64(usual * f64::exp(drift));
-                    let slice = probe * SLICES / self.probes;
-                    samples.add(group, Sample { key, protocol: "http", slice, outcome, duration });
+                    let at = seconds(probe);
+                    samples.add(group, Sample { key, protocol: "http", at, outcome, duration });
                 }
             }
         }
@@ -111,13 +115,13 @@ fn more_errors_or_twice_the_latency_are_rolled_back() {
 
 /// 200 probes of one instance in each group. `result` has the group and the probe's number.
 fn steady(checks: [&str; 2], result: impl Fn(Group, usize) -> (Outcome, u64)) -> Vec<Comparison> {
-    let mut samples = Samples::default();
+    let mut samples = Samples::new(seconds(200));
     for group in [Group::Canary, Group::Baseline] {
         let key = &key(&format!("{group:?}"), checks[group as usize]);
         for probe in 0..200 {
             let (outcome, micros) = result(group, probe);
-            let (slice, duration) = (probe / 20, Duration::from_micros(micros));
-            samples.add(group, Sample { key, protocol: "tcp", slice, outcome, duration });
+            let (at, duration) = (seconds(probe), Duration::from_micros(micros));
+            samples.add(group, Sample { key, protocol: "tcp", at, outcome, duration });
         }
     }
     samples.compare(Tolerance::default())
@@ -157,14 +161,14 @@ fn a_canary_that_has_vanished_does_not_go() {
         (7, Outcome::Success, Decision::Inconclusive),
         (7, FAILED, Decision::Rollback),
     ] {
-        let mut samples = Samples::default();
+        let mut samples = Samples::new(seconds(SLICES * 50));
         for (group, slices, outcome) in
             [(Group::Canary, slices, outcome), (Group::Baseline, SLICES, Outcome::Success)]
         {
             let key = &key(&format!("{group:?}"), "http");
             for probe in 0..slices * 50 {
-                let (slice, duration) = (probe / 50, Duration::from_millis(5));
-                samples.add(group, Sample { key, protocol: "http", slice, outcome, duration });
+                let (at, duration) = (seconds(probe), Duration::from_millis(5));
+                samples.add(group, Sample { key, protocol: "http", at, outcome, duration });
             }
         }
         assert_eq!(decide(&samples.compare(Tolerance::default())), expected, "{slices}");
@@ -178,4 +182,57 @@ fn checks_that_are_named_after_their_instances_are_compared_by_protocol() {
     // Without errors, Wilson's interval ends at z² / (n + z²).
     let high = compared[0].errors.unwrap().high;
     assert!((high - 3.8415 / 203.8415).abs() < 1e-5, "{high}");
+}
+
+/// The error rate of one instance over 1,000 s. The results are milliseconds and outcomes; `None`
+/// interrupts.
+fn error_rate(results: impl IntoIterator<Item = (u64, Option<Outcome>)>) -> f64 {
+    let (mut samples, key) = (Samples::new(seconds(1000)), &key("a", "http"));
+    for (millis, outcome) in results {
+        let (at, duration) = (Duration::from_millis(millis), Duration::from_millis(5));
+        match outcome {
+            Some(outcome) => {
+                samples.add(Group::Canary, Sample { key, protocol: "http", at, outcome, duration });
+            }
+            None => samples.interrupt(Group::Canary, key),
+        }
+    }
+    samples.compare(Tolerance::default())[0].canary.error_rate.unwrap()
+}
+
+/// A result every `step` seconds, from second `first` to second `last`.
+fn every(step: usize, [first, last]: [u64; 2], outcome: Outcome) -> Vec<(u64, Option<Outcome>)> {
+    (first..=last).step_by(step).map(|second| (second * 1000, Some(outcome))).collect()
+}
+
+#[test]
+fn confirmations_do_not_add_to_a_short_failure() {
+    let confirmed = vec![(500_000, Some(FAILED)), (500_333, Some(FAILED)), (500_666, Some(FAILED))];
+    let (before, after) =
+        (every(10, [10, 490], Outcome::Success), every(10, [510, 1000], Outcome::Success));
+    let rate = error_rate([before, confirmed, after].concat());
+    assert!((rate - 0.010_666).abs() < 1e-5, "{rate}");
+}
+
+#[test]
+fn confirmations_that_succeed_do_not_hide_errors() {
+    let rate = error_rate((1..=100).flat_map(|run| match run % 10 {
+        5 => vec![(run * 10_000, Some(FAILED)), (run * 10_000 + 333, Some(Outcome::Success))],
+        _ => vec![(run * 10_000, Some(Outcome::Success))],
+    }));
+    assert!((rate - 0.1).abs() < 1e-3, "{rate}");
+}
+
+#[test]
+fn back_off_does_not_shorten_an_outage() {
+    let results = [every(10, [10, 600], Outcome::Success), every(40, [640, 1000], FAILED)];
+    let rate = error_rate(results.concat());
+    assert!((rate - 0.4).abs() < 2e-3, "{rate}");
+}
+
+#[test]
+fn the_time_of_an_interruption_counts_for_nothing() {
+    let (before, after) = (every(10, [10, 90], Outcome::Success), every(10, [1000, 1000], FAILED));
+    let rate = error_rate([before, vec![(95_000, None)], after].concat());
+    assert!((rate - 0.1).abs() < 1e-9, "{rate}");
 }
