@@ -83,7 +83,7 @@ fn keep(services: &mut Vec<Service>, wanted: &[Status]) {
     let is_wanted = |status: &str| wanted.iter().any(|wanted| wanted.as_str() == status);
     for service in &mut *services {
         for instance in &mut service.instances {
-            instance.checks.retain(|check| is_wanted(&check.status));
+            instance.checks.retain(|check| is_wanted(current(check)));
         }
         service.instances.retain(|i| !i.checks.is_empty() || is_wanted(&i.status));
     }
@@ -102,7 +102,7 @@ fn table(services: &[Service], now: clock::Timestamp, colour: bool) -> String {
     for service in services {
         instances += service.instances.len();
         for instance in &service.instances {
-            checks.extend(instance.checks.iter().map(|check| check.status.as_str()));
+            checks.extend(instance.checks.iter().map(current));
             for cells in rows(service, instance, now) {
                 statuses.push(cells[0].split(' ').next().unwrap_or_default().to_owned());
                 table.add_row(cells.iter().map(|cell| printable::line(cell)));
@@ -142,7 +142,8 @@ fn rows(service: &Service, instance: &Instance, now: clock::Timestamp) -> Vec<[S
         return vec![row(&instance.status, [dash(), dash(), dash(), reason])];
     }
     let of_check = |check: &Check| {
-        let since = check.since.as_deref().and_then(|at| age(at, now));
+        let since = check.since.as_deref().filter(|_| current(check) == check.status);
+        let since = since.and_then(|at| age(at, now));
         let latency = check.latency_seconds.map(millis);
         row(
             &marked(check),
@@ -157,6 +158,14 @@ fn rows(service: &Service, instance: &Instance, now: clock::Timestamp) -> Vec<[S
     instance.checks.iter().map(of_check).collect()
 }
 
+/// The status of a check; unknown if it is healthy only by a stale result.
+fn current(check: &Check) -> &str {
+    match check.status.as_str() {
+        "passing" | "warning" if check.stale => Status::Unknown.as_str(),
+        status => status,
+    }
+}
+
 /// The status, with markers such as `stale` and `flapping`.
 fn marked(check: &Check) -> String {
     let told = check.published.as_ref().map(|status| format!("published {status}"));
@@ -169,9 +178,9 @@ fn marked(check: &Check) -> String {
     .flatten()
     .collect();
     if marks.is_empty() {
-        return check.status.clone();
+        return current(check).to_owned();
     }
-    format!("{} ({})", check.status, marks.join(", "))
+    format!("{} ({})", current(check), marks.join(", "))
 }
 
 fn reason(check: &Check, instance: &Instance) -> String {
@@ -318,11 +327,11 @@ mod tests {
             critical (flapping, published passing)  redis    redis-1   told         3m11s   1.23ms
             unknown                                 web      web-1     a-long-name  -            -
             passing                                 web      web-1     http         3m11s   1.23ms
-            passing (stale)                         web      web-1     old          3m11s   1.23ms
+            unknown (stale)                         web      web-1     old          -       1.23ms
             maintenance                             web      web-2     http         3m11s   1.23ms  moving house
             passing                                 web      web-3     -            -            -
 
-            2 services, 4 instances, 6 checks: 2 critical, 1 maintenance, 2 passing, 1 unknown
+            2 services, 4 instances, 6 checks: 2 critical, 1 maintenance, 1 passing, 2 unknown
         "]].assert_eq(&table(&services(), now(), false));
     }
 
@@ -346,6 +355,18 @@ mod tests {
         assert_eq!(services[0].name, "redis");
         keep(&mut services, &[Status::Maintenance]);
         assert_eq!(table(&services, now(), false), "nothing to show\n");
+    }
+
+    #[test]
+    fn a_stale_success_is_selected_as_unknown() {
+        let ids = |wanted| {
+            let mut services = services();
+            keep(&mut services, &[wanted]);
+            let checks = services.remove(0).instances.remove(0).checks;
+            checks.into_iter().map(|check| check.id).collect::<Vec<_>>()
+        };
+        assert_eq!(ids(Status::Passing), ["http"]);
+        assert_eq!(ids(Status::Unknown), ["a-long-name", "old"]);
     }
 
     #[test]

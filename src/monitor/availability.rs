@@ -10,7 +10,10 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
-use crate::model::{ServiceName, Status, clock::Timestamp};
+use crate::{
+    model::{ServiceName, Status, clock::Timestamp},
+    monitor::checks::InstanceRef,
+};
 
 mod file;
 mod history;
@@ -30,14 +33,14 @@ const MAX_ABSENT: usize = 10_000;
 pub(crate) enum Condition {
     /// No instance is usable, and one is critical.
     Down,
-    /// An instance is usable, and one is critical or in warning.
+    /// An instance is usable, and one is critical, in warning or stale.
     Degraded,
     /// No instance has a current verdict.
     #[default]
     Unknown,
     /// All instances are in maintenance.
     Maintenance,
-    /// An instance is passing, and none is critical or in warning.
+    /// An instance is passing, and none is critical, in warning or stale.
     Up,
 }
 
@@ -64,21 +67,34 @@ impl Condition {
 
 /// Numbers of instances by status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) struct Counts([usize; Status::COUNT]);
+pub(crate) struct Counts {
+    by_status: [usize; Status::COUNT],
+    /// Whether one of the unknown instances is stale, and not merely new.
+    has_stale: bool,
+}
 
 impl Counts {
     pub(crate) const fn add(&mut self, status: Status) {
-        self.0[status.index()] += 1;
+        self.by_status[status.index()] += 1;
+    }
+
+    /// Adds an instance that this daemon observes. Returns its status.
+    pub(crate) fn add_observed(&mut self, instance: InstanceRef<'_>) -> Status {
+        let status = instance.current_status();
+        self.add(status);
+        self.has_stale |= status == Status::Unknown && instance.is_stale();
+        status
     }
 
     pub(crate) fn total(&self) -> usize {
-        self.0.iter().sum()
+        self.by_status.iter().sum()
     }
 
     /// The condition of a service with these instances.
     pub(crate) fn condition(&self) -> Condition {
         let any = |status| self[status] > 0;
-        if any(Status::Warning) || any(Status::Passing) && any(Status::Critical) {
+        if any(Status::Warning) || any(Status::Passing) && (any(Status::Critical) || self.has_stale)
+        {
             Condition::Degraded
         } else if any(Status::Passing) {
             Condition::Up
@@ -96,7 +112,7 @@ impl Index<Status> for Counts {
     type Output = usize;
 
     fn index(&self, status: Status) -> &usize {
-        &self.0[status.index()]
+        &self.by_status[status.index()]
     }
 }
 

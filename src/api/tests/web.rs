@@ -290,3 +290,44 @@ async fn a_critical_check_of_the_node_takes_its_services_down_and_is_not_public(
     let page = rig.get("/ui/status").await.body;
     assert!(page.contains("1 service is down") && !page.contains("_node"), "{page}");
 }
+
+#[tokio::test]
+async fn a_stale_check_is_nowhere_shown_as_up() {
+    let rig = Rig::new(&[
+        "api api-1 http http://10.0.0.1/",
+        "api api-2 http http://10.0.0.2/",
+        "api api-3 http http://10.0.0.3/",
+    ])
+    .await;
+    show_publicly(&rig, &["api"]);
+    let shows = async |condition: &str, headline: &str| {
+        sampler::sample(&rig.view.registry).await;
+        let badge = rig.get("/ui/status.svg?service=api").await.body;
+        assert!(badge.contains(&format!("<title>api: {condition}</title>")), "{badge}");
+        for path in ["/ui/status", "/ui/"] {
+            let page = rig.get(path).await.body;
+            assert!(page.contains(&format!("1 service is {headline}")), "{page}");
+        }
+    };
+    rig.pass("api-1");
+    rig.pass("api-2");
+    // An instance that has just been registered is no reason for alarm.
+    shows("up", "up").await;
+    rig.check("api-1").slot.grow_stale();
+    shows("degraded", "degraded").await;
+    let overview = rig.get("/ui/").await.body;
+    assert!(overview.contains("api-1") && !overview.contains("api-3"), "{overview}");
+    rig.check("api-2").slot.grow_stale();
+    shows("unknown", "of unknown status").await;
+    for path in ["/ui/", "/ui/service?name=api", "/ui/instance?id=api-1"] {
+        let page = rig.get(path).await.body;
+        // The tiles that count instances name every status.
+        let rows = page.lines().filter(|line| !line.contains("</b> <span"));
+        let rows: String = rows.collect();
+        assert!(rows.contains("unknown</span>") && !rows.contains("state good"), "{page}");
+    }
+    let listed = rig.get("/v1/rollcall/services").await.body;
+    let listed: serde_json::Value = serde_json::from_str(&listed).unwrap();
+    assert_eq!(listed[0]["status"], "unknown");
+    assert_eq!(listed[0]["instances"][0]["status"], "unknown");
+}

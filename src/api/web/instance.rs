@@ -43,6 +43,7 @@ struct InstancePage<'a> {
 
 /// An explanation, with what the template cannot compute.
 struct CheckCard {
+    status: Status,
     explained: Explanation,
     name: Option<String>,
     notes: Option<String>,
@@ -78,7 +79,9 @@ pub(in crate::api) async fn show(
     let id = filter.get("id");
     let frame = Frame { notice: action::notice(&filter), ..Frame::new(view, id) };
     let mut listed = directory.instance(id)?;
-    listed.checks.sort_by_cached_key(|check| format::urgency(check.slot.status()));
+    listed.checks.sort_by_cached_key(|check| {
+        format::urgency(check.slot.current_status().unwrap_or_default())
+    });
     let (instance, now) = (&listed.instance, clock::now());
     // The checks of the node are listed as an instance, which the registry does not have.
     let is_registered = view.store.read().instance(view.agent.node(), id).is_some();
@@ -119,12 +122,18 @@ impl CheckCard {
         let mut certificates = attempts.iter().rev().map(|attempt| &attempt.probe.certificate);
         let expiry = observed.certificate_expiry.as_deref().and_then(format::timestamp);
         let last = attempts.last().map(|last| chart::waterfall(&last.probe, Some(protocol)));
+        let current = check.slot.current_status();
         Self {
+            status: current.unwrap_or_default(),
             name: definition.name.as_ref().map(ToString::to_string),
             notes: definition.notes.as_ref().map(ToString::to_string),
             is_probed: protocol.is_probed(),
             ownership: view.agent.shared().and_then(|it| it.ownership(&it.row_of(check)?.0)),
-            since: observed.since.as_deref().map(|at| Moment::parse(at, now)),
+            since: observed
+                .since
+                .as_deref()
+                .filter(|_| current.is_some())
+                .map(|at| Moment::parse(at, now)),
             published_since: published.as_ref().map(|told| Moment::parse(&told.since, now)),
             published_output: output
                 .filter(|output| !output.is_empty() && Some(*output) != observed.detail.as_ref())

@@ -114,12 +114,13 @@ impl Survey {
                 survey.services.push(Surveyed { name, counts: Counts::default(), is_admitted });
             }
             if let Some(service) = survey.services.last_mut() {
-                service.counts.add(status);
+                service.counts.add_observed(found);
                 service.is_admitted |= is_admitted;
             }
             suggest(&mut survey.tags, instance.tags.iter().map(|tag| &**tag));
             suggest(&mut survey.namespaces, filter::namespace(&instance));
-            let needs_attention = matches!(status, Status::Critical | Status::Warning);
+            let needs_attention = matches!(status, Status::Critical | Status::Warning)
+                || (status == Status::Unknown && found.is_stale());
             if is_admitted && (needs_attention || filter.is_active()) {
                 survey.instances.push((format::urgency(status), instance.id));
             }

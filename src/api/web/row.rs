@@ -100,7 +100,7 @@ impl InstanceRow {
 
 impl CheckRow {
     fn new(view: &View, check: &Check, now: Timestamp) -> Self {
-        let stats = check.slot.read();
+        let (stats, current) = (check.slot.read(), check.slot.current_status());
         let standing = view.agent.standing(&check.key());
         let held = standing.as_ref().filter(|standing| standing.held.is_some());
         let marks = [
@@ -120,8 +120,8 @@ impl CheckRow {
         let latency = stats.last_started.filter(|_| is_probed).map(|_| stats.last_duration);
         Self {
             id: check.definition.id.to_string(),
-            status: stats.status,
-            since: stats.changed.map(|at| Moment::new(at, now)),
+            status: current.unwrap_or_default(),
+            since: stats.changed.filter(|_| current.is_some()).map(|at| Moment::new(at, now)),
             latency: latency.map(|latency| format::latency(latency.as_secs_f64())),
             finding: finding.map(|finding| format::cut(finding, MAX_FINDING)),
             marks: marks.into_iter().flatten().collect(),

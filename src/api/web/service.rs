@@ -60,8 +60,7 @@ fn render(directory: &Directory, name: &ServiceName, filter: &Filter) -> Respons
     let frame = Frame { notice: action::notice(filter), ..Frame::new(view, name.as_str()) };
     let (mut counts, mut admitted) = (Counts::default(), Vec::new());
     directory.each_instance_of(name, |found| {
-        let status = found.current_status();
-        counts.add(status);
+        let status = counts.add_observed(found);
         if !filter.is_active() || filter.admits(&found.to_instance(), status) {
             admitted.push((format::urgency(status), found.id().clone()));
         }

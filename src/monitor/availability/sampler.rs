@@ -80,7 +80,7 @@ pub(crate) async fn sample(check_table: &CheckTable) -> usize {
             services.push((instance.service().clone(), Counts::default()));
         }
         if let Some((_, counts)) = services.last_mut() {
-            counts.add(instance.current_status());
+            counts.add_observed(instance);
         }
     }) {
         yield_now().await;

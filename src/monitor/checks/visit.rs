@@ -40,6 +40,11 @@ impl<'a> InstanceRef<'a> {
             (maintenance.node.is_some() && is_on_node()) || maintenance.get(self.id()).is_some();
         current_status(self.held.checks(), is_out)
     }
+
+    /// Whether a check has been without a result for too long. One that is merely new has not.
+    pub(crate) fn is_stale(self) -> bool {
+        self.held.checks().iter().any(|check| check.slot.is_stale())
+    }
 }
 
 impl InstanceView {

@@ -46,6 +46,11 @@ impl CheckState {
         self.state().current_status()
     }
 
+    /// Whether the last result is too old to rely on.
+    pub(crate) fn is_stale(&self) -> bool {
+        self.state().stale
+    }
+
     /// Records that the target gave a sign of life without being probed: it closed an idle
     /// connection or reported its state.
     pub fn hinted(&self, at: Timestamp) {
