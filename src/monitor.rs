@@ -109,6 +109,7 @@ impl Monitor {
             recording.changed(check);
         }
         if matches!(observation.outcome, Outcome::Inconclusive(_)) {
+            check.count_time();
             if let Some(output) = output {
                 self.check_table.dirty().keep(&check.key(), output);
             }
@@ -120,6 +121,7 @@ impl Monitor {
         if let Some(at) = at {
             check.slot.changed(at);
         }
+        check.count_time();
         // Progress towards another verdict is published too, so that it survives a restart. Recorded
         // before the event, whose readers wait for its publication.
         if let Some(output) = output {
@@ -165,6 +167,7 @@ impl Monitor {
         let copied = check.slot.read();
         check.continue_from(before);
         check.slot.judged(machine);
+        check.count_time();
         let was_wavering =
             Machine::restore(copied.verdict, copied.streak, Maintenance::Off).is_wavering();
         let now = check.slot.read();
@@ -193,6 +196,7 @@ impl Monitor {
         self.offer(check, || Entry::new(check, clock::now(), Duration::ZERO, input));
         let change = machine.maintain(maintenance);
         check.slot.judged(machine);
+        check.count_time();
         if let Some(change) = change.filter(|_| !check.slot.is_shared()) {
             let at = clock::now();
             check.slot.changed(at);

@@ -87,6 +87,7 @@ impl Agent {
                 if self.is_shown_stale(&check, ages) {
                     count += 1;
                     if check.slot.grow_stale() {
+                        check.count_time();
                         self.check_table.dirty().output_changed(&check.key());
                     }
                 }

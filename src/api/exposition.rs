@@ -74,6 +74,8 @@ const SECTIONS: &[Section] = &[
         seen.chain_expiry().map(Value::At)
     }),
     Section::Info(&catalogue::TARGET_INFO),
+    Section::Class(&catalogue::CHECK_OBSERVED, class::observed),
+    Section::Class(&catalogue::CHECK_FAILING, class::failing),
     Section::Class(&catalogue::PROBE_FAILURES_BY_REASON, class::by_reason),
     Section::Class(&catalogue::PROBE_INCONCLUSIVE, class::inconclusive),
     Section::Class(&catalogue::PROBE_DURATION, class::duration),

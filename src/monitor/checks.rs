@@ -83,7 +83,7 @@ pub struct Definition {
     pub thresholds: Thresholds,
     /// What consumers see before the first result; unknown is shown as critical.
     pub initial: Verdict,
-    /// The share of probes that should succeed, for the error budget; 0.99 is 99 %.
+    /// The share of time in which it should succeed, for the error budget; 0.99 is 99 %.
     pub slo_objective: f64,
 }
 

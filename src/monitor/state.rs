@@ -27,12 +27,15 @@ mod class;
 mod sample;
 #[cfg(test)]
 mod tests;
+mod time;
 
 use attempts::Attempts;
 pub use attempts::Kept;
 pub(crate) use class::Extras;
 pub use class::{ClassState, ClassTotals, DURATION_BUCKETS};
 pub use sample::Sample;
+use time::Counted;
+pub(crate) use time::Times;
 
 fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
@@ -63,6 +66,8 @@ struct State {
     agreed: Option<Status>,
     changed: ShortTimestamp,
     stale: bool,
+    /// How the class counts this target's time.
+    counted: Counted,
     last_started: ShortTimestamp,
     last_nanos: u64,
     outcome: Option<Outcome>,
@@ -83,6 +88,8 @@ struct Rare {
     last_conclusive: Timestamp,
     /// See [`CheckState::last_sign`].
     last_sign: Timestamp,
+    /// Until when the present failure counts at least; see [`CheckState::count_time`].
+    failing_until: Timestamp,
     certificate_expiry: Timestamp,
     chain_expiry: Timestamp,
 }
@@ -257,6 +264,7 @@ impl CheckState {
             last_success: from.last_success.unwrap_or_default(),
             last_conclusive: from.last_conclusive.unwrap_or_default(),
             last_sign: from.last_success.unwrap_or_default(),
+            failing_until: Timestamp::default(),
             certificate_expiry: from.certificate_expiry.unwrap_or_default(),
             chain_expiry: from.chain_expiry.unwrap_or_default(),
         });
@@ -269,7 +277,8 @@ impl CheckState {
             State { flips: mem::take(&mut before.flips), ..before.clone() }
         };
         let mut state = self.state();
-        *state = State { flips: state.flips.saturating_add(copy.flips), ..copy };
+        let flips = state.flips.saturating_add(copy.flips);
+        *state = State { flips, counted: state.counted, ..copy };
     }
 
     /// Copies what belongs to the check and not to its target: status, counters and attempts. If it

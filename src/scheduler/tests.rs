@@ -1,6 +1,7 @@
 //! The scheduler on paused time, with a prober that plays a script.
 
 mod delay;
+mod figures;
 mod limits;
 mod pacing;
 mod reload;
@@ -62,6 +63,7 @@ const FAILS: Act = Act::Finds(Duration::from_millis(1), Outcome::Failure(Reason:
 #[derive(Clone)]
 struct Scripted {
     script: Arc<Script>,
+    began: Instant,
     starts: Arc<Mutex<BTreeMap<u16, Vec<Instant>>>>,
     /// When idle connections were made, by port.
     holds: Arc<Mutex<BTreeMap<u16, Vec<Instant>>>>,
@@ -112,20 +114,21 @@ impl Prober for Scripted {
             starts.push(Instant::now());
             starts.len()
         };
+        let started = Timestamp::from_seconds(WALL).after(self.began.elapsed());
         match (self.script)(port, number) {
             Act::Panics => panic!("scripted"),
             Act::Hangs => {
                 sleep(timeout).await;
                 let late = Outcome::Failure(Reason::TimeoutResponse);
-                Observation::new(Timestamp::from_seconds(1), timeout, late)
+                Observation::new(started, timeout, late)
             }
             Act::Wishes(wish) => Observation {
                 ask_again: Some(wish),
-                ..Observation::new(Timestamp::from_seconds(1), Duration::ZERO, Outcome::Success)
+                ..Observation::new(started, Duration::ZERO, Outcome::Success)
             },
             Act::Finds(duration, outcome) => {
                 sleep(duration).await;
-                Observation::new(Timestamp::from_seconds(1), duration, outcome)
+                Observation::new(started, duration, outcome)
             }
         }
     }
@@ -160,6 +163,7 @@ impl Rig {
         let (events, metrics, doubt) = (Log::new(100), Daemon::new(), SelfHealth::default());
         let prober = Scripted {
             script: Arc::new(script),
+            began: Instant::now(),
             starts: Arc::default(),
             holds: Arc::default(),
             lives: Arc::new(lives),

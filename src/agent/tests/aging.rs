@@ -302,6 +302,23 @@ async fn with_page() -> Rig {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_time_after_a_result_has_grown_stale_is_not_observed() {
+    let rig = with_page().await;
+    rig.observe("web-1", "page", &[Outcome::Success]).await;
+    let check = rig.agent.check_table.checks().remove(0);
+    let observed_in_a_minute = async || {
+        let before = check.class.slot.time.read().observed.as_secs();
+        tokio::time::sleep(Duration::from_secs(60)).await;
+        check.class.slot.time.read().observed.as_secs() - before
+    };
+    assert_eq!(observed_in_a_minute().await, 60);
+    rig.agent.mark_stale_once(&as_of(later(1))).await;
+    assert_eq!(observed_in_a_minute().await, 0);
+    rig.observe("web-1", "page", &[Outcome::Success]).await;
+    assert_eq!(observed_in_a_minute().await, 60);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_result_that_is_too_old_is_marked_until_there_is_a_new_one() {
     let rig = with_page().await;
     rig.agent.mark_stale_once(&as_of(later(1))).await;

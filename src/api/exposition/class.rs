@@ -7,7 +7,7 @@ use crate::{
     model::{CheckId, Reason, ServiceName, Serving, Status},
     monitor::{
         checks::{Check, Class, discovered},
-        state::DURATION_BUCKETS,
+        state::{DURATION_BUCKETS, Times},
     },
     probe::Protocol,
     runtime::metrics::{
@@ -36,6 +36,8 @@ pub(super) struct Row {
     slo: f64,
     states: [u64; Status::COUNT],
     stale: u64,
+    /// Read once, so that both are of the same moment however slowly the scrape is taken.
+    times: Times,
 }
 
 impl Row {
@@ -50,6 +52,7 @@ impl Row {
             slo: 0.0,
             states: [0; Status::COUNT],
             stale: 0,
+            times: check.class.slot.time.read(),
         }
     }
 
@@ -95,6 +98,14 @@ pub(super) fn rows(checks: impl IntoIterator<Item: Borrow<Arc<Check>>>) -> Vec<R
         rows[index].is_first = !rows[index].has_name_of(&rows[index - 1]);
     }
     rows
+}
+
+pub(super) fn observed(out: &mut Out, row: &Row) {
+    out.plain(row.labels(), Value::Took(row.times.observed));
+}
+
+pub(super) fn failing(out: &mut Out, row: &Row) {
+    out.plain(row.labels(), Value::Took(row.times.failing));
 }
 
 pub(super) fn by_reason(out: &mut Out, row: &Row) {

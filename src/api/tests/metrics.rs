@@ -240,6 +240,29 @@ async fn a_target_in_maintenance_is_neither_well_nor_ill() {
 }
 
 #[tokio::test]
+async fn time_is_counted_up_to_the_scrape_and_without_per_target_series() {
+    let mut rig = busy().await;
+    rig.view.metrics_config.per_target = PerTarget::Off;
+    tokio::time::pause();
+    let read = async || {
+        let text = rig.get("/metrics").await.body;
+        ["observed", "failing"].map(|name| {
+            let all = lines(&text, &format!("rollcall_check_{name}_seconds_total"));
+            let web = all.iter().find(|line| line.contains("\"web\"")).unwrap();
+            web.rsplit_once(' ').unwrap().1.parse::<f64>().unwrap()
+        })
+    };
+    let began = tokio::time::Instant::now();
+    let before = read().await;
+    tokio::time::advance(Duration::from_secs(15)).await;
+    let after = read().await;
+    let [observed, failing] = [0, 1].map(|at| after[at] - before[at]);
+    // Paused time may also pass while a scrape waits.
+    assert!((14.999..began.elapsed().as_secs_f64() + 0.001).contains(&failing), "{failing}");
+    assert!((failing / observed - 0.5).abs() < 1e-6, "{failing} of {observed}");
+}
+
+#[tokio::test]
 async fn a_removed_target_is_gone_from_the_next_scrape() {
     let rig = busy().await;
     rig.register(&ALL[..3]).await;

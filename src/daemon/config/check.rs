@@ -141,8 +141,8 @@ pub struct Check {
     /// Default: true for `grpc`, and for `http` with a read-only method or `keep_alive`, if more than
     /// one failure in a row is needed for critical.
     pub tripwire: Option<bool>,
-    /// The share of probes that should succeed, for the error budget. Between 0 and 1, written as
-    /// `99%` or 0.99. Default: 0.99.
+    /// The share of time in which the check should succeed, for the error budget. Between 0 and 1,
+    /// written as `99%` or 0.99. Default: 0.99.
     pub slo_objective: Option<Objective>,
     /// Confirms that an interval below one second is intended, which turns off the warning about
     /// it. Default: false.

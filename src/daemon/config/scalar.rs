@@ -168,7 +168,7 @@ share! {
 }
 
 share! {
-    /// The share of probes that should succeed.
+    /// The share of time in which a check should succeed.
     Objective, |share| share > 0.0 && share < 1.0,
     "the objective must be above 0 and below 1 (99% is 0.99)"
 }

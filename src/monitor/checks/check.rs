@@ -5,6 +5,7 @@ use std::{
     hash::{Hash, Hasher},
     ops::Deref,
     sync::Arc,
+    time::Duration,
 };
 
 use arcstr::ArcStr;
@@ -153,6 +154,15 @@ impl Check {
     /// Whether the results are pushed instead of probed.
     pub(super) fn is_pushed(&self) -> bool {
         self.definition.probe.pushed().is_some()
+    }
+
+    /// Has the class count the time from now on according to the state. Call it after each change of
+    /// the last result, of maintenance and of staleness.
+    pub(crate) fn count_time(&self) {
+        // A pushed result is no sample: it holds exactly until the next.
+        let interval =
+            if self.is_pushed() { Duration::ZERO } else { self.definition.schedule.interval };
+        self.slot.count_time(&self.class.slot.time, interval);
     }
 
     /// Whether this check's results also count for the other, which replaces it. Those that are

@@ -166,6 +166,7 @@ impl State {
     /// Takes checks out of their classes, and removes those that have no other.
     fn leave_classes(&mut self, gone: &[Arc<Check>]) {
         for check in gone {
+            check.slot.stop_counting_time(&check.class.slot.time);
             let key = (check.service.clone(), check.definition.id.clone(), check.target.protocol());
             if let Entry::Occupied(mut entry) = self.classes.entry(key) {
                 entry.get_mut().members -= 1;
@@ -257,6 +258,7 @@ impl State {
             }
             None => Start::Afresh(merge.remembered.recall(&check, maintenance)),
         };
+        check.count_time();
         let check = Arc::new(check);
         merge.commands.push(Command::Run(Arc::clone(&check), start));
         check

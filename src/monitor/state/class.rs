@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use super::nanos;
+use super::{nanos, time::TimeCounter};
 use crate::{
     model::{Answer, Observation, Outcome, Phase, Reason, Serving},
     runtime::metrics::histogram::{Exemplar, Exponential},
@@ -54,6 +54,7 @@ pub struct ClassState {
     details: OnceLock<Box<Mutex<Details>>>,
     /// [`Extras`].
     extras: AtomicU8,
+    pub(crate) time: TimeCounter,
 }
 
 /// Who may want the results of a class besides its counters. One test per probe covers them all.

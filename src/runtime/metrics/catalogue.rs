@@ -178,6 +178,10 @@ families! {
         "Completed probes, without inconclusive ones.";
     PROBE_FAILURES = "rollcall_probe_failures_total" Counter Target ["check", "service_name", "protocol", "target"]
         "Failed probes. Warnings, such as an HTTP 429 response, are not failures.";
+    CHECK_OBSERVED = "rollcall_check_observed_seconds_total" Counter Check ["check", "service_name", "protocol"]
+        "Time for which the targets of a check had a result, summed over the targets. Time in maintenance, after an inconclusive probe and with a stale result is left out.";
+    CHECK_FAILING = "rollcall_check_failing_seconds_total" Counter Check ["check", "service_name", "protocol"]
+        "The part of the observed time in which targets were failing: from a failed probe to the next success. A failure that a regular probe finds counts for at least an interval, or a minute if that is less.";
     PROBE_FAILURES_BY_REASON = "rollcall_probe_failures_by_reason_total" Counter Check ["check", "service_name", "protocol", "reason"]
         "Failed probes by reason, summed over all targets of a check.";
     PROBE_INCONCLUSIVE = "rollcall_probe_inconclusive_total" Counter Check ["check", "service_name", "protocol", "reason"]
@@ -215,7 +219,7 @@ families! {
     CHECK_TIMEOUT = "rollcall_check_timeout_seconds" Gauge Check ["check", "service_name", "protocol"]
         "Configured timeout.";
     CHECK_SLO = "rollcall_check_slo_objective_ratio" Gauge Check ["check", "service_name"]
-        "Configured objective: the share of probes that should succeed.";
+        "Configured objective: the share of the observed time in which targets should not be failing.";
 
     SCHEDULER_LAG = "rollcall_scheduler_lag_seconds" Histogram Process []
         "Delay between the scheduled and the actual start of probes.";

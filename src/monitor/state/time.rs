@@ -1,0 +1,147 @@
+//! How long the targets of a class have been observed, and how long they have been failing.
+//!
+//! A result holds until the next one, so confirmations and back-off do not change the figures. The
+//! class knows how many of its targets are well and failing, and multiplies when that changes or
+//! somebody reads. A probe that finds the same as the one before does not touch it.
+
+use std::{
+    mem,
+    sync::{Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use tokio::time::Instant;
+
+use super::{CheckState, Rare, State};
+use crate::model::{Outcome, Status, clock::Timestamp};
+
+/// The most that a failure counts beyond the next success; see [`CheckState::count_time`]. One lost
+/// probe of an hourly check is not an hour of failure.
+const MOST_EXTENSION: Duration = Duration::from_secs(60);
+
+/// How a target's time counts.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Counted {
+    /// Not at all: it is in maintenance, or there is no evidence.
+    #[default]
+    Not,
+    Well,
+    Failing,
+    /// Never again: the check has been removed, though a probe of it may still finish.
+    Removed,
+}
+
+/// Times summed over the targets of a class. Both only grow, and `failing` never faster than
+/// `observed`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Times {
+    pub(crate) observed: Duration,
+    pub(crate) failing: Duration,
+}
+
+/// Keeps the [`Times`] of a class.
+#[derive(Debug, Default)]
+pub(crate) struct TimeCounter(Mutex<Tally>);
+
+#[derive(Debug, Default)]
+struct Tally {
+    times: Times,
+    /// Up to when `times` are counted.
+    until: Option<Instant>,
+    well: u32,
+    failing: u32,
+    /// Failing time that is yet to be counted, in place of time that is well.
+    extension: Duration,
+}
+
+impl Tally {
+    fn advance(&mut self, now: Instant) {
+        let passed = now.saturating_duration_since(self.until.replace(now).unwrap_or(now));
+        let [well, failing] = [self.well, self.failing].map(|count| passed.saturating_mul(count));
+        let extended = self.extension.min(well);
+        self.extension = self.extension.saturating_sub(extended);
+        self.times.observed = self.times.observed.saturating_add(well).saturating_add(failing);
+        self.times.failing = self.times.failing.saturating_add(extended).saturating_add(failing);
+    }
+
+    const fn targets(&mut self, counted: Counted) -> Option<&mut u32> {
+        match counted {
+            Counted::Well => Some(&mut self.well),
+            Counted::Failing => Some(&mut self.failing),
+            Counted::Not | Counted::Removed => None,
+        }
+    }
+}
+
+impl TimeCounter {
+    /// The times up to this moment.
+    pub(crate) fn read(&self) -> Times {
+        self.tally().times
+    }
+
+    fn shift(&self, from: Counted, to: Counted, extension: Duration) {
+        let mut tally = self.tally();
+        if let Some(targets) = tally.targets(from) {
+            *targets -= 1;
+        }
+        if let Some(targets) = tally.targets(to) {
+            *targets += 1;
+        }
+        tally.extension += extension;
+    }
+
+    /// The tally, counted up to this moment.
+    fn tally(&self) -> MutexGuard<'_, Tally> {
+        let mut tally = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        tally.advance(Instant::now());
+        tally
+    }
+}
+
+impl State {
+    fn counts_as(&self) -> Counted {
+        let is_inconclusive = matches!(self.outcome, Some(Outcome::Inconclusive(_)));
+        if self.status == Status::Maintenance || self.stale || is_inconclusive || self.streak == 0 {
+            Counted::Not
+        } else if self.streak < 0 {
+            Counted::Failing
+        } else {
+            Counted::Well
+        }
+    }
+}
+
+impl CheckState {
+    /// Has the time from now on counted according to the present state.
+    ///
+    /// A probe is a sample of the `interval` that it stands for. If a confirmation could cut that
+    /// short, a target that fails every third request would read 1 %. So a failure counts at least as
+    /// long as the target had not been heard from before it, up to `interval`.
+    pub(in crate::monitor) fn count_time(&self, counter: &TimeCounter, interval: Duration) {
+        let state = &mut *self.state();
+        let (from, to) = (state.counted, state.counts_as());
+        if from == to || from == Counted::Removed {
+            return;
+        }
+        let (rare, started) = (state.rare(), state.last_started.get());
+        let ended = started.after(Duration::from_nanos(state.last_nanos));
+        let most = interval.min(MOST_EXTENSION);
+        let (failing_until, extension) = if (from, to) == (Counted::Well, Counted::Failing) {
+            (ended.after(started.since(rare.last_sign).min(most)), Duration::ZERO)
+        } else if (from, to) == (Counted::Failing, Counted::Well) {
+            (Timestamp::default(), rare.failing_until.since(ended).min(most))
+        } else {
+            (Timestamp::default(), Duration::ZERO)
+        };
+        state.set_rare(Rare { failing_until, ..rare });
+        state.counted = to;
+        counter.shift(from, to, extension);
+    }
+
+    /// Ends the counting for good.
+    pub(in crate::monitor) fn stop_counting_time(&self, counter: &TimeCounter) {
+        let mut state = self.state();
+        let from = mem::replace(&mut state.counted, Counted::Removed);
+        counter.shift(from, Counted::Removed, Duration::ZERO);
+    }
+}
