@@ -23,10 +23,13 @@ groups:
   # exceed factor * (1 - objective); the short one makes the alert end soon after the
   # trouble does. One rule serves all checks: each exports its own objective.
   #
-  # A page also takes three failures: for a check that is new or seldom probed, a single
-  # one is a large share. Those of an agent that was cut off (see RollcallCheckDown) do not
-  # count until the short window is past them. Nor do those of a daemon that is outvoted on all
-  # its targets of a shared check.
+  # The windows lag behind a recovery, so they alone do not start a page:
+  # - The check must be failing at this moment, and have been so three to five minutes ago. `for`
+  #   cannot say that: it would start again at each success of a target that fails now and then.
+  #   Once the alert fires, which it reads from ALERTS, the windows keep it firing.
+  # - It takes three failures or a critical target: for a new check, two are a large share.
+  # - It does not fire while RollcallCheckDown pages, nor soon after. Muting it would not do: a
+  #   daemon resolves that alert before Prometheus has seen the recovery.
   - name: rollcall-slo.alerts
     rules:
       - alert: RollcallErrorBudgetBurn
@@ -39,24 +42,21 @@ groups:
             check:rollcall_probe_failures_per_probes:ratio_rate5m
               > on (job, target_namespace, check, service_name)
             (14.4 * (1 - check:rollcall_check_slo_objective:ratio))
-            and
-            round(sum by (job, target_namespace, check, service_name) (
-              increase(rollcall_probe_failures_total[1h])
-              unless on (job, instance, target_node)
-              last_over_time((
-                count by (job, instance) (rollcall_target_healthy{service_name="rollcall-peers"} == 0) > 1
-                unless on (job, instance)
-                rollcall_target_healthy{service_name="rollcall-peers"} == 1
-              )[10m:1m])
-              unless on (job, instance, check, service_name)
-              last_over_time((
-                sum by (job, instance, check, service_name) (rollcall_quorum_dissenting{role="owner"})
-                  >=
-                sum by (job, instance, check, service_name) (rollcall_targets{state!="critical"})
-              )[10m:1m])
-            )) >= 3,
+            and on (job, target_namespace, check, service_name) (
+              check:rollcall_failing:group
+              and max_over_time(check:rollcall_failing:group[2m] offset 3m)
+              unless (
+                round(sum by (job, target_namespace, check, service_name) (
+                  increase(rollcall_probe_failures_total[1h])
+                )) < 3
+                unless on (job, check, service_name) rollcall_targets{state="critical"} > 0
+              )
+              or
+              ALERTS{alertname="RollcallErrorBudgetBurn", long="1h", alertstate="firing"}
+            )
+            unless on (job, check, service_name) max_over_time(check:rollcall_down:group[10m]),
           "namespace", "$1", "target_namespace", "(.+)")
-        for: 2m
+        for: 0m
         labels:
           severity: critical
           long: 1h
@@ -65,10 +65,12 @@ groups:
           summary: A check is burning its error budget too fast.
           description: >-
             Check {{ $labels.check }} of service {{ $labels.service_name }} failed
-            {{ $value | humanizePercentage }} of its probes over the last 1h and is still failing
+            {{ $value | humanizePercentage }} of the time over the last 1h and is still failing
             over the last 5m: more than 14.4 times what its 30-day objective allows.
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallErrorBudgetBurn.md'
 
+      # No second page for what the faster alert has reported. After critical targets have recovered, it
+      # ends with the 5m window instead of its own.
       - alert: RollcallErrorBudgetBurn
         expr: |
           label_replace(
@@ -79,24 +81,32 @@ groups:
             check:rollcall_probe_failures_per_probes:ratio_rate30m
               > on (job, target_namespace, check, service_name)
             (6 * (1 - check:rollcall_check_slo_objective:ratio))
-            and
-            round(sum by (job, target_namespace, check, service_name) (
-              increase(rollcall_probe_failures_total[6h])
-              unless on (job, instance, target_node)
-              last_over_time((
-                count by (job, instance) (rollcall_target_healthy{service_name="rollcall-peers"} == 0) > 1
-                unless on (job, instance)
-                rollcall_target_healthy{service_name="rollcall-peers"} == 1
-              )[35m:1m])
-              unless on (job, instance, check, service_name)
-              last_over_time((
-                sum by (job, instance, check, service_name) (rollcall_quorum_dissenting{role="owner"})
-                  >=
-                sum by (job, instance, check, service_name) (rollcall_targets{state!="critical"})
-              )[35m:1m])
-            )) >= 3,
+            and on (job, target_namespace, check, service_name) (
+              check:rollcall_failing:group
+              and max_over_time(check:rollcall_failing:group[2m] offset 3m)
+              unless (
+                round(sum by (job, target_namespace, check, service_name) (
+                  increase(rollcall_probe_failures_total[6h])
+                )) < 3
+                unless on (job, check, service_name) rollcall_targets{state="critical"} > 0
+              )
+              and
+              check:rollcall_probe_failures_per_probes:ratio_rate30m offset 15m
+                > on (job, target_namespace, check, service_name)
+              (6 * (1 - check:rollcall_check_slo_objective:ratio))
+              unless on (job, target_namespace, check, service_name)
+              max_over_time(ALERTS{alertname="RollcallErrorBudgetBurn", long="1h", alertstate="firing"}[30m])
+              or
+              ALERTS{alertname="RollcallErrorBudgetBurn", long="6h", alertstate="firing"}
+              unless on (job, target_namespace, check, service_name) (
+                max_over_time(rollcall_targets{state="critical"}[30m]) > 0
+                unless on (job, target_namespace, check, service_name)
+                check:rollcall_probe_failures_per_probes:ratio_rate5m > 0
+              )
+            )
+            unless on (job, check, service_name) max_over_time(check:rollcall_down:group[30m]),
           "namespace", "$1", "target_namespace", "(.+)")
-        for: 15m
+        for: 0m
         labels:
           severity: critical
           long: 6h
@@ -105,7 +115,7 @@ groups:
           summary: A check is burning its error budget too fast.
           description: >-
             Check {{ $labels.check }} of service {{ $labels.service_name }} failed
-            {{ $value | humanizePercentage }} of its probes over the last 6h and is still failing
+            {{ $value | humanizePercentage }} of the time over the last 6h and is still failing
             over the last 30m: more than 6 times what its 30-day objective allows.
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallErrorBudgetBurn.md'
 
@@ -129,7 +139,7 @@ groups:
           summary: A check is burning its error budget too fast.
           description: >-
             Check {{ $labels.check }} of service {{ $labels.service_name }} failed
-            {{ $value | humanizePercentage }} of its probes over the last 1d and is still failing
+            {{ $value | humanizePercentage }} of the time over the last 1d and is still failing
             over the last 2h: more than 3 times what its 30-day objective allows.
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallErrorBudgetBurn.md'
 
@@ -153,7 +163,7 @@ groups:
           summary: A check is burning its error budget too fast.
           description: >-
             Check {{ $labels.check }} of service {{ $labels.service_name }} failed
-            {{ $value | humanizePercentage }} of its probes over the last 3d and is still failing
+            {{ $value | humanizePercentage }} of the time over the last 3d and is still failing
             over the last 6h: more than its 30-day objective allows.
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallErrorBudgetBurn.md'
 

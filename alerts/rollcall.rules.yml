@@ -5,7 +5,7 @@
 # exists in Kubernetes only. The service rollcall-peers, the agents' probes of each other,
 # is left out: it has an alert of its own.
 # The `> 0` on denominators keeps 0/0 = NaN out of the recorded series: a check that
-# has no probes has no ratio, instead of a ratio that is not a number.
+# was not observed has no ratio, instead of a ratio that is not a number.
 #
 # Write `le` in full ("1.0", never "1") in any rule you add, and keep ranges at least
 # four times the scrape interval.
@@ -70,7 +70,9 @@ groups:
             > 0
           )
 
-  # The share of probes that failed, over each window of the burn-rate alerts.
+  # The share of the observed time in which targets were failing, over each window of the burn-rate
+  # alerts. It leaves out maintenance, and does not depend on how often a target is probed. If no daemon
+  # of a check counts time, because they are of an older release, it is the share of probes that failed.
   - name: rollcall-slo.rules
     rules:
       - record: check:rollcall_check_slo_objective:ratio
@@ -81,73 +83,224 @@ groups:
 
       - record: check:rollcall_probe_failures_per_probes:ratio_rate5m
         expr: |
-          sum by (job, target_namespace, check, service_name) (
-            rate(rollcall_probe_failures_total{service_name!="rollcall-peers"}[5m])
+          (
+            sum by (job, target_namespace, check, service_name) (
+              rate(rollcall_check_failing_seconds_total{service_name!="rollcall-peers"}[5m])
+            )
+            /
+            (sum by (job, target_namespace, check, service_name) (
+              rate(rollcall_check_observed_seconds_total{service_name!="rollcall-peers"}[5m])
+            ) > 0)
+          ) or (
+            sum by (job, target_namespace, check, service_name) (
+              rate(rollcall_probe_failures_total{service_name!="rollcall-peers"}[5m])
+            )
+            /
+            (sum by (job, target_namespace, check, service_name) (
+              rate(rollcall_probes_total{service_name!="rollcall-peers"}[5m])
+            ) > 0)
+            unless on (job, target_namespace, check, service_name)
+            last_over_time(rollcall_check_observed_seconds_total[5m])
           )
-          /
-          (sum by (job, target_namespace, check, service_name) (
-            rate(rollcall_probes_total{service_name!="rollcall-peers"}[5m])
-          ) > 0)
 
       - record: check:rollcall_probe_failures_per_probes:ratio_rate30m
         expr: |
-          sum by (job, target_namespace, check, service_name) (
-            rate(rollcall_probe_failures_total{service_name!="rollcall-peers"}[30m])
+          (
+            sum by (job, target_namespace, check, service_name) (
+              rate(rollcall_check_failing_seconds_total{service_name!="rollcall-peers"}[30m])
+            )
+            /
+            (sum by (job, target_namespace, check, service_name) (
+              rate(rollcall_check_observed_seconds_total{service_name!="rollcall-peers"}[30m])
+            ) > 0)
+          ) or (
+            sum by (job, target_namespace, check, service_name) (
+              rate(rollcall_probe_failures_total{service_name!="rollcall-peers"}[30m])
+            )
+            /
+            (sum by (job, target_namespace, check, service_name) (
+              rate(rollcall_probes_total{service_name!="rollcall-peers"}[30m])
+            ) > 0)
+            unless on (job, target_namespace, check, service_name)
+            last_over_time(rollcall_check_observed_seconds_total[30m])
           )
-          /
-          (sum by (job, target_namespace, check, service_name) (
-            rate(rollcall_probes_total{service_name!="rollcall-peers"}[30m])
-          ) > 0)
 
       - record: check:rollcall_probe_failures_per_probes:ratio_rate1h
         expr: |
-          sum by (job, target_namespace, check, service_name) (
-            rate(rollcall_probe_failures_total{service_name!="rollcall-peers"}[1h])
+          (
+            sum by (job, target_namespace, check, service_name) (
+              rate(rollcall_check_failing_seconds_total{service_name!="rollcall-peers"}[1h])
+            )
+            /
+            (sum by (job, target_namespace, check, service_name) (
+              rate(rollcall_check_observed_seconds_total{service_name!="rollcall-peers"}[1h])
+            ) > 0)
+          ) or (
+            sum by (job, target_namespace, check, service_name) (
+              rate(rollcall_probe_failures_total{service_name!="rollcall-peers"}[1h])
+            )
+            /
+            (sum by (job, target_namespace, check, service_name) (
+              rate(rollcall_probes_total{service_name!="rollcall-peers"}[1h])
+            ) > 0)
+            unless on (job, target_namespace, check, service_name)
+            last_over_time(rollcall_check_observed_seconds_total[1h])
           )
-          /
-          (sum by (job, target_namespace, check, service_name) (
-            rate(rollcall_probes_total{service_name!="rollcall-peers"}[1h])
-          ) > 0)
 
       - record: check:rollcall_probe_failures_per_probes:ratio_rate2h
         expr: |
-          sum by (job, target_namespace, check, service_name) (
-            rate(rollcall_probe_failures_total{service_name!="rollcall-peers"}[2h])
+          (
+            sum by (job, target_namespace, check, service_name) (
+              rate(rollcall_check_failing_seconds_total{service_name!="rollcall-peers"}[2h])
+            )
+            /
+            (sum by (job, target_namespace, check, service_name) (
+              rate(rollcall_check_observed_seconds_total{service_name!="rollcall-peers"}[2h])
+            ) > 0)
+          ) or (
+            sum by (job, target_namespace, check, service_name) (
+              rate(rollcall_probe_failures_total{service_name!="rollcall-peers"}[2h])
+            )
+            /
+            (sum by (job, target_namespace, check, service_name) (
+              rate(rollcall_probes_total{service_name!="rollcall-peers"}[2h])
+            ) > 0)
+            unless on (job, target_namespace, check, service_name)
+            last_over_time(rollcall_check_observed_seconds_total[2h])
           )
-          /
-          (sum by (job, target_namespace, check, service_name) (
-            rate(rollcall_probes_total{service_name!="rollcall-peers"}[2h])
-          ) > 0)
 
       - record: check:rollcall_probe_failures_per_probes:ratio_rate6h
         expr: |
-          sum by (job, target_namespace, check, service_name) (
-            rate(rollcall_probe_failures_total{service_name!="rollcall-peers"}[6h])
+          (
+            sum by (job, target_namespace, check, service_name) (
+              rate(rollcall_check_failing_seconds_total{service_name!="rollcall-peers"}[6h])
+            )
+            /
+            (sum by (job, target_namespace, check, service_name) (
+              rate(rollcall_check_observed_seconds_total{service_name!="rollcall-peers"}[6h])
+            ) > 0)
+          ) or (
+            sum by (job, target_namespace, check, service_name) (
+              rate(rollcall_probe_failures_total{service_name!="rollcall-peers"}[6h])
+            )
+            /
+            (sum by (job, target_namespace, check, service_name) (
+              rate(rollcall_probes_total{service_name!="rollcall-peers"}[6h])
+            ) > 0)
+            unless on (job, target_namespace, check, service_name)
+            last_over_time(rollcall_check_observed_seconds_total[6h])
           )
-          /
-          (sum by (job, target_namespace, check, service_name) (
-            rate(rollcall_probes_total{service_name!="rollcall-peers"}[6h])
-          ) > 0)
 
       - record: check:rollcall_probe_failures_per_probes:ratio_rate1d
         expr: |
-          sum by (job, target_namespace, check, service_name) (
-            rate(rollcall_probe_failures_total{service_name!="rollcall-peers"}[1d])
+          (
+            sum by (job, target_namespace, check, service_name) (
+              rate(rollcall_check_failing_seconds_total{service_name!="rollcall-peers"}[1d])
+            )
+            /
+            (sum by (job, target_namespace, check, service_name) (
+              rate(rollcall_check_observed_seconds_total{service_name!="rollcall-peers"}[1d])
+            ) > 0)
+          ) or (
+            sum by (job, target_namespace, check, service_name) (
+              rate(rollcall_probe_failures_total{service_name!="rollcall-peers"}[1d])
+            )
+            /
+            (sum by (job, target_namespace, check, service_name) (
+              rate(rollcall_probes_total{service_name!="rollcall-peers"}[1d])
+            ) > 0)
+            unless on (job, target_namespace, check, service_name)
+            last_over_time(rollcall_check_observed_seconds_total[1d])
           )
-          /
-          (sum by (job, target_namespace, check, service_name) (
-            rate(rollcall_probes_total{service_name!="rollcall-peers"}[1d])
-          ) > 0)
 
       - record: check:rollcall_probe_failures_per_probes:ratio_rate3d
         expr: |
-          sum by (job, target_namespace, check, service_name) (
-            rate(rollcall_probe_failures_total{service_name!="rollcall-peers"}[3d])
+          (
+            sum by (job, target_namespace, check, service_name) (
+              rate(rollcall_check_failing_seconds_total{service_name!="rollcall-peers"}[3d])
+            )
+            /
+            (sum by (job, target_namespace, check, service_name) (
+              rate(rollcall_check_observed_seconds_total{service_name!="rollcall-peers"}[3d])
+            ) > 0)
+          ) or (
+            sum by (job, target_namespace, check, service_name) (
+              rate(rollcall_probe_failures_total{service_name!="rollcall-peers"}[3d])
+            )
+            /
+            (sum by (job, target_namespace, check, service_name) (
+              rate(rollcall_probes_total{service_name!="rollcall-peers"}[3d])
+            ) > 0)
+            unless on (job, target_namespace, check, service_name)
+            last_over_time(rollcall_check_observed_seconds_total[3d])
           )
-          /
-          (sum by (job, target_namespace, check, service_name) (
-            rate(rollcall_probes_total{service_name!="rollcall-peers"}[3d])
-          ) > 0)
+
+      # 1 while a check has a critical target, or has failed since the scrape before; otherwise absent.
+      # The scrape after a recovery still shows failing time, which does not count here.
+      #
+      # An agent that was cut off (see RollcallCheckDown) is not believed for ten minutes. Nor is a
+      # daemon that was outvoted on all its targets of a shared check.
+      - record: check:rollcall_failing:group
+        expr: |
+          group by (job, target_namespace, check, service_name) (
+            (
+              rollcall_targets{service_name!="rollcall-peers", state="critical"} > 0
+              or
+              (
+                irate(rollcall_check_failing_seconds_total{service_name!="rollcall-peers"}[3m]) > 0
+                and rollcall_check_failing_seconds_total
+                or
+                irate(rollcall_probe_failures_total{service_name!="rollcall-peers"}[3m]) > 0
+                and rollcall_probe_failures_total
+                unless on (job, instance, check, service_name)
+                (rollcall_check_observed_seconds_total or rollcall_targets{state="maintenance"} > 0)
+              )
+              unless on (job, instance, check, service_name)
+              max_over_time(rollcall_targets{state="critical"}[3m]) > 0
+            )
+            unless on (job, instance, target_node)
+            last_over_time((
+              count by (job, instance) (rollcall_target_healthy{service_name="rollcall-peers"} == 0) > 1
+              unless on (job, instance)
+              rollcall_target_healthy{service_name="rollcall-peers"} == 1
+            )[10m:1m])
+            unless on (job, instance, check, service_name)
+            last_over_time((
+              sum by (job, instance, check, service_name) (rollcall_quorum_dissenting{role="owner"})
+                >=
+              sum by (job, instance, check, service_name) (rollcall_targets{state!="critical"})
+            )[10m:1m])
+          )
+
+      # 1 while RollcallCheckDown pages for a check, otherwise absent: at once if a daemon sends it,
+      # and after its `for` if the rule does. ALERTS alone could come an evaluation after a burn alert.
+      # Outages that are too short for the rule are left to the burn alerts.
+      - record: check:rollcall_down:group
+        expr: |
+          group by (job, check, service_name) (
+            ALERTS{alertname="RollcallCheckDown", alertstate="firing"}
+            or
+            rollcall_alert_delivered{alert="RollcallCheckDown"} == 1
+            or
+            min_over_time((
+              sum by (job, check, service_name, protocol) (
+                rollcall_targets{service_name!="rollcall-peers", state="critical"}
+              )
+                > bool
+              sum by (job, check, service_name, protocol) (
+                rollcall_targets{state=~"passing|warning|stale"}
+              )
+            )[2m30s:15s]) == 1
+            or
+            sum by (job, instance, check, service_name, protocol) (
+              rollcall_targets{service_name!="rollcall-peers", state="critical"}
+            )
+              >
+            sum by (job, instance, check, service_name, protocol) (
+              rollcall_targets{state=~"passing|warning|stale"}
+            )
+            and on (job, instance) rollcall_alerts_direct{alert="RollcallCheckDown"} == 1
+          )
 
   # For the error-budget panels only. Reading 30 days is dear and the answer moves
   # slowly, so this group runs every 5 minutes.
@@ -156,10 +309,22 @@ groups:
     rules:
       - record: check:rollcall_probe_failures_per_probes:ratio_rate30d
         expr: |
-          sum by (job, target_namespace, check, service_name) (
-            rate(rollcall_probe_failures_total{service_name!="rollcall-peers"}[30d])
+          (
+            sum by (job, target_namespace, check, service_name) (
+              rate(rollcall_check_failing_seconds_total{service_name!="rollcall-peers"}[30d])
+            )
+            /
+            (sum by (job, target_namespace, check, service_name) (
+              rate(rollcall_check_observed_seconds_total{service_name!="rollcall-peers"}[30d])
+            ) > 0)
+          ) or (
+            sum by (job, target_namespace, check, service_name) (
+              rate(rollcall_probe_failures_total{service_name!="rollcall-peers"}[30d])
+            )
+            /
+            (sum by (job, target_namespace, check, service_name) (
+              rate(rollcall_probes_total{service_name!="rollcall-peers"}[30d])
+            ) > 0)
+            unless on (job, target_namespace, check, service_name)
+            last_over_time(rollcall_check_observed_seconds_total[30d])
           )
-          /
-          (sum by (job, target_namespace, check, service_name) (
-            rate(rollcall_probes_total{service_name!="rollcall-peers"}[30d])
-          ) > 0)

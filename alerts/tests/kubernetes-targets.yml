@@ -208,8 +208,6 @@ tests:
         exp_samples:
           - labels: '{alertname="RollcallErrorBudgetBurn", job="rollcall", severity="critical", namespace="shop", target_namespace="shop", check="web", service_name="web.shop", long="1h", short="5m"}'
             value: 1
-          - labels: '{alertname="RollcallErrorBudgetBurn", job="rollcall", severity="critical", namespace="shop", target_namespace="shop", check="web", service_name="web.shop", long="6h", short="30m"}'
-            value: 1
           - labels: '{alertname="RollcallTargetFlapping", job="rollcall", severity="warning", namespace="shop", target_namespace="shop", check="web", service_name="web.shop", node="n1", target_node="n1", target="web-1.shop", protocol="http"}'
             value: 1
           - labels: '{alertname="RollcallCertificateExpiry", job="rollcall", severity="critical", namespace="shop", target_namespace="shop", check="web", service_name="web.shop", node="n1", target_node="n1", target="web-1.shop"}'

@@ -11,6 +11,56 @@ group_eval_order:
   - rollcall-slo-30d.rules
 
 tests:
+  # The dead target backs off to a quarter of the probes, so 0.11 of all probes fail.
+  - name: one dead instance of three reads a third for an hour, in every window
+    interval: 15s
+    input_series:
+      - series: rollcall_check_observed_seconds_total{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http"}
+        values: 900+45x244
+      - series: rollcall_check_failing_seconds_total{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http"}
+        values: 300+15x244
+      - series: rollcall_probes_total{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="web-1"}
+        values: 0+1.5x244
+      - series: rollcall_probes_total{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="web-2"}
+        values: 0+1.5x244
+      - series: rollcall_probes_total{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="web-3"}
+        values: 0+0.375x244
+      - series: rollcall_probe_failures_total{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="web-3"}
+        values: 0+0.375x244
+    promql_expr_test:
+      - expr: round(min_over_time(check:rollcall_probe_failures_per_probes:ratio_rate5m[1h]), 0.001)
+        eval_time: 61m
+        exp_samples: &third
+          - labels: '{job="rollcall", check="http", service_name="web"}'
+            value: 0.333
+      - expr: round(max_over_time(check:rollcall_probe_failures_per_probes:ratio_rate5m[1h]), 0.001)
+        eval_time: 61m
+        exp_samples: *third
+      - expr: count({__name__=~"check:rollcall_probe_failures_per_probes:ratio_rate.+"} > 0.333 < 0.334)
+        eval_time: 61m
+        exp_samples:
+          - value: 8
+
+  - name: the failed probes of a service in maintenance give no ratio, also after it is removed
+    interval: 1m
+    input_series:
+      - series: rollcall_check_observed_seconds_total{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http"}
+        values: 600x10 stale
+      - series: rollcall_check_failing_seconds_total{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http"}
+        values: 0x10 stale
+      - series: rollcall_probes_total{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="web-1"}
+        values: 0+6x10 stale
+      - series: rollcall_probe_failures_total{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="web-1"}
+        values: 0+6x10 stale
+    promql_expr_test:
+      - expr: '{__name__=~"check:rollcall_probe_failures_per_probes:ratio_rate.+"}'
+        eval_time: 10m
+        exp_samples: []
+      - expr: '{__name__=~"check:rollcall_probe_failures_per_probes:ratio_rate.+"}'
+        eval_time: 12m
+        exp_samples: []
+
+  # They are of an older release, and count no time.
   - name: two targets of one check, seen by two daemons, add up
     interval: 1m
     input_series:

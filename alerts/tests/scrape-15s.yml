@@ -142,9 +142,9 @@ tests:
       - series: rollcall_check_slo_objective_ratio{job="rollcall", instance="a:8500", check="http", service_name="once"}
         values: 0.99x160
       - series: rollcall_probes_total{job="rollcall", instance="a:8500", check="http", service_name="thrice", protocol="http", target="thrice-1"}
-        values: 0x39 1x39 4x80
+        values: 0x39 1x39 2x15 3x15 4x48
       - series: rollcall_probe_failures_total{job="rollcall", instance="a:8500", check="http", service_name="thrice", protocol="http", target="thrice-1"}
-        values: 0x79 3x80
+        values: 0x79 1x15 2x15 3x48
       - series: rollcall_check_slo_objective_ratio{job="rollcall", instance="a:8500", check="http", service_name="thrice"}
         values: 0.99x160
     promql_expr_test:
@@ -152,8 +152,6 @@ tests:
         eval_time: 40m
         exp_samples:
           - labels: '{alertname="RollcallErrorBudgetBurn", job="rollcall", check="http", service_name="thrice", severity="critical", long="1h", short="5m"}'
-            value: 1
-          - labels: '{alertname="RollcallErrorBudgetBurn", job="rollcall", check="http", service_name="thrice", severity="critical", long="6h", short="30m"}'
             value: 1
 
   - name: targets without a verdict, or with a stale one, are not down

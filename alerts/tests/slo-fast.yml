@@ -1,4 +1,4 @@
-# The burn-rate alerts, sudden outages. Probes run every 15 s (4 a minute) on one target. Two checks stand
+# The burn-rate alerts, sudden failures of one target that does not turn critical. Two checks stand
 # side by side, so that the objective of the one cannot leak into the other:
 #   web/lax     objective 99 %,   1h/5m fires above 14.4 % of failures
 #   web/strict  objective 99.9 %, 1h/5m fires above 1.44 %
@@ -21,29 +21,29 @@ tests:
   - name: outage after three good hours, then recovery
     interval: 1m
     input_series:
-      - series: rollcall_probes_total{job="rollcall", instance="a:8500", check="lax", service_name="web", target="web-1", protocol="http"}
-        values: 0+4x300
-      - series: rollcall_probe_failures_total{job="rollcall", instance="a:8500", check="lax", service_name="web", target="web-1", protocol="http"}
-        values: 0x180 4+4x13 56x105
+      - series: rollcall_check_observed_seconds_total{job="rollcall", instance="a:8500", check="lax", service_name="web", protocol="http"}
+        values: 0+60x300
+      - series: rollcall_check_failing_seconds_total{job="rollcall", instance="a:8500", check="lax", service_name="web", protocol="http"}
+        values: 0x180 60+60x13 840x105
       - series: rollcall_check_slo_objective_ratio{job="rollcall", instance="a:8500", check="lax", service_name="web"}
         values: 0.99x300
-      - series: rollcall_probes_total{job="rollcall", instance="a:8500", check="strict", service_name="web", target="web-1", protocol="http"}
-        values: 0+4x300
-      - series: rollcall_probe_failures_total{job="rollcall", instance="a:8500", check="strict", service_name="web", target="web-1", protocol="http"}
-        values: 0x180 4+4x13 56x105
+      - series: rollcall_check_observed_seconds_total{job="rollcall", instance="a:8500", check="strict", service_name="web", protocol="http"}
+        values: 0+60x300
+      - series: rollcall_check_failing_seconds_total{job="rollcall", instance="a:8500", check="strict", service_name="web", protocol="http"}
+        values: 0x180 60+60x13 840x105
       - series: rollcall_check_slo_objective_ratio{job="rollcall", instance="a:8500", check="strict", service_name="web"}
         values: 0.999x300
     alert_rule_test:
       - eval_time: 180m
         alertname: RollcallErrorBudgetBurn
         exp_alerts: []
-      # Still within `for`.
-      - eval_time: 182m
+      # It has not failed for three minutes yet.
+      - eval_time: 183m
         alertname: RollcallErrorBudgetBurn
         exp_alerts: []
       # Three minutes after the first failure the fast alert fires for the strict check; the
       # other needs 14.4 % of an hour to fail.
-      - eval_time: 183m
+      - eval_time: 184m
         alertname: RollcallErrorBudgetBurn
         exp_alerts:
           - exp_labels: &strict_1h
@@ -55,7 +55,7 @@ tests:
               short: 5m
             exp_annotations:
               summary: A check is burning its error budget too fast.
-              description: "Check strict of service web failed 5% of its probes over the last 1h and is still failing over the last 5m: more than 14.4 times what its 30-day objective allows."
+              description: "Check strict of service web failed 6.667% of the time over the last 1h and is still failing over the last 5m: more than 14.4 times what its 30-day objective allows."
               runbook_url: &runbook docs/runbooks/RollcallErrorBudgetBurn.md
       - eval_time: 192m
         alertname: RollcallErrorBudgetBurn
@@ -63,7 +63,7 @@ tests:
           - exp_labels: *strict_1h
             exp_annotations:
               summary: A check is burning its error budget too fast.
-              description: "Check strict of service web failed 20% of its probes over the last 1h and is still failing over the last 5m: more than 14.4 times what its 30-day objective allows."
+              description: "Check strict of service web failed 20% of the time over the last 1h and is still failing over the last 5m: more than 14.4 times what its 30-day objective allows."
               runbook_url: *runbook
           - exp_labels:
               job: rollcall
@@ -74,24 +74,13 @@ tests:
               short: 5m
             exp_annotations:
               summary: A check is burning its error budget too fast.
-              description: "Check lax of service web failed 20% of its probes over the last 1h and is still failing over the last 5m: more than 14.4 times what its 30-day objective allows."
+              description: "Check lax of service web failed 20% of the time over the last 1h and is still failing over the last 5m: more than 14.4 times what its 30-day objective allows."
               runbook_url: *runbook
-      # Six minutes after the last failure the 5m window is clean. The 6h/30m alert of the
-      # strict check, by now firing, remains for its own short window.
-      - eval_time: 201m
+      # Six minutes after the last failure the 5m window is clean. The 6h/30m windows of the
+      # strict check are still above their limit, and do not page again.
+      - eval_time: 200m
         alertname: RollcallErrorBudgetBurn
-        exp_alerts:
-          - exp_labels:
-              job: rollcall
-              check: strict
-              service_name: web
-              severity: critical
-              long: 6h
-              short: 30m
-            exp_annotations:
-              summary: A check is burning its error budget too fast.
-              description: "Check strict of service web failed 6.965% of its probes over the last 6h and is still failing over the last 30m: more than 6 times what its 30-day objective allows."
-              runbook_url: *runbook
+        exp_alerts: []
       - eval_time: 226m
         alertname: RollcallErrorBudgetBurn
         exp_alerts: []
@@ -109,20 +98,20 @@ tests:
               short: 2h
             exp_annotations:
               summary: A check is burning its error budget too fast.
-              description: "Check strict of service web failed 5.761% of its probes over the last 1d and is still failing over the last 2h: more than 3 times what its 30-day objective allows."
+              description: "Check strict of service web failed 5.761% of the time over the last 1d and is still failing over the last 2h: more than 3 times what its 30-day objective allows."
               runbook_url: *runbook
 
   - name: everything fails from the start
     interval: 1m
     input_series:
-      - series: rollcall_probes_total{job="rollcall", instance="a:8500", check="lax", service_name="web", target="web-1", protocol="http"}
-        values: 0+4x10
-      - series: rollcall_probe_failures_total{job="rollcall", instance="a:8500", check="lax", service_name="web", target="web-1", protocol="http"}
-        values: 0+4x10
+      - series: rollcall_check_observed_seconds_total{job="rollcall", instance="a:8500", check="lax", service_name="web", protocol="http"}
+        values: 0+60x10
+      - series: rollcall_check_failing_seconds_total{job="rollcall", instance="a:8500", check="lax", service_name="web", protocol="http"}
+        values: 0+60x10
       - series: rollcall_check_slo_objective_ratio{job="rollcall", instance="a:8500", check="lax", service_name="web"}
         values: 0.99x10
     alert_rule_test:
-      - eval_time: 2m
+      - eval_time: 3m
         alertname: RollcallErrorBudgetBurn
         exp_alerts: []
       - eval_time: 4m
@@ -137,5 +126,5 @@ tests:
               short: 5m
             exp_annotations:
               summary: A check is burning its error budget too fast.
-              description: "Check lax of service web failed 100% of its probes over the last 1h and is still failing over the last 5m: more than 14.4 times what its 30-day objective allows."
+              description: "Check lax of service web failed 100% of the time over the last 1h and is still failing over the last 5m: more than 14.4 times what its 30-day objective allows."
               runbook_url: *runbook
