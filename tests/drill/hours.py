@@ -1,8 +1,8 @@
 """Scenes that last hours. promtool plays them to the shipped rules, as series of one daemon.
 
-Each is played with a scrape every 15 s and every 60 s, and with direct alerts on and off. There is
-no Alertmanager here: an alert counts each time that it begins to fire without RollcallCheckDown to
-mute it. Tickets about the error budget are not counted.
+Each is played with direct alerts on and off. There is no Alertmanager here: an alert counts each
+time that it begins to fire without RollcallCheckDown to mute it. Tickets about the error budget are
+not counted.
 """
 
 import json
@@ -11,8 +11,6 @@ from dataclasses import dataclass
 from itertools import accumulate
 
 from lab import ROOT, Failure
-
-STEPS = (15, 60)
 
 PASSING, CRITICAL, MAINTENANCE, STALE = "passing", "critical", "maintenance", "stale"
 WELL, DOWN = (PASSING,) * 3, (CRITICAL,) * 3
@@ -26,6 +24,8 @@ class Span:
     phases: list
     # How often each alert is sent. With direct alerts, the rules must not send the daemon's.
     told: dict
+    # The seconds between scrapes and between evaluations. 15 costs four times as much.
+    steps: tuple = (60,)
 
 
 SPANS = [
@@ -34,11 +34,13 @@ SPANS = [
         "half-an-hour-of-outage",
         [(120, WELL), (30, DOWN), (0.75, ONE_DOWN), (60, WELL)],
         {"RollcallCheckDown": 1},
+        steps=(15, 60),
     ),
     Span(
         "two-outages",
         [(60, WELL), (10, DOWN), (20, WELL), (10, DOWN), (45, WELL)],
         {"RollcallCheckDown": 2},
+        steps=(15, 60),
     ),
     Span(
         "hours-of-partial-outage",

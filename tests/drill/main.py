@@ -15,7 +15,7 @@ from scenes import SCENES
 WORK = ROOT / "target/tmp/drill"
 
 RUNS = {f"{scene.name}/{mode}": (scene, mode) for scene in SCENES for mode in scene.modes}
-SPANS = {f"{span.name}/{step}s": (span, step) for span in hours.SPANS for step in hours.STEPS}
+SPANS = {f"{span.name}/{step}s": (span, step) for span in hours.SPANS for step in span.steps}
 
 
 def folder_of(name):
