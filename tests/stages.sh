@@ -28,20 +28,20 @@ deny        default  idle  licences, sources and bans of dependencies
 mutants     default  idle  the planted bugs still apply
 rules       default  idle  rules, runbooks and routing, by promtool and amtool
 dashboards  default  idle  dashboards
-kubernetes  default  120   the Helm chart on three nodes, with Prometheus and Alertmanager
-drill       default  80    the notifications that each kind of outage gives
 unit        quick    110   unit tests
 integration quick    90    the real binary
+kubernetes  default  120   the Helm chart on three nodes, with Prometheus and Alertmanager
+drill       default  80    the notifications that each kind of outage gives
 cluster     default  130   three etcd members and five daemons under faults
-live        default  70    nginx, Redis, gRPC, gunicorn, MariaDB, Prometheus, Alertmanager, blackbox_exporter
-etcd        default  100   etcd as a target, a source and a store; members; shared checks
-consul      default  100   Consul's clients, and a real Consul
-catalog     default  110   the tests of Consul's API again, with the catalog in etcd
-browser     default  100   the web page in Chromium
-crash       default  90    kills, power cuts, failing and full disks
-compat      default  40    what earlier releases offered and stored
+etcd        default  70    etcd as a target, a source and a store; members; shared checks
+consul      default  60    Consul's clients, and a real Consul
+live        default  60    nginx, Redis, gRPC, gunicorn, MariaDB, Prometheus, Alertmanager, blackbox_exporter
+catalog     default  100   the tests of Consul's API again, with the catalog in etcd
+browser     default  80    the web page in Chromium
 demo        default  20    deploy/demo
-systemd     default  40    the unit, under a systemd in a container
+crash       default  40    kills, power cuts, failing and full disks
+systemd     default  30    the unit, under a systemd in a container
+compat      default  20    what earlier releases offered and stored
 faults      release  all   long rounds of kills, power cuts and faults in a cluster
 image       release  all   the container image, with an optimised build
 cost        release  all   instructions and system calls of a probe
@@ -90,8 +90,9 @@ isolated() {
 # test_program SOURCE: what the build has made of the tests in this file. Stages run it without
 # cargo, which would wait for the lints to release the build directory.
 test_program() {
-    jq --exit-status --raw-output --arg source "$(pwd -P)/$1" \
-        'select(.target.src_path == $source and .profile.test) | .executable' "$built"
+    jq --slurp --raw-output --arg source "$(pwd -P)/$1" \
+        'map(select(.target.src_path == $source and .profile.test))[0].executable
+            // error("no tests of \($source) were built")' "$built"
 }
 
 stage_build() {
