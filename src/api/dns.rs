@@ -55,8 +55,8 @@ pub struct Config {
     /// in `*`; the longest match applies. Others: `0s`.
     pub service_ttl: BTreeMap<String, Period>,
     /// Maximum number of records in a UDP response to a client that does not announce its buffer
-    /// size (no EDNS); 1 to 8.
-    #[schemars(range(min = 1, max = 8))]
+    /// size (no EDNS); 1 to 8, or 0 for as many as fit into 512 bytes.
+    #[schemars(range(max = 8))]
     pub udp_answer_limit: u8,
     /// Marks a UDP response that lacks some records as truncated (TC), so that the client asks again
     /// over TCP. Otherwise it gets as many as fit, chosen at random. HAProxy discards truncated
@@ -78,7 +78,7 @@ impl Default for Config {
             only_passing: false,
             node_ttl: Period::from_secs(0),
             service_ttl: BTreeMap::new(),
-            udp_answer_limit: 3,
+            udp_answer_limit: 0,
             enable_truncate: false,
             a_record_limit: 0,
             node_meta_txt: true,

@@ -77,7 +77,7 @@ pub(crate) fn dig_finds_what_there_is(stage: &mut Stage) {
 
 pub(crate) fn dig_is_told_what_is_missing(stage: &mut Stage) {
     for (question, status, flags, answers) in [
-        ("+noedns +ignore many.service.consul", "NOERROR", "qr aa tc", 3),
+        ("+noedns +ignore many.service.consul", "NOERROR", "qr aa tc", 29),
         ("+bufsize=512 +ignore many.service.consul", "NOERROR", "qr aa tc", 29),
         ("+bufsize=1232 +ignore many.service.consul", "NOERROR", "qr aa", MANY),
         // Without `+ignore` dig does what clients do, and asks again by TCP.

@@ -171,7 +171,10 @@ fn room(zone: &Zone, message: &Message, transport: Transport) -> SizeLimit {
         (Transport::Udp, Some(edns)) => {
             (usize::from(edns.max_payload().min(MAX_UDP)).max(PLAIN_UDP), usize::MAX)
         }
-        (Transport::Udp, None) => (PLAIN_UDP, usize::from(zone.config().udp_answer_limit)),
+        (Transport::Udp, None) => match zone.config().udp_answer_limit {
+            0 => (PLAIN_UDP, usize::MAX),
+            limit => (PLAIN_UDP, limit.into()),
+        },
     };
     let marks_truncation = transport == Transport::Tcp || zone.config().enable_truncate;
     SizeLimit { bytes, answers, marks_truncation }

@@ -75,7 +75,7 @@ fn bounds(reader: &mut Reader<'_>, root: &Node, file: &File) {
         let label = format!("set to {}", file.grace_period);
         setting("grace_period", "").blame(reader, problem, &label);
     }
-    if !(1..=8).contains(&file.dns.udp_answer_limit) {
+    if file.dns.udp_answer_limit > 8 {
         let problem = Problem::error("`udp_answer_limit` must be between 1 and 8");
         let label = format!("set to {}", file.dns.udp_answer_limit);
         setting("dns", "udp_answer_limit").blame(reader, problem, &label);

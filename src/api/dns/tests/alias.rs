@@ -68,7 +68,9 @@ fn aliases_do_not_take_the_place_of_addresses() {
     let many = (10..20).fold(linked(), |all, n| {
         all.has("pg", (&format!("10.0.0.{n}"), 5432), "", Health::Passing)
     });
-    let kinds: Vec<_> = ask(&many, "store", "A").answers.iter().map(Record::record_type).collect();
+    let config = Config { udp_answer_limit: 3, ..Config::default() };
+    let answer = asked(config, &many, &query("store.service.consul.", "A"), Transport::Udp);
+    let kinds: Vec<_> = answer.answers.iter().map(Record::record_type).collect();
     assert_eq!(kinds, [[RecordType::CNAME; 2].as_slice(), &[RecordType::A; 3]].concat());
 }
 

@@ -21,12 +21,25 @@ fn with_size(size: u16, name: &str, kind: &str) -> Message {
 #[test]
 fn an_answer_by_udp_has_what_fits_and_is_not_marked_as_truncated() {
     let (name, crowd) = ("web.service.consul.", crowd(30));
-    for (query, sent) in [(query(name, "A"), 3), (with_size(512, name, "A"), 29)] {
+    for (query, sent) in [(query(name, "A"), 29), (with_size(512, name, "A"), 29)] {
         let answer = asked(Config::default(), &crowd, &query, Transport::Udp);
         assert_eq!((answer.answers.len(), answer.metadata.truncation), (sent, false));
     }
     let answer = asked(Config::default(), &crowd, &with_size(512, name, "SRV"), Transport::Udp);
     assert!((3..30).contains(&answer.answers.len()) && !answer.metadata.truncation, "{answer}");
+}
+
+#[test]
+fn without_edns_only_a_limit_that_is_set_leaves_out_what_would_fit() {
+    for kind in ["A", "SRV"] {
+        let plain = query("web.service.consul.", kind);
+        for (limit, sent) in [(Config::default().udp_answer_limit, 5), (3, 3), (8, 5)] {
+            let config = Config { udp_answer_limit: limit, ..Config::default() };
+            let answer = asked(config, &crowd(5), &plain, Transport::Udp);
+            assert_eq!((answer.answers.len(), answer.metadata.truncation), (sent, false), "{kind}");
+        }
+        assert!(bytes(Config::default(), &crowd(400), &plain, Transport::Udp).len() <= 512);
+    }
 }
 
 #[test]
@@ -41,7 +54,8 @@ fn an_answer_by_udp_is_cut_to_what_the_client_takes_and_says_so_if_set() {
     }
     let srv = query("web.service.consul.", "SRV");
     for (instances, additionals) in [(3, 6), (4, 3)] {
-        let answer = asked(Config::default(), &crowd(instances), &srv, Transport::Udp);
+        let config = Config { udp_answer_limit: 3, ..Config::default() };
+        let answer = asked(config, &crowd(instances), &srv, Transport::Udp);
         let sent = (answer.answers.len(), answer.additionals.len());
         assert_eq!(sent, (3, additionals), "of nodes left out, not even metadata is sent");
     }
