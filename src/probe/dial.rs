@@ -18,7 +18,7 @@ use serde::{
     de::{Error, Visitor},
 };
 
-/// Maximum number of addresses of a name to try, one after the other.
+/// Maximum number of addresses of a name to race.
 const MAX_TRIED: usize = 16;
 
 /// Maximum number of addresses of a name to probe together. Each takes a socket.
@@ -30,12 +30,12 @@ pub(super) const MAX_ASKED: usize = 256;
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "Dial")]
 pub struct Spec {
-    /// Which addresses of a name are used, and in which order: `any` (all, in the resolver's
-    /// order), `ipv4` or `ipv6` (only these), `prefer_ipv4` or `prefer_ipv6` (these first).
+    /// Which addresses of a name are used, and which is tried first: `any` (all, the resolver's first
+    /// one first), `ipv4` or `ipv6` (only these), `prefer_ipv4` or `prefer_ipv6` (one of these first).
     /// Default: `any`.
     pub family: Family,
-    /// With `first`, addresses are tried in order, at most 16, and the first one that accepts the
-    /// connection is probed. With `each`, all addresses are probed at the same time, within the
+    /// With `first`, at most 16 addresses are raced, and the first one that accepts the connection
+    /// is probed: every 250 ms the next one is tried too, IPv6 and IPv4 in turn. With `each`, all addresses are probed at the same time, within the
     /// check's timeout. An address that probes may not connect to counts as a failure. The result
     /// is `inconclusive` if the name has more than 256 addresses, or if `resolver` fails to answer
     /// for one address family. Connections are not kept between probes with `each`. Default:
@@ -138,6 +138,10 @@ impl Spec {
         let mut seen = HashSet::new();
         found.retain(|ip| seen.insert(*ip));
         if self.addresses == Addresses::First {
+            // So that a family that is broken as a whole costs one attempt (RFC 8305, 4).
+            let leads = found.first().is_some_and(IpAddr::is_ipv4);
+            let (first, second) = found.into_iter().partition(|ip| ip.is_ipv4() == leads);
+            found = alternate(first, second);
             found.truncate(MAX_TRIED);
         }
         found
@@ -151,6 +155,18 @@ impl Require {
             Self::All => addresses,
             Self::Any => 1,
             Self::Some(least) => least.get().into(),
+        }
+    }
+}
+
+/// The addresses of two lists in turn.
+pub(super) fn alternate(first: Vec<IpAddr>, second: Vec<IpAddr>) -> Vec<IpAddr> {
+    let mut all = Vec::with_capacity(first.len() + second.len());
+    let (mut first, mut second) = (first.into_iter(), second.into_iter());
+    loop {
+        match (first.next(), second.next()) {
+            (None, None) => return all,
+            (a, b) => all.extend(a.into_iter().chain(b)),
         }
     }
 }
@@ -237,9 +253,9 @@ mod tests {
         check(json!({}), &["2001:db8::1", "10.0.0.1", "2001:db8::2", "10.0.0.2"]);
         check(json!({ "family": "ipv4" }), &["10.0.0.1", "10.0.0.2"]);
         check(json!({ "family": "ipv6" }), &["2001:db8::1", "2001:db8::2"]);
-        let v4_first = ["10.0.0.1", "10.0.0.2", "2001:db8::1", "2001:db8::2"];
+        let v4_first = ["10.0.0.1", "2001:db8::1", "10.0.0.2", "2001:db8::2"];
         check(json!({ "family": "prefer_ipv4" }), &v4_first);
-        let v6_first = ["2001:db8::1", "2001:db8::2", "10.0.0.1", "10.0.0.2"];
+        let v6_first = ["2001:db8::1", "10.0.0.1", "2001:db8::2", "10.0.0.2"];
         check(json!({ "family": "prefer_ipv6" }), &v6_first);
         check(json!({ "source_address": "10.0.0.9" }), &["10.0.0.1", "10.0.0.2"]);
         check(json!({ "source_address": "::1", "family": "ipv4" }), &[]);
@@ -250,7 +266,8 @@ mod tests {
         let many =
             (0..1000_u32).map(|n| IpAddr::from((0x2001_u128 << 112 | u128::from(n)).to_be_bytes()));
         let found: Vec<_> = many.chain(["10.0.0.1".parse().unwrap()]).collect();
-        assert_eq!(Spec::default().arrange(found.clone()).len(), MAX_TRIED);
+        let raced = Spec::default().arrange(found.clone());
+        assert_eq!((raced.len(), raced[1]), (MAX_TRIED, found[1000]));
         let each: Spec = spec(json!({ "addresses": "each" }));
         assert_eq!(each.arrange(found.clone()), found, "all of them");
         let v4: Spec = spec(json!({ "family": "ipv4" }));

@@ -1,8 +1,7 @@
 //! From an endpoint to a connection: resolves names and opens TCP streams.
 //!
 //! IP addresses cost nothing here. Names are resolved for every connection ([`names`]), and their
-//! addresses are tried in order, each with an equal share of the time left, so that a dead first
-//! address does not use up the probe's time. Address families that this host has no route for are
+//! addresses are raced ([`race`]), so that a dead first address costs the probe little. Address families that this host has no route for are
 //! skipped at once.
 //!
 //! Every connection of every probe is opened by `send_for`, and every datagram goes to an address
@@ -13,10 +12,12 @@
 
 mod late;
 mod names;
+mod race;
 mod stub;
 mod system;
 #[cfg(test)]
 mod tests;
+mod witnesses;
 
 use std::{
     io,
@@ -29,10 +30,7 @@ use std::{
 use arcstr::ArcStr;
 use rustix::io::Errno;
 use socket2::{Domain, SockRef, Socket, Type};
-use tokio::{
-    net::TcpStream,
-    time::{Instant, timeout_at},
-};
+use tokio::net::TcpStream;
 
 pub(super) use self::names::Names;
 #[cfg(any(test, fuzzing))]
@@ -179,50 +177,7 @@ async fn connect_name(
     let ips = find(name, trace).await?;
     let addresses: Vec<_> = ips.into_iter().map(|ip| SocketAddr::new(ip, port)).collect();
     trace.enter(Phase::Connect);
-    connect_any(&addresses, options, trace).await
-}
-
-/// Tries addresses in order, skipping those that are denied. The error is that of the last attempt
-/// that says something about the target.
-async fn connect_any(
-    addresses: &[SocketAddr],
-    options: Options,
-    trace: &mut Trace,
-) -> Result<TcpStream, Fault> {
-    let allowed = |address: &&SocketAddr| validate(address.ip(), trace).is_ok();
-    let open: Vec<_> = addresses.iter().filter(allowed).copied().collect();
-    // If all are denied, trying them yields the reason without connecting.
-    let addresses = if open.is_empty() { addresses } else { &open };
-    let mut last: Option<(SocketAddr, Fault)> = None;
-    for (index, address) in addresses.iter().enumerate() {
-        let now = Instant::now();
-        let left = trace.deadline().saturating_duration_since(now);
-        let tries = u32::try_from(addresses.len() - index).unwrap_or(u32::MAX);
-        let attempt =
-            timeout_at(now + left / tries, connect_address(*address, options, trace)).await;
-        let fault = match attempt {
-            Ok(Ok(stream)) => return Ok(stream),
-            Ok(Err(fault)) => fault,
-            Err(_elapsed) => {
-                let detail = format!("no connection within {:?}", left / tries);
-                Fault::new(Reason::TimeoutConnect, detail)
-            }
-        };
-        let says_nothing = matches!(fault.outcome, Outcome::Inconclusive(_));
-        if last.is_none() || !says_nothing {
-            last = Some((*address, fault));
-        }
-    }
-    let Some((peer, mut fault)) = last else {
-        return Err(Fault::new(Reason::Dns, "no address"));
-    };
-    if let [_, _, ..] = addresses {
-        fault.detail = match open.len() {
-            0 => format!("all {} addresses are denied; {}", addresses.len(), fault.detail),
-            tried => format!("none of {tried} addresses responded; {peer}: {}", fault.detail),
-        };
-    }
-    Err(fault)
+    race::connect_any(&addresses, options, trace).await
 }
 
 /// Connects to an address, if the egress policy allows it.

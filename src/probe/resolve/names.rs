@@ -1,8 +1,9 @@
 //! Resolves names to addresses, and bridges outages of the resolver.
 //!
 //! If a name does not exist or has no address, that is a failure of the target: its operator forgot
-//! or removed the name. A resolver that is down, slow or failing (SERVFAIL) says nothing about the
-//! target, and affects many targets at once. In that case the last known addresses are used for up
+//! or removed the name. So is a name that the resolver fails for while it resolves others
+//! ([`super::witnesses`]). A resolver that is down, slow or failing (SERVFAIL) for all says nothing
+//! about the target. In that case the last known addresses are used for up
 //! to ten more minutes; after that, probes are inconclusive.
 //!
 //! An answer that arrives after its probe has stopped waiting is kept for the next probe
@@ -25,7 +26,7 @@ use arcstr::ArcStr;
 use futures_util::future::BoxFuture;
 use tokio::time::{Instant, timeout_at};
 
-use super::{late::Late, stub, system::System};
+use super::{late::Late, stub, system::System, witnesses::Witnesses};
 use crate::{
     model::Reason,
     probe::{
@@ -52,9 +53,9 @@ const SWEEP: Duration = Duration::from_secs(60);
 
 /// What is looked up: a name, at which resolver, and which of its addresses.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-struct Question {
-    name: ArcStr,
-    resolver: Option<SocketAddr>,
+pub(super) struct Question {
+    pub(super) name: ArcStr,
+    pub(super) resolver: Option<SocketAddr>,
     family: Family,
     extent: Extent,
 }
@@ -78,7 +79,7 @@ pub(super) struct Found {
 
 impl Question {
     /// What to look up for a check.
-    fn of(name: &ArcStr, dial: &dial::Spec) -> Self {
+    pub(super) fn of(name: &ArcStr, dial: &dial::Spec) -> Self {
         let (name, resolver) = (name.clone(), dial.resolver);
         let family = if resolver.is_some() { dial.usable() } else { Family::Any };
         let extent = match dial.addresses {
@@ -87,15 +88,22 @@ impl Question {
         };
         Self { name, resolver, family, extent }
     }
+
+    /// The question whether the name has any address at all.
+    pub(super) fn for_any(&self) -> Self {
+        Self { extent: Extent::Some, ..self.clone() }
+    }
 }
 
 /// Why a name has no addresses.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Miss {
-    /// It certainly does not exist, or has no address.
+    /// It certainly does not exist, has no address, or cannot be resolved although others can.
     Absent(String),
     /// The resolver could not answer.
     Unknown(String),
+    /// This host could not ask, or cannot use the answer.
+    Ours(String),
 }
 
 /// Resolves names, and remembers their addresses in case resolving fails later.
@@ -104,7 +112,8 @@ pub(in crate::probe) struct Names {
     system: System,
     good: Arc<Mutex<Good>>,
     late: Late<Question>,
-    /// Whether the last known addresses are never used.
+    witnesses: Witnesses,
+    /// Whether each lookup stands alone: neither known addresses nor other names are used.
     pub(in crate::probe) is_forgetful: bool,
 }
 
@@ -135,7 +144,7 @@ struct Lookup<'a> {
 impl Lookup<'_> {
     /// Waits for the answer. Can be cancelled and called again.
     async fn answer(&mut self) -> Result<Found, Miss> {
-        let start = || Box::pin(look_up(self.names.system.clone(), self.question.clone())) as _;
+        let start = || self.names.start(self.question.clone());
         let answer = self.rest.get_or_insert_with(start).await;
         self.rest = None;
         answer
@@ -157,7 +166,19 @@ impl Names {
     /// The counterpart for checks registered through the API: shares the known addresses, but does
     /// its own lookups.
     pub(in crate::probe) fn for_api(&self) -> Self {
-        Self { system: self.system.for_api(), good: Arc::clone(&self.good), ..Self::default() }
+        let (good, witnesses) = (Arc::clone(&self.good), self.witnesses.clone());
+        Self { system: self.system.for_api(), good, witnesses, ..Self::default() }
+    }
+
+    /// A lookup that can outlive its probe.
+    fn start(&self, question: Question) -> BoxFuture<'static, Result<Found, Miss>> {
+        let system = self.system.clone();
+        if self.is_forgetful {
+            return Box::pin(look_up(system, question));
+        }
+        let witnesses = self.witnesses.clone();
+        let ask = move |question| look_up(system.clone(), question);
+        Box::pin(async move { witnesses.resolve(&question, &ask).await })
     }
 
     /// The addresses of a name that a check may use, in the order to try them. Falls back to the
@@ -175,7 +196,7 @@ impl Names {
         };
         let found = found.map_err(|miss| match miss {
             Miss::Absent(text) => Fault::new(Reason::Dns, text),
-            Miss::Unknown(text) => Fault::inconclusive(Reason::Dns, text),
+            Miss::Unknown(text) | Miss::Ours(text) => Fault::inconclusive(Reason::Dns, text),
         })?;
         let arranged = dial.arrange(found);
         if arranged.is_empty() {
@@ -202,7 +223,9 @@ impl Names {
                 self.good().remember(question, &found, false);
                 Ok(found.ips)
             }
-            Err(Miss::Unknown(text)) => self.recall(question).unwrap_or(Err(Miss::Unknown(text))),
+            Err(miss @ (Miss::Unknown(_) | Miss::Ours(_))) => {
+                self.recall(question).unwrap_or(Err(miss))
+            }
             Err(Miss::Absent(text)) => {
                 self.good().kept.remove(question);
                 Err(Miss::Absent(text))
@@ -256,7 +279,7 @@ impl Good {
         match answer {
             Ok(found) => self.remember(question, &found, true),
             Err(absent @ Miss::Absent(_)) => self.keep(question, Err(absent), true),
-            Err(Miss::Unknown(_)) => {}
+            Err(Miss::Unknown(_) | Miss::Ours(_)) => {}
         }
     }
 

@@ -29,7 +29,10 @@ use tokio::{
 };
 
 use super::names::{Extent, Found, Miss};
-use crate::probe::dial::Family;
+use crate::probe::{
+    dial::{Family, alternate},
+    fault,
+};
 
 /// How long to wait for a response before the first retransmission; doubles each time.
 const PATIENCE: Duration = Duration::from_millis(400);
@@ -60,7 +63,8 @@ pub(super) async fn ask(
     let ask = async |kind| {
         let query = Query::query(fqdn.clone(), kind);
         let answer = exchange(at, query.clone()).await.map_err(|error| {
-            Miss::Unknown(format!("cannot resolve `{name}`: the resolver {at}: {error}"))
+            let text = format!("cannot resolve `{name}`: the resolver {at}: {error}");
+            if fault::is_shortage(&error) { Miss::Ours(text) } else { Miss::Unknown(text) }
         })?;
         addresses(&query, &answer).map_err(|error| error.at(name, at))
     };
@@ -93,7 +97,7 @@ impl Wrong {
             Self::Absent(why) => {
                 Miss::Absent(format!("`{name}` {why}, according to the resolver {at}"))
             }
-            Self::Referral => Miss::Unknown(format!(
+            Self::Referral => Miss::Ours(format!(
                 "cannot resolve `{name}`: the resolver {at} refers to other servers; use one that \
                  offers recursion"
             )),
@@ -129,9 +133,8 @@ async fn either(
         Either::Right((v4, v6)) => (v6.await, v4),
     };
     match (v6, v4) {
-        (Ok(ips), Err(Miss::Unknown(_))) | (Err(Miss::Unknown(_)), Ok(ips)) => {
-            Ok(Found { ips, is_whole: false })
-        }
+        (Ok(ips), Err(Miss::Unknown(_) | Miss::Ours(_)))
+        | (Err(Miss::Unknown(_) | Miss::Ours(_)), Ok(ips)) => Ok(Found { ips, is_whole: false }),
         (v6, v4) => together(v6, v4),
     }
 }
@@ -148,21 +151,11 @@ async fn both(
 fn together(v6: Result<Vec<IpAddr>, Miss>, v4: Result<Vec<IpAddr>, Miss>) -> Result<Found, Miss> {
     match (v6, v4) {
         (Ok(v6), Ok(v4)) => Ok(whole(alternate(v6, v4))),
+        (Err(Miss::Ours(text)), _) | (_, Err(Miss::Ours(text))) => Err(Miss::Ours(text)),
         // The family that could not be resolved may be the only one that the name has.
         (Err(Miss::Unknown(text)), _) | (_, Err(Miss::Unknown(text))) => Err(Miss::Unknown(text)),
         (Ok(ips), Err(Miss::Absent(_))) | (Err(Miss::Absent(_)), Ok(ips)) => Ok(whole(ips)),
         (Err(Miss::Absent(_)), Err(Miss::Absent(text))) => Err(Miss::Absent(text)),
-    }
-}
-
-fn alternate(first: Vec<IpAddr>, second: Vec<IpAddr>) -> Vec<IpAddr> {
-    let mut all = Vec::with_capacity(first.len() + second.len());
-    let (mut first, mut second) = (first.into_iter(), second.into_iter());
-    loop {
-        match (first.next(), second.next()) {
-            (None, None) => return all,
-            (a, b) => all.extend(a.into_iter().chain(b)),
-        }
     }
 }
 

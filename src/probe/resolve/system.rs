@@ -94,7 +94,7 @@ impl System {
             let told = told.wait_for(Option::is_some).await.ok().and_then(|found| found.clone());
             match told {
                 Some(found) => return found,
-                None if is_leader => return Err(unknown(name, "the lookup was aborted")),
+                None if is_leader => return Err(ours(name, "the lookup was aborted")),
                 // Whoever was to start the lookup has given up, so try again.
                 None => {}
             }
@@ -119,14 +119,14 @@ impl System {
         let found = self.find(name).await?;
         if cfg!(target_env = "musl") && found.len() >= MUSL_MAX {
             let advice = "the C library returns at most 48 addresses; set `dial.resolver`";
-            return Err(unknown(name, advice));
+            return Err(ours(name, advice));
         }
         Ok(found)
     }
 
     /// Starts a lookup as soon as a slot is free, which it holds until it ends.
     async fn begin(&self, leader: Leader) -> Result<(), Miss> {
-        let closed = |_| unknown(&leader.name, "the resolver is closed");
+        let closed = |_| ours(&leader.name, "the resolver is closed");
         let share = match &self.share {
             Some(share) => Some(place(share).await.map_err(closed)?),
             None => None,
@@ -154,13 +154,14 @@ fn getaddrinfo(name: &str) -> io::Result<Vec<IpAddr>> {
     Ok((name, 0).to_socket_addrs()?.map(|address| address.ip()).collect())
 }
 
-fn unknown(name: &str, text: &str) -> Miss {
-    Miss::Unknown(format!("cannot resolve `{name}`: {text}"))
+fn ours(name: &str, text: &str) -> Miss {
+    Miss::Ours(format!("cannot resolve `{name}`: {text}"))
 }
 
 /// Interprets the result of `getaddrinfo`: either the name has no address, or nothing is known. The
 /// standard library preserves only the text of an error, so this recognises the texts of
-/// `EAI_NONAME` and `EAI_NODATA` in glibc and musl. No other error counts against the target.
+/// `EAI_NONAME` and `EAI_NODATA` in glibc and musl. No other error counts against the target by
+/// itself.
 fn judge(name: &str, answer: io::Result<Vec<IpAddr>>) -> Found {
     const ABSENT: [&str; 4] = [
         "Name or service not known",
@@ -176,10 +177,11 @@ fn judge(name: &str, answer: io::Result<Vec<IpAddr>>) -> Found {
         Err(error) => error,
     };
     let text = error.to_string();
-    if !fault::is_shortage(&error) && ABSENT.iter().any(|absent| text.contains(absent)) {
-        return Err(Miss::Absent(format!("cannot resolve `{name}`: {text}")));
+    if fault::is_shortage(&error) {
+        return Err(ours(name, &text));
     }
-    Err(unknown(name, &text))
+    let miss = if ABSENT.iter().any(|it| text.contains(it)) { Miss::Absent } else { Miss::Unknown };
+    Err(miss(format!("cannot resolve `{name}`: {text}")))
 }
 
 #[cfg(test)]

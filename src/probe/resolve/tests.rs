@@ -3,9 +3,12 @@
 use std::{sync::Arc, time::Duration};
 
 use serde_json::json;
-use tokio::net::TcpListener;
+use tokio::{
+    net::TcpListener,
+    time::{Instant, timeout_at},
+};
 
-use super::*;
+use super::{race::connect_any, *};
 use crate::{
     model::Outcome,
     probe::{
@@ -38,6 +41,7 @@ async fn a_dead_first_address_leaves_time_for_the_second() {
     let mut trace = Trace::new(Duration::from_millis(600), Arc::default());
     let stream = connect_any(&addresses, OPTIONS, &mut trace).await.unwrap();
     assert_eq!(stream.peer_addr().unwrap(), addresses[1]);
+    assert_eq!(trace.peer, Some(addresses[1]));
 }
 
 #[tokio::test]

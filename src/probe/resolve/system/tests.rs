@@ -38,7 +38,7 @@ fn only_a_name_that_is_not_there_counts_against_the_target() {
         assert!(matches!(said(text), Miss::Unknown(_)), "{text}");
     }
     let files = io::Error::from_raw_os_error(rustix::io::Errno::MFILE.raw_os_error());
-    assert!(matches!(judge("shop", Err(files)), Err(Miss::Unknown(_))));
+    assert!(matches!(judge("shop", Err(files)), Err(Miss::Ours(_))));
     assert!(matches!(judge("shop", Ok(Vec::new())), Err(Miss::Absent(_))));
 }
 

@@ -468,3 +468,65 @@ async fn a_name_that_is_resolved_after_the_timeout_is_used_by_the_next_probe() {
     let seen = network.probe(&target, Duration::from_secs(2)).await;
     assert_eq!(verdict(&seen), "success 200", "{seen:?}");
 }
+
+/// A resolver that resolves every name until the number is raised: at 1 it treats `shop.example` like
+/// this, where `None` is silence, and at 2 all names.
+async fn breaking(reply: Option<ResponseCode>) -> (Resolver, Arc<AtomicU8>) {
+    let state = Arc::new(AtomicU8::new(0));
+    let script = Arc::clone(&state);
+    let resolver = Resolver::start(move |question, _, _| {
+        let is_shop = *question.queries[0].name() == name("shop.example.");
+        let answer = if script.load(Relaxed) + u8::from(is_shop) >= 2 {
+            reply.map(|reply| code(question, reply))
+        } else {
+            Some(addresses(question, ["127.0.0.1"].into_iter()))
+        };
+        answer.map(|answer| answer.to_vec().unwrap()).into_iter().collect()
+    })
+    .await;
+    (resolver, state)
+}
+
+/// A network that has probed `shop.example` and another name, and the former's check.
+async fn beside_another(resolver: &Resolver, server: &Server) -> (Network, Target) {
+    let (network, port) = (Network::default(), server.address.port());
+    let endpoint = Endpoint::new("other.example".parse().unwrap(), port);
+    let dial = json!({ "resolver": resolver.address });
+    let other = target_dialing(&Spec::Http(http::Spec::default()), endpoint, dial);
+    let target = shop(resolver.address, port);
+    for target in [&other, &target] {
+        assert_eq!(verdict(&network.probe(target, PATIENCE).await), "success 200");
+    }
+    (network, target)
+}
+
+#[tokio::test]
+async fn one_name_that_fails_while_others_resolve_is_held_against_the_target() {
+    let server = Server::answering("HTTP/1.1 200 OK\r\n\r\n").await;
+    for reply in [ResponseCode::ServFail, ResponseCode::Refused] {
+        let (resolver, state) = breaking(Some(reply)).await;
+        let (network, target) = beside_another(&resolver, &server).await;
+        for (now, expected) in
+            [(1, "failure dns"), (1, "failure dns"), (0, "success 200"), (2, "success 200")]
+        {
+            state.store(now, Relaxed);
+            let seen = network.probe(&target, PATIENCE).await;
+            assert_eq!(verdict(&seen), expected, "{reply}, {now}: {seen:?}");
+            assert_eq!(detail(&seen).ends_with("; other names resolve"), now == 1, "{seen:?}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn so_is_one_name_that_gets_no_answer_although_no_probe_waits_that_long() {
+    let server = Server::answering("HTTP/1.1 200 OK\r\n\r\n").await;
+    let (resolver, state) = breaking(None).await;
+    let (network, target) = beside_another(&resolver, &server).await;
+    state.store(1, Relaxed);
+    let within = Duration::from_secs(2);
+    assert_eq!(verdict(&network.probe(&target, within).await), "success 200", "its last address");
+    let fails = async { while verdict(&network.probe(&target, within).await) != "failure dns" {} };
+    tokio::time::timeout(Duration::from_secs(60), fails).await.unwrap();
+    state.store(0, Relaxed);
+    assert_eq!(verdict(&network.probe(&target, PATIENCE).await), "success 200");
+}
