@@ -20,6 +20,7 @@ use std::{fmt, net::SocketAddr, str::FromStr, sync::Arc, time::Duration};
 use arcstr::ArcStr;
 
 pub use self::certificate::Certificate;
+pub(crate) use self::certificate::Validity;
 use crate::model::clock::Timestamp;
 
 /// Maximum length of an id or name in bytes. Consul has no limit, and programs such as Nomad that

@@ -104,7 +104,9 @@ impl Arm {
         if self.is_kept() != (connections < probes / 100.0) {
             return Err(format!("{}: {connections} connections for {probes}", self.name()).into());
         }
-        if matches!(self, Self::HttpsResumed | Self::RustlsResumed) != (resumed > probes * 0.98) {
+        // Every third probe of rollcall has the certificate presented again.
+        let least = if matches!(self, Self::HttpsResumed) { 0.55 } else { 0.98 };
+        if matches!(self, Self::HttpsResumed | Self::RustlsResumed) != (resumed > probes * least) {
             return Err(format!("{}: {resumed} resumed of {probes}", self.name()).into());
         }
         Ok(cpu.as_secs_f64() * 1e6 / probes)

@@ -77,7 +77,8 @@ const GROUPS: [Group; 3] = [
         ratios: &[
             (Arm::RustlsResumed, Arm::RustlsFull, None),
             (Arm::HttpsResumed, Arm::RustlsResumed, None),
-            (Arm::HttpsResumed, Arm::HttpsFull, Some(Goal::AtMost(0.55, 0.48))),
+            // A resumed probe may cost 0.55 of a full one, at best 0.48; every third one is full.
+            (Arm::HttpsResumed, Arm::HttpsFull, Some(Goal::AtMost(0.70, 0.65))),
         ],
     },
     Group {

@@ -10,7 +10,7 @@
 //! target are read once and stored close together (`target`), and integers are not formatted as
 //! floats.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 mod answer;
 mod class;
@@ -22,7 +22,7 @@ use crate::{
     model::Status,
     monitor::{
         checks::{Check, CheckTable, Class, discovered},
-        state::Sample,
+        state::{Lifetimes, Sample},
     },
     runtime::metrics::{
         Config, Daemon, PerTarget,
@@ -43,6 +43,8 @@ const MAX_LABEL_VALUE: usize = 256;
 enum Section {
     /// At most one sample per target.
     Target(&'static Family, fn(&Sample) -> Option<Value>),
+    /// At most one sample per target with a certificate. It is not in [`Sample`], because few have one.
+    Lifetime(&'static Family, fn(Lifetimes) -> Option<Duration>),
     /// One sample per target, with labels of its own.
     Info(&'static Family),
     /// The same samples for each class of checks.
@@ -73,6 +75,8 @@ const SECTIONS: &[Section] = &[
     Section::Target(&catalogue::TARGET_CERT_CHAIN_EXPIRY, |seen| {
         seen.chain_expiry().map(Value::At)
     }),
+    Section::Lifetime(&catalogue::TARGET_CERT_LIFETIME, Lifetimes::own),
+    Section::Lifetime(&catalogue::TARGET_CERT_CHAIN_LIFETIME, Lifetimes::chain),
     Section::Info(&catalogue::TARGET_INFO),
     Section::Class(&catalogue::CHECK_OBSERVED, class::observed),
     Section::Class(&catalogue::CHECK_FAILING, class::failing),
@@ -195,11 +199,16 @@ impl Scrape {
             [catalogue::TARGET_HEALTHY.name, catalogue::TARGET_CHANGES.name].contains(&family.name)
         };
         match (section, self.per_target) {
-            (Section::Target(..) | Section::Info(_), PerTarget::Full) => self.targets.len(),
+            (Section::Target(..) | Section::Lifetime(..) | Section::Info(_), PerTarget::Full) => {
+                self.targets.len()
+            }
             (Section::Target(family, _), PerTarget::State) if is_state(family) => {
                 self.targets.len()
             }
-            (Section::Target(..) | Section::Info(_), PerTarget::State | PerTarget::Off) => 0,
+            (
+                Section::Target(..) | Section::Lifetime(..) | Section::Info(_),
+                PerTarget::State | PerTarget::Off,
+            ) => 0,
             (Section::Class(..), _) => self.rows.len(),
             (Section::Tail, _) => 1,
         }
@@ -208,7 +217,13 @@ impl Scrape {
     /// Writes the next item of a section, or as many as fit in the chunk.
     fn write(&mut self, section: &Section) {
         match section {
-            Section::Target(_, value) => return self.write_targets(*value),
+            Section::Target(_, value) => return self.write_targets(|seen, _| value(seen)),
+            Section::Lifetime(_, value) => {
+                return self.write_targets(|seen, check| {
+                    seen.certificate_expiry()?;
+                    value(check.slot.lifetimes()).map(|it| Value::Count(it.as_secs()))
+                });
+            }
             Section::Info(_) => self.out.info(self.targets.check(self.item), &self.info_labels),
             Section::Class(_, write) => write(&mut self.out, &self.rows[self.item]),
             Section::Tail => self.tail(),
@@ -216,12 +231,12 @@ impl Scrape {
         self.item += 1;
     }
 
-    fn write_targets(&mut self, value: fn(&Sample) -> Option<Value>) {
+    fn write_targets(&mut self, value: impl Fn(&Sample, &Check) -> Option<Value>) {
         for (seen, class, name) in self.targets.starting_at(self.item) {
             if self.out.writer.len() >= CHUNK {
                 return;
             }
-            if let Some(value) = value(seen) {
+            if let Some(value) = value(seen, self.targets.check(self.item)) {
                 self.out.target(class, name, value);
             }
             self.item += 1;
@@ -266,7 +281,10 @@ impl Out {
 
     fn begin(&mut self, section: &Section) {
         match section {
-            Section::Target(family, _) | Section::Info(family) | Section::Class(family, _) => {
+            Section::Target(family, _)
+            | Section::Lifetime(family, _)
+            | Section::Info(family)
+            | Section::Class(family, _) => {
                 self.family = family;
             }
             Section::Tail => {}
@@ -277,7 +295,7 @@ impl Out {
 
     fn end(&mut self, section: &Section, daemon: &Daemon) {
         match section {
-            Section::Target(..) | Section::Info(_) | Section::Class(..) => {
+            Section::Target(..) | Section::Lifetime(..) | Section::Info(_) | Section::Class(..) => {
                 self.shown.push((self.family, self.series));
                 let dropped = daemon.series_dropped.with_label_values(&[self.family.name]);
                 dropped.inc_by(self.dropped);

@@ -1,5 +1,7 @@
 //! Information from the certificates that a target presents.
 
+use std::time::Duration;
+
 use super::Observation;
 use crate::model::clock::Timestamp;
 
@@ -10,7 +12,8 @@ pub struct Certificate {
     pub start: Timestamp,
     /// The expiry of the target's own certificate.
     pub expiry: Timestamp,
-    /// The earliest expiry of any certificate in the presented chain.
+    /// The earliest expiry on the path that was verified, from the target's own certificate to a
+    /// trusted authority; without one, among the issuers that were presented.
     pub chain_expiry: Timestamp,
     /// Whether the certificate is valid for the requested name.
     pub is_for_name: bool,
@@ -20,13 +23,49 @@ pub struct Certificate {
     pub issuer: Box<str>,
 }
 
+/// The period in which a certificate is valid.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Validity {
+    pub(crate) start: Timestamp,
+    pub(crate) expiry: Timestamp,
+}
+
+impl Validity {
+    pub(crate) fn lifetime(self) -> Duration {
+        self.expiry.since(self.start)
+    }
+
+    /// With less time left, renewal is overdue: it is usual with a third of the lifetime left. The
+    /// shipped alert rules have the same bound.
+    pub(crate) fn overdue_within(self) -> Duration {
+        (self.lifetime() / 4).min(Duration::from_secs(14 * 86_400))
+    }
+
+    /// With less time left, renewal is urgent. The shipped alert rules page from then on.
+    pub(crate) fn urgent_within(self) -> Duration {
+        (self.lifetime() / 10).min(Duration::from_secs(3 * 86_400))
+    }
+
+    /// The time that is left, in units of [`Self::overdue_within`].
+    pub(crate) fn slack(self, now: Timestamp) -> f64 {
+        self.expiry.since(now).div_duration_f64(self.overdue_within().max(Duration::from_secs(1)))
+    }
+}
+
+impl Certificate {
+    /// That of the target's own certificate.
+    pub(crate) const fn validity(&self) -> Validity {
+        Validity { start: self.start, expiry: self.expiry }
+    }
+}
+
 impl Observation {
     /// The expiry of the target's own certificate, if it presented one.
     pub fn certificate_expiry(&self) -> Option<Timestamp> {
         self.certificate.as_ref().map(|certificate| certificate.expiry)
     }
 
-    /// The earliest expiry of any certificate in the presented chain.
+    /// See [`Certificate::chain_expiry`].
     pub fn chain_expiry(&self) -> Option<Timestamp> {
         self.certificate.as_ref().map(|certificate| certificate.chain_expiry)
     }

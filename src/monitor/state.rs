@@ -24,6 +24,7 @@ use crate::{
 
 mod attempts;
 mod class;
+mod lifetimes;
 mod sample;
 #[cfg(test)]
 mod tests;
@@ -33,6 +34,7 @@ use attempts::Attempts;
 pub use attempts::Kept;
 pub(crate) use class::Extras;
 pub use class::{ClassState, ClassTotals, DURATION_BUCKETS};
+pub(crate) use lifetimes::Lifetimes;
 pub use sample::Sample;
 use time::Counted;
 pub(crate) use time::Times;
@@ -92,6 +94,7 @@ struct Rare {
     failing_until: Timestamp,
     certificate_expiry: Timestamp,
     chain_expiry: Timestamp,
+    lifetimes: Lifetimes,
 }
 
 thread_local! {
@@ -134,7 +137,7 @@ pub struct Stats {
     pub streak: Streak,
     /// When the certificate that was presented last expires.
     pub certificate_expiry: Option<Timestamp>,
-    /// When the first certificate of the chain that was presented last expires.
+    /// When the first certificate on its path to an authority expires.
     pub chain_expiry: Option<Timestamp>,
     /// Whether the last conclusive result is too old to rely on.
     pub stale: bool,
@@ -267,6 +270,7 @@ impl CheckState {
             failing_until: Timestamp::default(),
             certificate_expiry: from.certificate_expiry.unwrap_or_default(),
             chain_expiry: from.chain_expiry.unwrap_or_default(),
+            lifetimes: Lifetimes::default(),
         });
     }
 
@@ -325,6 +329,7 @@ impl CheckState {
         if let Some(certificate) = &observation.certificate {
             says_otherwise |= differs(&mut rare.certificate_expiry, certificate.expiry);
             says_otherwise |= differs(&mut rare.chain_expiry, certificate.chain_expiry);
+            rare.lifetimes = Lifetimes::of(certificate);
         }
         (state.last_started, state.last_nanos) = (started.into(), nanos(observation.duration));
         state.set_rare(rare);

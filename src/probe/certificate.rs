@@ -8,10 +8,12 @@
 //! | not signed by a trusted authority, unless `trust` is false | `tls_untrusted` |
 //! | expires within `warning_before` | a warning, `tls_expired` |
 //!
-//! The certificate that expires first in the presented chain is the one that counts: a server with
-//! an expired intermediate certificate is as unreachable as one whose own has expired. Nothing is
-//! requested from the target beyond the handshake, and it may refuse to finish that without a client
-//! certificate.
+//! The certificate that expires first on the verified path counts too: a server with an expired
+//! intermediate certificate is as unreachable as one whose own has expired. Nothing is requested from
+//! the target beyond the handshake, and it may refuse to finish that without a client certificate.
+//!
+//! That a valid certificate will expire is a forecast, not an outage. It is never downtime, and
+//! consumers only learn of it through the bounds that the configuration sets itself.
 
 #[cfg(test)]
 mod tests;
@@ -21,16 +23,16 @@ use std::time::Duration;
 use ::url::Url;
 
 use super::{
-    PrepareError,
+    Kind, PrepareError,
     endpoint::Endpoint,
     fault::Fault,
     resolve::{self, Acknowledge, Close},
-    tls::{self, Starttls},
+    tls::{self, Chain, Starttls},
     trace::Trace,
     url::{self, UrlError},
 };
 use crate::model::{
-    Certificate, Reason,
+    Observation, Outcome, Reason, Validity,
     clock::{self, Timestamp},
     duration::Period,
 };
@@ -41,10 +43,14 @@ use crate::model::{
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "Certificate")]
 pub struct Spec {
-    /// The result is a warning if the certificate expires within this time. Default: 30d.
+    /// The result is a warning if the certificate expires within this time. If this is set, the
+    /// warning is also published, so `?passing` leaves the instance out. Default: a quarter of the
+    /// certificate's lifetime and at most 14d, with a warning that the registry does not show.
+    #[schemars(skip_serializing_if = "is_unset")]
     pub warning_before: Period,
     /// The result is a failure if the certificate expires within this time; at most
-    /// `warning_before`. Default: 7d.
+    /// `warning_before`. That takes the instance out of the registry, but is no downtime. Default:
+    /// 0s, only once it has expired.
     pub critical_before: Period,
     /// Whether the certificate must be signed by a trusted authority. Its name and dates are
     /// checked in any case. Default: true.
@@ -58,12 +64,19 @@ pub struct Spec {
     pub starttls: Option<Starttls>,
 }
 
+/// The value of a `warning_before` that follows the certificate's lifetime. The field is released, and
+/// cannot become an `Option`.
+const UNSET: Period = Period::from_secs(u64::MAX);
+
+fn is_unset(bound: &Period) -> bool {
+    *bound == UNSET
+}
+
 impl Default for Spec {
     fn default() -> Self {
-        const DAY: u64 = 86_400;
         Self {
-            warning_before: Period::from_secs(30 * DAY),
-            critical_before: Period::from_secs(7 * DAY),
+            warning_before: UNSET,
+            critical_before: Period::from_secs(0),
             trust: true,
             tls: None,
             starttls: None,
@@ -114,6 +127,30 @@ impl Probe {
     }
 }
 
+impl super::Probe {
+    fn certificate(&self) -> Option<&Spec> {
+        if let Kind::Certificate(probe) = &self.0 { Some(&probe.spec) } else { None }
+    }
+
+    /// Whether a result says only that a certificate which is still valid will expire.
+    pub(crate) fn is_forecast(&self, observation: &Observation) -> bool {
+        match (observation.outcome, self.certificate(), &observation.certificate) {
+            (Outcome::Warning(Reason::TlsExpired), Some(_), _) => true,
+            (Outcome::Failure(Reason::TlsExpired), Some(spec), Some(certificate)) => {
+                let now = observation.started.after(observation.duration);
+                let left = certificate.chain_expiry.since(now);
+                certificate.start <= now && !left.is_zero() && left < spec.critical_before.get()
+            }
+            _ => false,
+        }
+    }
+
+    /// Whether consumers are not told of its forecasts.
+    pub(crate) fn withholds_forecasts(&self) -> bool {
+        self.certificate().is_some_and(|spec| is_unset(&spec.warning_before))
+    }
+}
+
 /// Connects, performs the handshake, and judges the certificate.
 pub(super) async fn probe(
     probe: &Probe,
@@ -130,13 +167,14 @@ pub(super) async fn probe(
     }
     probe.tls.examine(&endpoint.host, stream, trace).await?;
     match trace.certificate() {
-        Some(certificate) => judge(&probe.spec, &certificate, clock::now()),
+        Some(chain) => judge(&probe.spec, &chain, clock::now()),
         None => Err(Fault::new(Reason::TlsOther, "the presented certificate cannot be parsed")),
     }
 }
 
 /// Judges a certificate that the handshake accepted.
-fn judge(spec: &Spec, certificate: &Certificate, now: Timestamp) -> Result<(), Fault> {
+fn judge(spec: &Spec, chain: &Chain, now: Timestamp) -> Result<(), Fault> {
+    let certificate = &chain.certificate;
     if spec.is_named() && !certificate.is_for_name {
         let detail =
             format!("the certificate of {} is not valid for this name", certificate.subject);
@@ -146,30 +184,40 @@ fn judge(spec: &Spec, certificate: &Certificate, now: Timestamp) -> Result<(), F
         let detail = format!("the certificate is not valid before {}", certificate.start);
         return Err(Fault::new(Reason::TlsExpired, detail));
     }
-    let which = if certificate.chain_expiry < certificate.expiry {
-        "a certificate in the chain"
-    } else {
-        "the certificate"
+    let [own, first] = chain.validities();
+    let which = |it: Validity| {
+        if it.expiry < own.expiry { "a certificate in the chain" } else { "the certificate" }
     };
-    let expiry = certificate.chain_expiry;
-    if expiry <= now {
-        let detail = format!("{which} expired at {expiry}");
+    if first.expiry <= now {
+        let detail = format!("{} expired at {}", which(first), first.expiry);
         return Err(Fault::new(Reason::TlsExpired, detail));
     }
-    let left = expiry.since(now);
-    let below = |bound: Period| {
-        let days = days(left);
-        (left < bound.get()).then(|| {
-            format!("{which} expires at {expiry}, in {days} days, which is less than {bound}")
+    let below = |it: Validity, bound: Duration| {
+        let (expiry, left) = (it.expiry, it.expiry.since(now));
+        (left < bound).then(|| {
+            let (which, left, bound) = (which(it), rounded(left), Period::from(bound));
+            format!("{which} expires at {expiry}, in {left}, which is less than {bound}")
         })
     };
-    if let Some(detail) = below(spec.critical_before) {
+    if let Some(detail) = below(first, spec.critical_before.get()) {
         return Err(Fault::new(Reason::TlsExpired, detail));
     }
-    below(spec.warning_before)
-        .map_or(Ok(()), |detail| Err(Fault::warning(Reason::TlsExpired, detail)))
+    let warning = if is_unset(&spec.warning_before) {
+        // Each has bounds of its own, since their lifetimes differ.
+        let bounds = [Validity::urgent_within, Validity::overdue_within];
+        bounds.iter().find_map(|bound| [first, own].iter().find_map(|it| below(*it, bound(*it))))
+    } else {
+        below(first, spec.warning_before.get())
+    };
+    warning.map_or(Ok(()), |detail| Err(Fault::warning(Reason::TlsExpired, detail)))
 }
 
-fn days(time: Duration) -> u64 {
-    time.as_secs() / 86_400
+/// In whole days, or in hours if there are few.
+fn rounded(time: Duration) -> String {
+    match time.as_secs() / 3600 {
+        0 => "less than an hour".to_owned(),
+        1 => "1 hour".to_owned(),
+        hours @ 2..48 => format!("{hours} hours"),
+        hours => format!("{} days", hours / 24),
+    }
 }

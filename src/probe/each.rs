@@ -17,6 +17,7 @@ use super::{
     endpoint::Host,
     fault::Fault,
     resolve,
+    tls::Chain,
     trace::Trace,
 };
 use crate::model::{Outcome, Phase, Reason};
@@ -116,12 +117,12 @@ fn judge<'a>(
 }
 
 /// Reports one address's trace for all of them: the slowest if the check succeeded, else the first
-/// with the reported reason. Of the certificates, the one that expires first counts; of the
+/// with the reported reason. Of the certificates, the most urgent one counts; of the
 /// requested pauses, the longest.
 fn report(answers: Vec<Answer>, verdict: &Result<(), Fault>, trace: &mut Trace) {
     let reason = verdict.as_ref().err().and_then(|fault| fault.outcome.reason());
-    let certificates = answers.iter().filter_map(|answer| answer.trace.certificate());
-    let certificate = certificates.min_by_key(|certificate| certificate.expiry);
+    let certificates = answers.iter().filter_map(|answer| answer.trace.most_urgent());
+    let certificate = Chain::most_urgent(certificates);
     let ask_again = answers.iter().filter_map(|answer| answer.trace.ask_again).max();
     let says = |answer: &Answer| answer.result.as_ref().err().and_then(|f| f.outcome.reason());
     let mut chosen: Option<Trace> = None;

@@ -361,11 +361,10 @@ async fn survey(
     reports
 }
 
-/// Takes over what concerns the probe as a whole: the first address contacted, and the certificate
-/// that expires first.
+/// Takes over what concerns the probe as a whole: the first address contacted, and the most urgent
+/// certificate.
 fn take_over(own: &Trace, trace: &mut Trace) {
     trace.peer = trace.peer.or(own.peer);
     let certificates = trace.certificate().into_iter().chain(own.certificate());
-    let first = certificates.min_by_key(|certificate| certificate.expiry);
-    trace.set_certificate(first);
+    trace.set_certificate(tls::Chain::most_urgent(certificates));
 }

@@ -75,7 +75,8 @@ pub struct Spec {
     pub auth: Option<Box<Auth>>,
     /// The `:authority` of the call. Default: the host and port that are probed.
     pub authority: Option<Authority>,
-    /// Keep the connection open between probes, for ten minutes at most. This is faster and costs
+    /// Keep the connection open between probes, for ten minutes at most, and with TLS for three probes.
+    /// This is faster and costs
     /// the target less, but the check does not notice if new connections fail or if the name now
     /// leads elsewhere. If the target has closed the connection in the meantime, the call is
     /// repeated on a new one. Default: true.
@@ -336,8 +337,8 @@ async fn probe_kept(
 ) -> Result<(), Fault> {
     if let Some(Held::Connection(mut held)) = kept.take()
         && held.0.is_fit(probe)
+        && trace.relies_on(held.0.certificate())
     {
-        trace.certificate = held.0.certificate();
         // A failure of the connection does not count against the target.
         if let Ok(reply) = held.0.call(probe, endpoint, trace).await {
             if is_whole(&reply) && held.0.settle() {
@@ -370,10 +371,10 @@ async fn probe_watched(
 ) -> Result<(), Fault> {
     if let Some(Held::Channel(mut held)) = kept.take()
         && held.0.is_fit()
+        && trace.relies_on(held.0.certificate())
     {
         let channel = &mut held.0;
         trace.peer = Some(channel.peer());
-        trace.certificate = channel.certificate();
         trace.enter(Phase::Exchange);
         // A failure of the connection does not count against the target.
         if let Ok(reply) = channel.check(probe.request()).await {

@@ -167,9 +167,10 @@ pub struct Spec {
     /// TLS chooses, and one without gets 1.1. Redirects are followed in the same version. Default:
     /// `1.1`.
     pub version: Version,
-    /// Keep the connection open between probes, for ten minutes at most. This is faster and costs
+    /// Keep the connection open between probes, for ten minutes at most, and with TLS for three probes.
+    /// This is faster and costs
     /// the target less, but the check does not notice if new connections fail (because of a full
-    /// accept queue or a bad certificate), or if the name now leads elsewhere. If the target has
+    /// accept queue), or if the name now leads elsewhere. If the target has
     /// closed the connection in the meantime, or acknowledges nothing for half the timeout (on
     /// Linux), the request is repeated on a new one. The kept connection also serves as the
     /// tripwire (see `scheduler.max_tripwires`). Has no effect with `dial: { addresses: each }`.

@@ -166,7 +166,7 @@ pub(super) fn observe(
         phases,
         answer: trace.answer,
         peer: trace.peer,
-        certificate: trace.certificate(),
+        certificate: trace.most_urgent().map(|chain| chain.report()),
         ask_again: trace.ask_again,
         detail,
         ..Observation::new(started, duration, outcome)

@@ -1,10 +1,10 @@
 //! TLS for probes: trusted authorities, the handshake, and what its failures mean.
 //!
 //! A handshake resumes the previous session (`session`) if little can go unnoticed in the short
-//! time since, at half the cost; the target does not present its certificate then. At least once an
-//! hour, and after any failure, the handshake is a full one. Certificate checks never resume.
+//! time since, at half the cost; the target does not present its certificate then. For every third
+//! probe, and after any failure, the handshake is a full one. Certificate checks never resume.
 //!
-//! The contents of the presented certificates are recorded before they are judged. So they are
+//! The contents of the presented certificates are recorded whatever the verdict. So they are
 //! known even if the certificates are rejected, or if the handshake fails or times out after that:
 //! each handshake has a verifier (`verify`) that records them.
 //!
@@ -13,6 +13,7 @@
 //! certificate that the files hold at that time (`files`).
 
 mod algorithms;
+mod chain;
 mod defaults;
 mod explain;
 mod facts;
@@ -52,7 +53,17 @@ use rustls::{
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
+pub(crate) use self::chain::chain_validity;
 pub use self::starttls::Starttls;
+pub(super) use self::{
+    chain::Chain,
+    explain::alert,
+    fallback::Refusal,
+    handshake::Handshake,
+    one_shot::OneShot,
+    session::{FULL_EVERY, Session},
+    stream::Stream,
+};
 use self::{
     defaults::default_provider,
     fallback::{Libraries, Library, Peer},
@@ -60,14 +71,6 @@ use self::{
     identity::Identity,
     roots::Roots,
     verify::{Material, Presented, Verifier},
-};
-pub(super) use self::{
-    explain::alert,
-    fallback::Refusal,
-    handshake::Handshake,
-    one_shot::OneShot,
-    session::{FULL_EVERY, Session},
-    stream::Stream,
 };
 use super::{
     endpoint::Host,
@@ -102,7 +105,7 @@ pub struct Spec {
     pub server_name: Option<Name>,
     /// Resume the TLS session of the previous probe, which halves the cost of the handshake, but
     /// the target does not present its certificate. A full handshake, which checks the certificate,
-    /// is still made at least once an hour, after any failure, for another address of the target,
+    /// is still made for every third probe, at least once an hour, after any failure, for another address of the target,
     /// after a change of the files, and if a certificate of the chain expires within the hour. With
     /// `false`, every handshake is a full one.
     /// `certificate` checks never resume. Default: true.
@@ -486,6 +489,10 @@ impl Pending {
 
     fn failed(&self, error: &io::Error, trace: &mut Trace) -> Fault {
         let fault = explain::handshake(error, &self.verifier);
+        if self.presented.get().is_some() {
+            // What has gone wrong now matters more than what earlier hops have presented.
+            trace.earlier_hop = None;
+        }
         if self.presented.get().is_none() && fallback::is_refusal(error) {
             let has_them =
                 self.session.as_ref().is_some_and(|it| it.is_checked_at(self.peer.address));

@@ -21,9 +21,9 @@ use super::{
     fault::Fault,
     http,
     resolve::{Gate, MAX_AGE},
-    tls,
+    tls::{self, Chain},
 };
-use crate::model::{Answer, Certificate, Phase, Phases, Reason};
+use crate::model::{Answer, Phase, Phases, Reason};
 
 /// Upper limit for the timeout of a probe, so that its deadline can be represented. Equals the
 /// longest timeout that the configuration accepts.
@@ -47,9 +47,11 @@ pub(super) struct Trace {
     pub(super) answer: Answer,
     pub(super) peer: Option<SocketAddr>,
     /// The certificate of an earlier connection.
-    pub(super) certificate: Option<Arc<Certificate>>,
+    certificate: Option<Arc<Chain>>,
+    /// The most urgent certificate of those who have redirected the probe.
+    pub(super) earlier_hop: Option<Arc<Chain>>,
     /// Where the handshake stores the certificate as soon as it is presented.
-    presented: Option<Arc<OnceLock<Arc<Certificate>>>>,
+    presented: Option<Arc<OnceLock<Arc<Chain>>>>,
     /// The TLS session of the target, if it may be resumed.
     pub(super) session: Option<Arc<tls::Session>>,
     /// The TLS handshake that the target has refused, if any.
@@ -83,6 +85,7 @@ impl Trace {
             answer: Answer::None,
             peer: None,
             certificate: None,
+            earlier_hop: None,
             presented: None,
             session: None,
             refusal: None,
@@ -168,7 +171,7 @@ impl Trace {
     }
 
     /// Where the next handshake is to store the certificate that it is presented.
-    pub(super) fn expect_certificate(&mut self) -> Arc<OnceLock<Arc<Certificate>>> {
+    pub(super) fn expect_certificate(&mut self) -> Arc<OnceLock<Arc<Chain>>> {
         self.certificate = self.certificate();
         let presented = Arc::new(OnceLock::new());
         self.presented = Some(Arc::clone(&presented));
@@ -176,14 +179,31 @@ impl Trace {
     }
 
     /// The certificate presented last, even if the probe failed after that.
-    pub(super) fn certificate(&self) -> Option<Arc<Certificate>> {
+    pub(super) fn certificate(&self) -> Option<Arc<Chain>> {
         let presented = self.presented.as_ref().and_then(|presented| presented.get());
         presented.or(self.certificate.as_ref()).cloned()
     }
 
+    /// The certificate that counts for the probe: the most urgent one of all hops.
+    pub(super) fn most_urgent(&self) -> Option<Arc<Chain>> {
+        match &self.earlier_hop {
+            None => self.certificate(),
+            Some(hop) => {
+                Chain::most_urgent(self.certificate().into_iter().chain([Arc::clone(hop)]))
+            }
+        }
+    }
+
+    /// Takes over the certificate of a kept connection, if it has one. Returns whether the connection
+    /// may be used; otherwise it is time for the target to present its certificate again.
+    pub(super) fn relies_on(&mut self, certificate: Option<Arc<Chain>>) -> bool {
+        self.certificate = certificate;
+        self.certificate.as_ref().is_none_or(|chain| chain.reuse())
+    }
+
     /// Replaces all presented certificates.
-    pub(super) fn set_certificate(&mut self, certificate: Option<Arc<Certificate>>) {
-        self.presented = None;
+    pub(super) fn set_certificate(&mut self, certificate: Option<Arc<Chain>>) {
+        (self.presented, self.earlier_hop) = (None, None);
         self.certificate = certificate;
     }
 

@@ -454,6 +454,8 @@ fn a_second_daemon_on_the_same_data_is_refused() {
 const WHEN_KNOWN: &[&str] = &[
     "rollcall_target_cert_expiry_timestamp_seconds",
     "rollcall_target_cert_chain_expiry_timestamp_seconds",
+    "rollcall_target_cert_lifetime_seconds",
+    "rollcall_target_cert_chain_lifetime_seconds",
     "rollcall_probe_grpc_responses_total",
 ];
 

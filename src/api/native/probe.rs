@@ -49,7 +49,7 @@ pub struct Certificate {
     pub is_for_name: bool,
     /// When it becomes valid (RFC 3339).
     pub start: String,
-    /// The earliest expiry in the presented chain of certificates (RFC 3339).
+    /// The earliest expiry on the certificate's path to an authority (RFC 3339).
     pub chain_expiry: String,
 }
 

@@ -85,7 +85,7 @@ async fn busy() -> Rig {
     with_tls.certificate = Some(Arc::new(Certificate {
         start: Timestamp::from_seconds(1_900_000_000),
         expiry: Timestamp::from_seconds(2_000_000_000),
-        chain_expiry: Timestamp::from_seconds(1_950_000_000),
+        chain_expiry: Timestamp::from_seconds(2_000_000_000),
         is_for_name: true,
         subject: "CN=redis".into(),
         issuer: "CN=ours".into(),
@@ -167,6 +167,7 @@ async fn values_and_labels_are_those_of_the_slots() {
         "rollcall_probe_grpc_responses_total{check=\"grpc\",service_name=\"cart\",protocol=\"grpc\",serving_status=\"SERVING\"} 1".to_owned(),
         "rollcall_probe_grpc_responses_total{check=\"grpc\",service_name=\"cart\",protocol=\"grpc\",serving_status=\"UNIMPLEMENTED\"} 0".to_owned(),
         "rollcall_target_cert_expiry_timestamp_seconds{check=\"tcp\",service_name=\"redis\",protocol=\"tcp\",target=\"redis-1\"} 2000000000".to_owned(),
+        "rollcall_target_cert_lifetime_seconds{check=\"tcp\",service_name=\"redis\",protocol=\"tcp\",target=\"redis-1\"} 100000000".to_owned(),
         "rollcall_series{metric=\"rollcall_target_healthy\"} 4".to_owned(),
         "rollcall_series{metric=\"rollcall_target_cert_expiry_timestamp_seconds\"} 1".to_owned(),
     ] {

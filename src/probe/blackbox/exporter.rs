@@ -91,13 +91,13 @@ impl Exporter {
         module.write(&found, &mut series);
         // Also after a failed handshake, so that an expired certificate shows as one.
         let has_left_tls = found.http.has_left_tls();
-        if let Some(certificate) = trace.certificate().filter(|_| !has_left_tls) {
+        if let Some(chain) = trace.certificate().filter(|_| !has_left_tls) {
             series.one(
                 gauge!(
                     "probe_ssl_earliest_cert_expiry",
                     "Returns last SSL chain expiry in unixtime"
                 ),
-                certificate.chain_expiry,
+                chain.presented_expiry,
             );
         }
         series.one(

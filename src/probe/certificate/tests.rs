@@ -8,7 +8,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::*;
 use crate::{
-    model::{Observation, Outcome},
+    model::Certificate,
     probe::{
         Spec as AnySpec, Target,
         testing::{self, Server, ask, target, verdict},
@@ -41,7 +41,7 @@ fn expiring(days: i64) -> Certificate {
 
 #[track_caller]
 fn judged(spec: &Spec, certificate: &Certificate) -> (Outcome, String) {
-    match judge(spec, certificate, NOW) {
+    match judge(spec, &Chain::new(certificate.clone(), certificate.start), NOW) {
         Ok(()) => (Outcome::Success, String::new()),
         Err(fault) => (fault.outcome, fault.detail),
     }
@@ -49,6 +49,7 @@ fn judged(spec: &Spec, certificate: &Certificate) -> (Outcome, String) {
 
 #[test]
 fn the_life_that_is_left_decides() {
+    let set = testing::spec(json!({ "warning_before": "30d", "critical_before": "7d" }));
     let expired = Outcome::Failure(Reason::TlsExpired);
     let soon = Outcome::Warning(Reason::TlsExpired);
     for (days, expected) in [
@@ -60,21 +61,77 @@ fn the_life_that_is_left_decides() {
         (30, Outcome::Success),
         (4000, Outcome::Success),
     ] {
-        let (outcome, detail) = judged(&Spec::default(), &expiring(days));
+        let (outcome, detail) = judged(&set, &expiring(days));
         assert_eq!(outcome, expected, "{days}: {detail}");
     }
-    let (_, detail) = judged(&Spec::default(), &expiring(12));
+    let (_, detail) = judged(&set, &expiring(12));
     assert_eq!(
         detail,
         "the certificate expires at 1972-10-09T00:00:00.000Z, in 12 days, which is less than 30d"
     );
 }
 
+/// A certificate with a lifetime of so many hours, and so many left.
+fn living(lifetime: i64, left: i64) -> Certificate {
+    let expiry = at(1000 * DAY + left * 3600);
+    let start = at(1000 * DAY + (left - lifetime) * 3600);
+    Certificate { start, expiry, chain_expiry: expiry, ..expiring(0) }
+}
+
+#[test]
+fn by_default_the_bounds_follow_the_lifetime_and_a_valid_certificate_never_fails() {
+    for (lifetime, left, bound) in [
+        (160, 159, None),
+        (160, 40, None),
+        (160, 39, Some("in 39 hours, which is less than 1d16h")),
+        (160, 16, Some("less than 1d16h")),
+        (160, 15, Some("less than 16h")),
+        (45 * 24, 270, None),
+        (45 * 24, 269, Some("less than 11d6h")),
+        (90 * 24, 14 * 24, None),
+        (90 * 24, 14 * 24 - 1, Some("in 13 days, which is less than 14d")),
+        (90 * 24, 71, Some("less than 3d")),
+        (90 * 24, 1, Some("in 1 hour, which is less than 3d")),
+    ] {
+        let (outcome, detail) = judged(&Spec::default(), &living(lifetime, left));
+        let expected = bound.map_or(Outcome::Success, |_| Outcome::Warning(Reason::TlsExpired));
+        assert_eq!(outcome, expected, "{left} of {lifetime}");
+        assert!(detail.ends_with(bound.unwrap_or_default()), "{detail}");
+    }
+    assert_eq!(judged(&Spec::default(), &living(160, 0)).0, Outcome::Failure(Reason::TlsExpired));
+}
+
+#[test]
+fn a_fresh_short_lived_issuer_does_not_hide_an_overdue_certificate() {
+    let facts = Certificate { chain_expiry: at(1001 * DAY), ..living(90 * 24, 10 * 24) };
+    let fault = judge(&Spec::default(), &Chain::new(facts, NOW), NOW).unwrap_err();
+    assert!(fault.detail.starts_with("the certificate expires"), "{fault:?}");
+}
+
+#[test]
+fn only_the_expiry_of_a_valid_certificate_is_a_forecast() {
+    let spec = AnySpec::Certificate(testing::spec(json!({ "critical_before": "7d" })));
+    let probe = crate::probe::Probe::prepare(&spec).unwrap();
+    let failure = Outcome::Failure(Reason::TlsExpired);
+    for (outcome, certificate, expected) in [
+        (Outcome::Warning(Reason::TlsExpired), expiring(10), true),
+        (failure, expiring(5), true),
+        (failure, expiring(0), false),
+        (failure, Certificate { start: at(1001 * DAY), ..expiring(5) }, false),
+        (Outcome::Failure(Reason::TlsName), expiring(5), false),
+        (Outcome::Warning(Reason::TimeoutResponse), expiring(400), false),
+    ] {
+        let certificate = Some(certificate.into());
+        let seen = Observation { certificate, ..Observation::new(NOW, Duration::ZERO, outcome) };
+        assert_eq!(probe.is_forecast(&seen), expected, "{seen:?}");
+    }
+}
+
 #[test]
 fn the_first_of_the_chain_to_end_counts() {
     let facts = Certificate { chain_expiry: at(1003 * DAY), ..expiring(400) };
     let (outcome, detail) = judged(&Spec::default(), &facts);
-    assert_eq!(outcome, Outcome::Failure(Reason::TlsExpired));
+    assert_eq!(outcome, Outcome::Warning(Reason::TlsExpired));
     assert!(detail.starts_with("a certificate in the chain expires"), "{detail}");
 }
 
@@ -92,9 +149,9 @@ fn a_name_and_a_beginning_count_too() {
 
 #[test]
 fn a_bound_for_failures_is_not_above_the_one_for_warnings() {
-    let spec = testing::spec::<Spec>(json!({ "warning_before": "6d" }));
+    let spec = testing::spec::<Spec>(json!({ "warning_before": "6d", "critical_before": "7d" }));
     assert!(matches!(Probe::prepare(&spec), Err(PrepareError::Conflict(_))));
-    let spec = testing::spec::<Spec>(json!({ "warning_before": "7d" }));
+    let spec = testing::spec::<Spec>(json!({ "warning_before": "7d", "critical_before": "7d" }));
     assert!(Probe::prepare(&spec).is_ok());
 }
 

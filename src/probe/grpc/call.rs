@@ -26,7 +26,7 @@ use super::{
     request::{Fields, Request},
 };
 use crate::{
-    model::{Certificate, Phase, Reason},
+    model::{Phase, Reason},
     probe::{
         endpoint::Endpoint,
         fault::{Fault, NO_HTTP2, expect_http2},
@@ -65,7 +65,7 @@ type Stream = Either<TcpStream, Box<tls::Stream>>;
 pub(in crate::probe) struct Connection {
     stream: Stream,
     peer: Option<SocketAddr>,
-    certificate: Option<Arc<Certificate>>,
+    certificate: Option<Arc<tls::Chain>>,
     fit_until: Instant,
     state: State,
     /// What was read beyond the last response.
@@ -187,7 +187,7 @@ impl Connection {
     }
 
     /// The certificate that was presented when the connection was opened.
-    pub(super) fn certificate(&self) -> Option<Arc<Certificate>> {
+    pub(super) fn certificate(&self) -> Option<Arc<tls::Chain>> {
         self.certificate.clone()
     }
 

@@ -35,7 +35,7 @@ use super::{
     watch::{Stream, Watch},
 };
 use crate::{
-    model::{Certificate, Outcome, Phase, Reason},
+    model::{Outcome, Phase, Reason},
     probe::{
         endpoint::Endpoint,
         fault::{self, Fault},
@@ -60,7 +60,7 @@ pub(super) struct Channel {
     driver: Driver,
     origin: http::Uri,
     peer: SocketAddr,
-    certificate: Option<Arc<Certificate>>,
+    certificate: Option<Arc<tls::Chain>>,
     fit_until: Instant,
     /// The `Watch` stream on this connection.
     stream: Option<Stream>,
@@ -179,7 +179,7 @@ impl Channel {
         self.peer
     }
 
-    pub(super) fn certificate(&self) -> Option<Arc<Certificate>> {
+    pub(super) fn certificate(&self) -> Option<Arc<tls::Chain>> {
         self.certificate.clone()
     }
 

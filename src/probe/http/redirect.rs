@@ -211,6 +211,7 @@ impl<'a> Walk<'a> {
         let fields = self.fields();
         let mut outgoing = self.outgoing(&fields);
         outgoing.request.credentials = credentials.as_deref();
+        trace.earlier_hop = trace.most_urgent();
         session::ask(probe, outgoing, trace).await
     }
 }

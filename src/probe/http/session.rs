@@ -37,12 +37,13 @@ use super::{
     unix, verdict,
 };
 use crate::{
-    model::{Certificate, Phase, Reason},
+    model::{Phase, Reason},
     probe::{
         endpoint::{Endpoint, Host},
         fault::Fault,
         grpc::Permits,
         resolve::{self, Acknowledge, Close},
+        tls::Chain,
         trace::Trace,
         url::Scheme,
     },
@@ -98,7 +99,7 @@ pub(super) enum Rendering {
 pub(in crate::probe) struct Connection {
     speech: Speech,
     peer: Option<SocketAddr>,
-    certificate: Option<Arc<Certificate>>,
+    certificate: Option<Arc<Chain>>,
     fit_until: Instant,
 }
 
@@ -130,9 +131,9 @@ pub(super) async fn ask_kept(
 ) -> Result<Received, Fault> {
     if let Some((Idle::Session(mut connection), permit)) = kept.take()
         && connection.is_fit()
+        && trace.relies_on(connection.certificate.clone())
     {
         trace.peer = connection.peer;
-        trace.certificate.clone_from(&connection.certificate);
         match connection.exchange(probe, outgoing, trace).await {
             Ok(received) if received.is_farewell() => trace.begin_again(),
             Ok(received) => {

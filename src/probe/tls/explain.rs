@@ -9,12 +9,13 @@ use std::{
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, PeerIncompatible};
 
 use super::{
+    chain::OpenEnd,
     legacy::NotNeeded,
     verify::{Verifier, cause_of, is_ca_as_leaf, timestamp},
 };
 use crate::{
     model::Reason,
-    probe::fault::{Fault, NO_HTTP2},
+    probe::fault::{Fault, NO_HTTP2, printable},
 };
 
 const NOTHING_IN_COMMON: &str = "the target accepts none of the TLS algorithms offered; not \
@@ -79,6 +80,11 @@ pub(super) fn handshake(error: &io::Error, verifier: &Verifier) -> Fault {
     } else {
         Fault::exchange(error)
     };
+    if matches!(inner(error), Some(Error::InvalidCertificate(CertificateError::UnknownIssuer)))
+        && let Some(end) = verifier.chain().as_ref().and_then(|chain| chain.open_end.as_ref())
+    {
+        fault.detail = incomplete(end);
+    }
     if is_about_us(error, verifier) {
         let cause = if verifier.identity().is_some() { WRONG_CERTIFICATE } else { NO_CERTIFICATE };
         // Many that only ask accept a client without one, and may have hung up for another reason.
@@ -89,6 +95,23 @@ pub(super) fn handshake(error: &io::Error, verifier: &Verifier) -> Fault {
         };
     }
     fault
+}
+
+/// Explains a chain that ends before it reaches a root. Whether the issuer that is left out is an
+/// intermediate or a root cannot be seen, and servers rightly leave out roots.
+fn incomplete(OpenEnd { issuer, is_of_leaf }: &OpenEnd) -> String {
+    let issuer = printable(issuer.as_bytes(), 64);
+    if *is_of_leaf {
+        format!(
+            "certificate rejected: its issuer is unknown: the target's chain has a missing \
+             intermediate, `{issuer}`; if that is a root instead, add the CA to tls.ca_file"
+        )
+    } else {
+        format!(
+            "certificate rejected: its issuer is unknown: its chain ends at `{issuer}`; add the CA \
+             to tls.ca_file, or if that is an intermediate, have the target send it"
+        )
+    }
 }
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "the library's text will do for the others")]

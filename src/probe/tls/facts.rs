@@ -16,8 +16,9 @@ use x509_parser::{
     x509::X509Name,
 };
 
+use super::chain::{Chain, OpenEnd};
 use crate::{
-    model::{Certificate, clock::Timestamp},
+    model::{Certificate, Validity, clock::Timestamp},
     probe::fault::printable,
 };
 
@@ -25,32 +26,67 @@ use crate::{
 const NAME_LEN: usize = 128;
 
 /// Reads a chain; `None` if its first certificate cannot be parsed. Other certificates that cannot
-/// be parsed are skipped.
+/// be parsed are skipped. `verified` is what expires first on the verified path, if there is one.
 pub(super) fn of(
     own: &CertificateDer<'_>,
     others: &[CertificateDer<'_>],
     name: &ServerName<'_>,
-) -> Option<Certificate> {
+    verified: Option<Validity>,
+) -> Option<Chain> {
     let (_, parsed) = X509Certificate::from_der(own).ok()?;
-    let expiry = expiry(&parsed);
-    let chain_expiry = others
-        .iter()
-        .filter_map(|other| X509Certificate::from_der(other).ok())
-        .map(|(_, other)| self::expiry(&other))
-        .fold(expiry, Timestamp::min);
-    Some(Certificate {
-        start: Timestamp::from_seconds(parsed.validity().not_before.timestamp()),
+    let others = others.iter().filter_map(|other| X509Certificate::from_der(other).ok());
+    let others: Vec<_> = others.map(|(_, other)| other).collect();
+    let issuers = if verified.is_some() { Vec::new() } else { issuers(&parsed, &others) };
+    let path = verified.into_iter().chain(issuers.iter().map(|it| validity(it)));
+    let Validity { start, expiry } = validity(&parsed);
+    let first = path.fold(validity(&parsed), sooner);
+    let certificate = Certificate {
+        start,
         expiry,
-        chain_expiry,
+        chain_expiry: first.expiry,
         is_for_name: is_for_name(own, &parsed, name),
         subject: text(parsed.subject()),
         issuer: text(parsed.issuer()),
-    })
+    };
+    let mut chain = Chain::new(certificate, first.start);
+    chain.presented_expiry = others.iter().map(self::expiry).fold(expiry, Timestamp::min);
+    let last = issuers.last().copied().unwrap_or(&parsed);
+    chain.open_end = (verified.is_none() && !is_self_issued(last))
+        .then(|| OpenEnd { issuer: text(last.issuer()), is_of_leaf: issuers.is_empty() });
+    Some(chain)
 }
 
-/// When a certificate expires; `None` if it cannot be parsed.
-pub(super) fn expiry_of(certificate: &CertificateDer<'_>) -> Option<Timestamp> {
-    X509Certificate::from_der(certificate).ok().map(|(_, parsed)| expiry(&parsed))
+/// The presented issuer of a certificate, that one's issuer, and so on, going by their names. Of
+/// several with the same name, the one that lasts longest is taken.
+fn issuers<'a, 'der>(
+    own: &'a X509Certificate<'der>,
+    others: &'a [X509Certificate<'der>],
+) -> Vec<&'a X509Certificate<'der>> {
+    let issuer = |of: &&'a X509Certificate<'der>| {
+        let named = others.iter().filter(|it| it.subject().as_raw() == of.issuer().as_raw());
+        named.max_by_key(|it| expiry(it)).filter(|_| !is_self_issued(of))
+    };
+    // Cross-signed certificates may form a circle.
+    std::iter::successors(Some(own), issuer).skip(1).take(others.len()).collect()
+}
+
+fn is_self_issued(certificate: &X509Certificate<'_>) -> bool {
+    certificate.subject().as_raw() == certificate.issuer().as_raw()
+}
+
+/// The one that expires first; `one` if both do.
+pub(super) fn sooner(one: Validity, other: Validity) -> Validity {
+    if other.expiry < one.expiry { other } else { one }
+}
+
+/// When a certificate is valid; `None` if it cannot be parsed.
+pub(super) fn validity_of(certificate: &CertificateDer<'_>) -> Option<Validity> {
+    X509Certificate::from_der(certificate).ok().map(|(_, parsed)| validity(&parsed))
+}
+
+fn validity(certificate: &X509Certificate<'_>) -> Validity {
+    let start = Timestamp::from_seconds(certificate.validity().not_before.timestamp());
+    Validity { start, expiry: expiry(certificate) }
 }
 
 pub(super) fn expiry(certificate: &X509Certificate<'_>) -> Timestamp {

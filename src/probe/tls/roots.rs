@@ -9,14 +9,20 @@ use std::{
     },
 };
 
-use rustls::{RootCertStore, pki_types::CertificateDer};
+use rustls::{
+    RootCertStore,
+    pki_types::{CertificateDer, TrustAnchor},
+};
 
 use super::{
     PrepareError, facts,
     files::{Files, Shared},
     identity,
 };
-use crate::{model::clock::Timestamp, probe::watched::Watched};
+use crate::{
+    model::{Validity, clock::Timestamp},
+    probe::watched::Watched,
+};
 
 /// Where Linux distributions keep their authorities; `rustls_native_certs` does not tell which of
 /// them it reads.
@@ -30,9 +36,9 @@ const SYSTEM: &[&str] = &[
     "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
 ];
 
-/// Trusted authorities, and when each of them expires. That is not known of Mozilla's.
+/// Trusted authorities, and when each of them is valid. That is not known of Mozilla's.
 #[derive(Debug)]
-pub(super) struct Roots(pub(super) RootCertStore, pub(super) Vec<Option<Timestamp>>);
+pub(super) struct Roots(pub(super) RootCertStore, pub(super) Vec<Option<Validity>>);
 
 impl PartialEq for Roots {
     fn eq(&self, other: &Self) -> bool {
@@ -63,9 +69,9 @@ impl Roots {
     }
 
     fn add(&mut self, certificate: CertificateDer<'_>) -> Result<(), rustls::Error> {
-        let expiry = facts::expiry_of(&certificate);
+        let validity = facts::validity_of(&certificate);
         self.0.add(certificate)?;
-        self.1.push(expiry);
+        self.1.push(validity);
         Ok(())
     }
 
@@ -73,7 +79,13 @@ impl Roots {
     pub(super) fn expiries(&self, name: &[u8]) -> impl Iterator<Item = Option<Timestamp>> {
         // An anchor has its name without the outer tag and length.
         let named = self.0.roots.iter().enumerate().filter(|(_, it)| name.ends_with(&it.subject));
-        named.map(|(index, _)| self.1.get(index).copied().flatten())
+        named.map(|(index, _)| Some(self.1.get(index).copied()??.expiry))
+    }
+
+    /// When an authority is valid. If it has been renewed, the last of its certificates counts.
+    pub(super) fn validity(&self, anchor: &TrustAnchor<'_>) -> Option<Validity> {
+        let own = self.0.roots.iter().zip(&self.1).filter(|(it, _)| *it == anchor);
+        own.filter_map(|(_, validity)| *validity).max_by_key(|validity| validity.expiry)
     }
 
     /// The system's, or Mozilla's if the system has none.

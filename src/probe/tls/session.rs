@@ -4,7 +4,8 @@
 //! certificate: it only proves that it can still open the ticket that it issued. So a session is
 //! resumed only if little can have changed since a full handshake checked the certificate:
 //!
-//! - that handshake was less than an hour ago, with the same address of the target;
+//! - that handshake was at most two probes and less than an hour ago, with the same address of the
+//!   target;
 //! - since then, no probe of the target has failed, and no kept connection broke during a call;
 //! - no certificate of the chain expires within the hour;
 //! - neither the trusted authorities nor our own certificate have changed since.
@@ -29,15 +30,17 @@ use rustls::{
 };
 use tokio::time::Instant;
 
-use super::verify::{Material, Presented, Verifier};
+use super::{
+    chain::Chain,
+    verify::{Material, Presented, Verifier},
+};
 use crate::{
-    model::{Certificate, clock},
+    model::clock,
     probe::grpc::{Permit, Permits},
 };
 
-/// Maximum time between two full handshakes. A certificate that has expired, been revoked or been
-/// replaced in the meantime is noticed only by the next one. An hour is short compared with the
-/// days of warning that an expiry needs, and makes the cost of full handshakes negligible.
+/// Maximum time between two full handshakes, however few probes there were. A certificate that has
+/// been replaced in the meantime is noticed only by the next one.
 pub(in crate::probe) const FULL_EVERY: Duration = Duration::from_secs(3600);
 
 /// The session of one target. Ignores the server name, because a check has only one.
@@ -73,12 +76,12 @@ enum Ticket {
 struct Full {
     at: Instant,
     peer: Option<SocketAddr>,
-    certificate: Arc<Certificate>,
+    chain: Arc<Chain>,
 }
 
 impl Full {
     fn is_good(&self, now: Instant, peer: Option<SocketAddr>) -> bool {
-        let left = self.certificate.chain_expiry.since(clock::now());
+        let left = self.chain.certificate.chain_expiry.since(clock::now());
         now - self.at < FULL_EVERY && self.peer == peer && left > FULL_EVERY
     }
 }
@@ -103,7 +106,8 @@ impl Session {
         let now = Instant::now();
         let state = &mut *self.state();
         let is_barred = state.barred_until.is_some_and(|until| now < until);
-        let is_good = state.full.as_ref().is_some_and(|full| full.is_good(now, peer));
+        let is_good =
+            state.full.as_ref().is_some_and(|full| full.is_good(now, peer) && full.chain.reuse());
         let is_changed = state.verifier.take_if(|verifier| !verifier.is_of(&material)).is_some();
         if is_barred || is_changed || !is_good {
             state.ticket = None;
@@ -121,15 +125,15 @@ impl Session {
         &self,
         kind: Option<HandshakeKind>,
         peer: Option<SocketAddr>,
-        presented: Option<Arc<Certificate>>,
-    ) -> Option<Arc<Certificate>> {
+        presented: Option<Arc<Chain>>,
+    ) -> Option<Arc<Chain>> {
         let state = &mut *self.state();
         state.has_offered = false;
         if kind == Some(HandshakeKind::Resumed) {
-            return state.full.as_ref().map(|full| Arc::clone(&full.certificate));
+            return state.full.as_ref().map(|full| Arc::clone(&full.chain));
         }
         let began = state.began.take();
-        state.full = began.zip(presented).map(|(at, certificate)| Full { at, peer, certificate });
+        state.full = began.zip(presented).map(|(at, chain)| Full { at, peer, chain });
         None
     }
 

@@ -2,6 +2,8 @@
 
 mod facts;
 mod hostile;
+mod paths;
+mod replaced;
 mod request;
 mod rotation;
 mod unusual;

@@ -1,8 +1,11 @@
-//! Verifies certificates, and records their contents before judging them. Presents ours on request.
+//! Verifies certificates, and records their contents whatever the verdict. Presents ours on request.
 
-use std::sync::{
-    Arc, Mutex, OnceLock, PoisonError,
-    atomic::{AtomicBool, Ordering::Relaxed},
+use std::{
+    cell::Cell,
+    sync::{
+        Arc, Mutex, OnceLock, PoisonError,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
 };
 
 use rustls::{
@@ -17,13 +20,13 @@ use rustls::{
     server::ParsedCertificate,
     sign::CertifiedKey,
 };
-use webpki::RawPublicKeyEntity;
+use webpki::{EndEntityCert, KeyUsage, RawPublicKeyEntity, VerifiedPath};
 
-use super::{algorithms::SIGNATURES, facts, identity::Identity, roots::Roots};
-use crate::model::{Certificate, clock::Timestamp};
+use super::{algorithms::SIGNATURES, chain::Chain, facts, identity::Identity, roots::Roots};
+use crate::model::{Certificate, Validity, clock::Timestamp};
 
 /// Where the certificate presented in a handshake is stored.
-pub(super) type Presented = Arc<OnceLock<Arc<Certificate>>>;
+pub(super) type Presented = Arc<OnceLock<Arc<Chain>>>;
 
 /// What the files of a client say at one time.
 #[derive(Debug, Clone)]
@@ -84,6 +87,11 @@ impl Verifier {
 
     pub(super) fn was_asked(&self) -> bool {
         self.was_asked.load(Relaxed)
+    }
+
+    /// What the target has presented in the current handshake.
+    pub(super) fn chain(&self) -> Option<Arc<Chain>> {
+        self.presented.lock().unwrap_or_else(PoisonError::into_inner).get().cloned()
     }
 
     pub(super) fn note_proof(&self) {
@@ -173,6 +181,30 @@ fn judge_itself(certificate: &Certificate, now: UnixTime) -> Result<(), Error> {
     Err(problem.into())
 }
 
+/// Verifies the paths from a certificate to the authorities. Returns what expires first on the one that
+/// lasts longest, which clients go on using when the others have ended; `None` if there is none.
+fn verified_path(
+    own: &CertificateDer<'_>,
+    others: &[CertificateDer<'_>],
+    roots: &Roots,
+    now: UnixTime,
+) -> Option<Validity> {
+    let (leaf, entity) = (facts::validity_of(own)?, EndEntityCert::try_from(own).ok()?);
+    let best = Cell::new(None::<Validity>);
+    let consider = |path: &VerifiedPath<'_>| {
+        let between =
+            path.intermediate_certificates().filter_map(|it| facts::validity_of(&it.der()));
+        let first = between.chain(roots.validity(path.anchor())).fold(leaf, facts::sooner);
+        best.set(best.get().filter(|best| best.expiry >= first.expiry).or(Some(first)));
+        // An error makes the library look for another path, within its budget.
+        if first == leaf { Ok(()) } else { Err(webpki::Error::UnknownIssuer) }
+    };
+    let (all, usage) = (SIGNATURES.all, KeyUsage::server_auth());
+    let anchors = &roots.0.roots;
+    drop(entity.verify_for_usage(all, anchors, others, now, usage, None, Some(&consider)));
+    best.get()
+}
+
 impl ServerCertVerifier for Verifier {
     fn verify_server_cert(
         &self,
@@ -182,25 +214,33 @@ impl ServerCertVerifier for Verifier {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let facts = facts::of(end_entity, intermediates, server_name).map(Arc::new);
+        let roots = self.material.roots.as_deref();
+        let path = roots.and_then(|roots| verified_path(end_entity, intermediates, roots, now));
+        let facts = facts::of(end_entity, intermediates, server_name, path).map(Arc::new);
         if let Some(facts) = &facts {
             let presented = self.presented.lock().unwrap_or_else(PoisonError::into_inner);
             presented.get_or_init(|| Arc::clone(facts));
         }
-        let Some(Roots(roots, _)) = self.material.roots.as_deref() else {
+        let Some(Roots(roots, _)) = roots else {
             return Ok(ServerCertVerified::assertion());
         };
         let parsed = ParsedCertificate::try_from(end_entity)?;
         let all = SIGNATURES.all;
-        let verified =
-            verify_server_cert_signed_by_trust_anchor(&parsed, roots, intermediates, now, all)
-                .and_then(|()| verify_server_name(&parsed, server_name))
-                .map(|()| ServerCertVerified::assertion());
+        let trusted = match path {
+            Some(_) => Ok(()),
+            // Only this tells what is wrong in the terms of rustls.
+            None => {
+                verify_server_cert_signed_by_trust_anchor(&parsed, roots, intermediates, now, all)
+            }
+        };
+        let verified = trusted
+            .and_then(|()| verify_server_name(&parsed, server_name))
+            .map(|()| ServerCertVerified::assertion());
         match (&verified, facts) {
             (Err(Error::InvalidCertificate(error)), Some(facts))
                 if is_ca_as_leaf(error) && is_one_of(roots, end_entity) =>
             {
-                judge_itself(&facts, now).map(|()| ServerCertVerified::assertion())
+                judge_itself(&facts.certificate, now).map(|()| ServerCertVerified::assertion())
             }
             _ => verified,
         }

@@ -209,7 +209,11 @@ families! {
     TARGET_CERT_EXPIRY = "rollcall_target_cert_expiry_timestamp_seconds" Gauge Target ["check", "service_name", "protocol", "target"]
         "Expiry time of the certificate presented by the target, even if it was rejected, in seconds since the Unix epoch.";
     TARGET_CERT_CHAIN_EXPIRY = "rollcall_target_cert_chain_expiry_timestamp_seconds" Gauge Target ["check", "service_name", "protocol", "target"]
-        "Earliest expiry time in the certificate chain presented by the target, even if it was rejected, in seconds since the Unix epoch.";
+        "Earliest expiry time on the verified path from the target's certificate to an authority, or else among the issuers that it presented, in seconds since the Unix epoch.";
+    TARGET_CERT_LIFETIME = "rollcall_target_cert_lifetime_seconds" Gauge Target ["check", "service_name", "protocol", "target"]
+        "Whole validity period of the certificate presented by the target.";
+    TARGET_CERT_CHAIN_LIFETIME = "rollcall_target_cert_chain_lifetime_seconds" Gauge Target ["check", "service_name", "protocol", "target"]
+        "Whole validity period of the certificate in the target's chain that expires first.";
     TARGET_INFO = "rollcall_target_info" Gauge Target ["check", "service_name", "protocol", "target", "address"]
         "Always 1; the labels carry the address and the configured metadata of the target.";
     TARGETS = "rollcall_targets" Gauge Check ["check", "service_name", "protocol", "state"]

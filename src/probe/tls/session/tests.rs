@@ -13,7 +13,7 @@ use tokio_rustls::TlsAcceptor;
 
 use super::*;
 use crate::{
-    model::Observation,
+    model::{Certificate, Observation},
     probe::{
         Network, Prober, Spec, Target, egress,
         resolve::MAX_AGE,
@@ -107,13 +107,13 @@ async fn a_session_is_resumed_and_the_certificate_still_known() {
     let target = counting.target(&json!({}));
     let first = ask_well(&target).await.certificate;
     assert!(first.is_some());
-    for n in 1..4 {
+    for counts in [(1, 1), (1, 2), (2, 2), (2, 3), (2, 4), (3, 4)] {
         assert_eq!(ask_well(&target).await.certificate, first);
-        assert_eq!(counting.counts(), (1, n));
+        assert_eq!(counting.counts(), counts);
     }
     // Another check of the same target knows nothing of it.
     ask_well(&counting.target(&json!({}))).await;
-    assert_eq!(counting.counts(), (2, 3));
+    assert_eq!(counting.counts(), (4, 4));
 }
 
 #[tokio::test]
@@ -317,7 +317,7 @@ fn a_session_is_good_for_one_address() {
     };
     let at = Instant::now();
     let peer = |last| Some(SocketAddr::from(([127, 0, 0, last], 443)));
-    let full = Full { at, peer: peer(1), certificate: Arc::new(certificate) };
+    let full = Full { at, peer: peer(1), chain: Arc::new(Chain::new(certificate, clock::now())) };
     assert!(full.is_good(at, peer(1)));
     assert!(!full.is_good(at, peer(2)));
     assert!(!full.is_good(at + FULL_EVERY, peer(1)));
