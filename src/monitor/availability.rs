@@ -33,14 +33,14 @@ const MAX_ABSENT: usize = 10_000;
 pub(crate) enum Condition {
     /// No instance is usable, and one is critical.
     Down,
-    /// An instance is usable, and one is critical, in warning or stale.
+    /// An instance is usable, and one is critical, in warning or stays unknown.
     Degraded,
     /// No instance has a current verdict.
     #[default]
     Unknown,
     /// All instances are in maintenance.
     Maintenance,
-    /// An instance is passing, and none is critical, in warning or stale.
+    /// An instance is passing, and none is critical, in warning or stays unknown.
     Up,
 }
 
@@ -69,8 +69,8 @@ impl Condition {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct Counts {
     by_status: [usize; Status::COUNT],
-    /// Whether one of the unknown instances is stale, and not merely new.
-    has_stale: bool,
+    /// Whether one of the unknown instances stays so, and is not merely new.
+    stays_unknown: bool,
 }
 
 impl Counts {
@@ -82,7 +82,7 @@ impl Counts {
     pub(crate) fn add_observed(&mut self, instance: InstanceRef<'_>) -> Status {
         let status = instance.current_status();
         self.add(status);
-        self.has_stale |= status == Status::Unknown && instance.is_stale();
+        self.stays_unknown |= status == Status::Unknown && instance.stays_unknown();
         status
     }
 
@@ -93,7 +93,8 @@ impl Counts {
     /// The condition of a service with these instances.
     pub(crate) fn condition(&self) -> Condition {
         let any = |status| self[status] > 0;
-        if any(Status::Warning) || any(Status::Passing) && (any(Status::Critical) || self.has_stale)
+        if any(Status::Warning)
+            || any(Status::Passing) && (any(Status::Critical) || self.stays_unknown)
         {
             Condition::Degraded
         } else if any(Status::Passing) {

@@ -292,7 +292,8 @@ async fn a_critical_check_of_the_node_takes_its_services_down_and_is_not_public(
 }
 
 #[tokio::test]
-async fn a_stale_check_is_nowhere_shown_as_up() {
+async fn a_check_that_stays_unknown_is_nowhere_shown_as_up() {
+    use crate::monitor::checks::grace::Grace;
     let rig = Rig::new(&[
         "api api-1 http http://10.0.0.1/",
         "api api-2 http http://10.0.0.2/",
@@ -313,6 +314,13 @@ async fn a_stale_check_is_nowhere_shown_as_up() {
     rig.pass("api-2");
     // An instance that has just been registered is no reason for alarm.
     shows("up", "up").await;
+    for condition in ["up", "up", "degraded"] {
+        rig.observe("api-3", Outcome::Inconclusive(Reason::Dns), Answer::None);
+        shows(condition, condition).await;
+    }
+    let starting = [("http".parse().unwrap(), Grace::Starting)];
+    rig.view.registry.graces().set(&"api-3".parse().unwrap(), &starting);
+    shows("up", "up").await;
     rig.check("api-1").slot.grow_stale();
     shows("degraded", "degraded").await;
     let overview = rig.get("/ui/").await.body;
@@ -321,13 +329,13 @@ async fn a_stale_check_is_nowhere_shown_as_up() {
     shows("unknown", "of unknown status").await;
     for path in ["/ui/", "/ui/service?name=api", "/ui/instance?id=api-1"] {
         let page = rig.get(path).await.body;
-        // The tiles that count instances name every status.
-        let rows = page.lines().filter(|line| !line.contains("</b> <span"));
-        let rows: String = rows.collect();
+        // The tiles that count instances name every status, and past changes name theirs.
+        let is_row = |line: &&str| !line.contains("</b> <span") && !line.contains("\"change\"");
+        let rows: String = page.lines().filter(is_row).collect();
         assert!(rows.contains("unknown</span>") && !rows.contains("state good"), "{page}");
     }
     let listed = rig.get("/v1/rollcall/services").await.body;
-    let listed: serde_json::Value = serde_json::from_str(&listed).unwrap();
+    let listed: Value = serde_json::from_str(&listed).unwrap();
     assert_eq!(listed[0]["status"], "unknown");
     assert_eq!(listed[0]["instances"][0]["status"], "unknown");
 }

@@ -120,7 +120,7 @@ impl Survey {
             suggest(&mut survey.tags, instance.tags.iter().map(|tag| &**tag));
             suggest(&mut survey.namespaces, filter::namespace(&instance));
             let needs_attention = matches!(status, Status::Critical | Status::Warning)
-                || (status == Status::Unknown && found.is_stale());
+                || (status == Status::Unknown && found.stays_unknown());
             if is_admitted && (needs_attention || filter.is_active()) {
                 survey.instances.push((format::urgency(status), instance.id));
             }

@@ -97,6 +97,15 @@ impl Graces {
             && !check.slot.read_numbers().is_judged()
     }
 
+    /// Whether failures of this check may still be excused.
+    pub(crate) fn has(&self, check: &Check) -> bool {
+        let is_granted = self
+            .lock()
+            .get(&check.instance)
+            .is_some_and(|of| of.contains_key(&check.definition.id));
+        is_granted && !has_succeeded(check)
+    }
+
     /// The checks that have a grace.
     pub(crate) fn keys(&self) -> Vec<CheckKey> {
         let mut keys = Vec::new();

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Check, CheckTable, Held, Instance, InstanceView, State};
+use super::{Check, CheckTable, Graces, Held, Instance, InstanceView, State};
 use crate::{
     judge,
     model::{InstanceId, ServiceName, Status},
@@ -16,6 +16,7 @@ const SLICE: usize = 512;
 pub(crate) struct InstanceRef<'a> {
     held: &'a Held,
     state: &'a State,
+    graces: &'a Graces,
 }
 
 impl<'a> InstanceRef<'a> {
@@ -41,9 +42,9 @@ impl<'a> InstanceRef<'a> {
         current_status(self.held.checks(), is_out)
     }
 
-    /// Whether a check has been without a result for too long. One that is merely new has not.
-    pub(crate) fn is_stale(self) -> bool {
-        self.held.checks().iter().any(|check| check.slot.is_stale())
+    /// Whether a check has been without a result for too long. One that is new or starting has not.
+    pub(crate) fn stays_unknown(self) -> bool {
+        self.held.checks().iter().any(|check| check.slot.stays_unknown() && !self.graces.has(check))
     }
 }
 
@@ -75,7 +76,7 @@ impl Visit<'_> {
         let state = self.check_table.read();
         let mut last = None;
         for held in state.instances.after(self.last.as_ref()).take(SLICE) {
-            look(InstanceRef { held, state: &state });
+            look(InstanceRef { held, state: &state, graces: self.check_table.graces() });
             last = Some(held);
         }
         let Some(last) = last.cloned() else { return false };
@@ -97,7 +98,10 @@ impl CheckTable {
         mut look: impl FnMut(InstanceRef<'_>),
     ) {
         let state = self.read();
-        state.instances.of(service).for_each(|held| look(InstanceRef { held, state: &state }));
+        state
+            .instances
+            .of(service)
+            .for_each(|held| look(InstanceRef { held, state: &state, graces: self.graces() }));
     }
 
     /// Whether a service has an instance.

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use super::{CheckState, Rare, State, moment};
-use crate::model::{Status, clock::Timestamp};
+use crate::model::{Outcome, Schedule, Status, clock::Timestamp};
 
 /// The exported values of a target at one moment.
 #[derive(Debug, Clone, Copy)]
@@ -46,9 +46,14 @@ impl CheckState {
         self.state().current_status()
     }
 
-    /// Whether the last result is too old to rely on.
-    pub(crate) fn is_stale(&self) -> bool {
-        self.state().stale
+    /// Whether the last result is stale, or several probes have not led to a first verdict because they
+    /// were inconclusive.
+    pub(crate) fn stays_unknown(&self) -> bool {
+        let state = self.state();
+        let is_fruitless = state.shown() == Status::Unknown
+            && matches!(state.outcome, Some(Outcome::Inconclusive(_)))
+            && state.rare().inconclusive >= Schedule::STALE_AFTER.get();
+        state.stale || is_fruitless
     }
 
     /// Records that the target gave a sign of life without being probed: it closed an idle

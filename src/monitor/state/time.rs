@@ -13,7 +13,10 @@ use std::{
 use tokio::time::Instant;
 
 use super::{CheckState, Rare, State};
-use crate::model::{Outcome, Status, clock::Timestamp};
+use crate::{
+    judge::Streak,
+    model::{Outcome, Status, clock::Timestamp},
+};
 
 /// The most that a failure counts beyond the next success; see [`CheckState::count_time`]. One lost
 /// probe of an hourly check is not an hour of failure.
@@ -101,9 +104,12 @@ impl TimeCounter {
 impl State {
     fn counts_as(&self) -> Counted {
         let is_inconclusive = matches!(self.outcome, Some(Outcome::Inconclusive(_)));
-        if self.status == Status::Maintenance || self.stale || is_inconclusive || self.streak == 0 {
+        // Results from before a gap, such as maintenance, say nothing about the time after it.
+        let streak = Streak::new(self.streak).with_gap(self.gap).since_gap();
+        if self.status == Status::Maintenance || self.stale || is_inconclusive || streak.is_empty()
+        {
             Counted::Not
-        } else if self.streak < 0 {
+        } else if streak.failures() > 0 {
             Counted::Failing
         } else {
             Counted::Well
