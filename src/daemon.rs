@@ -25,6 +25,7 @@ pub mod config;
 mod consul;
 mod core;
 mod dns;
+mod filters;
 #[cfg(feature = "kubernetes")]
 mod kubernetes;
 mod listeners;
@@ -192,7 +193,7 @@ impl Daemon {
         let stops = Stops::default();
         let mut tasks = Tasks::default();
         let (mut core, commands) = Core::new(&config, store).await?;
-        sinks::start(&mut core, &config, &stops.listening, &mut tasks)?;
+        sinks::start(&mut core, &config, &reloader, &stops.listening, &mut tasks).await?;
         if let Ok(bound) = bound {
             core.agent.set_listeners(listeners::described(&config, bound));
         }

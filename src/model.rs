@@ -12,6 +12,7 @@ pub mod compact;
 pub mod duration;
 pub mod hash;
 pub(crate) mod limits;
+pub(crate) mod pattern;
 pub mod share;
 pub mod spelling;
 

@@ -1,12 +1,18 @@
 //! Sinks: tasks that push statuses to other systems. Each has a bounded queue, and none can hold up
 //! probing.
+//!
+//! `alertmanager` and `webhook` decide what a receiver has to be told, from the present state in
+//! `observed`. `delivery` keeps that on disk until the receiver has it.
 
 pub(crate) mod alertmanager;
 mod config;
 pub(crate) mod consul;
-mod queue;
+mod delivery;
+pub(crate) mod observed;
 #[cfg(feature = "kubernetes")]
 pub(crate) mod readiness_gate;
+#[cfg(test)]
+mod testing;
 pub(crate) mod webhook;
 
 pub use config::{Alerting, Webhook};

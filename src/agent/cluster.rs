@@ -7,6 +7,7 @@ use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
 use tokio::{sync::watch, time::timeout};
 use tokio_util::sync::CancellationToken;
+use tracing::{error, info};
 
 mod config;
 pub(crate) mod join;
@@ -24,6 +25,10 @@ use crate::{
 
 /// The longest wait for local changes to reach the catalog.
 const SYNC_WAIT: Duration = Duration::from_secs(2);
+
+/// How often some daemon of the cluster tests etcd's space, and each that has found none.
+const SPACE_TEST: Duration = Duration::from_secs(10);
+const SPACE_RETEST: Duration = Duration::from_secs(2);
 
 /// This daemon's part in a cluster. Clones share the same state.
 #[derive(Debug, Clone)]
@@ -97,6 +102,7 @@ impl Cluster {
             Box::pin(self.detect_failures()),
             Box::pin(sync::Syncer::new(self).run()),
             self.report_staleness(),
+            Box::pin(self.watch_space()),
         );
     }
 
@@ -107,6 +113,37 @@ impl Cluster {
             self.metrics.stale.set(0);
             self.catalog.stale().await;
         }
+    }
+
+    /// A full etcd keeps leases and watches going, so only a write shows it, and there may be none.
+    async fn watch_space(&self) {
+        let (key, mut changes) = (format!("{}space", self.config.prefix()), self.client.is_full());
+        let mut was_full = false;
+        loop {
+            let is_full = *changes.borrow_and_update();
+            self.metrics.etcd_full.set(is_full.into());
+            match (std::mem::replace(&mut was_full, is_full), is_full) {
+                (false, true) => {
+                    error!("etcd is out of space; the catalog is frozen, probing goes on")
+                }
+                (true, false) => info!("etcd has space again"),
+                _ => {}
+            }
+            // A test takes an entry in etcd's log, so the daemons share the work.
+            let daemons =
+                u32::try_from(self.members.watch().borrow().alive.len()).unwrap_or(u32::MAX);
+            let at_rest =
+                SPACE_TEST.saturating_mul(daemons.max(1)).mul_f64(rand::random_range(0.5..1.5));
+            let pause = if is_full { SPACE_RETEST } else { at_rest };
+            if timeout(pause, changes.changed()).await.is_err() {
+                self.client.test_space(&key).await;
+            }
+        }
+    }
+
+    /// Whether etcd refuses writes for lack of space.
+    pub(crate) fn is_etcd_full(&self) -> bool {
+        *self.client.is_full().borrow()
     }
 
     /// Waits until what the local store has now is in this daemon's mirror, unless etcd is away.

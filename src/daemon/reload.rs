@@ -57,6 +57,7 @@ pub struct Reloader {
     remote: Option<Remote>,
     shared: Option<Shared>,
     access: Access,
+    filters: watch::Sender<super::filters::Filters>,
     status_page: Arc<ArcSwap<StatusPage>>,
     blackbox: Arc<ArcSwap<crate::api::blackbox::Config>>,
 }
@@ -96,7 +97,13 @@ impl Reloader {
             status_page: Arc::default(),
             blackbox: Arc::default(),
             access: Access::default(),
+            filters: watch::Sender::default(),
         }
+    }
+
+    /// The filters of the configuration in force.
+    pub(super) fn filters(&self) -> watch::Receiver<super::filters::Filters> {
+        self.filters.subscribe()
     }
 
     /// Has reloads apply their tokens, roles and host names to this.
@@ -243,6 +250,7 @@ impl Reloader {
             check_table.each_check(|_| checks += 1);
             info!(services = check_table.services().len(), configured, checks, "Started");
         }
+        self.filters.send_replace(super::filters::of(&config));
         self.current = Some(config);
         succeeded(metrics, difference);
         self.note_outcome(agent, metrics);
@@ -331,6 +339,7 @@ impl Reloader {
         agent.configure_tag_expiry(&config.tag_expiry);
         self.status_page.store(Arc::new(config.status_page.clone()));
         let difference = agent.configure(registrations).await;
+        self.filters.send_replace(super::filters::of(&config));
         if let Some(log) = &self.log
             && let Err(error) = log.set_filter(&config.log.filter)
         {

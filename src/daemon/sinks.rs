@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
-use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use super::{Fault, core::Core};
+use super::{Fault, Reloader, core::Core, filters};
 use crate::{
     api::{Readiness, native},
     daemon::config::Config,
@@ -17,19 +16,18 @@ use crate::{
         traces,
     },
     sink::{
-        alertmanager::{Alerter, Rules},
+        alertmanager::{Alerter, Place, Rules},
+        observed::Observed,
         webhook::Poster,
     },
     source::kubernetes,
 };
 
-/// The file of firing alerts within the data directory.
-const ALERTS: &str = "alerts.json";
-
 /// Call it before the first probe, so that no transition is missed.
-pub(super) fn start(
+pub(super) async fn start(
     core: &mut Core,
     config: &Config,
+    reloader: &Reloader,
     stop: &CancellationToken,
     tasks: &mut Tasks,
 ) -> Result<(), Fault> {
@@ -47,54 +45,86 @@ pub(super) fn start(
     recording::file::load(core.check_table.recorder(), &config.data_dir);
     let (check_table, folder) = (Arc::clone(&core.check_table), config.data_dir.clone());
     tasks.spawn("recording", recording::file::keep(check_table, folder, stop.clone()));
-    notify(core, config, stop, tasks)
+    let parts = (Arc::clone(&core.agent), Arc::clone(&core.check_table));
+    let watching = filters::watch(reloader.filters(), core.readiness.subscribe(), parts);
+    let end = stop.clone();
+    tasks.spawn("filters", async move {
+        end.run_until_cancelled(watching).await;
+    });
+    if config.webhooks.is_empty() && config.alertmanagers.is_empty() {
+        return Ok(());
+    }
+    notify(core, config, stop, tasks).await
 }
 
-fn notify(
+async fn notify(
     core: &Core,
     config: &Config,
     stop: &CancellationToken,
     tasks: &mut Tasks,
 ) -> Result<(), Fault> {
     let client = |destination: Result<Destination, String>| match destination {
-        Ok(destination) => Ok(Client::new(destination, &core.outbound)),
+        Ok(destination) => Ok(Client::for_notifications(destination, &core.outbound)),
         Err(said) => Err(Fault::Failed { name: "notifications", said }),
     };
     let subscribe = || core.events.follow(u64::MAX).1;
-    for webhook in &config.webhooks {
+    let observed = observe(core, config, stop, tasks);
+    for (number, webhook) in config.webhooks.iter().enumerate() {
         let encode = |event: &Event| {
-            serde_json::to_vec(&native::Event::of(event)).expect("an event is JSON")
+            serde_json::to_value(native::Event::of(event)).expect("an event is JSON")
         };
-        let (client, services) = (client(webhook.destination())?, webhook.services.clone());
-        let poster = Poster { client, services, encode };
-        tasks.spawn("webhook", poster.run(subscribe(), core.outbound.clone(), stop.clone()));
+        let client = client(webhook.destination())?;
+        let poster = Poster::open(
+            (webhook, &config.webhooks[..number]),
+            (client.name(), &core.outbound),
+            &config.data_dir,
+            Arc::clone(&observed),
+            encode,
+        );
+        let poster = poster.await;
+        tasks.spawn("webhook", Box::pin(poster.run(client, subscribe(), stop.clone())));
     }
     if config.alertmanagers.is_empty() {
         return Ok(());
     }
     let clients = config.alertmanagers.iter().map(|url| client(config.alerting.destination(url)));
     let clients = clients.collect::<Result<_, _>>()?;
-    let (complete, is_complete) = watch::channel(false);
+    let place = Place {
+        node_name: &config.node_name,
+        sees_all: !config.kubernetes.enabled,
+        is_in_cluster: config.cluster.is_some(),
+        exempt: kubernetes::PEERS,
+    };
     let alerter = Alerter {
-        rules: Rules::new(&config.alerting, !config.kubernetes.enabled, kubernetes::PEERS),
-        check_table: Arc::clone(&core.check_table),
-        cluster: config
-            .cluster
-            .is_some()
-            .then(|| Arc::clone(&core.agent) as Arc<dyn ClusterChecks>),
+        rules: Rules::new(&config.alerting, place),
+        observed,
         resend_interval: config.alerting.resend_interval.get(),
-        file: config.data_dir.join(ALERTS),
-        is_complete,
+        folder: config.data_dir.clone(),
         metrics: core.outbound.clone(),
     };
-    let (mut readiness, stop) = (core.readiness.subscribe(), stop.clone());
-    let running = Box::pin(alerter.run(clients, subscribe(), stop.clone()));
-    tasks.spawn("alerts", async move {
-        let completing = stop.run_until_cancelled(async {
-            let is_ready = readiness.wait_for(|state| *state == Readiness::Ready).await.is_ok();
-            complete.send_replace(is_ready);
-        });
-        tokio::join!(running, completing);
-    });
+    tasks.spawn("alerts", Box::pin(alerter.run(clients, subscribe(), stop.clone())));
     Ok(())
+}
+
+/// Starts the task that keeps the present state up to date for all receivers.
+fn observe(
+    core: &Core,
+    config: &Config,
+    stop: &CancellationToken,
+    tasks: &mut Tasks,
+) -> Arc<Observed> {
+    let cluster =
+        config.cluster.as_ref().map(|_| Arc::clone(&core.agent) as Arc<dyn ClusterChecks>);
+    let observed = Arc::new(Observed::new(Arc::clone(&core.check_table), cluster));
+    let (own, mut readiness, stop) =
+        (Arc::clone(&observed), core.readiness.subscribe(), stop.clone());
+    tasks.spawn("survey", async move {
+        let completing = async {
+            if readiness.wait_for(|state| *state == Readiness::Ready).await.is_ok() {
+                own.complete();
+            }
+        };
+        stop.run_until_cancelled(async { tokio::join!(completing, own.survey()) }).await;
+    });
+    observed
 }

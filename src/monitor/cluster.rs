@@ -16,11 +16,15 @@ pub(crate) struct SharedCheck {
 
 /// The shared checks of a cluster. A daemon that is alone has none.
 pub(crate) trait ClusterChecks: Debug + Send + Sync {
-    /// Those of a service, whichever daemon owns them.
+    /// Those of a service, whichever daemon owns them, and the checks that other daemons have of their
+    /// own instances of it.
     fn of_service(&self, service: &ServiceName) -> Vec<SharedCheck>;
 
-    /// Whether the catalog may have changed without this daemon knowing.
+    /// Whether other daemons may have found something that this daemon's catalog does not show.
     fn is_stale(&self) -> bool;
+
+    /// A number that changes with the catalog.
+    fn index(&self) -> u64;
 
     /// The services of which one has changed, come or gone since the last call, perhaps without an event.
     fn take_changed(&self) -> BTreeSet<ServiceName>;

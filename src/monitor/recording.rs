@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     judge::{Machine, Maintenance, Thresholds},
-    model::{CheckKey, Outcome, ServiceName, Status, clock::Timestamp, compact::Pairs},
+    model::{CheckKey, Outcome, ServiceName, Status, clock::Timestamp, compact::Pairs, pattern},
     probe::Protocol,
 };
 
@@ -41,13 +41,17 @@ const WATCH_DEPTH: usize = 16_384;
 /// So many bytes of tags and metadata count as one result.
 const LABEL_BYTES: usize = 256;
 
+/// Patterns add no recording beyond this number, since each may take megabytes.
+const MOST_SERVICES: usize = 100;
+
 /// Which results are kept for `rollcall replay` and `rollcall gate --last`. See
 /// [Decisions](decisions.md#replay).
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[non_exhaustive]
 pub struct Config {
-    /// The names of the services. A recording is deleted when its service leaves this list.
+    /// The services, by name or by a pattern such as `shop-*`; patterns add no service beyond the
+    /// hundredth. A recording is deleted when its service leaves this list.
     pub services: Vec<String>,
     /// How many of the latest results to keep of each service, at most 1,000,000. One takes about 50
     /// bytes.
@@ -96,6 +100,7 @@ pub(crate) struct Recorder(Mutex<Taps>);
 
 #[derive(Debug, Default)]
 struct Taps {
+    config: Config,
     rings: HashMap<ServiceName, Ring>,
     watches: Vec<(ServiceName, mpsc::Sender<Entry>)>,
 }
@@ -184,11 +189,26 @@ impl Ring {
     }
 }
 
+impl Taps {
+    /// Begins the recording of a service, if a pattern asks for it.
+    fn admit(&mut self, service: &ServiceName) {
+        if self.rings.len() < MOST_SERVICES
+            && !self.rings.contains_key(service)
+            && pattern::any_matches(&self.config.services, service.as_str())
+        {
+            let ring = Ring { capacity: self.config.max_results, ..Ring::default() };
+            self.rings.insert(service.clone(), ring);
+        }
+    }
+}
+
 impl Recorder {
     /// Takes the entry of a check, if its service is recorded or watched. If not, the class is left with
     /// the extras `otherwise`.
     pub(super) fn add(&self, check: &Check, otherwise: Extras, entry: impl FnOnce() -> Entry) {
-        let Taps { rings, watches } = &mut *self.taps();
+        let taps = &mut *self.taps();
+        taps.admit(&check.service);
+        let Taps { rings, watches, .. } = taps;
         watches.retain(|(_, watch)| !watch.is_closed());
         let mut watches = watches.iter().filter(|(name, _)| *name == check.service).peekable();
         let ring = rings.get_mut(&check.service);
@@ -224,17 +244,24 @@ impl Recorder {
 impl CheckTable {
     /// Makes these the only services that are recorded.
     pub(crate) fn record(&self, config: &Config) {
-        let services: Vec<ServiceName> =
-            config.services.iter().filter_map(|name| name.parse().ok()).collect();
+        let present = self.services();
         {
-            let rings = &mut self.recorder().taps().rings;
-            rings.retain(|name, _| services.contains(name));
-            for service in &services {
-                let ring = rings.entry(service.clone()).or_default();
+            let taps = &mut *self.recorder().taps();
+            taps.config = config.clone();
+            taps.rings.retain(|name, _| pattern::any_matches(&config.services, name.as_str()));
+            let named = config.services.iter().filter(|name| !pattern::has_wildcard(name));
+            for service in named.filter_map(|name| name.parse().ok()) {
+                taps.rings.entry(service).or_default();
+            }
+            for service in &present {
+                taps.admit(service);
+            }
+            for ring in taps.rings.values_mut() {
                 ring.capacity = config.max_results;
                 ring.trim();
             }
         }
+        let services = self.recorder().services();
         for service in &services {
             self.wake(service);
         }

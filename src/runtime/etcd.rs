@@ -8,6 +8,7 @@
 use std::{sync::Arc, time::Duration};
 
 use prost::Message as _;
+use tokio::sync::watch;
 
 pub(crate) mod compare;
 mod config;
@@ -47,6 +48,7 @@ const FIRST_PAGE: usize = 128;
 pub(crate) struct Client {
     calls: Arc<Pool>,
     leases: Arc<Pool>,
+    is_full: watch::Sender<bool>,
 }
 
 /// The keys of a range at one revision, in order.
@@ -96,7 +98,11 @@ pub(crate) fn prefix_end(prefix: &[u8]) -> Vec<u8> {
 impl Client {
     pub(crate) fn new(config: &Config) -> Result<Self, String> {
         let calls = Pool::new(config.destinations()?, config.login()?);
-        Ok(Self { leases: Arc::new(calls.separate()), calls: Arc::new(calls) })
+        Ok(Self {
+            leases: Arc::new(calls.separate()),
+            calls: Arc::new(calls),
+            is_full: watch::Sender::default(),
+        })
     }
 
     pub(crate) async fn range(
@@ -117,7 +123,26 @@ impl Client {
     }
 
     pub(crate) async fn txn(&self, request: pb::TxnRequest) -> Result<pb::TxnResponse, Error> {
-        self.calls.call(WRITE, |to| to.txn(request.clone())).await
+        let result = self.calls.call(WRITE, |to| to.txn(request.clone())).await;
+        if result.as_ref().is_err_and(Error::is_full) {
+            self.is_full.send_if_modified(|is_full| !std::mem::replace(is_full, true));
+        }
+        result
+    }
+
+    /// True from a write that etcd had no space for until [`Client::test_space`] finds some.
+    pub(crate) fn is_full(&self) -> watch::Receiver<bool> {
+        self.is_full.subscribe()
+    }
+
+    /// Finds out whether etcd would take a write of this key, and writes nothing.
+    pub(crate) async fn test_space(&self, key: &str) {
+        // No key has that revision, but etcd counts the cost of a branch that it does not take.
+        let (compare, success) =
+            (vec![compare::mod_revision(key, i64::MAX)], vec![op::put(key, "")]);
+        if self.txn(pb::TxnRequest { compare, success, failure: Vec::new() }).await.is_ok() {
+            self.is_full.send_if_modified(std::mem::take);
+        }
     }
 
     /// Lists the keys that begin with `prefix`, and then watches them.

@@ -4,15 +4,21 @@
 //! (`retry`), and leaves a server alone that keeps failing (`breaker`). Probes do not use it: they
 //! measure single attempts.
 
-use std::{error::Error as StdError, sync::Arc, time::Duration};
+use std::{
+    error::Error as StdError,
+    sync::{Arc, Mutex, PoisonError},
+    time::{Duration, UNIX_EPOCH},
+};
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Uri, header};
-use http_body_util::Full;
+use http_body_util::{BodyExt as _, Full};
+use hyper::body::Incoming;
 use hyper_util::{
     client::legacy,
     rt::{TokioExecutor, TokioTimer},
 };
+use tokio::time::{Instant, timeout};
 use tonic::transport::{Channel, Endpoint};
 use tower::{ServiceExt as _, service_fn};
 use url::Url;
@@ -25,10 +31,13 @@ mod retry;
 mod tests;
 
 use self::{breaker::Breaker, connector::Connector};
-use super::{build, metrics::outbound::Outbound as Metrics};
-use crate::probe::{
-    http::{Auth, User},
-    tls,
+use super::{build, metrics::outbound::Outbound as Metrics, printable};
+use crate::{
+    model::clock::Timestamp,
+    probe::{
+        http::{Auth, User},
+        tls,
+    },
 };
 
 /// The timeout of one attempt, unless a destination has its own.
@@ -36,6 +45,13 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Maximum size of a response body: a list of a million targets.
 const MAX_BODY: usize = 64 << 20;
+
+/// How long connections are used. A name may have moved while its old server still answers.
+pub(crate) const MAX_CONNECTION_AGE: Duration = Duration::from_secs(5 * 60);
+
+/// How much of a refusal's body is shown as its reason, in characters, and how long it is waited for.
+const MAX_REASON: usize = 300;
+const REASON_WAIT: Duration = Duration::from_secs(1);
 
 /// Where a client sends to, and how.
 #[derive(Debug, Clone, PartialEq)]
@@ -50,12 +66,16 @@ pub(crate) struct Destination {
 /// Why a request failed. The text never contains the URL's path or query, which may be secret.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Error {
+    /// No connection was made, so nothing was sent.
+    #[error("{0}")]
+    Connect(String),
     #[error("{0}")]
     Transport(String),
     #[error("no answer within {0:?}")]
     Timeout(Duration),
-    #[error("the server answered {status}")]
-    Status { status: StatusCode, retry_after: Option<Duration> },
+    /// The reason is the start of the body, if the receiver of a notification has sent one.
+    #[error("the server answered {status}{}{reason}", if reason.is_empty() { "" } else { ": " })]
+    Status { status: StatusCode, retry_after: Option<Duration>, reason: String },
     #[error("not sent, because earlier requests failed")]
     CircuitOpen,
 }
@@ -88,6 +108,13 @@ impl Destination {
         &self.url
     }
 
+    fn pool(&self) -> Pool {
+        legacy::Client::builder(TokioExecutor::new())
+            .pool_timer(TokioTimer::new())
+            .pool_max_idle_per_host(1)
+            .build(Connector { tls: Arc::new(self.tls.clone()), is_http2: false })
+    }
+
     /// A channel for gRPC calls, which connects when it is first used.
     pub(crate) fn grpc_channel(&self) -> Channel {
         let uri: Uri = self.url.as_str().parse().expect("a destination has a URI");
@@ -113,19 +140,39 @@ impl Destination {
 pub(crate) struct Client {
     destination: Destination,
     name: String,
-    http: legacy::Client<Connector, Full<Bytes>>,
+    /// With the time when it was made.
+    pool: Mutex<(Pool, Instant)>,
     breaker: Breaker,
 }
+
+type Pool = legacy::Client<Connector, Full<Bytes>>;
 
 impl Client {
     pub(crate) fn new(destination: Destination, metrics: &Metrics) -> Self {
         let name = metrics.unique_name(&destination.url.origin().ascii_serialization());
-        let http = legacy::Client::builder(TokioExecutor::new())
-            .pool_timer(TokioTimer::new())
-            .pool_max_idle_per_host(1)
-            .build(Connector { tls: Arc::new(destination.tls.clone()), is_http2: false });
-        let breaker = Breaker::new(metrics.of(&name));
-        Self { destination, name, http, breaker }
+        let pool = Mutex::new((destination.pool(), Instant::now()));
+        let breaker = Breaker::new(metrics.of(&name), Error::is_transient);
+        Self { destination, name, pool, breaker }
+    }
+
+    /// A client for notifications. They are retried one by one, so only an outage of the whole
+    /// receiver is this client's to retry and to wait for.
+    pub(crate) fn for_notifications(destination: Destination, metrics: &Metrics) -> Self {
+        let client = Self::new(destination, metrics);
+        Self { breaker: Breaker::new(metrics.of(&client.name), Error::is_outage), ..client }
+    }
+
+    pub(crate) const fn url(&self) -> &Url {
+        &self.destination.url
+    }
+
+    /// The connections to use now. Requests that are under way keep the older ones.
+    fn pool(&self) -> Pool {
+        let mut pool = self.pool.lock().unwrap_or_else(PoisonError::into_inner);
+        if pool.1.elapsed() >= MAX_CONNECTION_AGE {
+            *pool = (self.destination.pool(), Instant::now());
+        }
+        pool.0.clone()
     }
 
     /// The destination in metrics and logs: its scheme, host and port.
@@ -146,7 +193,12 @@ impl Client {
         body: Bytes,
     ) -> Result<Response<Bytes>, Error> {
         self.call(|| async {
-            self.attempt(self.request(method.clone(), headers.clone(), body.clone())?).await
+            let request = self.request(method.clone(), headers.clone(), body.clone())?;
+            let response = self.attempt(request).await?;
+            if !response.status().is_success() {
+                return Err(Error::refusal(response.status(), response.headers(), String::new()));
+            }
+            exchange::read_body(response).await
         })
         .await
     }
@@ -156,9 +208,9 @@ impl Client {
     where
         F: Future<Output = Result<T, Error>>,
     {
-        let timeout = self.destination.timeout;
+        let limit = self.destination.timeout;
         retry::run(&self.breaker, || async {
-            tokio::time::timeout(timeout, attempt()).await.unwrap_or(Err(Error::Timeout(timeout)))
+            timeout(limit, attempt()).await.unwrap_or(Err(Error::Timeout(limit)))
         })
         .await
     }
@@ -168,10 +220,44 @@ impl Client {
         self.destination.grpc_channel()
     }
 
-    /// Posts a JSON document.
-    pub(crate) async fn post_json(&self, body: Vec<u8>) -> Result<(), Error> {
+    /// Posts a JSON document once the circuit breaker allows it. Returns the headers of the answer.
+    pub(crate) async fn post_json(&self, body: Vec<u8>) -> Result<HeaderMap, Error> {
         let json = (header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
-        self.send(Method::POST, HeaderMap::from_iter([json]), body.into()).await.map(drop)
+        let (headers, body) = (HeaderMap::from_iter([json]), Bytes::from(body));
+        self.ready().await;
+        self.call(|| async {
+            let request = self.request(Method::POST, headers.clone(), body.clone())?;
+            let (head, answer) = self.attempt(request).await?.into_parts();
+            // The status decides: a body that breaks off must not make a delivery count as failed.
+            let text = self.excerpt(answer).await;
+            if head.status.is_success() {
+                return Ok(head.headers);
+            }
+            Err(Error::refusal(head.status, &head.headers, text))
+        })
+        .await
+    }
+
+    /// The start of a body on one line, without the URL's path and query, which error pages repeat.
+    async fn excerpt(&self, mut body: Incoming) -> String {
+        let mut bytes = Vec::new();
+        let reading = async {
+            while bytes.len() < 16 << 10
+                && let Some(Ok(frame)) = body.frame().await
+            {
+                bytes.extend_from_slice(&frame.into_data().unwrap_or_default());
+            }
+        };
+        drop(timeout(REASON_WAIT, reading).await);
+        let mut text =
+            String::from_utf8_lossy(&bytes).split_whitespace().collect::<Vec<_>>().join(" ");
+        let url = &self.destination.url;
+        // Short parts are words such as `api`, and too short to be a secret.
+        let parts = url.path().split('/').chain(url.query().unwrap_or_default().split(['&', '=']));
+        for secret in parts.filter(|part| part.len() >= 8) {
+            text = text.replace(secret, "[hidden]");
+        }
+        printable::line(&text.chars().take(MAX_REASON).collect::<String>()).into_owned()
     }
 
     /// Reads the credentials for every request, so that they may rotate.
@@ -197,15 +283,12 @@ impl Client {
         Ok(request)
     }
 
-    async fn attempt(&self, request: Request<Full<Bytes>>) -> Result<Response<Bytes>, Error> {
-        // The outermost error only says that it is the client's.
-        let response = self.http.request(request).await;
-        let response = response.map_err(|e| Error::transport(e.source().unwrap_or(&e)))?;
-        if !response.status().is_success() {
-            let retry_after = retry::retry_after(response.headers());
-            return Err(Error::Status { status: response.status(), retry_after });
-        }
-        exchange::read_body(response).await
+    async fn attempt(&self, request: Request<Full<Bytes>>) -> Result<Response<Incoming>, Error> {
+        self.pool().request(request).await.map_err(|error| {
+            // The outermost error only says that it is the client's.
+            let text = causes(error.source().unwrap_or(&error));
+            if error.is_connect() { Error::Connect(text) } else { Error::Transport(text) }
+        })
     }
 }
 
@@ -214,13 +297,51 @@ impl Error {
         Self::Transport(causes(error))
     }
 
-    /// Whether the same request may succeed a moment later.
-    pub(crate) fn is_transient(&self) -> bool {
+    fn refusal(status: StatusCode, headers: &HeaderMap, reason: String) -> Self {
+        Self::Status { status, retry_after: retry::retry_after(headers), reason }
+    }
+
+    /// The status of the answer, if there was one.
+    pub(crate) const fn status(&self) -> Option<StatusCode> {
         match self {
-            Self::Status { status, .. } => matches!(status.as_u16(), 408 | 429 | 500 | 502..=504),
-            Self::Transport(_) | Self::Timeout(_) | Self::CircuitOpen => true,
+            Self::Status { status, .. } => Some(*status),
+            Self::Connect(_) | Self::Transport(_) | Self::Timeout(_) | Self::CircuitOpen => None,
         }
     }
+
+    /// Whether the same request may succeed a moment later.
+    pub(crate) fn is_transient(&self) -> bool {
+        self.is_outage() || self.status() == Some(StatusCode::INTERNAL_SERVER_ERROR)
+    }
+
+    /// Whether any other request would probably have failed too.
+    pub(crate) fn is_outage(&self) -> bool {
+        let asks_for_pause = matches!(self, Self::Status { retry_after: Some(_), .. });
+        self.status().is_none_or(|status| {
+            matches!(status.as_u16(), 408 | 429 | 502..=504)
+                || (asks_for_pause && status.is_server_error())
+        })
+    }
+
+    /// Whether the server has refused this very body, and always will.
+    pub(crate) fn is_about_content(&self) -> bool {
+        self.status().is_some_and(|status| matches!(status.as_u16(), 400 | 409 | 413 | 415 | 422))
+    }
+
+    /// Whether the server cannot have seen the request.
+    pub(crate) const fn is_unsent(&self) -> bool {
+        matches!(self, Self::Connect(_) | Self::CircuitOpen)
+    }
+}
+
+/// The time of an answer by the server's clock, to the second.
+pub(crate) fn date(headers: &HeaderMap) -> Option<Timestamp> {
+    parse_date(headers.get(header::DATE)?.to_str().ok()?)
+}
+
+fn parse_date(text: &str) -> Option<Timestamp> {
+    let since_epoch = httpdate::parse_http_date(text).ok()?.duration_since(UNIX_EPOCH).ok()?;
+    Some(Timestamp::default().after(since_epoch))
 }
 
 /// An error with its causes, on one line.

@@ -2,7 +2,8 @@
 //!
 //! Alerts follow from the present statuses (`rules`), not from the events, which only say where to
 //! look. So a missed event, a deregistration and a restart need no cases of their own. `ledger`
-//! knows which alerts fire and which have ended; `peer` delivers them to one Alertmanager.
+//! knows which alerts fire and which have ended; `peer` delivers them to one Alertmanager, and
+//! `receipts` tells Prometheus of that.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,9 +14,8 @@ use std::{
 
 use futures_util::future::join_all;
 use tokio::{
-    sync::watch,
     task::yield_now,
-    time::{Instant, MissedTickBehavior, interval, sleep},
+    time::{Instant, MissedTickBehavior, interval, interval_at, sleep},
 };
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
@@ -23,17 +23,24 @@ use tracing::warn;
 mod alert;
 mod ledger;
 mod peer;
+mod receipts;
 mod rules;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use self::rules::Rules;
-use self::{alert::Alert, ledger::Ledger, peer::Peer, rules::Findings};
+pub(crate) use self::rules::{Place, Rules};
+use self::{
+    alert::{Alert, Labels, label},
+    ledger::Ledger,
+    peer::Peer,
+    receipts::Receipts,
+    rules::{Findings, Service},
+};
+use super::observed::{Observed, Snapshot};
 use crate::{
     model::{Cause, CheckKey, ServiceName, Status, Transition, clock},
     monitor::{
-        checks::{Changes, CheckTable},
-        cluster::ClusterChecks,
+        checks::Changes,
         events::{Event, Missed, Subscription},
     },
     runtime::{
@@ -50,6 +57,9 @@ const REVIEW_EVERY: Duration = Duration::from_secs(1);
 /// that a large service with a stream of transitions can take.
 const REST: u32 = 9;
 
+/// The file of firing alerts within the data directory, so that they can be resolved after a restart.
+const FILE: &str = "alerts.json";
+
 /// Shared checks that have just stopped being critical.
 type Recovered = BTreeMap<ServiceName, Vec<CheckKey>>;
 
@@ -57,14 +67,19 @@ type Recovered = BTreeMap<ServiceName, Vec<CheckKey>>;
 #[derive(Debug)]
 pub(crate) struct Alerter {
     pub(crate) rules: Rules,
-    pub(crate) check_table: Arc<CheckTable>,
-    pub(crate) cluster: Option<Arc<dyn ClusterChecks>>,
+    pub(crate) observed: Arc<Observed>,
     pub(crate) resend_interval: Duration,
-    /// Where the firing alerts are kept, so that they can be resolved after a restart.
-    pub(crate) file: PathBuf,
-    /// True once every source has listed; until then an absent target is not known to be gone.
-    pub(crate) is_complete: watch::Receiver<bool>,
+    /// The data directory.
+    pub(crate) folder: PathBuf,
     pub(crate) metrics: Metrics,
+}
+
+/// What the last review saw.
+#[derive(Debug)]
+struct Reviewed {
+    changes: Changes,
+    snapshot: Snapshot,
+    catalog_index: u64,
 }
 
 impl Alerter {
@@ -75,87 +90,132 @@ impl Alerter {
         stop: CancellationToken,
     ) {
         let valid_for = self.resend_interval * 4;
-        let peers: Vec<_> =
-            clients.into_iter().map(|client| Peer::new(client, valid_for, &self.metrics)).collect();
-        let send = |alerts: &[Arc<Alert>]| peers.iter().for_each(|peer| peer.enqueue(alerts));
-        let reporting = async {
-            let mut ticks = interval(REVIEW_EVERY);
-            loop {
-                ticks.tick().await;
-                let is_delivering = peers.iter().any(Peer::is_accepting);
-                for name in self.rules.names() {
-                    let gauge = self.metrics.alerts_direct.with_label_values(&[name]);
-                    gauge.set(is_delivering.into());
-                }
+        let opening = |client| Peer::open(client, valid_for, &self.folder, &self.metrics);
+        let peers = join_all(clients.into_iter().map(opening)).await;
+        let send = |alerts: &[Arc<Alert>]| {
+            for peer in &peers {
+                peer.delivery.extend(alerts.iter().cloned());
             }
         };
+        let mut receipts = Receipts::default();
+        let report = |ledger: &Ledger| self.report(ledger, &peers, &mut receipts);
+        let closed = CancellationToken::new();
+        let evaluating = async {
+            Box::pin(self.evaluate(events, send, report, &stop)).await;
+            closed.cancel();
+        };
         let contacting = join_all(peers.iter().map(|peer| peer.contact(self.resend_interval)));
-        tokio::select! {
-            () = self.evaluate(events, send) => {}
-            () = reporting => {}
-            _ = contacting => {}
-            _ = join_all(peers.iter().map(|peer| peer.deliver(&stop))) => {}
+        let delivering = join_all(peers.iter().map(|peer| peer.delivery.run(peer, &closed)));
+        tokio::join!(evaluating, delivering, closed.run_until_cancelled(contacting));
+    }
+
+    /// Sets the gauges of what fires and what has been delivered.
+    fn report(&self, ledger: &Ledger, peers: &[Peer], receipts: &mut Receipts) {
+        let delivered = receipts::delivered(peers, self.resend_interval * 3 / 2);
+        let (arrived, missing): (Vec<_>, Vec<_>) =
+            ledger.firing().partition(|alert| delivered.contains(&alert.labels));
+        receipts.show(
+            &arrived.iter().map(|alert| Labels::clone(&alert.labels)).collect(),
+            &self.metrics,
+        );
+        let is_accepted = peers.iter().any(Peer::is_accepting);
+        for &name in self.rules.names() {
+            // Without the statuses of other daemons, it may not know that a whole check is down.
+            let is_blind = name == rules::CHECK_DOWN && self.observed.is_catalog_stale();
+            let is_missing = missing.iter().any(|alert| label(&alert.labels, "alertname") == name);
+            let gauge = self.metrics.alerts_direct.with_label_values(&[name]);
+            gauge.set((is_accepted && !is_blind && !is_missing).into());
+        }
+        for severity in rules::SEVERITIES {
+            let gauge = self.metrics.alerts.with_label_values(&["firing", severity]);
+            set_count(&gauge, ledger.firing().filter(|alert| alert.severity() == severity).count());
         }
     }
 
-    /// Calls `send` with every alert that begins, ends or is due again.
-    async fn evaluate(&self, mut events: Subscription, send: impl Fn(&[Arc<Alert>])) {
-        let mut ledger = Ledger::load(&self.file).await;
-        let mut changes = self.check_table.changes();
-        let (mut resend, mut review) = (interval(self.resend_interval), interval(REVIEW_EVERY));
+    /// Calls `send` with every alert that begins, ends or is due again, and `report` every second.
+    async fn evaluate(
+        &self,
+        mut events: Subscription,
+        send: impl Fn(&[Arc<Alert>]),
+        mut report: impl FnMut(&Ledger),
+        stop: &CancellationToken,
+    ) {
+        let mut ledger = Ledger::load(&self.folder.join(FILE)).await;
+        let changes = self.observed.check_table.changes();
+        let mut reviewed = Reviewed { changes, snapshot: Snapshot::default(), catalog_index: 0 };
+        // Not at once: what fired before the start may have recovered, and expired in Alertmanager.
+        let mut resend = interval_at(Instant::now() + self.resend_interval, self.resend_interval);
+        let mut review = interval(REVIEW_EVERY);
         for ticks in [&mut resend, &mut review] {
             ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         }
-        let (mut was_complete, mut is_saved) = (false, true);
+        let mut is_saved = true;
         loop {
-            let (mut services, mut is_resend) = (BTreeSet::new(), false);
-            let mut recovered = Recovered::new();
+            let (mut services, mut recovered) = (BTreeSet::new(), Recovered::new());
+            let (mut is_resend, mut is_review, mut is_last) = (false, false, false);
             tokio::select! {
-                // In this order, a start sends each alert once.
                 biased;
+                () = stop.cancelled() => is_last = true,
                 _ = resend.tick() => is_resend = true,
-                _ = review.tick() => {
-                    services = self.to_review(&ledger, &mut changes, was_complete);
-                    services.extend(self.cluster.iter().flat_map(|cluster| cluster.take_changed()));
-                    services.extend(ledger.settling(clock::now()));
-                    was_complete = *self.is_complete.borrow();
-                    if !is_saved {
-                        is_saved = self.save(&ledger).await;
-                    }
-                }
+                _ = review.tick() => is_review = true,
                 Some(event) = events.next() => self.note(event, &mut services, &mut recovered),
             }
             while let Some(event) = events.try_next() {
                 self.note(event, &mut services, &mut recovered);
             }
-            if is_resend {
-                services.extend(self.check_table.services().into_iter().chain(ledger.services()));
-            }
             let started = Instant::now();
+            if is_review {
+                services.extend(self.to_review(&ledger, &mut reviewed));
+            }
+            if is_resend {
+                let all = self.observed.check_table.services();
+                services.extend(all.into_iter().chain(ledger.services()));
+            }
             let news = self.update(&mut ledger, services, &recovered).await;
             is_saved &= news.is_empty();
-            send(&if is_resend { ledger.due(clock::now()) } else { news });
-            sleep(started.elapsed() * REST).await;
+            send(&news);
+            if is_resend {
+                send(&ledger.due(clock::now()));
+            }
+            if is_review {
+                report(&ledger);
+            }
+            let rest = started.elapsed() * REST;
+            if !is_saved && (is_review || is_last) {
+                is_saved = self.save(&ledger).await;
+            }
+            if is_last {
+                return;
+            }
+            stop.run_until_cancelled(sleep(rest)).await;
         }
     }
 
-    /// The services whose alerts may have changed without an event: all until every source has
-    /// listed, then those that may have lost a target.
-    fn to_review(
-        &self,
-        ledger: &Ledger,
-        changes: &mut Changes,
-        was_complete: bool,
-    ) -> BTreeSet<ServiceName> {
-        let has_changed = changes.are_there();
-        if has_changed {
-            changes.look();
+    /// The services whose alerts may have changed without an event.
+    fn to_review(&self, ledger: &Ledger, reviewed: &mut Reviewed) -> BTreeSet<ServiceName> {
+        let observed = &self.observed;
+        let mut services: BTreeSet<_> = ledger.settling(clock::now()).collect();
+        let before = std::mem::replace(&mut reviewed.snapshot, observed.snapshot());
+        let mut has_changed = reviewed.changes.are_there();
+        reviewed.changes.look();
+        if let Some(cluster) = &observed.cluster {
+            services.extend(cluster.take_changed());
+            let index = cluster.index();
+            has_changed |= std::mem::replace(&mut reviewed.catalog_index, index) != index;
         }
-        match (was_complete, has_changed) {
-            (false, _) => ledger.services().chain(self.check_table.services()).collect(),
-            (true, true) => ledger.services().collect(),
-            (true, false) => BTreeSet::new(),
+        if !before.is_complete {
+            services.extend(observed.check_table.services());
         }
+        // A probe that confirms a restored status has no event either.
+        let survey = &reviewed.snapshot.survey;
+        if before.is_starting || !Arc::ptr_eq(&before.survey, survey) {
+            services.extend(survey.values().map(|(service, _)| service.clone()));
+            has_changed = true;
+        }
+        if has_changed || !before.is_complete {
+            services.extend(ledger.services());
+        }
+        services
     }
 
     /// Adds the services that an event may have changed the alerts of.
@@ -168,7 +228,11 @@ impl Alerter {
         if let Ok(event) = &event
             && event.transition.from == Status::Critical
             && matches!(event.transition.cause, Cause::Probe { .. })
-            && self.check_table.check(&event.transition.key).is_some_and(|it| it.slot.is_shared())
+            && self
+                .observed
+                .check_table
+                .check(&event.transition.key)
+                .is_some_and(|it| it.slot.is_shared())
         {
             let Transition { service, key, .. } = &event.transition;
             recovered.entry(service.clone()).or_default().push(key.clone());
@@ -177,7 +241,7 @@ impl Alerter {
             // A target that passes for the first time changes little, and a start has many.
             Ok(event) if (event.transition.from, event.transition.to) == FIRST_PASS => {}
             Ok(event) => drop(services.insert(event.transition.service.clone())),
-            Err(Missed(_)) => services.extend(self.check_table.services()),
+            Err(Missed(_)) => services.extend(self.observed.check_table.services()),
         }
     }
 
@@ -190,35 +254,31 @@ impl Alerter {
     ) -> Vec<Arc<Alert>> {
         let mut changed = Vec::new();
         for service in services {
-            let is_complete = *self.is_complete.borrow();
-            let instances = self.check_table.service(service.as_str());
-            let shared = self.cluster.as_ref().map(|cluster| cluster.of_service(&service));
+            let snapshot = self.observed.snapshot();
+            let instances = self.observed.check_table.service(service.as_str());
+            let shared = self.observed.cluster.as_ref().map(|cluster| cluster.of_service(&service));
             let (shared, now) = (shared.unwrap_or_default(), clock::now());
+            let seen = Service { instances: &instances, shared: &shared, snapshot: &snapshot };
             let mut take = |mut findings: Findings| {
-                findings.elsewhere.is_stale = self.cluster.as_ref().is_some_and(|it| it.is_stale());
-                ledger.update(&service, findings, is_complete, now)
+                findings.elsewhere.is_stale = self.observed.is_catalog_stale();
+                ledger.update(&service, findings, snapshot.is_complete, now)
             };
             // A check that recovers as soon as it has arrived has alerts that only its former owner
             // has sent. They must be known here to be ended.
             let inherited = recovered.get(&service);
-            let inherited =
-                inherited.map(|keys| self.rules.evaluate_as_if(&instances, &shared, keys, now));
+            let inherited = inherited.map(|keys| self.rules.evaluate(seen, keys, now));
             let earlier = inherited.map(&mut take).unwrap_or_default();
-            let news = take(self.rules.evaluate(&instances, &shared, now));
+            let news = take(self.rules.evaluate(seen, &[], now));
             let latest: BTreeSet<_> = news.iter().map(|alert| Arc::clone(&alert.labels)).collect();
             changed.extend(earlier.into_iter().filter(|alert| !latest.contains(&alert.labels)));
             changed.extend(news);
             yield_now().await;
         }
-        for severity in rules::SEVERITIES {
-            let gauge = self.metrics.alerts.with_label_values(&["firing", severity]);
-            set_count(&gauge, ledger.firing(severity));
-        }
         changed
     }
 
     async fn save(&self, ledger: &Ledger) -> bool {
-        let saved = files::replace(self.file.clone(), ledger.to_json()).await;
+        let saved = files::replace(self.folder.join(FILE), ledger.to_json()).await;
         saved.inspect_err(|error| warn!(%error, "Cannot save the firing alerts")).is_ok()
     }
 }

@@ -16,11 +16,11 @@ use crate::{
 #[serde(deny_unknown_fields, default)]
 #[non_exhaustive]
 pub struct Alerting {
-    /// Labels of every alert, besides `job: rollcall`, which they may replace. Daemons that probe the
-    /// same targets need a label that differs, or one resolves the alerts of the other.
+    /// Labels of every alert, besides `job: rollcall`, which they may replace. An alert about a
+    /// daemon's own targets also has the label `daemon`, which is `node_name` unless it is set here.
     pub labels: BTreeMap<String, String>,
-    /// Whether to send `RollcallCheckDown`, which takes the instances that this daemon probes for
-    /// all of their service. Default: true, unless `kubernetes.enabled` is.
+    /// Whether to send `RollcallCheckDown`, which takes the instances that this daemon probes, and
+    /// in a cluster those in the catalog, for all of their service. Default: true, unless `kubernetes.enabled` is.
     pub check_down: Option<bool>,
     /// How often firing alerts are sent again, 1s to 1h. Alertmanager ends an alert that it has not
     /// heard of for four such intervals.
@@ -64,7 +64,7 @@ impl Alerting {
 pub struct Webhook {
     /// The URL. Only its scheme, host and port appear in logs and metrics. Required.
     pub url: String,
-    /// The only services whose changes are posted. Default: all.
+    /// The only services whose changes are posted, by name or by a pattern such as `shop-*`. Default: all.
     #[serde(default)]
     pub services: Vec<String>,
     /// The credentials to send. Default: none.

@@ -1,76 +1,367 @@
-//! Posts every change of status to a URL, one by one and in order.
+//! Posts the changes of checks to a URL.
+//!
+//! An event is posted as it comes. Besides, what the receiver was told last is compared with the
+//! present state, and any difference is posted too. That covers all that has no event: a removed
+//! check, a stale one, events that came too fast, and whatever happened around a restart.
 
-use std::sync::Arc;
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap},
+    path::Path,
+    sync::Arc,
+    time::Duration,
+};
 
+use arcstr::ArcStr;
+use serde_json::Value;
+use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
-use super::queue::{Overflow, Queue, Receiver};
+mod change;
+#[cfg(test)]
+mod tests;
+
+use self::change::{Change, REMOVED, Subject};
+use super::{
+    Webhook,
+    delivery::{self, Delivery, Receiver},
+    observed::{Condition, Evidence, Observed, Snapshot},
+};
 use crate::{
-    model::{Cause, Status, Transition},
-    monitor::events::{Event, Missed, Subscription},
+    model::{Cause, CheckKey, Outcome, ServiceName, Status, Transition, clock, pattern},
+    monitor::{
+        checks::Check,
+        events::{Event, Missed, Subscription},
+    },
     runtime::{
         metrics::outbound::Outbound as Metrics,
         outbound::{Client, Error},
     },
 };
 
-/// How many changes may wait; beyond that the oldest are dropped.
-const CAPACITY: usize = 10_000;
+/// How often the receiver's knowledge is compared with the present state, if either has changed.
+const REVIEW_EVERY: Duration = Duration::from_secs(1);
 
-/// One webhook.
-pub(crate) struct Poster<F> {
-    pub(crate) client: Client,
-    /// The only services whose changes are posted; all if there are none.
-    pub(crate) services: Vec<String>,
-    /// Makes the JSON of a change.
-    pub(crate) encode: F,
+/// That takes at most one part in this many of the time.
+const REVIEW_SHARE: u32 = 10;
+
+/// For how long after lost events a difference of a shared check is taken for one of them.
+const AFTER_LOSS: Duration = Duration::from_secs(30);
+
+/// Makes the JSON object of an event.
+pub(crate) type Encode = fn(&Event) -> Value;
+
+/// The task of one webhook.
+#[derive(Debug)]
+pub(crate) struct Poster {
+    observed: Arc<Observed>,
+    /// Patterns of the only services whose changes are posted; all if there are none.
+    services: Vec<String>,
+    encode: Encode,
+    delivery: Delivery<Change>,
 }
 
-impl<F: Fn(&Event) -> Vec<u8> + Sync> Poster<F> {
-    pub(crate) async fn run(
-        self,
-        mut events: Subscription,
-        metrics: Metrics,
-        stop: CancellationToken,
+/// What is remembered from one review to the next.
+#[derive(Debug, Default)]
+struct Review {
+    /// What should be posted, if that is still so next time. Until then its event may come.
+    differences: BTreeMap<Subject, &'static str>,
+    /// Shared checks whose last post may have arrived after a newer one of another daemon.
+    late: BTreeSet<Subject>,
+    lost_events: Option<Instant>,
+    /// Whether something has to be looked at again although nothing changes.
+    is_open: bool,
+}
+
+/// Where a check is now.
+enum Found {
+    Here(Arc<Check>, Condition),
+    /// Another daemon probes it.
+    Elsewhere(Status),
+    Gone,
+    NotKnownYet,
+}
+
+/// The statuses in the catalog, by service.
+type Catalog = HashMap<ServiceName, HashMap<(ArcStr, ArcStr), Status>>;
+
+impl Poster {
+    /// Continues with the receiver's file in `folder`. `earlier` are the webhooks listed before it.
+    pub(crate) async fn open(
+        (config, earlier): (&Webhook, &[Webhook]),
+        (name, metrics): (&str, &Metrics),
+        folder: &Path,
+        observed: Arc<Observed>,
+        encode: Encode,
+    ) -> Self {
+        let nth = earlier.iter().filter(|other| other.url == config.url).count();
+        let file = delivery::path(folder, "webhook", &config.url, nth);
+        let delivery = Delivery::open(name, file, metrics.notifications(name)).await;
+        Self { observed, services: config.services.clone(), encode, delivery }
+    }
+
+    pub(crate) async fn run(self, client: Client, events: Subscription, stop: CancellationToken) {
+        self.run_with(&client, events, &stop).await;
+    }
+
+    async fn run_with(
+        &self,
+        receiver: &impl Receiver<Change>,
+        events: Subscription,
+        stop: &CancellationToken,
     ) {
-        let metrics = metrics.notifications(self.client.name());
-        let queue = Queue::new(CAPACITY, Overflow::DropFirst, metrics);
+        let closed = CancellationToken::new();
         let following = async {
-            while let Some(event) = events.next().await {
-                match event {
-                    Ok(event) if is_wanted(&event.transition, &self.services) => {
-                        queue.extend([(event.sequence, event)]);
-                    }
-                    Ok(_) => {}
-                    Err(Missed(count)) => queue.metrics.dropped.inc_by(count),
-                }
-            }
+            self.follow(events, stop).await;
+            closed.cancel();
         };
-        // Following goes on while the queue is drained after `stop`.
-        tokio::select! {
-            biased;
-            () = following => {}
-            () = queue.deliver(&self, &stop) => {}
+        tokio::join!(following, self.delivery.run(receiver, &closed));
+    }
+
+    async fn follow(&self, mut events: Subscription, stop: &CancellationToken) {
+        let mut review = Review { is_open: true, ..Review::default() };
+        {
+            let outbox = self.delivery.outbox();
+            review.late.extend(outbox.subjects().filter(|it| outbox.is_waiting(it)).cloned());
+        }
+        let mut changes = self.observed.check_table.changes();
+        let (mut due, mut survey) = (Instant::now() + REVIEW_EVERY, Arc::default());
+        loop {
+            tokio::select! {
+                Some(event) = events.next() => self.take(event, &mut review),
+                () = sleep_until(due) => {}
+                () = stop.cancelled() => {}
+            }
+            while let Some(event) = events.try_next() {
+                self.take(event, &mut review);
+            }
+            if stop.is_cancelled() {
+                return;
+            }
+            let began = Instant::now();
+            if began < due {
+                continue;
+            }
+            let snapshot = self.observed.snapshot();
+            if review.is_open || changes.are_there() || !Arc::ptr_eq(&survey, &snapshot.survey) {
+                changes.look();
+                self.review(&mut review, &snapshot);
+                survey = snapshot.survey;
+            }
+            due = began + REVIEW_EVERY.max(began.elapsed() * REVIEW_SHARE);
         }
     }
-}
 
-/// Changes of the observed status are, except that a new check passes.
-fn is_wanted(transition: &Transition, services: &[String]) -> bool {
-    matches!(transition.cause, Cause::Probe { .. } | Cause::Operator { .. })
-        && (transition.from, transition.to) != (Status::Unknown, Status::Passing)
-        && (services.is_empty() || services.iter().any(|name| name == transition.service.as_str()))
-}
-
-impl<F: Fn(&Event) -> Vec<u8> + Sync> Receiver<Arc<Event>> for Poster<F> {
-    const BATCH: usize = 1;
-
-    fn name(&self) -> &str {
-        self.client.name()
+    /// Posts a change of the observed status, unless the receiver knows it.
+    fn take(&self, event: Result<Arc<Event>, Missed>, review: &mut Review) {
+        let Ok(event) = event else {
+            (review.lost_events, review.is_open) = (Some(Instant::now()), true);
+            return;
+        };
+        let Transition { service, key, from, to, cause, .. } = &event.transition;
+        if !matches!(cause, Cause::Probe { .. } | Cause::Operator { .. }) {
+            return;
+        }
+        let subject = Subject::new(service, key);
+        let told = self.delivery.outbox().latest(&subject).cloned();
+        // What has been announced is followed to its end, also if the filter has changed.
+        if told.is_none()
+            && (!self.wants(service) || (*from, *to) == (Status::Unknown, Status::Passing))
+        {
+            return;
+        }
+        review.differences.remove(&subject);
+        review.late.remove(&subject);
+        // A shared check that has left since is one whose id names a node.
+        let is_shared = match self.observed.check_table.check(key) {
+            Some(check) => check.slot.is_shared(),
+            None => self.observed.cluster.is_some() && key.instance.as_str().contains('/'),
+        };
+        // Other daemons may have posted about a shared check since this one did.
+        if is_shared || told.as_ref().is_none_or(|told| told.to != to.as_str()) {
+            let mut body = (self.encode)(&event);
+            if let Some(told) = told.filter(|told| !is_shared && told.to != from.as_str()) {
+                body["from"] = told.to.as_str().into();
+            }
+            self.delivery.outbox().skip_to(event.sequence.saturating_sub(1));
+            self.post(subject, body, is_shared);
+        }
     }
 
-    async fn send(&self, batch: &[Arc<Event>]) -> Result<(), Error> {
-        self.client.ready().await;
-        self.client.post_json((self.encode)(&batch[0])).await
+    fn wants(&self, service: &ServiceName) -> bool {
+        self.services.is_empty() || pattern::any_matches(&self.services, service.as_str())
+    }
+
+    fn post(&self, subject: Subject, mut body: Value, is_shared: bool) {
+        // Receivers tell repetitions by it, so a change that has no event needs one of its own.
+        body["sequence"] = (self.delivery.outbox().serial() + 1).into();
+        let to = body["to"].as_str().unwrap_or_default().into();
+        self.delivery.extend([Arc::new(Change { subject, to, is_shared, body: body.to_string() })]);
+    }
+
+    /// Compares all that the receiver knows, or should know, with the present state.
+    fn review(&self, review: &mut Review, snapshot: &Snapshot) {
+        let mut subjects: BTreeSet<_> = self.delivery.outbox().subjects().cloned().collect();
+        let surveyed = snapshot.survey.iter().filter(|(_, (service, _))| self.wants(service));
+        subjects.extend(surveyed.map(|(key, (service, _))| Subject::new(service, key)));
+        subjects.extend(review.late.iter().cloned());
+        review.lost_events.take_if(|at| at.elapsed() > AFTER_LOSS);
+        let before = std::mem::take(&mut review.differences);
+        review.is_open = snapshot.is_starting;
+        let mut catalog = Catalog::new();
+        for subject in subjects {
+            let Some((service, key)) = subject.parse() else { continue };
+            let told = self.delivery.outbox().latest(&subject).cloned();
+            let may_be_shared = told.as_ref().is_none_or(|told| told.is_shared);
+            let found = self.find((&service, &key), may_be_shared, snapshot, &mut catalog);
+            let Some(to) = self.difference(&subject, told.as_deref(), &found, review) else {
+                continue;
+            };
+            if before.get(&subject) == Some(&to) {
+                let from = told.as_ref().map_or(Status::Passing.as_str(), |told| told.to.as_str());
+                let mut body = self.describe(service, key, &found);
+                (body["from"], body["to"]) = (from.into(), to.into());
+                let is_shared = match &found {
+                    Found::Here(check, _) => check.slot.is_shared(),
+                    Found::Elsewhere(_) | Found::Gone | Found::NotKnownYet => may_be_shared,
+                };
+                review.late.remove(&subject);
+                self.post(subject, body, is_shared);
+            } else {
+                review.differences.insert(subject, to);
+            }
+            review.is_open = true;
+        }
+    }
+
+    fn find(
+        &self,
+        (service, key): (&ServiceName, &CheckKey),
+        may_be_shared: bool,
+        snapshot: &Snapshot,
+        catalog: &mut Catalog,
+    ) -> Found {
+        if let Some(check) =
+            self.observed.check_table.check(key).filter(|it| it.service == *service)
+        {
+            let condition = snapshot.condition(&check);
+            return Found::Here(check, condition);
+        }
+        let cluster = self.observed.cluster.as_ref().filter(|_| may_be_shared);
+        if !snapshot.is_complete || cluster.is_some_and(|cluster| cluster.is_stale()) {
+            return Found::NotKnownYet;
+        }
+        let Some(cluster) = cluster else { return Found::Gone };
+        let statuses = catalog.entry(service.clone()).or_insert_with(|| {
+            let all = cluster.of_service(service).into_iter();
+            let id = |check: Option<crate::model::CheckId>| check.map(|it| it.shared());
+            all.map(|it| ((it.instance.shared(), id(it.check).unwrap_or_default()), it.status))
+                .collect()
+        });
+        let status = |check| statuses.get(&(key.instance.shared(), check)).copied();
+        match status(key.check.shared()).or_else(|| status(ArcStr::new())) {
+            Some(Status::Unknown) => Found::NotKnownYet,
+            Some(status) => Found::Elsewhere(status),
+            None => Found::Gone,
+        }
+    }
+
+    /// What has to be posted about a check, as its `to`.
+    fn difference(
+        &self,
+        subject: &Subject,
+        told: Option<&Change>,
+        found: &Found,
+        review: &mut Review,
+    ) -> Option<&'static str> {
+        let (status, is_here) = match found {
+            Found::Here(_, Condition { evidence: Evidence::Awaited, .. }) | Found::NotKnownYet => {
+                review.is_open = true;
+                return None;
+            }
+            Found::Gone => {
+                review.late.remove(subject);
+                return told.map(|_| REMOVED);
+            }
+            Found::Here(_, Condition { evidence: Evidence::Overdue, .. }) => {
+                (Status::Unknown, true)
+            }
+            Found::Here(_, condition) => (condition.status, true),
+            Found::Elsewhere(status) => (*status, false),
+        };
+        let known = told.map_or(Status::Passing.as_str(), |told| told.to.as_str());
+        let (is_same, is_waiting) =
+            (known == status.as_str(), self.delivery.outbox().is_waiting(subject));
+        if !is_here && is_waiting {
+            review.late.insert(subject.clone());
+            review.is_open = true;
+        } else if is_same && !is_waiting {
+            review.late.remove(subject);
+        }
+        // The daemon that commits a transition of a shared check posts it, and no other.
+        let is_left_to_owner = !matches!(found, Found::Here(check, _) if !check.slot.is_shared())
+            && !review.late.contains(subject)
+            && !(is_here && review.lost_events.is_some())
+            && ![known, status.as_str()].contains(&Status::Unknown.as_str());
+        if !is_left_to_owner {
+            return (!is_same).then(|| status.as_str());
+        }
+        if is_waiting {
+            review.is_open = true;
+        } else if !(is_same && is_here) {
+            // Whoever has the check when it is removed has to say so.
+            let to = if is_here { status } else { Status::Passing }.as_str().into();
+            let change =
+                Change { subject: subject.clone(), to, is_shared: true, body: String::new() };
+            self.delivery.assume(&Arc::new(change));
+        }
+        None
+    }
+
+    /// The body for a change without an event, with the best evidence that there is.
+    fn describe(&self, service: ServiceName, key: CheckKey, found: &Found) -> Value {
+        let (mut at, mut last) = (clock::now(), None);
+        let (reason, detail) = match found {
+            Found::Here(check, Condition { evidence: Evidence::Overdue, status }) => {
+                let stats = check.slot.read();
+                let is_inconclusive = matches!(stats.last_outcome, Some(Outcome::Inconclusive(_)));
+                let reason = if *status == Status::Unknown { "no_result" } else { "stale" };
+                (reason, stats.detail.filter(|_| is_inconclusive).map(String::from))
+            }
+            Found::Here(check, Condition { status: Status::Maintenance, .. }) => {
+                let view = self.observed.check_table.instance(check.instance.as_str());
+                ("operator", view.and_then(|view| view.maintenance).map(|it| it.to_string()))
+            }
+            Found::Here(check, _) => {
+                let stats = check.slot.read();
+                at = stats.changed.unwrap_or(at);
+                last = check.slot.attempts().pop().map(|last| (last, stats.streak.len()));
+                let reason = stats.last_outcome.and_then(Outcome::reason);
+                (reason.map_or("ok", |reason| reason.as_str()), stats.detail.map(String::from))
+            }
+            Found::Elsewhere(_) => ("catalog", Some("another daemon probes the check".to_owned())),
+            Found::Gone | Found::NotKnownYet => (REMOVED, None),
+        };
+        let cause = match last {
+            Some((last, consecutive)) => Cause::Probe { observation: last.into(), consecutive },
+            None => Cause::Operator { reason: ArcStr::new() },
+        };
+        let (from, to) = (Status::Unknown, Status::Unknown);
+        let transition = Transition { service, key, from, to, at, cause };
+        let mut body = (self.encode)(&Event { sequence: 0, transition });
+        body["reason"] = reason.into();
+        match detail {
+            Some(detail) => body["detail"] = detail.into(),
+            None => drop(body.as_object_mut().map(|fields| fields.remove("detail"))),
+        }
+        body
+    }
+}
+
+impl Receiver<Change> for Client {
+    async fn send(&self, batch: &[Arc<Change>]) -> Result<(), Error> {
+        for change in batch {
+            self.post_json(change.body.clone().into_bytes()).await?;
+        }
+        Ok(())
     }
 }

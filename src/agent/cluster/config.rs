@@ -28,8 +28,8 @@ pub struct Config {
     pub(crate) forget_after: Period,
     /// How many daemons must see a shared check fail before it is published as critical.
     pub(crate) quorum: Quorum,
-    /// Names of services in `services` that the cluster probes together, each instance from one
-    /// daemon. Every daemon needs the same definitions of them.
+    /// The services in `services` that the cluster probes together, each instance from one daemon, by
+    /// name or by a pattern such as `api-*`. Every daemon needs the same definitions of them.
     pub(crate) shared_services: Vec<String>,
 }
 

@@ -36,7 +36,7 @@ use self::{
 use super::Cluster;
 use crate::{
     agent::Agent,
-    model::{CheckKey, ServiceName},
+    model::{CheckKey, ServiceName, pattern},
     monitor::checks::{DirtySet, Registration},
     probe::Prober,
     runtime::{metrics, tasks::Tasks},
@@ -117,7 +117,7 @@ impl Shared {
     pub(in crate::agent) fn configure(&self, registrations: &mut Vec<Registration>) {
         let names = &self.cluster.config.shared_services;
         let shared = registrations.extract_if(.., |Registration { instance, checks }| {
-            if !names.iter().any(|name| name == instance.service.as_str()) {
+            if !pattern::any_matches(names, instance.service.as_str()) {
                 return false;
             }
             let can_be = checks.iter().all(|check| check.definition.probe.pushed().is_none())

@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     api::state::App,
-    model::{ServiceName, clock},
+    model::{ServiceName, clock, pattern},
     monitor::availability::{Availability, Window},
 };
 
@@ -30,8 +30,8 @@ use crate::{
 pub struct StatusPage {
     /// The heading of the page.
     pub title: String,
-    /// The services that it shows, in this order; `shop-*` stands for all whose names begin with
-    /// `shop-`. Whoever can reach `listen.http` or `listen.metrics` sees their names, statuses and
+    /// The services that it shows, in this order, by name or by a pattern such as `shop-*`.
+    /// Whoever can reach `listen.http` or `listen.metrics` sees their names, statuses and
     /// availability. Without any, there is no status page.
     pub services: Vec<String>,
 }
@@ -48,20 +48,22 @@ impl StatusPage {
     }
 
     pub(super) fn shows(&self, service: &str) -> bool {
-        self.services.iter().any(|chosen| {
-            chosen.strip_suffix('*').map_or(chosen == service, |prefix| service.starts_with(prefix))
-        })
+        pattern::any_matches(&self.services, service)
     }
 
     /// One that is named in full is listed even if it has no instance.
     fn list(&self, availability: &Availability) -> Vec<ServiceName> {
-        let expand = |chosen: &String| match chosen.strip_suffix('*') {
-            Some(prefix) => {
-                let mut all = availability.services(prefix);
-                all.retain(|name| name.as_str() != crate::monitor::checks::NODE_INSTANCE);
-                all
+        let expand = |chosen: &String| {
+            if !pattern::has_wildcard(chosen) {
+                return chosen.parse().into_iter().collect();
             }
-            None => chosen.parse().into_iter().collect(),
+            let prefix = chosen.split(['*', '?', '[']).next().unwrap_or_default();
+            let mut all = availability.services(prefix);
+            all.retain(|name| {
+                name.as_str() != crate::monitor::checks::NODE_INSTANCE
+                    && pattern::matches(chosen, name.as_str())
+            });
+            all
         };
         let mut seen = HashSet::new();
         self.services.iter().flat_map(expand).filter(|name| seen.insert(name.clone())).collect()

@@ -72,7 +72,8 @@ pub struct Config {
     /// The time starts over whenever the daemon has doubted itself, because its observations until
     /// then were unreliable.
     pub hold_at_most: Period,
-    /// Services whose failures are never held and do not count towards the limits.
+    /// Services whose failures are never held and do not count towards the limits, by name or by a
+    /// pattern such as `batch-*`.
     pub exempt_services: Vec<String>,
 }
 
@@ -296,7 +297,7 @@ impl Guard {
     /// Whether failures there are never held and do not count.
     fn is_exempt(&self, groups: &Groups) -> bool {
         let is_named = |service: &ServiceName| {
-            self.config.exempt_services.iter().any(|name| name == service.as_str())
+            crate::model::pattern::any_matches(&self.config.exempt_services, service.as_str())
         };
         groups.service.as_ref().is_some_and(is_named)
     }

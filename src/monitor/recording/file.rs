@@ -131,7 +131,11 @@ fn read(recorder: &Recorder, path: &Path) -> io::Result<()> {
     if version != VERSION {
         return Err(io::Error::other(format!("it has the unknown version {version}")));
     }
-    for (name, ring) in &mut recorder.taps().rings {
+    let taps = &mut *recorder.taps();
+    for name in services.keys().filter_map(|name| name.parse().ok()) {
+        taps.admit(&name);
+    }
+    for (name, ring) in &mut taps.rings {
         let entries = services.remove(name.as_str()).unwrap_or_default().into_entries();
         for entry in entries.ok_or_else(|| io::Error::other("it has an invalid entry"))? {
             ring.push(entry);

@@ -24,6 +24,15 @@ pub(crate) enum Error {
     Refused(String),
 }
 
+const NO_SPACE: &str = "database space exceeded";
+
+impl Error {
+    /// Whether etcd takes no more writes until an operator has made room.
+    pub(crate) fn is_full(&self) -> bool {
+        matches!(self, Self::Unknown(text) if text.contains(NO_SPACE))
+    }
+}
+
 /// Why an attempt at one member failed.
 #[derive(Debug)]
 pub(super) enum Failure {
@@ -68,10 +77,12 @@ impl From<Status> for Failure {
             Self::Final(Error::LeaseNotFound)
         } else if says(&["request is too large", "too many operations", "larger than max"]) {
             Self::Final(Error::TooLarge(text))
+        } else if says(&[NO_SPACE]) {
+            // etcd applies the write that crosses its quota.
+            Self::Final(Error::Unknown(text))
         } else if REFUSALS.contains(&status.code()) {
             Self::Final(Error::Refused(text))
         } else {
-            // Also "database space exceeded": etcd applies the write that crosses its quota.
             Self::Unconfirmed(text)
         }
     }

@@ -101,10 +101,12 @@ families! {
         "Daemons of the cluster as this one last saw them: alive or failed.";
     CLUSTER_CATALOG_STALE = "rollcall_cluster_catalog_stale" Gauge Process []
         "1 while the daemon's copy of the catalog does not follow etcd, otherwise 0.";
+    CLUSTER_ETCD_FULL = "rollcall_cluster_etcd_full" Gauge Process []
+        "1 while etcd refuses this daemon's writes for lack of space, otherwise 0.";
     CLUSTER_SYNC_PENDING = "rollcall_cluster_sync_pending" Gauge Process []
         "Instances of this node whose registration or status waits to be written to the catalog.";
     CLUSTER_SYNC_ERRORS = "rollcall_cluster_sync_errors_total" Counter Process []
-        "Failed attempts to write this node's instances to the catalog.";
+        "Failed attempts to write this node's instances to the catalog, and its votes to an etcd that is full.";
     SHARED_SLOTS = "rollcall_shared_slots" Gauge Process []
         "Slots of shared checks that this daemon has claimed, of 4096.";
     SHARED_CHECKS = "rollcall_shared_checks" Gauge Process []
@@ -150,19 +152,21 @@ families! {
     ALERTS = "rollcall_alerts" Gauge Process ["state", "severity"]
         "Alerts that the daemon itself sends to Alertmanager; the state is always firing.";
     ALERTS_DIRECT = "rollcall_alerts_direct" Gauge Process ["alert"]
-        "1 while the daemon sends this alert itself and an Alertmanager accepts its requests, otherwise 0. The shipped rule of that name then leaves the daemon's targets out.";
+        "1 while the daemon sends this alert itself and all of that name arrive, otherwise 0. Rules should use rollcall_alert_delivered.";
+    ALERT_DELIVERED = "rollcall_alert_delivered" Gauge Target ["alert", "service_name", "check", "protocol", "target"]
+        "1 for a firing alert whose last repetition an Alertmanager has accepted; otherwise absent. The shipped rule of that name then stands down. At most 10,000 series.";
     NOTIFICATIONS_SENT = "rollcall_notifications_sent_total" Counter Process ["alertmanager"]
         "Alerts delivered to an Alertmanager, and changes delivered to a webhook.";
     NOTIFICATIONS_ERRORS = "rollcall_notifications_errors_total" Counter Process ["alertmanager"]
         "Notifications in requests that failed with all their retries; a request without alerts counts as one.";
     NOTIFICATIONS_DROPPED = "rollcall_notifications_dropped_total" Counter Process ["alertmanager"]
-        "Notifications given up because the queue was full or the receiver refused them.";
+        "Notifications given up because the receiver refused them, or because the queue was full and they were outdated.";
     NOTIFICATIONS_LATENCY = "rollcall_notifications_latency_seconds" Histogram Process ["alertmanager"]
         "Time to deliver a batch of notifications, with retries.";
     NOTIFICATIONS_QUEUE_LENGTH = "rollcall_notifications_queue_length" Gauge Process ["alertmanager"]
         "Notifications waiting for delivery.";
     NOTIFICATIONS_QUEUE_CAPACITY = "rollcall_notifications_queue_capacity" Gauge Process ["alertmanager"]
-        "Maximum number of notifications waiting for delivery.";
+        "Number of waiting notifications from which on only the latest about each check is kept.";
     TRACE_SPANS = "rollcall_trace_spans_total" Counter Process ["result"]
         "Spans that were exported, or dropped because the collector did not take them in time.";
     OUTBOUND_REQUESTS = "rollcall_outbound_requests_total" Counter Process ["destination", "result"]

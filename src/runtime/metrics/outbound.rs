@@ -30,6 +30,7 @@ pub(crate) struct Outbound {
     pub(crate) spans: IntCounterVec,
     pub(crate) alerts: IntGaugeVec,
     pub(crate) alerts_direct: IntGaugeVec,
+    pub(crate) alert_delivered: IntGaugeVec,
 }
 
 /// The series of one destination.
@@ -75,6 +76,7 @@ impl Outbound {
             spans: counters(registry, &catalogue::TRACE_SPANS)?,
             alerts: gauges(&catalogue::ALERTS)?,
             alerts_direct: gauges(&catalogue::ALERTS_DIRECT)?,
+            alert_delivered: gauges(&catalogue::ALERT_DELIVERED)?,
         })
     }
 

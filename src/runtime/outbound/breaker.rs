@@ -24,6 +24,8 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(300);
 pub(super) struct Breaker {
     state: Mutex<State>,
     series: Series,
+    /// Which errors are worth another attempt, and count towards opening the circuit.
+    pub(super) may_pass: fn(&Error) -> bool,
 }
 
 #[derive(Debug, Default)]
@@ -33,8 +35,8 @@ struct State {
 }
 
 impl Breaker {
-    pub(super) fn new(series: Series) -> Self {
-        Self { state: Mutex::default(), series }
+    pub(super) fn new(series: Series, may_pass: fn(&Error) -> bool) -> Self {
+        Self { state: Mutex::default(), series, may_pass }
     }
 
     /// Whether an attempt may be made now. An open circuit admits one per period.
@@ -55,13 +57,16 @@ impl Breaker {
             None => self.series.successes.inc(),
             Some(_) => self.series.failures.inc(),
         }
-        if let Some(error) = error.filter(|error| error.is_transient()) {
+        if let Some(error) = error.filter(|error| (self.may_pass)(error)) {
             state.failures = state.failures.saturating_add(1);
             let tripped = state.failures >= FAILURES;
             let own = tripped.then(|| OPEN_FOR.mul_f64(rand::random_range(1.0..1.25)));
             let asked = match error {
                 Error::Status { retry_after, .. } => retry_after.map(|d| d.min(LONGEST_PAUSE)),
-                Error::Transport(_) | Error::Timeout(_) | Error::CircuitOpen => None,
+                Error::Connect(_)
+                | Error::Transport(_)
+                | Error::Timeout(_)
+                | Error::CircuitOpen => None,
             };
             state.open_until = own.max(asked).map(|pause| Instant::now() + pause);
         } else {

@@ -1,6 +1,6 @@
 //! Requests to any path of an API, whose answer counts whatever its status.
 
-use std::{error::Error as _, time::Duration};
+use std::time::Duration;
 
 use bytes::Bytes;
 use http::{HeaderMap, Method, Response, Uri};
@@ -44,12 +44,9 @@ impl Client {
         let uri = format!("{base}{}", call.path).parse::<Uri>();
         let mut request = self.request(call.method, call.headers, call.body).map_err(unsent)?;
         *request.uri_mut() = uri.map_err(|error| unsent(Error::transport(&error)))?;
-        match timeout(call.timeout, self.http.request(request)).await {
+        match timeout(call.timeout, self.attempt(request)).await {
             Ok(Ok(response)) => Ok(response),
-            Ok(Err(error)) => Err(Unanswered {
-                is_sent: !error.is_connect(),
-                error: Error::transport(error.source().unwrap_or(&error)),
-            }),
+            Ok(Err(error)) => Err(Unanswered { is_sent: !error.is_unsent(), error }),
             Err(_) => Err(Unanswered { error: Error::Timeout(call.timeout), is_sent: true }),
         }
     }

@@ -1,13 +1,13 @@
 //! Repeats a request that may succeed later, with jittered exponential back-off.
 
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use backon::{BackoffBuilder as _, ExponentialBuilder};
 use http::{HeaderMap, header};
 use tokio::time::sleep;
 
 use super::{Error, breaker::Breaker};
-use crate::model::clock::{self, Timestamp};
+use crate::model::clock;
 
 /// Two retries, after 0.2 to 0.4 s and after 0.8 to 1.6 s.
 const BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
@@ -28,7 +28,7 @@ where
         breaker.admit()?;
         let result = attempt().await;
         breaker.record(result.as_ref().err());
-        let may_pass = result.as_ref().is_err_and(Error::is_transient);
+        let may_pass = result.as_ref().is_err_and(breaker.may_pass);
         let delay = delays.next().map(|delay| delay.max(breaker.pause()));
         match delay.filter(|delay| may_pass && *delay <= LONGEST_WAIT) {
             Some(delay) => sleep(delay).await,
@@ -40,8 +40,7 @@ where
 /// The pause that a response asks for, in seconds or until a date (RFC 9110, 10.2.3).
 pub(super) fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     let text = headers.get(header::RETRY_AFTER)?.to_str().ok()?.trim();
-    text.parse().ok().map(Duration::from_secs).or_else(|| {
-        let date = httpdate::parse_http_date(text).ok()?.duration_since(UNIX_EPOCH).ok()?;
-        Some(Timestamp::default().after(date).since(clock::now()))
-    })
+    let until_date =
+        || Some(super::parse_date(text)?.since(super::date(headers).unwrap_or_else(clock::now)));
+    text.parse().ok().map(Duration::from_secs).or_else(until_date)
 }

@@ -1,8 +1,8 @@
 //! Retries and the circuit breaker in paused time; the client against a server on loopback.
 
-use std::{cell::RefCell, fs};
+use std::{cell::RefCell, fs, net::SocketAddr};
 
-use axum::{Router, routing::post};
+use axum::{Router, extract::ConnectInfo, routing::post};
 use tokio::{net::TcpListener, time::Instant};
 
 use super::*;
@@ -14,7 +14,11 @@ fn metrics() -> Metrics {
 
 fn status(code: u16, retry_after: Option<u64>) -> Result<(), Error> {
     let status = StatusCode::from_u16(code).unwrap();
-    Err(Error::Status { status, retry_after: retry_after.map(Duration::from_secs) })
+    Err(Error::Status {
+        status,
+        retry_after: retry_after.map(Duration::from_secs),
+        reason: String::new(),
+    })
 }
 
 /// Makes a request that gets these answers. Returns its result and the seconds until each attempt.
@@ -34,7 +38,7 @@ async fn request(
 #[tokio::test(start_paused = true)]
 async fn only_what_may_pass_is_repeated_and_ever_later() {
     for (code, attempts) in [(400, 1), (401, 1), (404, 1), (501, 1), (408, 3), (429, 3), (503, 3)] {
-        let breaker = Breaker::new(metrics().of("test"));
+        let breaker = Breaker::new(metrics().of("test"), Error::is_transient);
         let (result, times) = request(&breaker, &[status(code, None)]).await;
         assert_eq!((result, times.len()), (status(code, None), attempts), "{code}");
         if let [_, second, third] = times[..] {
@@ -46,7 +50,7 @@ async fn only_what_may_pass_is_repeated_and_ever_later() {
 
 #[tokio::test(start_paused = true)]
 async fn a_server_is_left_alone_for_as_long_as_it_asks() {
-    let breaker = Breaker::new(metrics().of("test"));
+    let breaker = Breaker::new(metrics().of("test"), Error::is_transient);
     assert_eq!(request(&breaker, &[status(429, Some(3)), Ok(())]).await, (Ok(()), vec![0.0, 3.0]));
     let long = status(503, Some(120));
     assert_eq!(request(&breaker, &[long.clone(), Ok(())]).await, (long, vec![0.0]));
@@ -60,7 +64,7 @@ async fn a_server_is_left_alone_for_as_long_as_it_asks() {
 #[tokio::test(start_paused = true)]
 async fn five_failures_open_the_circuit_and_one_success_closes_it() {
     let series = metrics().of("test");
-    let breaker = Breaker::new(series.clone());
+    let breaker = Breaker::new(series.clone(), Error::is_transient);
     let down = [Err(Error::Timeout(TIMEOUT))];
     assert_eq!((request(&breaker, &down).await.1.len(), series.circuit_open.get()), (3, 0));
     assert_eq!((request(&breaker, &down).await.1.len(), series.circuit_open.get()), (2, 1));
@@ -128,6 +132,38 @@ async fn credentials_are_read_for_every_request() {
     };
     tokio::select! {
         ended = server.into_future() => panic!("{ended:?}"),
+        () = test => {}
+    }
+}
+
+#[tokio::test]
+async fn a_refusal_has_its_reason_and_connections_are_renewed() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}/hook/T0P-SECRET", listener.local_addr().unwrap());
+    let refuse = async |ConnectInfo(peer): ConnectInfo<SocketAddr>, uri: Uri| {
+        (StatusCode::BAD_REQUEST, format!("no text\n in \u{1b}{uri} from {}", peer.port()))
+    };
+    let service =
+        Router::new().fallback(refuse).into_make_service_with_connect_info::<SocketAddr>();
+    let destination = Destination::new(&url, None, &tls::Spec::default()).unwrap();
+    let client = Client::for_notifications(destination, &metrics());
+    let refusal = async || client.post_json(Vec::new()).await.unwrap_err().to_string();
+    let test = async {
+        let first = refusal().await;
+        let expected =
+            r"the server answered 400 Bad Request: no text in \u001b/hook/[hidden] from ";
+        assert!(first.starts_with(expected), "{first}");
+        assert_eq!(refusal().await, first, "the same port");
+        // In steps, so that the connection is never idle for long.
+        for minute in 1..=5 {
+            tokio::time::pause();
+            tokio::time::advance(MAX_CONNECTION_AGE / 5).await;
+            tokio::time::resume();
+            assert_eq!(refusal().await == first, minute < 5, "the port after {minute} minutes");
+        }
+    };
+    tokio::select! {
+        ended = axum::serve(listener, service).into_future() => panic!("{ended:?}"),
         () = test => {}
     }
 }

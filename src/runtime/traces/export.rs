@@ -18,7 +18,7 @@ use opentelemetry_sdk::{
 use prometheus::IntCounter;
 use tokio::{
     sync::mpsc,
-    time::{sleep, timeout},
+    time::{Instant, sleep, timeout},
 };
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
@@ -42,7 +42,9 @@ const GATHER: Duration = Duration::from_secs(1);
 /// The task that exports what a [`Tracer`] records.
 #[derive(Debug)]
 pub(crate) struct Exporter {
-    otlp: SpanExporter,
+    /// With the time when it was made.
+    otlp: (SpanExporter, Instant),
+    resource: Resource,
     protocol: Transport,
     client: Arc<Client>,
     queue: mpsc::Receiver<Vec<SpanData>>,
@@ -57,14 +59,31 @@ pub(crate) fn start(
     metrics: &Metrics,
 ) -> Result<(Tracer, Exporter), String> {
     let client = Arc::new(Client::new(settings.destination.clone(), metrics));
+    let resource = resource(node);
+    let otlp = (connect(settings.protocol, &client, &resource)?, Instant::now());
+    let (sender, queue) = mpsc::channel(QUEUE);
+    let [exported, dropped] =
+        ["exported", "dropped"].map(|it| metrics.spans.with_label_values(&[it]));
+    let tracer = Tracer::new(settings, sender, dropped.clone());
+    Ok((
+        tracer,
+        Exporter { otlp, resource, protocol: settings.protocol, client, queue, exported, dropped },
+    ))
+}
+
+fn connect(
+    protocol: Transport,
+    client: &Arc<Client>,
+    resource: &Resource,
+) -> Result<SpanExporter, String> {
     // The client makes the retries.
     let (builder, once) = (SpanExporter::builder(), RetryPolicy::disabled());
-    let otlp = match settings.protocol {
+    let otlp = match protocol {
         Transport::Http => builder
             .with_http()
             .with_protocol(Otlp::HttpBinary)
-            .with_endpoint(settings.destination.url().as_str())
-            .with_http_client(Http(Arc::clone(&client)))
+            .with_endpoint(client.url().as_str())
+            .with_http_client(Http(Arc::clone(client)))
             .with_retry_policy(once)
             .build(),
         Transport::Grpc => builder
@@ -75,12 +94,8 @@ pub(crate) fn start(
             .build(),
     };
     let mut otlp = otlp.map_err(|error| error.to_string())?;
-    otlp.set_resource(&resource(node));
-    let (sender, queue) = mpsc::channel(QUEUE);
-    let [exported, dropped] =
-        ["exported", "dropped"].map(|it| metrics.spans.with_label_values(&[it]));
-    let tracer = Tracer::new(settings, sender, dropped.clone());
-    Ok((tracer, Exporter { otlp, protocol: settings.protocol, client, queue, exported, dropped }))
+    otlp.set_resource(resource);
+    Ok(otlp)
 }
 
 /// The standard variables take precedence.
@@ -124,8 +139,12 @@ impl Exporter {
         let mut traces = Vec::new();
         self.queue.recv_many(&mut traces, BATCH).await;
         let spans: Vec<_> = traces.into_iter().flatten().collect();
+        // A gRPC channel would stay with its server for ever.
+        if self.otlp.1.elapsed() >= crate::runtime::outbound::MAX_CONNECTION_AGE {
+            self.otlp = (connect(self.protocol, &self.client, &self.resource)?, Instant::now());
+        }
         let attempt = || async {
-            self.otlp.export(spans.clone()).await.map_err(|it| Error::Transport(it.to_string()))
+            self.otlp.0.export(spans.clone()).await.map_err(|it| Error::Transport(it.to_string()))
         };
         let result = match self.protocol {
             Transport::Http => attempt().await,

@@ -1,31 +1,46 @@
-//! An alert, and its form in Alertmanager's API.
+//! An alert, and its forms in Alertmanager's API and on disk.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{borrow::Cow, collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
-use serde::Serialize;
+use arcstr::ArcStr;
+use serde::{Deserialize, Serialize};
 
-use crate::model::clock::Timestamp;
+use crate::{
+    model::clock::{self, Timestamp},
+    sink::delivery::Notification,
+};
 
-/// What identifies an alert. Sets of labels are ordered by `alertname` before anything that varies,
-/// which puts `RollcallCheckDown` ahead of `RollcallTargetDown`.
+/// The label that tells apart the alerts of daemons that each have targets of their own.
+pub(super) const DAEMON: &str = "daemon";
+
+/// After this long, another daemon may have raised an alert with the labels of one that has ended.
+const FRESH_END: Duration = Duration::from_secs(4 * 60);
+
+/// What an alert is about: all its labels but [`DAEMON`].
 pub(super) type Labels = Arc<BTreeMap<String, String>>;
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Alert {
     pub(super) labels: Labels,
+    /// The value of [`DAEMON`]; `None` if other daemons may send the same alert.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) daemon: Option<ArcStr>,
     pub(super) annotations: BTreeMap<String, String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) link: Option<String>,
-    pub(super) since: Timestamp,
+    pub(super) since_ms: i64,
     /// When it was resolved.
-    pub(super) ended: Option<Timestamp>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) ended_ms: Option<i64>,
     /// Whether it is about a shared check, for which another daemon may be responsible later.
+    #[serde(default)]
     pub(super) is_shared: bool,
 }
 
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Postable<'a> {
-    labels: &'a BTreeMap<String, String>,
+    labels: Cow<'a, BTreeMap<String, String>>,
     annotations: &'a BTreeMap<String, String>,
     starts_at: String,
     ends_at: String,
@@ -33,21 +48,94 @@ pub(super) struct Postable<'a> {
     generator_url: Option<&'a str>,
 }
 
+/// The value of a label; empty if there is none.
+pub(super) fn label<'a>(labels: &'a Labels, name: &str) -> &'a str {
+    labels.get(name).map_or("", String::as_str)
+}
+
 impl Alert {
     pub(super) fn severity(&self) -> &str {
-        self.labels.get("severity").map_or("", String::as_str)
+        label(&self.labels, "severity")
     }
 
-    /// The alert as it is posted. If it fires, Alertmanager is to believe that until `expiry`.
-    pub(super) fn postable(&self, expiry: Timestamp) -> Postable<'_> {
-        let end = self.ended.unwrap_or(expiry);
+    pub(super) fn ended(&self, at: Timestamp) -> Arc<Self> {
+        Arc::new(Self { ended_ms: Some(at.millis()), ..self.clone() })
+    }
+
+    /// The alert as it is posted to an Alertmanager whose clock is `skew_ms` ahead. If it fires, that
+    /// is to be believed for `valid_for`.
+    pub(super) fn postable(
+        &self,
+        now: Timestamp,
+        valid_for: Duration,
+        skew_ms: i64,
+    ) -> Postable<'_> {
+        // The clock may have been set back, which must not put an end or a start into the future.
+        let latest = self.ended_ms.map_or(now.millis(), |ended| ended.min(now.millis()));
+        let end = if self.is_end() { latest } else { now.after(valid_for).millis() };
+        let shown =
+            |millis: i64| Timestamp::from_millis(millis.saturating_add(skew_ms)).to_string();
+        let mut labels = Cow::Borrowed(&*self.labels);
+        if let Some(daemon) = &self.daemon {
+            labels.to_mut().insert(DAEMON.to_owned(), daemon.to_string());
+        }
         Postable {
-            labels: &self.labels,
+            labels,
             annotations: &self.annotations,
-            // An alert that ends before it starts is refused, and the clock may have been set back.
-            starts_at: self.since.min(end).to_string(),
-            ends_at: end.to_string(),
+            starts_at: shown(self.since_ms.min(latest)),
+            ends_at: shown(end),
             generator_url: self.link.as_deref(),
         }
+    }
+}
+
+impl Notification for Alert {
+    type Subject = (Labels, Option<ArcStr>);
+
+    const IS_SUPERSEDED: bool = true;
+    const CAPACITY: usize = 100_000;
+    const BATCH: usize = 256;
+
+    fn subject(&self) -> Self::Subject {
+        (Arc::clone(&self.labels), self.daemon.clone())
+    }
+
+    fn is_end(&self) -> bool {
+        self.ended_ms.is_some()
+    }
+
+    /// A page mutes the warnings about its targets, so it begins before them and ends after them.
+    fn rank(&self) -> u8 {
+        match (self.severity() == "critical", self.is_end()) {
+            (true, false) => 0,
+            (false, _) => 1,
+            (true, true) => 2,
+        }
+    }
+
+    fn size(&self) -> usize {
+        let pairs = self.labels.iter().chain(&self.annotations);
+        let texts: usize = pairs.map(|(name, value)| name.len() + value.len() + 6).sum();
+        texts + self.link.as_ref().map_or(0, String::len) + 200
+    }
+
+    /// Whether an alert still fires after a restart is for the probes to say.
+    fn is_saved(&self) -> bool {
+        let is_fresh = |ended| clock::now().since(Timestamp::from_millis(ended)) < FRESH_END;
+        self.ended_ms.is_some_and(|ended| self.daemon.is_some() || is_fresh(ended))
+    }
+
+    fn summary(self: &Arc<Self>) -> Arc<Self> {
+        Arc::clone(self)
+    }
+}
+
+impl fmt::Display for Alert {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let [name, service, check, target] =
+            ["alertname", "service_name", "check", "target"].map(|name| label(&self.labels, name));
+        let state = if self.is_end() { "resolved" } else { "firing" };
+        let colon = if target.is_empty() { "" } else { ":" };
+        write!(f, "{name} {state} for {target}{colon}{check} of {service}")
     }
 }

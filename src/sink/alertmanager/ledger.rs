@@ -1,12 +1,17 @@
 //! The alerts that fire, and those that have ended a short while ago.
 
-use std::{collections::BTreeMap, io, path::Path, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    path::Path,
+    sync::Arc,
+    time::Duration,
+};
 
-use serde::{Deserialize, Serialize};
 use tracing::warn;
 
 use super::{
-    alert::{Alert, Labels},
+    alert::{Alert, DAEMON, Labels, label},
     rules::Findings,
 };
 use crate::model::{
@@ -14,12 +19,17 @@ use crate::model::{
     clock::{self, Timestamp},
 };
 
-/// For how long the end of an alert is repeated, for an Alertmanager that has missed it.
+/// For how long the end of an alert is repeated, for an Alertmanager that restarts before it has
+/// passed it on.
 const RESOLVED_FOR: Duration = Duration::from_secs(15 * 60);
 
 /// How long after a target has moved the catalog is believed about it. A daemon that returns to the
 /// cluster may learn of the move before it learns of the status.
 const SETTLING: Duration = Duration::from_secs(3);
+
+/// How long a page waits for the last of its targets once most are back. They are seen to recover
+/// one by one, and without the page that mutes it, the last would get a ticket.
+const RECOVERY: Duration = Duration::from_secs(90);
 
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
@@ -28,18 +38,10 @@ pub(super) struct Ledger {
     moved: BTreeMap<ServiceName, BTreeMap<Labels, (Arc<Alert>, Timestamp)>>,
     firing: BTreeMap<ServiceName, BTreeMap<Labels, Arc<Alert>>>,
     resolved: BTreeMap<Labels, Arc<Alert>>,
-    /// How many fire, by severity.
-    counts: BTreeMap<String, usize>,
-}
-
-/// A firing alert in the file.
-#[derive(Debug, Serialize, Deserialize)]
-struct Saved {
-    labels: Labels,
-    annotations: BTreeMap<String, String>,
-    since_ms: i64,
-    #[serde(default)]
-    is_shared: bool,
+    /// Those from the file that no probe has confirmed yet.
+    restored: BTreeSet<Labels>,
+    /// The pages that wait for their last targets, with since when.
+    recovering: BTreeMap<ServiceName, BTreeMap<Labels, Timestamp>>,
 }
 
 impl Ledger {
@@ -47,7 +49,7 @@ impl Ledger {
     /// instead of being resolved, so a damaged one does not stop the daemon.
     pub(super) async fn load(path: &Path) -> Self {
         let read = tokio::fs::read(path).await;
-        let saved = read.and_then(|json| Ok(serde_json::from_slice::<Vec<Saved>>(&json)?));
+        let saved = read.and_then(|json| Ok(serde_json::from_slice::<Vec<Alert>>(&json)?));
         let saved = saved.unwrap_or_else(|error| {
             if error.kind() != io::ErrorKind::NotFound {
                 warn!(path = %path.display(), %error, "Cannot read the alerts that were firing");
@@ -55,19 +57,19 @@ impl Ledger {
             Vec::new()
         });
         let mut ledger = Self::default();
-        for Saved { labels, annotations, since_ms, is_shared } in saved {
-            let Some(Ok(service)) = labels.get("service_name").map(|name| name.parse()) else {
-                continue;
-            };
-            let since = Timestamp::from_millis(since_ms);
-            let alert = Alert { labels, annotations, link: None, since, ended: None, is_shared };
-            if is_shared {
+        for mut alert in saved {
+            let Ok(service) = label(&alert.labels, "service_name").parse() else { continue };
+            // Earlier releases kept it among the others, if `alerting.labels` had it.
+            if let Some(daemon) = Arc::make_mut(&mut alert.labels).remove(DAEMON) {
+                alert.daemon = Some(daemon.into());
+            }
+            if alert.is_shared {
                 // Other daemons have probed its target meanwhile.
                 let moved = ledger.moved.entry(service).or_default();
                 moved.insert(Arc::clone(&alert.labels), (alert.into(), clock::now()));
                 continue;
             }
-            *ledger.counts.entry(alert.severity().to_owned()).or_default() += 1;
+            ledger.restored.insert(Arc::clone(&alert.labels));
             ledger
                 .firing
                 .entry(service)
@@ -78,18 +80,11 @@ impl Ledger {
     }
 
     pub(super) fn to_json(&self) -> Vec<u8> {
-        let saved = |alert: &Arc<Alert>| Saved {
-            labels: Arc::clone(&alert.labels),
-            annotations: alert.annotations.clone(),
-            since_ms: alert.since.millis(),
-            is_shared: alert.is_shared,
-        };
         let moved = self.moved.values().flat_map(BTreeMap::values).map(|(alert, _)| alert);
         // An alert about a whole shared check is kept up by the owners of its targets.
         let all = self.firing.values().flat_map(BTreeMap::values).chain(moved);
         let all = all.filter(|alert| !alert.is_shared || alert.labels.contains_key("target"));
-        let all: Vec<_> = all.map(saved).collect();
-        serde_json::to_vec(&all).expect("maps of strings are JSON")
+        serde_json::to_vec(&all.collect::<Vec<_>>()).expect("maps of strings are JSON")
     }
 
     /// The services that have alerts.
@@ -97,16 +92,17 @@ impl Ledger {
         self.firing.keys().chain(self.moved.keys()).cloned()
     }
 
-    /// The services with a target that has just moved.
+    /// The services whose alerts may change by time alone: a target has just moved, or a page waits
+    /// for its last ones.
     pub(super) fn settling(&self, now: Timestamp) -> impl Iterator<Item = ServiceName> {
         let recent = self.moved.iter().filter(move |(_, alerts)| {
             alerts.values().any(|(_, at)| now.since(*at) < SETTLING * 3)
         });
-        recent.map(|(service, _)| service.clone())
+        recent.map(|(service, _)| service).chain(self.recovering.keys()).cloned()
     }
 
-    pub(super) fn firing(&self, severity: &str) -> usize {
-        self.counts.get(severity).copied().unwrap_or(0)
+    pub(super) fn firing(&self) -> impl Iterator<Item = &Arc<Alert>> {
+        self.firing.values().flat_map(BTreeMap::values)
     }
 
     /// Takes over what the rules say about a service, and returns the alerts that have begun or
@@ -118,37 +114,43 @@ impl Ledger {
         is_complete: bool,
         now: Timestamp,
     ) -> Vec<Arc<Alert>> {
-        let Findings { firing, undecided, exists, may_move, elsewhere } = findings;
+        let Findings { firing, undecided, recovering, exists, elsewhere } = findings;
+        let recovering = self.follow_recovery(service, recovering, now);
         let mut before = self.firing.remove(service).unwrap_or_default();
         let mut moved = self.moved.remove(service).unwrap_or_default();
         let (mut after, mut changed) = (BTreeMap::new(), Vec::new());
         for alert in firing {
             moved.remove(&alert.labels);
             let known = before.remove(&alert.labels);
-            let since = known.as_ref().map_or(alert.since, |known| known.since);
-            let alert = Arc::new(Alert { since, ..alert });
-            if known.is_none() {
+            // With another `daemon`, Alertmanager would take it for a new alert.
+            let (since_ms, daemon) = known.as_deref().map_or_else(
+                || (alert.since_ms, alert.daemon.clone()),
+                |known| (known.since_ms, known.daemon.clone()),
+            );
+            let alert = Arc::new(Alert { daemon, since_ms, ..alert });
+            if self.restored.remove(&alert.labels) || known.is_none() {
                 changed.push(Arc::clone(&alert));
                 self.resolved.remove(&alert.labels);
-                *self.counts.entry(alert.severity().to_owned()).or_default() += 1;
             }
             after.insert(Arc::clone(&alert.labels), alert);
         }
         for (labels, alert) in before {
-            let is_open = undecided.contains(&labels) || elsewhere.keeps(&labels);
+            let is_open = undecided.contains(&labels)
+                || recovering.contains(&labels)
+                || elsewhere.keeps(&labels);
             if is_open || !(exists || is_complete) {
                 after.insert(labels, alert);
                 continue;
             }
-            *self.counts.entry(alert.severity().to_owned()).or_insert(1) -= 1;
+            self.restored.remove(&labels);
             if alert.is_shared && elsewhere.owns(&labels) {
                 moved.insert(labels, (alert, now));
                 continue;
             }
-            let alert = Arc::new(Alert { ended: Some(now), ..Alert::clone(&alert) });
+            let alert = alert.ended(now);
             changed.push(Arc::clone(&alert));
             // Repeated later, the end could undo the next alert, which another daemon has sent.
-            if !(alert.is_shared || may_move) {
+            if alert.daemon.is_some() && !alert.is_shared {
                 self.resolved.insert(labels, alert);
             }
         }
@@ -158,9 +160,7 @@ impl Ledger {
             } else {
                 !(undecided.contains(labels) || elsewhere.is_stale)
             };
-            changed.extend(
-                is_over.then(|| Arc::new(Alert { ended: Some(now), ..Alert::clone(alert) })),
-            );
+            changed.extend(is_over.then(|| alert.ended(now)));
             !is_over
         });
         if !moved.is_empty() {
@@ -172,10 +172,32 @@ impl Ledger {
         changed
     }
 
+    /// Those of these pages that fire, and are to wait for their last targets.
+    fn follow_recovery(
+        &mut self,
+        service: &ServiceName,
+        mut pages: BTreeSet<Labels>,
+        now: Timestamp,
+    ) -> BTreeSet<Labels> {
+        let before = self.recovering.remove(service).unwrap_or_default();
+        let since = |labels: &Labels| before.get(labels).copied().unwrap_or(now);
+        let firing = self.firing.get(service);
+        pages.retain(|labels| {
+            firing.is_some_and(|firing| firing.contains_key(labels))
+                && !self.restored.contains(labels)
+                && now.since(since(labels)) < RECOVERY
+        });
+        if !pages.is_empty() {
+            let waiting = pages.iter().map(|labels| (Arc::clone(labels), since(labels)));
+            self.recovering.insert(service.clone(), waiting.collect());
+        }
+        pages
+    }
+
     /// All that is to be sent again.
     pub(super) fn due(&mut self, now: Timestamp) -> Vec<Arc<Alert>> {
-        self.resolved.retain(|_, alert| alert.ended.is_some_and(|at| now.since(at) < RESOLVED_FOR));
-        let firing = self.firing.values().flat_map(BTreeMap::values);
-        firing.chain(self.resolved.values()).cloned().collect()
+        let is_recent = |ended| now.since(Timestamp::from_millis(ended)) < RESOLVED_FOR;
+        self.resolved.retain(|_, alert| alert.ended_ms.is_some_and(is_recent));
+        self.firing().chain(self.resolved.values()).cloned().collect()
     }
 }

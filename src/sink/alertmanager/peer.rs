@@ -1,52 +1,50 @@
-//! One Alertmanager, with a queue of its own, so that a dead one does not delay the others.
+//! One Alertmanager, with an outbox of its own, so that a dead one does not delay the others.
 
 use std::{
+    path::Path,
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering::Relaxed},
+        atomic::{AtomicBool, AtomicI64, Ordering::Relaxed},
     },
     time::Duration,
 };
 
 use tokio::time::sleep;
-use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use super::alert::{Alert, Labels};
+use super::alert::Alert;
 use crate::{
-    model::clock,
+    model::clock::{self, Timestamp},
     runtime::{
         metrics::outbound::Outbound as Metrics,
-        outbound::{Client, Error},
+        outbound::{self, Client, Error},
     },
-    sink::queue::{Overflow, Queue, Receiver},
+    sink::delivery::{self, Delivery, Receiver},
 };
-
-/// How many alerts may wait; beyond that, those about single targets are dropped first.
-const CAPACITY: usize = 100_000;
 
 #[derive(Debug)]
 pub(super) struct Peer {
     client: Client,
-    queue: Queue<Labels, Arc<Alert>>,
+    pub(super) delivery: Delivery<Alert>,
     valid_for: Duration,
     is_accepting: AtomicBool,
+    /// By how many milliseconds its clock is ahead. It judges `endsAt` by that clock.
+    skew_ms: AtomicI64,
 }
 
 impl Peer {
-    pub(super) fn new(client: Client, valid_for: Duration, metrics: &Metrics) -> Self {
-        let queue = Queue::new(CAPACITY, Overflow::DropLast, metrics.notifications(client.name()));
-        Self { client, queue, valid_for, is_accepting: AtomicBool::new(false) }
-    }
-
-    pub(super) fn enqueue(&self, alerts: &[Arc<Alert>]) {
-        if !alerts.is_empty() {
-            self.queue.extend(alerts.iter().map(|one| (Arc::clone(&one.labels), Arc::clone(one))));
-        }
-    }
-
-    pub(super) async fn deliver(&self, stop: &CancellationToken) {
-        self.queue.deliver(self, stop).await;
+    pub(super) async fn open(
+        client: Client,
+        valid_for: Duration,
+        folder: &Path,
+        metrics: &Metrics,
+    ) -> Self {
+        // The name is another if the same URL is listed twice.
+        let url = format!("{} {}", client.url(), client.name());
+        let file = delivery::path(folder, "alertmanager", &url, 0);
+        let delivery =
+            Delivery::open(client.name(), file, metrics.notifications(client.name())).await;
+        Self { client, delivery, valid_for, is_accepting: false.into(), skew_ms: 0.into() }
     }
 
     /// Whether it has accepted the last request.
@@ -54,38 +52,80 @@ impl Peer {
         self.is_accepting.load(Relaxed)
     }
 
-    /// Posts an empty list now and then, so that a wrong URL or password shows before the first
-    /// outage does.
+    /// Posts an empty list now and then, so that a wrong URL, password or clock shows before the
+    /// first outage does.
     pub(super) async fn contact(&self, every: Duration) {
         let mut is_failing = false;
         loop {
             let result = self.send(&[]).await;
             if let Err(error) = &result {
-                self.queue.metrics.errors.inc();
+                self.delivery.metrics.errors.inc();
                 if !is_failing {
-                    warn!(receiver = self.name(), %error, "Alertmanager does not take alerts");
+                    warn!(receiver = self.client.name(), %error, "Alertmanager does not take alerts");
                 }
             }
             is_failing = result.is_err();
             sleep(every).await;
         }
     }
+
+    /// Posts once. Returns whether the answer has shown that the times were wrong.
+    async fn post(&self, batch: &[Arc<Alert>]) -> Result<bool, Error> {
+        self.client.ready().await;
+        let (sent, used) = (clock::now(), self.skew_ms.load(Relaxed));
+        let alerts: Vec<_> =
+            batch.iter().map(|it| it.postable(sent, self.valid_for, used)).collect();
+        let body = serde_json::to_vec(&alerts).expect("maps of strings are JSON");
+        let headers = self.client.post_json(body).await?;
+        let Some(date) = outbound::date(&headers) else { return Ok(false) };
+        let found = skew(used, (sent, clock::now()), date);
+        if self.skew_ms.swap(found, Relaxed) != found && found != 0 {
+            let (receiver, ahead_seconds) = (self.client.name(), found / 1000);
+            warn!(receiver, ahead_seconds, "Alertmanager's clock differs; alerts get its time");
+        }
+        Ok(found != used)
+    }
 }
 
-impl Receiver<Arc<Alert>> for Peer {
-    const BATCH: usize = 256;
-
-    fn name(&self) -> &str {
-        self.client.name()
-    }
-
+impl Receiver<Alert> for Peer {
     async fn send(&self, batch: &[Arc<Alert>]) -> Result<(), Error> {
-        self.client.ready().await;
-        let expiry = clock::now().after(self.valid_for);
-        let alerts: Vec<_> = batch.iter().map(|alert| alert.postable(expiry)).collect();
-        let body = serde_json::to_vec(&alerts).expect("maps of strings are JSON");
-        let result = self.client.post_json(body).await;
+        let mut result = self.post(batch).await;
+        if result == Ok(true) && !batch.is_empty() {
+            result = self.post(batch).await;
+        }
         self.is_accepting.store(result.is_ok(), Relaxed);
-        result
+        result.map(drop)
+    }
+}
+
+/// By how many milliseconds a server's clock is ahead, if it gave this `date` to a request that was
+/// under way between two moments. The `known` value stays as long as it can be true.
+fn skew(known: i64, (sent, answered): (Timestamp, Timestamp), date: Timestamp) -> i64 {
+    // A date is cut to whole seconds, and servers renew it only now and then.
+    const SLACK_MS: i64 = 1000;
+    let least = date.millis() - answered.millis();
+    let most = date.millis() + 1000 - sent.millis();
+    let can_be = |skew: &i64| (least - SLACK_MS..=most + SLACK_MS).contains(skew);
+    // Too little makes an alert end a moment early; too much would delay its resolution.
+    [0, known].into_iter().find(can_be).unwrap_or(least)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_clock_differs_only_if_the_time_of_the_request_cannot_explain_its_date() {
+        let at = Timestamp::from_seconds;
+        for (known, answered, date, expected) in [
+            (0, 1000, 1000, 0),
+            (0, 1009, 1001, 0),
+            (0, 1000, 1300, 300_000),
+            (0, 1000, 700, -300_000),
+            (300_400, 1000, 1300, 300_400),
+            (300_000, 1000, 1000, 0),
+        ] {
+            assert_eq!(skew(known, (at(1000), at(answered)), at(date)), expected, "{known} {date}");
+        }
     }
 }

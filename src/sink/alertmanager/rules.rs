@@ -1,6 +1,6 @@
 //! Which alerts follow from the statuses of a service.
 //!
-//! They have the names, labels and severities of the two rules in `alerts/rollcall.alerts.yml` that
+//! They have the names, labels and severities of the rules in `alerts/rollcall.alerts.yml` that
 //! need no history, so that the same routes and inhibitions apply.
 
 use std::{
@@ -11,18 +11,22 @@ use std::{
 use arcstr::ArcStr;
 use url::Url;
 
-use super::alert::{Alert, Labels};
+use super::alert::{Alert, DAEMON, Labels};
 use crate::{
     model::{CheckId, CheckKey, Outcome, Status, clock::Timestamp},
     monitor::{
-        checks::{Check, InstanceView, discovered},
+        checks::{Check, InstanceView, NODE_INSTANCE, discovered},
         cluster::SharedCheck,
     },
-    sink::Alerting,
+    sink::{
+        Alerting,
+        observed::{Condition, Evidence, Snapshot},
+    },
 };
 
-const CHECK_DOWN: &str = "RollcallCheckDown";
+pub(super) const CHECK_DOWN: &str = "RollcallCheckDown";
 const TARGET_DOWN: &str = "RollcallTargetDown";
+const CHECK_UNKNOWN: &str = "RollcallCheckUnknown";
 
 pub(super) const SEVERITIES: [&str; 2] = ["critical", "warning"];
 
@@ -31,12 +35,33 @@ pub(super) const SEVERITIES: [&str; 2] = ["critical", "warning"];
 pub(crate) struct Rules {
     labels: BTreeMap<String, String>,
     check_down: bool,
-    /// Whether other daemons probe the rest of the targets, and may take over these.
-    may_move: bool,
+    /// The value of the label `daemon`, and whether the settings give it to every alert.
+    daemon: (ArcStr, bool),
+    is_in_cluster: bool,
     runbook_base: String,
     external_url: Option<Url>,
     /// A service that has an alert of its own.
     exempt: &'static str,
+}
+
+/// The daemon that the rules run in.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Place<'a> {
+    pub(crate) node_name: &'a str,
+    /// Whether it knows of all instances of its services.
+    pub(crate) sees_all: bool,
+    pub(crate) is_in_cluster: bool,
+    /// A service that has an alert of its own.
+    pub(crate) exempt: &'static str,
+}
+
+/// One service, as the rules see it.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Service<'a> {
+    pub(super) instances: &'a [InstanceView],
+    /// Its checks in the whole cluster, which all count for its state.
+    pub(super) shared: &'a [SharedCheck],
+    pub(super) snapshot: &'a Snapshot,
 }
 
 /// What the rules say about one service.
@@ -45,10 +70,10 @@ pub(super) struct Findings {
     pub(super) firing: Vec<Alert>,
     /// Alerts that stay as they are, because their targets have no status yet.
     pub(super) undecided: BTreeSet<Labels>,
+    /// Pages whose condition is over, although some of their targets are still critical.
+    pub(super) recovering: BTreeSet<Labels>,
     /// Whether the service has any instance.
     pub(super) exists: bool,
-    /// Whether another daemon may take over its targets, and send alerts with the same labels.
-    pub(super) may_move: bool,
     pub(super) elsewhere: Elsewhere,
 }
 
@@ -92,8 +117,8 @@ impl Elsewhere {
             }
             match check.as_ref().map(|check| found.counts.entry(check.shared()).or_default()) {
                 Some(count) if *status == Status::Critical => count.critical += 1,
-                Some(count) => count.healthy += 1,
-                None => found.unknown += 1,
+                Some(count) if *status != Status::Unknown => count.healthy += 1,
+                Some(_) | None => found.unknown += 1,
             }
         }
         found
@@ -114,7 +139,7 @@ impl Elsewhere {
     /// Whether an alert about a whole check, all of whose targets have moved, may still be true.
     pub(super) fn keeps(&self, labels: &Labels) -> bool {
         let count = labels.get("check").and_then(|check| self.counts.get(check.as_str()));
-        !labels.contains_key("target")
+        labels.get("alertname").is_some_and(|name| name == CHECK_DOWN)
             && count.is_some_and(|it| !it.is_also_here && it.critical + self.unknown > it.healthy)
     }
 }
@@ -125,76 +150,97 @@ struct Tally<'a> {
     critical: Vec<&'a Check>,
     unknown: Vec<&'a Check>,
     healthy: usize,
+    /// Those of unknown status that may soon have one.
+    open: usize,
+    /// Those that have long been without a result, and whether any has been for a short time.
+    overdue: Vec<&'a Check>,
+    is_awaited: bool,
     any: Option<&'a Check>,
 }
 
+impl<'a> Tally<'a> {
+    fn add(&mut self, check: &'a Check, Condition { status, evidence }: Condition) {
+        self.any = Some(check);
+        match status {
+            Status::Critical => self.critical.push(check),
+            Status::Unknown => self.unknown.push(check),
+            Status::Passing | Status::Warning => self.healthy += 1,
+            Status::Maintenance => {}
+        }
+        match evidence {
+            Evidence::Current => {}
+            Evidence::Awaited => {
+                self.open += usize::from(status == Status::Unknown);
+                self.is_awaited = true;
+            }
+            Evidence::Overdue => self.overdue.push(check),
+        }
+    }
+}
+
 impl Rules {
-    /// `sees_all` says whether the daemon probes all instances of its services, unless the settings
-    /// do. No alert is raised for the service `exempt`.
-    pub(crate) fn new(config: &Alerting, sees_all: bool, exempt: &'static str) -> Self {
+    pub(crate) fn new(config: &Alerting, place: Place<'_>) -> Self {
         let mut labels = BTreeMap::from([("job".to_owned(), "rollcall".to_owned())]);
         labels.extend(config.labels.clone());
+        let own = labels.remove(DAEMON);
         Self {
+            daemon: (own.as_deref().unwrap_or(place.node_name).into(), own.is_some()),
             labels,
-            check_down: config.check_down.unwrap_or(sees_all),
-            may_move: !sees_all,
+            check_down: config.check_down.unwrap_or(place.sees_all),
+            is_in_cluster: place.is_in_cluster,
             runbook_base: config.runbook_base.trim_end_matches('/').to_owned(),
             external_url: config.external_url.as_ref().and_then(|url| url.parse().ok()),
-            exempt,
+            exempt: place.exempt,
         }
     }
 
-    /// The names of the alerts that can fire.
+    /// The names of the alerts about outages that can fire.
     pub(super) fn names(&self) -> &'static [&'static str] {
         if self.check_down { &[CHECK_DOWN, TARGET_DOWN] } else { &[TARGET_DOWN] }
     }
 
-    /// `shared` are the service's shared checks in the whole cluster, which all count for its state.
+    /// What follows for a service, if the checks in `failing` are taken as critical.
     pub(super) fn evaluate(
         &self,
-        instances: &[InstanceView],
-        shared: &[SharedCheck],
-        now: Timestamp,
-    ) -> Findings {
-        self.evaluate_as_if(instances, shared, &[], now)
-    }
-
-    /// Like [`Rules::evaluate`], as if the checks in `failing` were critical.
-    pub(super) fn evaluate_as_if(
-        &self,
-        instances: &[InstanceView],
-        shared: &[SharedCheck],
+        service: Service<'_>,
         failing: &[CheckKey],
         now: Timestamp,
     ) -> Findings {
+        let Service { instances, shared, snapshot } = service;
         let failing: HashSet<_> = failing.iter().collect();
         let mut tallies = BTreeMap::<_, Tally<'_>>::new();
         let checks = instances.iter().flat_map(|instance| &instance.checks);
         for check in checks.filter(|check| check.service.as_str() != self.exempt) {
             let key = (&check.definition.id, check.definition.probe.protocol().as_str());
-            let tally = tallies.entry(key).or_default();
-            tally.any = Some(check);
-            match check.slot.status() {
-                _ if !failing.is_empty() && failing.contains(&check.key()) => {
-                    tally.critical.push(check);
-                }
-                Status::Critical => tally.critical.push(check),
-                Status::Unknown => tally.unknown.push(check),
-                Status::Passing | Status::Warning => tally.healthy += 1,
-                Status::Maintenance => {}
-            }
+            let condition = if !failing.is_empty() && failing.contains(&check.key()) {
+                Condition { status: Status::Critical, evidence: Evidence::Current }
+            } else {
+                snapshot.condition(check)
+            };
+            tallies.entry(key).or_default().add(check, condition);
         }
         let mut findings = Findings {
             exists: !instances.is_empty(),
-            may_move: self.may_move,
             elsewhere: Elsewhere::new(shared, instances),
             ..Findings::default()
         };
-        for ((id, _), Tally { critical, unknown, healthy, any }) in tallies {
+        for ((id, _), tally) in tallies {
+            let Tally { critical, unknown, healthy, open, overdue, is_awaited, any } = tally;
+            match (overdue.first(), any) {
+                (Some(check), _) => {
+                    findings.firing.push(self.check_unknown(check, overdue.len(), now))
+                }
+                (None, Some(check)) if is_awaited => {
+                    findings.undecided.insert(self.labels(CHECK_UNKNOWN, check));
+                }
+                (None, _) => {}
+            }
             let others = findings.elsewhere.counts.entry(id.shared()).or_default();
             others.is_also_here = true;
             let (down, up) = (critical.len() + others.critical, healthy + others.healthy);
-            let open = unknown.len() + findings.elsewhere.unknown;
+            // These cannot keep a page from beginning, but are no recovery either.
+            let unknown_for_long = unknown.len() - open;
+            let open = open + findings.elsewhere.unknown;
             findings.firing.extend(critical.iter().map(|check| self.target_down(check, now)));
             findings.undecided.extend(unknown.iter().map(|check| self.labels(TARGET_DOWN, check)));
             // Failures show sooner than successes, so targets without a status count for neither
@@ -203,8 +249,11 @@ impl Rules {
                 Some(check) if !critical.is_empty() && down > up + open => {
                     findings.firing.push(self.check_down(check, down, down + up + open, now));
                 }
-                Some(check) if down + open > up => {
+                Some(check) if down + open + unknown_for_long > up => {
                     findings.undecided.insert(self.labels(CHECK_DOWN, check));
+                }
+                Some(check) if down > 0 => {
+                    findings.recovering.insert(self.labels(CHECK_DOWN, check));
                 }
                 Some(_) | None => {}
             }
@@ -217,7 +266,7 @@ impl Rules {
         let mut set = |name: &str, value: &str| labels.insert(name.to_owned(), value.to_owned());
         let meta = |key| discovered::source(&check.meta).and(check.meta.get(key));
         set("alertname", name);
-        set("severity", SEVERITIES[usize::from(name == TARGET_DOWN)]);
+        set("severity", SEVERITIES[usize::from(name != CHECK_DOWN)]);
         set("service_name", check.service.as_str());
         set("check", check.definition.id.as_str());
         set("protocol", check.definition.probe.protocol().as_str());
@@ -248,7 +297,7 @@ impl Rules {
             .annotations
             .insert("summary".into(), "A target is failing its health check.".to_owned());
         alert.annotations.insert("description".into(), description);
-        alert.since = check.slot.read_numbers().changed.unwrap_or(now);
+        alert.since_ms = check.slot.read_numbers().changed.unwrap_or(now).millis();
         alert
     }
 
@@ -266,6 +315,41 @@ impl Rules {
             .annotations
             .extend([("summary".into(), summary), ("description".into(), description)]);
         alert
+    }
+
+    fn check_unknown(&self, check: &Check, count: usize, now: Timestamp) -> Alert {
+        let description = format!(
+            "The {} check {} of service {} has no recent result for {count} of its targets, such as {}.",
+            check.definition.probe.protocol().as_str(),
+            check.definition.id,
+            check.service,
+            check.instance,
+        );
+        let summary = "Nobody knows whether targets of a check are healthy.".to_owned();
+        let mut alert = self.alert(CHECK_UNKNOWN, check, now);
+        alert
+            .annotations
+            .extend([("summary".into(), summary), ("description".into(), description)]);
+        // It is about this daemon's probes, which no other daemon continues.
+        Alert { is_shared: false, ..alert }
+    }
+
+    /// The label `daemon`, unless other daemons may have to continue or end the alert.
+    fn daemon(&self, name: &str, check: &Check) -> Option<ArcStr> {
+        let is_of_kubernetes =
+            discovered::source(&check.meta).is_some_and(|source| source.starts_with("kubernetes-"));
+        let is_common = match name {
+            // The daemons of a cluster count the same instances.
+            CHECK_DOWN => {
+                check.slot.is_shared()
+                    || is_of_kubernetes
+                    || (self.is_in_cluster && check.service.as_str() != NODE_INSTANCE)
+            }
+            TARGET_DOWN => check.slot.is_shared() || is_of_kubernetes,
+            _ => false,
+        };
+        let (daemon, is_configured) = &self.daemon;
+        (*is_configured || !is_common).then(|| daemon.clone())
     }
 
     /// An alert with the evidence of a check's last result.
@@ -290,8 +374,9 @@ impl Rules {
                 .filter_map(|(k, v)| Some((k.into(), v?)))
                 .collect(),
             link: self.link(check),
-            since: now,
-            ended: None,
+            daemon: self.daemon(name, check),
+            since_ms: now.millis(),
+            ended_ms: None,
             is_shared: check.slot.is_shared(),
         }
     }

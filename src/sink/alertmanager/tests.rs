@@ -1,81 +1,90 @@
 //! Which alerts are sent when, in paused time.
 
-use std::{cell::RefCell, future::pending};
+use std::{cell::RefCell, future::pending, path::Path, sync::Mutex};
 
-use tokio::sync::mpsc;
+use axum::{Json, Router, routing::post};
+use http::{StatusCode, header};
+use serde_json::Value;
 
 use super::*;
 use crate::{
-    judge::{Machine, Maintenance},
-    model::{CheckKey, Observation, Outcome, Reason},
+    model::{Observation, Outcome, Reason},
     monitor::{
-        Monitor,
-        checks::{CommandSenders, Source, checkpoint::Checkpoint},
-        cluster::SharedCheck,
-        events::Log,
+        checks::InstanceView,
+        cluster::{ClusterChecks as _, SharedCheck},
     },
-    runtime::metrics::Daemon,
-    sink::Alerting,
+    sink::{
+        Alerting,
+        delivery::Notification as _,
+        testing::{Catalog, FAILS, World},
+    },
     source::{SourceId, testing::discovered},
 };
 
-const FAILS: Outcome = Outcome::Failure(Reason::ConnectionRefused);
+const ALONE: Place<'static> =
+    Place { node_name: "n1", sees_all: true, is_in_cluster: false, exempt: "peers" };
 
 struct Rig {
     alerter: Alerter,
-    monitor: Monitor,
-    events: Log,
-    complete: watch::Sender<bool>,
+    world: World,
     sent: RefCell<Vec<Arc<Alert>>>,
+}
+
+fn evaluate(
+    rules: &Rules,
+    instances: &[InstanceView],
+    shared: &[SharedCheck],
+    now: clock::Timestamp,
+) -> Findings {
+    rules.evaluate(Service { instances, shared, snapshot: &Snapshot::default() }, &[], now)
 }
 
 impl Rig {
     /// A daemon with these instances of `web.shop`, none of which has a status.
-    fn new(folder: &std::path::Path, ids: &[&str]) -> Self {
-        let senders = CommandSenders::probed(mpsc::channel(1).0);
-        let check_table = Arc::new(CheckTable::new(Checkpoint::default(), senders));
-        for id in ids {
-            check_table.put(discovered(SourceId("test"), id, "").registration, Source::Config);
-        }
-        let (events, daemon, complete) = (Log::new(10), Daemon::new(), watch::Sender::new(true));
+    fn new(folder: &Path, ids: &[&str]) -> Self {
+        let rig = Self::of(folder, World::new(ids, None));
+        rig.world.observed.complete();
+        rig
+    }
+
+    fn of(folder: &Path, world: World) -> Self {
         let alerter = Alerter {
-            cluster: None,
-            rules: Rules::new(&Alerting::default(), true, "peers"),
-            check_table: Arc::clone(&check_table),
+            rules: Rules::new(&Alerting::default(), ALONE),
+            observed: Arc::clone(&world.observed),
             resend_interval: Duration::from_secs(60),
-            file: folder.join("alerts.json"),
-            is_complete: complete.subscribe(),
-            metrics: Metrics::register(&daemon),
+            folder: folder.to_owned(),
+            metrics: world.metrics.clone(),
         };
-        let monitor = Monitor::new(check_table, events.clone(), daemon);
-        Self { alerter, monitor, events, complete, sent: RefCell::default() }
+        Self { alerter, world, sent: RefCell::default() }
     }
 
     async fn run(&self, test: impl Future<Output = ()>) {
         let send = |alerts: &[Arc<Alert>]| self.sent.borrow_mut().extend_from_slice(alerts);
+        let (events, stop) = (self.world.events.follow(0).1, CancellationToken::new());
         tokio::select! {
             biased;
-            () = self.alerter.evaluate(self.events.follow(0).1, send) => pending().await,
+            () = Box::pin(self.alerter.evaluate(events, send, |_| {}, &stop)) => pending().await,
+            () = self.world.observed.survey() => {}
             () = test => {}
         }
     }
 
     fn observe(&self, id: &str, outcome: Outcome) {
-        let key = CheckKey { instance: id.parse().unwrap(), check: "tcp".parse().unwrap() };
-        let check = self.alerter.check_table.check(&key).unwrap();
-        let stats = check.slot.read();
-        let mut machine = Machine::restore(stats.verdict, stats.streak, Maintenance::Off);
-        let mut observation = Observation::new(clock::now(), Duration::ZERO, outcome);
-        observation.detail = (outcome == FAILS).then(|| "refused".into());
-        self.monitor.observe(&check, &mut machine, observation);
+        self.world.observe(id, outcome);
     }
 
-    /// What is sent within so many milliseconds: `+` fires and `-` is resolved; `*` is the check.
+    fn instances(&self) -> Vec<InstanceView> {
+        self.world.observed.check_table.service("web.shop")
+    }
+
+    /// What is sent within so many milliseconds: `+` fires and `-` is resolved; `*` is the check,
+    /// and `?` says that it is unknown.
     async fn sent_within(&self, millis: u64) -> String {
         sleep(Duration::from_millis(millis)).await;
         let word = |alert: &Arc<Alert>| {
-            let target = alert.labels.get("target").map_or("*", String::as_str);
-            format!("{}{target}", if alert.ended.is_some() { '-' } else { '+' })
+            let whole = if alert.severity() == "critical" { "*" } else { "?" };
+            let target = alert.labels.get("target").map_or(whole, String::as_str);
+            format!("{}{target}", if alert.is_end() { '-' } else { '+' })
         };
         let mut words: Vec<_> = self.sent.take().iter().map(word).collect();
         words.sort();
@@ -99,9 +108,9 @@ async fn alerts_begin_and_end_at_once_and_are_repeated_every_minute() {
         assert_eq!(rig.sent_within(50_000).await, "");
         assert_eq!(rig.sent_within(5_000).await, "+* +a +b");
         rig.observe("a", Outcome::Success);
-        assert_eq!(rig.sent_within(5).await, "-* -a");
-        rig.alerter.check_table.remove(&"b".parse().unwrap());
-        assert_eq!(rig.sent_within(1_100).await, "-b");
+        assert_eq!(rig.sent_within(5).await, "-a", "the page waits for its last target");
+        rig.world.remove("b");
+        assert_eq!(rig.sent_within(1_100).await, "-* -b");
         assert_eq!(rig.sent_within(60_000).await, "-* -a -b");
         rig.observe("a", FAILS);
         assert_eq!(rig.sent_within(5).await, "+a", "one of two is not fewer than half");
@@ -127,21 +136,20 @@ async fn a_restart_resolves_what_is_over_and_only_that() {
     }
     before.run(async { assert_eq!(before.sent_within(3_000).await, "+* +a +b +c") }).await;
 
-    let rig = Rig::new(folder.path(), &[]);
-    rig.complete.send_replace(false);
+    let rig = Rig::of(folder.path(), World::new(&[], None));
     rig.run(async {
-        sleep(Duration::from_secs(5)).await;
+        assert_eq!(rig.sent_within(59_000).await, "", "they may have recovered and expired");
+        sleep(Duration::from_secs(2)).await;
         assert_eq!(rig.sent.borrow()[0].annotations["detail"], "refused");
         assert_eq!(rig.sent_within(0).await, "+* +a +b +c", "no source has listed");
         for id in ["a", "b"] {
-            let registration = discovered(SourceId("test"), id, "").registration;
-            rig.alerter.check_table.put(registration, Source::Config);
+            rig.world.register(id);
         }
-        rig.complete.send_replace(true);
+        rig.world.observed.complete();
         assert_eq!(rig.sent_within(2_000).await, "-c", "the others have no status yet");
         rig.observe("a", FAILS);
         rig.observe("b", Outcome::Success);
-        assert_eq!(rig.sent_within(2_000).await, "-* -b");
+        assert_eq!(rig.sent_within(2_000).await, "+a -* -b");
     })
     .await;
 }
@@ -153,16 +161,25 @@ fn an_alert_has_the_labels_of_the_rule_and_the_evidence() {
     let mut config = Alerting::default();
     config.labels.insert("site".into(), "ams".into());
     config.external_url = Some("https://example.org/rollcall/".into());
-    let instances = rig.alerter.check_table.service("web.shop");
-    let findings = Rules::new(&config, false, "").evaluate(&instances, &[], clock::now());
+    let instances = rig.instances();
+    let findings = evaluate(
+        &Rules::new(&config, Place { sees_all: false, ..ALONE }),
+        &instances,
+        &[],
+        clock::now(),
+    );
     let [alert] = &findings.firing[..] else { panic!("{findings:?}") };
-    let alert = Alert { since: clock::Timestamp::from_seconds(60), ..alert.clone() };
-    let posted = serde_json::to_value(alert.postable(clock::Timestamp::from_seconds(300)));
+    let alert = Alert { since_ms: 60_000, ..alert.clone() };
+    let posted = serde_json::to_value(alert.postable(
+        clock::Timestamp::from_seconds(100),
+        Duration::from_secs(200),
+        0,
+    ));
     let expected = serde_json::json!({
         "labels": {
             "alertname": "RollcallTargetDown", "severity": "warning", "job": "rollcall",
             "site": "ams", "service_name": "web.shop", "check": "tcp", "protocol": "tcp",
-            "target": "a", "namespace": "shop", "target_namespace": "shop",
+            "target": "a", "namespace": "shop", "target_namespace": "shop", "daemon": "n1",
         },
         "annotations": {
             "summary": "A target is failing its health check.",
@@ -175,12 +192,8 @@ fn an_alert_has_the_labels_of_the_rule_and_the_evidence() {
         "generatorURL": "https://example.org/rollcall/ui/service?name=web.shop",
     });
     assert_eq!(posted.unwrap(), expected);
-    assert!(
-        Rules::new(&config, true, "web.shop")
-            .evaluate(&instances, &[], clock::now())
-            .firing
-            .is_empty()
-    );
+    let exempting = Rules::new(&config, Place { exempt: "web.shop", ..ALONE });
+    assert!(evaluate(&exempting, &instances, &[], clock::now()).firing.is_empty());
 }
 
 #[test]
@@ -188,61 +201,42 @@ fn the_end_of_an_alert_is_repeated_for_a_quarter_of_an_hour() {
     let rig = Rig::new("".as_ref(), &["a"]);
     rig.observe("a", FAILS);
     let (at, service) = (clock::Timestamp::from_seconds, "web.shop".parse().unwrap());
-    let rules = &rig.alerter.rules;
+    let rules = Rules::new(&Alerting::default(), ALONE);
     let mut ledger = Ledger::default();
-    let down = rules.evaluate(&rig.alerter.check_table.service("web.shop"), &[], at(0));
+    let down = evaluate(&rules, &rig.instances(), &[], at(0));
     ledger.update(&service, down, true, at(0));
-    assert_eq!(rules::SEVERITIES.map(|severity| ledger.firing(severity)), [1, 1]);
-    ledger.update(&service, rules.evaluate(&[], &[], at(10)), true, at(10));
-    assert_eq!(rules::SEVERITIES.map(|severity| ledger.firing(severity)), [0, 0]);
+    assert_eq!(
+        ledger.firing().map(|alert| alert.severity()).collect::<Vec<_>>(),
+        rules::SEVERITIES
+    );
+    ledger.update(&service, evaluate(&rules, &[], &[], at(10)), true, at(10));
+    assert_eq!(ledger.firing().count(), 0);
     assert_eq!((ledger.due(at(909)).len(), ledger.due(at(910)).len()), (2, 0));
 }
 
 #[test]
 fn the_end_of_an_alert_is_sent_once_if_another_agent_may_have_its_target() {
-    let rig = Rig::new("".as_ref(), &["a"]);
+    let rig = Rig::new("".as_ref(), &[]);
+    let pod = discovered(SourceId("kubernetes-services"), "a", "").registration;
+    rig.world.observed.check_table.put(pod, crate::monitor::checks::Source::Config);
     rig.observe("a", FAILS);
     let (at, service) = (clock::Timestamp::from_seconds, "web.shop".parse().unwrap());
-    let rules = Rules::new(&Alerting::default(), false, "peers");
+    let rules = Rules::new(&Alerting::default(), Place { sees_all: false, ..ALONE });
     let mut ledger = Ledger::default();
-    let down = rules.evaluate(&rig.alerter.check_table.service("web.shop"), &[], at(0));
+    let down = evaluate(&rules, &rig.instances(), &[], at(0));
     ledger.update(&service, down, true, at(0));
-    let ended = ledger.update(&service, rules.evaluate(&[], &[], at(10)), true, at(10));
+    let ended = ledger.update(&service, evaluate(&rules, &[], &[], at(10)), true, at(10));
     assert_eq!((ended.len(), ledger.due(at(60)).len()), (1, 0));
-}
-
-/// A cluster in which each of these targets has the status, and something has always changed.
-#[derive(Debug)]
-struct Catalog(std::sync::Mutex<Vec<(&'static str, Status)>>);
-
-impl ClusterChecks for Catalog {
-    fn of_service(&self, _: &ServiceName) -> Vec<SharedCheck> {
-        let shared = |(id, status): &(&str, Status)| SharedCheck {
-            instance: id.parse().unwrap(),
-            check: "tcp".parse().ok(),
-            status: *status,
-        };
-        self.0.lock().unwrap().iter().map(shared).collect()
-    }
-
-    fn is_stale(&self) -> bool {
-        false
-    }
-
-    fn take_changed(&self) -> BTreeSet<ServiceName> {
-        ["web.shop".parse().unwrap()].into()
-    }
 }
 
 #[tokio::test(start_paused = true)]
 async fn alerts_on_shared_checks_count_the_cluster_and_do_not_end_when_a_check_moves() {
     let folder = tempfile::tempdir().unwrap();
-    let mut rig = Rig::new(folder.path(), &["a"]);
-    let targets = ["a", "b", "c"].map(|id| (id, Status::Passing));
-    let catalog = Arc::new(Catalog(targets.to_vec().into()));
-    rig.alerter.cluster = Some(Arc::<Catalog>::clone(&catalog));
-    let set = |at: usize, status| catalog.0.lock().unwrap()[at].1 = status;
-    let check = Arc::clone(&rig.alerter.check_table.checks()[0]);
+    let catalog = Catalog::of(&["a", "b", "c"].map(|id| (id, Status::Passing)));
+    let rig = Rig::of(folder.path(), World::new(&["a"], Some(&catalog)));
+    rig.world.observed.complete();
+    let set = |at, status| catalog.set(at, status);
+    let check = rig.world.check("a");
     check.slot.agree(Status::Passing);
     rig.run(async {
         rig.observe("a", FAILS);
@@ -252,7 +246,7 @@ async fn alerts_on_shared_checks_count_the_cluster_and_do_not_end_when_a_check_m
         assert_eq!(rig.sent_within(2_000).await, "+a", "one of three, though all of its own");
         set(1, Status::Critical);
         assert_eq!(rig.sent_within(2_000).await, "+*");
-        rig.alerter.check_table.remove(&check.instance);
+        rig.world.remove("a");
         assert_eq!(rig.sent_within(2_000).await, "");
         set(1, Status::Passing);
         assert_eq!(rig.sent_within(2_000).await, "-*");
@@ -265,12 +259,12 @@ async fn alerts_on_shared_checks_count_the_cluster_and_do_not_end_when_a_check_m
 async fn the_heir_of_a_check_ends_alerts_that_it_has_never_sent() {
     let folder = tempfile::tempdir().unwrap();
     let rig = Rig::new(folder.path(), &["a"]);
-    let check = Arc::clone(&rig.alerter.check_table.checks()[0]);
+    let check = rig.world.check("a");
     check.slot.agree(Status::Passing);
     rig.run(async {
         assert_eq!(rig.sent_within(2_000).await, "");
         let observation = Observation::new(clock::now(), Duration::ZERO, Outcome::Success).into();
-        rig.events.push(Transition {
+        rig.world.events.push(Transition {
             service: check.service.clone(),
             key: check.key(),
             from: Status::Critical,
@@ -286,18 +280,19 @@ async fn the_heir_of_a_check_ends_alerts_that_it_has_never_sent() {
 #[test]
 fn a_former_owner_ends_its_alert_when_a_current_catalog_shows_the_recovery() {
     let rig = Rig::new("".as_ref(), &["a"]);
-    let check = Arc::clone(&rig.alerter.check_table.checks()[0]);
+    let check = rig.world.check("a");
     check.slot.agree(Status::Critical);
-    let (rules, mut ledger) = (Rules::new(&Alerting::default(), false, ""), Ledger::default());
-    let mut step = |second, here: &[crate::monitor::checks::InstanceView], status, is_stale| {
+    let (rules, mut ledger) =
+        (Rules::new(&Alerting::default(), Place { sees_all: false, ..ALONE }), Ledger::default());
+    let mut step = |second, here: &[InstanceView], status, is_stale| {
         let now = clock::Timestamp::from_seconds(second);
-        let shared = Catalog(vec![("a", status)].into()).of_service(&check.service);
-        let mut findings = rules.evaluate(here, &shared, now);
+        let shared = Catalog::of(&[("a", status)]).of_service(&check.service);
+        let mut findings = evaluate(&rules, here, &shared, now);
         findings.elsewhere.is_stale = is_stale;
         let news = ledger.update(&check.service, findings, true, now);
-        (news.iter().map(|alert| alert.ended.is_some()).collect::<Vec<_>>(), ledger.due(now).len())
+        (news.iter().map(|alert| alert.is_end()).collect::<Vec<_>>(), ledger.due(now).len())
     };
-    let here = rig.alerter.check_table.service("web.shop");
+    let here = rig.instances();
     assert_eq!(step(0, &here, Status::Critical, false), (vec![false], 1));
     assert_eq!(step(1, &[], Status::Passing, false), (vec![], 0), "the mirror may lag");
     assert_eq!(step(10, &[], Status::Critical, false), (vec![], 0));
@@ -310,24 +305,162 @@ fn a_former_owner_ends_its_alert_when_a_current_catalog_shows_the_recovery() {
 async fn a_restarted_owner_ends_its_alert_only_when_a_current_catalog_shows_the_recovery() {
     let folder = tempfile::tempdir().unwrap();
     let rig = Rig::new(folder.path(), &["a"]);
-    let check = Arc::clone(&rig.alerter.check_table.checks()[0]);
+    let check = rig.world.check("a");
     check.slot.agree(Status::Critical);
-    let (rules, mut ledger) = (Rules::new(&Alerting::default(), false, ""), Ledger::default());
-    let findings = rules.evaluate(&rig.alerter.check_table.service("web.shop"), &[], clock::now());
+    let (rules, mut ledger) =
+        (Rules::new(&Alerting::default(), Place { sees_all: false, ..ALONE }), Ledger::default());
+    let findings = evaluate(&rules, &rig.instances(), &[], clock::now());
     assert_eq!(ledger.update(&check.service, findings, true, clock::now()).len(), 1);
-    std::fs::write(&rig.alerter.file, ledger.to_json()).unwrap();
+    std::fs::write(&folder.path().join(FILE), ledger.to_json()).unwrap();
 
-    let mut ledger = Ledger::load(&rig.alerter.file).await;
+    let mut ledger = Ledger::load(&folder.path().join(FILE)).await;
     let now = clock::now().after(Duration::from_secs(10));
     assert!(ledger.due(now).is_empty(), "its present owner repeats it");
     let mut step = |catalog: Vec<(&'static str, Status)>, is_stale| {
-        let shared = Catalog(catalog.into()).of_service(&check.service);
-        let mut findings = rules.evaluate(&[], &shared, now);
+        let shared = Catalog::of(&catalog).of_service(&check.service);
+        let mut findings = evaluate(&rules, &[], &shared, now);
         findings.elsewhere.is_stale = is_stale;
         let news = ledger.update(&check.service, findings, true, now);
-        news.iter().map(|alert| alert.ended.is_some()).collect::<Vec<_>>()
+        news.iter().map(|alert| alert.is_end()).collect::<Vec<_>>()
     };
     assert!(step(vec![], true).is_empty(), "the catalog has not been read");
     assert!(step(vec![("a", Status::Critical)], false).is_empty());
     assert_eq!(step(vec![("a", Status::Passing)], false), [true]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failure_from_before_a_restart_is_sent_only_if_a_probe_confirms_it() {
+    for (outcome, expected) in [(FAILS, "+* +a"), (Outcome::Success, "")] {
+        let folder = tempfile::tempdir().unwrap();
+        let rig = Rig::new(folder.path(), &["a"]);
+        rig.world.restore("a", FAILS);
+        rig.run(async {
+            assert_eq!(rig.sent_within(10_000).await, "");
+            rig.observe("a", outcome);
+            assert_eq!(rig.sent_within(1_100).await, expected);
+        })
+        .await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_check_that_stays_unknown_or_stale_alerts_and_ends_no_page() {
+    let folder = tempfile::tempdir().unwrap();
+    let rig = Rig::new(folder.path(), &["a", "b"]);
+    rig.observe("a", Outcome::Inconclusive(Reason::Dns));
+    rig.observe("b", FAILS);
+    rig.run(async {
+        assert_eq!(rig.sent_within(59_000).await, "+b");
+        assert!(rig.sent_within(7_000).await.starts_with("+* +?"), "all that is known is down");
+        rig.observe("a", Outcome::Success);
+        rig.observe("b", Outcome::Success);
+        assert_eq!(rig.sent_within(1_100).await, "-* -? -b");
+        rig.world.check("a").slot.grow_stale();
+        assert!(!rig.sent_within(55_000).await.contains('+'));
+        assert_eq!(rig.sent_within(15_000).await, "+?");
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn in_a_cluster_an_own_instance_counts_as_one_of_all() {
+    let folder = tempfile::tempdir().unwrap();
+    let catalog = Catalog::of(&[("n2/a", Status::Passing), ("n3/a", Status::Unknown)]);
+    let mut rig = Rig::of(folder.path(), World::new(&["a"], Some(&catalog)));
+    rig.alerter.rules = Rules::new(&Alerting::default(), Place { is_in_cluster: true, ..ALONE });
+    rig.observe("a", FAILS);
+    rig.run(async {
+        assert_eq!(rig.sent_within(2_000).await, "+a");
+        catalog.set(1, Status::Critical);
+        sleep(Duration::from_secs(2)).await;
+        assert_eq!(rig.sent.borrow()[0].daemon, None, "all daemons send the same page");
+        assert_eq!(rig.sent_within(0).await, "+*");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn an_alert_keeps_its_labels_when_the_daemon_is_renamed() {
+    let folder = tempfile::tempdir().unwrap();
+    let (rig, service) = (Rig::new(folder.path(), &["a"]), "web.shop".parse().unwrap());
+    rig.observe("a", FAILS);
+    for node_name in ["n1", "n2"] {
+        let rules = Rules::new(&Alerting::default(), Place { node_name, ..ALONE });
+        let mut ledger = Ledger::load(&folder.path().join(FILE)).await;
+        let findings = evaluate(&rules, &rig.instances(), &[], clock::now());
+        assert!(findings.firing.iter().all(|alert| alert.daemon.as_deref() == Some(node_name)));
+        let news = ledger.update(&service, findings, true, clock::now());
+        let news: Vec<_> = news.iter().map(|it| (it.daemon.as_deref(), it.is_end())).collect();
+        assert_eq!(news, [(Some("n1"), false); 2]);
+        std::fs::write(folder.path().join(FILE), ledger.to_json()).unwrap();
+    }
+}
+
+/// An Alertmanager whose clock is five minutes ahead, and which refuses what is about `b`.
+#[tokio::test]
+async fn only_an_alert_that_fires_by_the_receivers_clock_counts_as_delivered() {
+    let (ahead, ends) = (Duration::from_secs(300), Arc::new(Mutex::new(Vec::new())));
+    let seen = Arc::clone(&ends);
+    let take = move |Json(alerts): Json<Vec<Value>>| async move {
+        let now = clock::now().after(ahead);
+        let date =
+            httpdate::fmt_http_date(std::time::UNIX_EPOCH + now.since(clock::Timestamp::default()));
+        if alerts.iter().any(|alert| alert["labels"]["target"] == "b") {
+            return (StatusCode::BAD_REQUEST, [(header::DATE, date)]);
+        }
+        let fires = |alert: &Value| alert["endsAt"].as_str().unwrap() > now.to_string().as_str();
+        let named =
+            alerts.iter().map(|alert| (alert["labels"]["target"].to_string(), fires(alert)));
+        seen.lock().unwrap().extend(named);
+        (StatusCode::OK, [(header::DATE, date)])
+    };
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let server = axum::serve(listener, Router::new().route("/api/v2/alerts", post(take)));
+    let folder = tempfile::tempdir().unwrap();
+    let Rig { alerter, world, .. } = Rig::new(folder.path(), &["a", "b"]);
+    world.observe("a", FAILS);
+    world.observe("b", FAILS);
+    let client =
+        Client::for_notifications(Alerting::default().destination(&url).unwrap(), &world.metrics);
+    let test = async {
+        use prometheus::core::Collector as _;
+        let count = || world.metrics.alert_delivered.collect()[0].get_metric().len();
+        while count() < 2 {
+            sleep(Duration::from_millis(20)).await;
+        }
+        let labels = |name, target| [name, "web.shop", "tcp", "tcp", target];
+        let delivered = |name, target| {
+            world.metrics.alert_delivered.with_label_values(&labels(name, target)).get()
+        };
+        let target_down = |target| delivered("RollcallTargetDown", target);
+        assert_eq!(
+            [delivered("RollcallCheckDown", ""), target_down("a"), target_down("b")],
+            [1, 1, 0]
+        );
+        let direct = |name| world.metrics.alerts_direct.with_label_values(&[name]).get();
+        assert_eq!(direct("RollcallTargetDown"), 0);
+        let last: BTreeMap<_, _> = ends.lock().unwrap().iter().cloned().collect();
+        assert_eq!(last, [("null".to_owned(), true), ("\"a\"".to_owned(), true)].into());
+    };
+    tokio::select! {
+        ended = server.into_future() => panic!("{ended:?}"),
+        () = Box::pin(alerter.run(vec![client], world.events.follow(0).1, CancellationToken::new())) => {}
+        ended = tokio::time::timeout(Duration::from_secs(60), test) => ended.unwrap(),
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_page_waits_ninety_seconds_at_most_for_its_last_target() {
+    let (folder, _clock) = (tempfile::tempdir().unwrap(), clock::played::begin(clock::now()));
+    let rig = Rig::new(folder.path(), &["a", "b"]);
+    rig.observe("a", FAILS);
+    rig.observe("b", FAILS);
+    rig.run(async {
+        assert_eq!(rig.sent_within(500).await, "+* +a +b");
+        rig.observe("a", Outcome::Success);
+        assert!(!rig.sent_within(89_000).await.contains("-*"));
+        assert_eq!(rig.sent_within(2_000).await, "-*");
+    })
+    .await;
 }

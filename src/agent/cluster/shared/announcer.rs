@@ -76,6 +76,8 @@ impl Announcer {
             if let Err(error) = &written {
                 debug!(%error, "Calls and votes not written; will retry");
                 self.state().unwritten.extend(keys);
+                // Rule files that do not know of a full etcd see no other sign of it.
+                cluster.metrics.sync_errors.inc_by(error.is_full().into());
             }
             sleep(if written.is_ok() { GATHER } else { RETRY }).await;
         }

@@ -311,7 +311,8 @@ impl Owner {
 
     fn follow_link(&mut self, board: &Board) {
         let incarnation = self.shared.cluster.members.incarnation().borrow().clone();
-        let incarnation = incarnation.filter(|_| board.is_current);
+        let incarnation =
+            incarnation.filter(|_| board.is_current && !self.shared.cluster.is_etcd_full());
         if incarnation == self.link.incarnation {
             return;
         }

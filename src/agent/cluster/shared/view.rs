@@ -9,7 +9,7 @@ use super::{
     subject::{self, Definitions, Subject},
 };
 use crate::{
-    agent::{Agent, publish::holds::status, rows},
+    agent::{Agent, SERVICE_MAINTENANCE, publish::holds::status, rows},
     judge::quorum::Vote,
     model::{ServiceName, Status},
     monitor::{
@@ -128,11 +128,28 @@ impl ClusterChecks for Agent {
         }
         let instances = tables.checked_service(service.as_str());
         let instances = instances.filter(|instance| instance.row.name == service.as_str());
-        instances.flat_map(crate::store::Checked::checks).filter_map(shown).collect()
+        let of_another_daemon = |row: CheckRef<'_>| {
+            let is_in_service = tables.failing_node_checks(&row.node) == 0
+                && tables
+                    .check_ref(&row.node, &format!("{SERVICE_MAINTENANCE}{}", row.service()))
+                    .is_none();
+            let is_probed = row.origin.is_local() && row.node != shared.name && is_in_service;
+            Some(SharedCheck {
+                instance: Subject::new(&row.node, row.service()).filter(|_| is_probed)?.id,
+                check: Some(row.run.clone().try_into().ok()?),
+                status: if row.judged { status(subject::agreed(row)) } else { Status::Unknown },
+            })
+        };
+        let rows = instances.flat_map(crate::store::Checked::checks);
+        rows.filter_map(|row| shown(row).or_else(|| of_another_daemon(row))).collect()
     }
 
     fn is_stale(&self) -> bool {
-        self.cluster().is_some_and(|cluster| cluster.catalog.is_stale())
+        self.cluster().is_some_and(|cluster| cluster.catalog.is_stale() || cluster.is_etcd_full())
+    }
+
+    fn index(&self) -> u64 {
+        self.cluster().map_or(0, |cluster| cluster.catalog.read().index())
     }
 
     fn take_changed(&self) -> BTreeSet<ServiceName> {

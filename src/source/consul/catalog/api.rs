@@ -85,7 +85,7 @@ impl Api {
             let response = self.0.exchange(call.clone()).await.map_err(|failure| failure.error)?;
             match response.status() {
                 StatusCode::OK | StatusCode::CONFLICT => read_body(response).await,
-                status => Err(Error::Status { status, retry_after: None }),
+                status => Err(Error::Status { status, retry_after: None, reason: String::new() }),
             }
         };
         self.0.call(attempt).await

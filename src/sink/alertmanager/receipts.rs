@@ -1,0 +1,53 @@
+//! Tells Prometheus which alerts have been delivered, so that its rules can leave out those and no
+//! others.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use super::{
+    alert::{Labels, label},
+    peer::Peer,
+};
+use crate::runtime::metrics::outbound::Outbound as Metrics;
+
+/// Most series. The rules repeat the alerts beyond that, which is better than losing them.
+const MAX_SERIES: usize = 10_000;
+
+/// The series of `rollcall_alert_delivered`.
+#[derive(Debug, Default)]
+pub(super) struct Receipts {
+    shown: BTreeSet<Labels>,
+}
+
+/// The alerts that an Alertmanager has accepted within `max_age`, and has not failed to take again
+/// since. The rules need minutes to take over, and must do so before the alert expires.
+pub(super) fn delivered(peers: &[Peer], max_age: Duration) -> BTreeSet<Labels> {
+    let mut all = BTreeSet::new();
+    for peer in peers {
+        let outbox = peer.delivery.outbox();
+        let recent = outbox.delivered().filter(|(subject, at)| {
+            at.elapsed() < max_age && (peer.is_accepting() || !outbox.is_waiting(subject))
+        });
+        all.extend(recent.map(|((labels, _), _)| Labels::clone(labels)));
+    }
+    all
+}
+
+impl Receipts {
+    /// Replaces all series. Those that stay are never missing from a scrape.
+    pub(super) fn show(&mut self, delivered: &BTreeSet<Labels>, metrics: &Metrics) {
+        fn values(labels: &Labels) -> [&str; 5] {
+            ["alertname", "service_name", "check", "protocol", "target"].map(|it| label(labels, it))
+        }
+        let (of_targets, of_checks): (Vec<_>, Vec<_>) =
+            delivered.iter().partition(|labels| labels.contains_key("target"));
+        let all = of_checks.into_iter().chain(of_targets);
+        let shown: BTreeSet<_> = all.take(MAX_SERIES).cloned().collect();
+        for labels in self.shown.difference(&shown) {
+            metrics.alert_delivered.remove_label_values(&values(labels)).ok();
+        }
+        for labels in &shown {
+            metrics.alert_delivered.with_label_values(&values(labels)).set(1);
+        }
+        self.shown = shown;
+    }
+}

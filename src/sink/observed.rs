@@ -1,0 +1,193 @@
+//! The present state of the checks, as far as receivers are to be told of it.
+//!
+//! That is the observed status, with two exceptions. A failure from before a restart is not news
+//! until a probe confirms it. And a check that stays unknown or stale has no event, so a survey of all
+//! checks finds it.
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
+    time::Duration,
+};
+
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep},
+};
+
+use crate::{
+    model::{CheckKey, Outcome, ServiceName, Status},
+    monitor::{
+        checks::{Check, CheckTable},
+        cluster::ClusterChecks,
+        state::Stats,
+    },
+};
+
+/// For how long after a start a restored failure waits for a probe. Some checks have none.
+const STARTUP: Duration = Duration::from_secs(60);
+
+/// How long a check may be unknown or stale before that is told.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// The pause between two surveys.
+const SURVEY_EVERY: Duration = Duration::from_secs(5);
+
+/// A survey uses at most one part in this many of a CPU.
+const SHARE: u32 = 100;
+
+/// The checks that are not simply passing, and whether they have long been without a result.
+pub(super) type Survey = BTreeMap<CheckKey, (ServiceName, bool)>;
+
+/// What all receivers are told about.
+#[derive(Debug)]
+pub(crate) struct Observed {
+    pub(super) check_table: Arc<CheckTable>,
+    pub(super) cluster: Option<Arc<dyn ClusterChecks>>,
+    /// Whether every source has listed; until then an absent check is not known to be gone.
+    is_complete: watch::Sender<bool>,
+    survey: watch::Sender<Arc<Survey>>,
+    started: Instant,
+}
+
+/// [`Observed`] at one moment.
+#[derive(Debug, Default)]
+pub(super) struct Snapshot {
+    pub(super) survey: Arc<Survey>,
+    pub(super) is_starting: bool,
+    pub(super) is_complete: bool,
+}
+
+/// What can be said about a check.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Condition {
+    pub(super) status: Status,
+    pub(super) evidence: Evidence,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Evidence {
+    Current,
+    /// There is no recent result, but one may come at any moment.
+    Awaited,
+    /// There has been none for too long.
+    Overdue,
+}
+
+impl Observed {
+    pub(crate) fn new(
+        check_table: Arc<CheckTable>,
+        cluster: Option<Arc<dyn ClusterChecks>>,
+    ) -> Self {
+        let (is_complete, survey) = (watch::Sender::default(), watch::Sender::default());
+        Self { check_table, cluster, is_complete, survey, started: Instant::now() }
+    }
+
+    /// Says that every source has listed.
+    pub(crate) fn complete(&self) {
+        self.is_complete.send_replace(true);
+    }
+
+    pub(super) fn snapshot(&self) -> Snapshot {
+        Snapshot {
+            survey: Arc::clone(&self.survey.borrow()),
+            is_starting: self.started.elapsed() < STARTUP,
+            is_complete: *self.is_complete.borrow(),
+        }
+    }
+
+    /// Whether what other daemons have found may be out of date.
+    pub(super) fn is_catalog_stale(&self) -> bool {
+        self.cluster.as_ref().is_some_and(|cluster| cluster.is_stale())
+    }
+
+    /// Surveys all checks again and again. Never returns.
+    pub(crate) async fn survey(&self) {
+        // With the number of results before, since one may come and go stale between two surveys.
+        let mut without_result = HashMap::<(CheckKey, u64), Instant>::new();
+        loop {
+            let (mut survey, before) = (Survey::new(), std::mem::take(&mut without_result));
+            let mut began = Instant::now();
+            for part in self.check_table.walk() {
+                for check in part {
+                    let stats = check.slot.read_numbers();
+                    let mut is_overdue = false;
+                    if let Some(patience) = self.patience(&check, &stats) {
+                        let key = (check.key(), stats.probes - stats.inconclusive);
+                        let since = before.get(&key).copied().unwrap_or(began);
+                        without_result.insert(key, since);
+                        is_overdue = since.elapsed() >= patience;
+                    }
+                    if is_overdue || !matches!(stats.status, Status::Passing | Status::Unknown) {
+                        survey.insert(check.key(), (check.service.clone(), is_overdue));
+                    }
+                }
+                sleep(began.elapsed() * SHARE).await;
+                began = Instant::now();
+            }
+            if **self.survey.borrow() != survey {
+                self.survey.send_replace(Arc::new(survey));
+            }
+            sleep(SURVEY_EVERY).await;
+        }
+    }
+
+    /// How long a check may go on without a result; `None` if it has one, or none can be expected.
+    fn patience(&self, check: &Check, stats: &Stats) -> Option<Duration> {
+        // A heartbeat has its own deadline, and the pods with a grace have alerts of their own.
+        if !lacks_result(stats)
+            || check.definition.probe.pushed().is_some()
+            || self.check_table.graces().has(check)
+        {
+            return None;
+        }
+        let schedule = &check.definition.schedule;
+        Some(match stats.last_outcome {
+            Some(Outcome::Inconclusive(_)) => PATIENCE,
+            // Probes that say something are on their way to a verdict.
+            Some(_) if stats.status == Status::Unknown => return None,
+            // Its first probe may be an interval away, also after a restart.
+            _ if stats.probes == 0 => PATIENCE + schedule.interval + schedule.timeout,
+            Some(_) | None => PATIENCE,
+        })
+    }
+}
+
+/// A critical status never does: no alert ends for lack of results.
+fn lacks_result(stats: &Stats) -> bool {
+    match stats.status {
+        Status::Unknown => true,
+        Status::Passing | Status::Warning => stats.stale,
+        Status::Critical | Status::Maintenance => false,
+    }
+}
+
+impl Snapshot {
+    pub(super) fn condition(&self, check: &Check) -> Condition {
+        let stats = check.slot.read_numbers();
+        // The status of a shared check is the cluster's, and has not waited for this daemon.
+        let is_new = self.is_starting && !check.slot.is_shared();
+        let is_restored = is_new && stats.probes == stats.inconclusive;
+        let is_unconfirmed =
+            is_restored || (is_new && stats.last_outcome == Some(Outcome::Success));
+        let status = match stats.status {
+            Status::Critical | Status::Warning if is_unconfirmed => Status::Unknown,
+            status @ (Status::Unknown
+            | Status::Passing
+            | Status::Warning
+            | Status::Critical
+            | Status::Maintenance) => status,
+        };
+        let is_overdue =
+            || self.survey.get(&check.key()).is_some_and(|(_, is_overdue)| *is_overdue);
+        let evidence = match status {
+            _ if lacks_result(&stats) && is_overdue() => Evidence::Overdue,
+            Status::Unknown => Evidence::Awaited,
+            Status::Passing | Status::Warning if stats.stale || is_restored => Evidence::Awaited,
+            Status::Passing | Status::Warning | Status::Critical | Status::Maintenance => {
+                Evidence::Current
+            }
+        };
+        Condition { status, evidence }
+    }
+}

@@ -1,0 +1,171 @@
+//! A daemon's checks and a receiver, for the tests of the sinks.
+
+use std::{
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use http::StatusCode;
+use tokio::{sync::mpsc, time::sleep};
+
+use super::{delivery::Receiver, observed::Observed};
+use crate::{
+    judge::{Machine, Maintenance},
+    model::{CheckKey, Observation, Outcome, Reason, ServiceName, Status, clock},
+    monitor::{
+        Monitor,
+        checks::{Check, CheckTable, CommandSenders, Source, checkpoint::Checkpoint},
+        cluster::{ClusterChecks, SharedCheck},
+        events::Log,
+    },
+    runtime::{
+        metrics::{Daemon, outbound::Outbound},
+        outbound::Error,
+    },
+    source::{SourceId, testing::discovered},
+};
+
+pub(super) const FAILS: Outcome = Outcome::Failure(Reason::ConnectionRefused);
+
+/// A daemon with instances of `web.shop`, each with the check `tcp`.
+pub(super) struct World {
+    pub(super) observed: Arc<Observed>,
+    pub(super) events: Log,
+    pub(super) metrics: Outbound,
+    monitor: Monitor,
+}
+
+impl World {
+    /// None of the instances has a status, and no source has listed.
+    pub(super) fn new(ids: &[&str], cluster: Option<&Arc<Catalog>>) -> Self {
+        let senders = CommandSenders::probed(mpsc::channel(1).0);
+        let check_table = Arc::new(CheckTable::new(Checkpoint::default(), senders));
+        let (events, daemon) = (Log::new(10), Daemon::new());
+        let cluster = cluster.map(|catalog| Arc::clone(catalog) as Arc<dyn ClusterChecks>);
+        let world = Self {
+            observed: Arc::new(Observed::new(Arc::clone(&check_table), cluster)),
+            metrics: Outbound::register(&daemon),
+            monitor: Monitor::new(check_table, events.clone(), daemon),
+            events,
+        };
+        for id in ids {
+            world.register(id);
+        }
+        world
+    }
+
+    pub(super) fn register(&self, id: &str) {
+        let registration = discovered(SourceId("test"), id, "").registration;
+        self.observed.check_table.put(registration, Source::Config);
+        self.observed.check_table.touch();
+    }
+
+    pub(super) fn remove(&self, id: &str) {
+        self.observed.check_table.remove(&id.parse().unwrap());
+        self.observed.check_table.touch();
+    }
+
+    pub(super) fn check(&self, id: &str) -> Arc<Check> {
+        let key = CheckKey { instance: id.parse().unwrap(), check: "tcp".parse().unwrap() };
+        self.observed.check_table.check(&key).unwrap()
+    }
+
+    /// Gives a check the status that it had before a restart.
+    pub(super) fn restore(&self, id: &str, outcome: Outcome) {
+        let check = self.check(id);
+        let mut machine = Machine::default();
+        machine.observe(&check.definition.thresholds, outcome);
+        check.slot.judged(&machine);
+    }
+
+    pub(super) fn observe(&self, id: &str, outcome: Outcome) {
+        let check = self.check(id);
+        let stats = check.slot.read();
+        let mut machine = Machine::restore(stats.verdict, stats.streak, Maintenance::Off);
+        let mut observation = Observation::new(clock::now(), Duration::ZERO, outcome);
+        observation.detail = (outcome == FAILS).then(|| "refused".into());
+        self.monitor.observe(&check, &mut machine, observation);
+    }
+}
+
+/// A cluster in which each of these targets has the status, and something has always changed.
+#[derive(Debug, Default)]
+pub(super) struct Catalog {
+    pub(super) statuses: Mutex<Vec<(&'static str, Status)>>,
+    pub(super) is_stale: Mutex<bool>,
+}
+
+impl Catalog {
+    pub(super) fn of(statuses: &[(&'static str, Status)]) -> Arc<Self> {
+        Arc::new(Self { statuses: statuses.to_vec().into(), ..Self::default() })
+    }
+
+    pub(super) fn set(&self, at: usize, status: Status) {
+        self.statuses.lock().unwrap()[at].1 = status;
+    }
+}
+
+impl ClusterChecks for Catalog {
+    fn of_service(&self, _: &ServiceName) -> Vec<SharedCheck> {
+        let shared = |(id, status): &(&str, Status)| SharedCheck {
+            instance: id.parse().unwrap(),
+            check: "tcp".parse().ok(),
+            status: *status,
+        };
+        self.statuses.lock().unwrap().iter().map(shared).collect()
+    }
+
+    fn is_stale(&self) -> bool {
+        *self.is_stale.lock().unwrap()
+    }
+
+    fn index(&self) -> u64 {
+        0
+    }
+
+    fn take_changed(&self) -> std::collections::BTreeSet<ServiceName> {
+        ["web.shop".parse().unwrap()].into()
+    }
+}
+
+/// The answer with this status; 0 is a refused connection.
+pub(super) fn answer(code: u16) -> Result<(), Error> {
+    match code {
+        0 => Err(Error::Connect("refused".into())),
+        200 => Ok(()),
+        code => {
+            let status = StatusCode::from_u16(code).unwrap();
+            Err(Error::Status { status, retry_after: None, reason: "no".into() })
+        }
+    }
+}
+
+/// Takes 10 ms for a request, and answers with the status that a function gives.
+pub(super) struct Fake<N, F> {
+    status: F,
+    pub(super) accepted: Mutex<Vec<Arc<N>>>,
+}
+
+impl<N, F> Fake<N, F> {
+    pub(super) fn new(status: F) -> Self
+    where
+        F: Fn(&[Arc<N>]) -> u16,
+    {
+        Self { status, accepted: Mutex::default() }
+    }
+
+    /// What is accepted within so many seconds.
+    pub(super) async fn within(&self, seconds: f64) -> Vec<Arc<N>> {
+        sleep(Duration::from_secs_f64(seconds)).await;
+        std::mem::take(&mut self.accepted.lock().unwrap())
+    }
+}
+
+impl<N: Send + Sync, F: Fn(&[Arc<N>]) -> u16 + Sync> Receiver<N> for Fake<N, F> {
+    async fn send(&self, batch: &[Arc<N>]) -> Result<(), Error> {
+        sleep(Duration::from_millis(10)).await;
+        answer((self.status)(batch))?;
+        self.accepted.lock().unwrap().extend_from_slice(batch);
+        Ok(())
+    }
+}
