@@ -164,6 +164,7 @@ class Lab:
         process.wait()
 
     def start_all(self):
+        self.route(True)
         if self.setup.shared:
             self.start_etcd()
         self.start_alertmanager()
@@ -242,7 +243,7 @@ class Lab:
 
     def instance(self, daemon, service, name):
         path = name if len(self.ports) == 1 or self.setup.shared else f"{daemon}/{name}"
-        address = f"{service}.test" if self.setup.by_name else "127.0.0.1"
+        address = f"{service}.test" if self.setup.by_name else Targets.ADDRESS
         checks = [{"http": f"/{path}"}]
         return {"id": name, "address": address, "port": Targets.PORT, "checks": checks}
 
@@ -322,6 +323,11 @@ class Lab:
         """The names of these services give SERVFAIL, and no others."""
         self.resolver.broken = set(services)
 
+    def route(self, exists):
+        """Without a route to the targets, probes are inconclusive."""
+        verb = "add" if exists else "del"
+        subprocess.run(["ip", "address", verb, f"{Targets.ADDRESS}/32", "dev", "lo"], check=True)
+
     def maintenance(self, enable, *instances):
         for instance in instances:
             path = f"/v1/agent/service/maintenance/{instance}?enable={json.dumps(enable)}"
@@ -360,7 +366,8 @@ class Lab:
     def free_etcd(self):
         """As the runbook says."""
         alarms = json.loads(self.ask(ETCD, "POST", "/v3/maintenance/alarm", {"action": "GET"}))
-        compaction = {"revision": alarms["header"]["revision"], "physical": True}
+        status = json.loads(self.ask(ETCD, "POST", "/v3/maintenance/status"))
+        compaction = {"revision": status["header"]["revision"], "physical": True}
         self.ask(ETCD, "POST", "/v3/kv/compaction", compaction)
         self.ask(ETCD, "POST", "/v3/maintenance/defragment")
         for alarm in alarms["alarms"]:

@@ -16,7 +16,7 @@ silence_until, silence_for = step(Lab.silence_until), step(Lab.silence_for)
 fail, mend, fail_probes = step(Lab.fail), step(Lab.mend), step(Lab.fail_probes)
 maintenance, remove, servfail = step(Lab.maintenance), step(Lab.remove), step(Lab.servfail)
 restart, stop, start_etcd = step(Lab.restart), step(Lab.stop), step(Lab.start_etcd)
-fill_etcd, free_etcd = step(Lab.fill_etcd), step(Lab.free_etcd)
+fill_etcd, free_etcd, route = step(Lab.fill_etcd), step(Lab.free_etcd), step(Lab.route)
 refuse, was_refused = step(Lab.refuse), step(Lab.was_refused)
 limit_requests, webhook_answers = step(Lab.limit_requests), step(Lab.webhook_answers)
 
@@ -117,7 +117,7 @@ SCENES = [
             fail(*WEB),
             told(PAGE),
             mend("web-1", "web-2"),
-            told(PAGE_ENDS, "ticket: RollcallTargetDown web-3 from {sender}"),
+            told(PAGE_ENDS, "ticket: RollcallTargetDown *web-3 from {sender}"),
         ],
         Setup(objective="90%"),
     ),
@@ -235,7 +235,8 @@ SCENES = [
             fail("d1/web", "d2/web"),
             told(PAGE, "ticket: RollcallTargetDown web from d2"),
             mend("d1/web"),
-            told(PAGE_ENDS),
+            # Alertmanager adds to the open ticket the end of what it had muted.
+            told(PAGE_ENDS, "ticket: RollcallTargetDown web from d1 is over, web from d2"),
             silence_until(210),
             mend("d2/web"),
             told(TICKET_ENDS),
@@ -295,15 +296,7 @@ SCENES = [
     ),
     Scene(
         "check-becomes-stale",
-        [
-            servfail("web"),
-            told(UNKNOWN),
-            silence_until(200),
-            servfail(),
-            told(UNKNOWN_ENDS),
-            calm(),
-        ],
-        Setup(by_name=True),
+        [route(False), told(UNKNOWN), silence_until(200), route(True), told(UNKNOWN_ENDS), calm()],
     ),
     Scene(
         "check-stays-unknown",
@@ -313,13 +306,13 @@ SCENES = [
     Scene(
         "webhook-of-a-stale-check",
         [
-            servfail("web"),
+            route(False),
             told("webhook: web-1 unknown", UNKNOWN),
-            servfail(),
+            route(True),
             told("webhook: web-1 passing", UNKNOWN_ENDS),
             calm(),
         ],
-        Setup({"d1": {"web": ["web-1"]}}, by_name=True, webhook=True),
+        Setup({"d1": {"web": ["web-1"]}}, webhook=True),
         modes=(DIRECT,),
     ),
 ]

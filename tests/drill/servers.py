@@ -19,7 +19,7 @@ def call(port, method, path, body=None):
         connection.close()
 
 
-def serve(port, answer):
+def serve(port, answer, host="127.0.0.1"):
     """Serves HTTP with `answer(path, body)`, which returns a status and a body."""
 
     class Handler(BaseHTTPRequestHandler):
@@ -42,7 +42,7 @@ def serve(port, answer):
         def handle_error(self, *_):
             """Clients are killed in the middle of requests."""
 
-    in_background(Server(("127.0.0.1", port), Handler))
+    in_background(Server((host, port), Handler))
 
 
 def in_background(server):
@@ -52,13 +52,14 @@ def in_background(server):
 class Targets:
     """Answers /NAME, with an error page while NAME is down."""
 
-    PORT = 8080
+    # An address of this namespace that a scene can take away.
+    ADDRESS, PORT = "10.0.0.1", 8080
     ERROR_PAGE = b'<p class="error">The service is unavailable.</p>\n' * 100
 
     def __init__(self):
         self.down = set()
         self.failures_left = Counter()
-        serve(self.PORT, self.answer)
+        serve(self.PORT, self.answer, host="")
 
     def answer(self, path, _):
         name = path[1:]
@@ -98,17 +99,18 @@ class Receiver:
 
 
 def describe(notification):
-    """The alert's name, and `resolved` or what fires according to whom."""
-    firing = []
+    """The alert's name, and `resolved` or what it is about according to whom."""
+    name, parts = notification["groupLabels"]["alertname"], []
+    if notification["status"] == "resolved":
+        return f"{name} resolved"
     for alert in notification["alerts"]:
         labels = alert["labels"]
-        if alert["status"] == "firing":
-            names = ("target", "service_name", "instance", "job")
-            subject = next(labels[name] for name in names if name in labels)
-            is_rule = "/graph?" in alert["generatorURL"]
-            sender = "the rule" if is_rule else labels.get("daemon", "the cluster")
-            firing.append(f"{subject} from {sender}")
-    return f"{notification['groupLabels']['alertname']} {', '.join(sorted(firing)) or 'resolved'}"
+        keys = ("target", "service_name", "instance", "job")
+        subject = next(labels[key] for key in keys if key in labels)
+        is_rule = "/graph?" in alert["generatorURL"]
+        sender = "the rule" if is_rule else labels.get("daemon", "the cluster")
+        parts.append(f"{subject} from {sender}" + " is over" * (alert["status"] == "resolved"))
+    return f"{name} {', '.join(sorted(parts))}"
 
 
 class Proxy:
