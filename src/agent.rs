@@ -360,8 +360,9 @@ impl Agent {
     pub fn freshest(&self, row: CheckRef<'_>) -> Option<(Health, ArcStr)> {
         let check = self.check_table.check(&key(row)?)?;
         let stats = check.slot.read();
-        let output =
-            output::worded(self.publisher.output(&check, &stats), &stats, &row.output(), None);
+        let (reported, published) = (self.publisher.output(&check, &stats), row.output());
+        let text = reported.as_deref().unwrap_or_else(|| row.remarks().strip(&published));
+        let (output, _) = output::worded(text, &stats, None);
         Some((rows::health(stats.verdict)?, output))
     }
 
@@ -471,7 +472,7 @@ fn known(tables: &Tables, check: CheckRef<'_>) -> Option<Known> {
     // the row.
     let is_shown = verdict != Some(Verdict::Passing) || rows::is_passive(check);
     let output = check.output();
-    let output = Some(output::without_note(&output)).filter(|text| is_shown && !text.is_empty());
+    let output = Some(check.remarks().strip(&output)).filter(|text| is_shown && !text.is_empty());
     let output = output.map(Box::from);
     let since = verdict.is_some().then(|| check.since());
     Some(Known {
@@ -480,6 +481,6 @@ fn known(tables: &Tables, check: CheckRef<'_>) -> Option<Known> {
         streak,
         output,
         is_reported: rows::is_passive(check),
-        is_held: output::is_held(check),
+        is_held: check.remarks().held,
     })
 }

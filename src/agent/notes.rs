@@ -91,7 +91,7 @@ impl Agent {
                 // An equal note may still be on its way to the disk. Replacing it makes this a change
                 // of its own, which is waited for.
                 forget_output(tx, id);
-                if output::without_note(&row.output) != output {
+                if row.text() != output {
                     keep_output(tx, id, &output);
                 }
             }
@@ -107,7 +107,7 @@ impl Agent {
         for note in text {
             let id = note.name.strip_prefix(PENDING_OUTPUT).unwrap_or_default();
             if let Some(row) = tx.check(&self.node, id) {
-                let output = output::with_text(&row.output, &note.text).into();
+                let output = output::with_text(&row, &note.text).into();
                 tx.put(Check { output, ..Check::clone(&row) });
             }
             tx.delete(Key::Note(note.name.clone()));

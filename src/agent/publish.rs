@@ -246,15 +246,16 @@ impl Publisher {
         );
         let health = rows::health(decision.status)?;
         let has_output = reported.is_some();
-        let mut output = output::worded(reported, &stats, &existing.output, decision.held);
+        let text = reported.as_deref().unwrap_or_else(|| existing.text());
+        let (mut output, remarks) = output::worded(text, &stats, decision.held);
         // A check that has never been judged remains so while its status is held back.
         let judged = existing.judged || decision.held.is_none();
         let is_alone = (health, judged) == (existing.status, existing.judged);
         let may_wait = when == Output::Later && is_alone;
-        if may_wait && output::differ_in_text(&existing.output, &output) {
+        if may_wait && text != existing.text() && output == output::with_text(&existing, text) {
             dirty.output_changed(&check.key());
             if check.current_output(&stats).is_none() {
-                notes::keep_output(tx, &existing.id, output::without_note(&output));
+                notes::keep_output(tx, &existing.id, text);
             }
             output = existing.output.clone();
         } else if has_output {
@@ -267,7 +268,7 @@ impl Publisher {
             false => stats.changed.unwrap_or_else(|| tx.now()).millis(),
         };
         let changed = (health != existing.status).then_some(health);
-        tx.put(Check { status: health, judged, since, output, ..existing });
+        tx.put(Check { status: health, judged, since, ..existing }.with_output(output, remarks));
         changed
     }
 }

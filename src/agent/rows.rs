@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 use arcstr::ArcStr;
 use ecow::{EcoString, eco_format};
 
-use super::{ALIVE, CONSUL, CONSUL_VERSION, SERVER_PORT, output};
+use super::{ALIVE, CONSUL, CONSUL_VERSION, SERVER_PORT};
 use crate::{
     judge::Verdict,
     model::clock::Timestamp,
@@ -307,9 +307,9 @@ pub(super) fn going_on(row: Check, existing: Option<&Check>) -> Check {
             },
             judged: existing.judged,
             since: existing.since,
-            output: existing.output.clone(),
             ..row
-        },
+        }
+        .with_output(existing.output.clone(), existing.remarks()),
         None => row,
     }
 }
@@ -345,7 +345,7 @@ pub(super) fn health(verdict: Verdict) -> Option<Health> {
 
 /// Whether the guard holds back a failure of this check.
 pub(super) fn is_guarded(check: CheckRef<'_>) -> bool {
-    published(check.status) != Verdict::Critical && output::is_held(check)
+    published(check.status) != Verdict::Critical && check.remarks().held
 }
 
 #[cfg(test)]

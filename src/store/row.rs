@@ -14,8 +14,10 @@ use crate::model::{clock::Timestamp, compact::Pairs};
 
 mod form;
 mod kind;
+mod remarks;
 
 pub use kind::{Key, Row};
+pub(crate) use remarks::Remarks;
 
 #[doc(hidden)]
 pub use self::TaggedAddress as Place;
@@ -219,7 +221,8 @@ pub struct CheckShape {
     pub run: ArcStr,
     /// Notes for humans; never changed by results.
     pub notes: ArcStr,
-    /// The status of a check that is [`Health::Other`]; otherwise empty.
+    /// The status of a check that is [`Health::Other`]. Otherwise empty, unless the daemon records here
+    /// that the output ends with remarks of its own.
     pub word: ArcStr,
     /// The type of check, as Consul names it.
     pub kind: ArcStr,

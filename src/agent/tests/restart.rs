@@ -365,3 +365,18 @@ async fn what_was_deregistered_can_be_brought_back_after_the_node_was_renamed() 
     assert_eq!(rig.checks("web-1"), [WEB]);
     rig.agrees();
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_output_that_looks_like_a_remark_comes_back_as_it_was_sent() {
+    let hold = "ok\n(held: it is critical, but too many checks turned critical at once)";
+    for text in ["ok\n(held: 3 jobs)\nend", "ok\n(stale: 2 keys)", hold] {
+        let rig = Rig::new().await;
+        rig.put(web()).await.unwrap();
+        rig.heartbeat(WEB, "passing", text).await;
+        rig.heartbeat(WEB, "passing", text).await;
+        let rig = rig.killed().await;
+        assert_eq!(rig.row(WEB).output, text);
+        assert_eq!(rig.freshest(WEB).output, text);
+        assert!(!rig.store.read().each_check().any(rows::is_guarded));
+    }
+}

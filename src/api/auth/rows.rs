@@ -194,5 +194,5 @@ fn is_result(change: &Change) -> bool {
     before.origin.is_local()
         && before.service == after.service
         && before.definition == after.definition
-        && before.shape == after.shape
+        && before.is_shaped_like(after)
 }

@@ -13,7 +13,7 @@ use serde::{
 };
 
 use super::{
-    Check, CheckShape, Extras, Health, Map, Origin, Service, ServiceShape, Stamp, Weights,
+    Check, CheckShape, Extras, Health, Map, Origin, Remarks, Service, ServiceShape, Stamp, Weights,
 };
 
 /// An instance as written to files.
@@ -101,6 +101,11 @@ struct CheckForm<'a> {
     notes: Cow<'a, str>,
     #[serde(borrow, skip_serializing_if = "str::is_empty")]
     output: Cow<'a, str>,
+    /// Written with every output. Older releases wrote neither this nor `stale`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    held: Option<bool>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    stale: bool,
     #[serde(borrow, skip_serializing_if = "str::is_empty")]
     kind: Cow<'a, str>,
     #[serde(borrow, skip_serializing_if = "str::is_empty")]
@@ -144,11 +149,15 @@ impl<'a> Status<'a> {
             Self::Other(_) => Health::Other,
         }
     }
+}
 
+impl CheckForm<'_> {
+    /// See [`CheckShape::word`].
     fn word(&self) -> &str {
-        match self {
-            Self::Passing | Self::Warning | Self::Critical => "",
-            Self::Other(Lent(word)) => word,
+        match (&self.status, self.held) {
+            (Status::Other(Lent(word)), _) => word,
+            (_, Some(held)) => Remarks { stale: self.stale, held }.word(),
+            (_, None) => Remarks::search(&self.output).word(),
         }
     }
 }
@@ -167,6 +176,8 @@ impl Serialize for Check {
             since: self.since,
             notes: Cow::Borrowed(notes),
             output: Cow::Borrowed(&self.output),
+            held: (!self.output.is_empty()).then_some(self.remarks().held),
+            stale: self.remarks().stale,
             kind: Cow::Borrowed(kind),
             definition: Cow::Borrowed(&self.definition),
             interval: Cow::Borrowed(interval),
@@ -341,7 +352,7 @@ impl Latest {
             &*form.name,
             &*form.run,
             &*form.notes,
-            form.status.word(),
+            form.word(),
             &*form.kind,
             &*form.interval,
             &*form.timeout,
@@ -352,7 +363,7 @@ impl Latest {
                 name: (*form.name).into(),
                 run: (*form.run).into(),
                 notes: (*form.notes).into(),
-                word: form.status.word().into(),
+                word: form.word().into(),
                 kind: (*form.kind).into(),
                 interval: (*form.interval).into(),
                 timeout: (*form.timeout).into(),

@@ -6,7 +6,7 @@ use arcstr::ArcStr;
 
 use super::slots::Slot;
 use crate::{
-    agent::{Agent, output, reconcile, refused::Refused, rows, validate},
+    agent::{Agent, reconcile, refused::Refused, rows, validate},
     judge::Verdict,
     model::{InstanceId, hash},
     monitor::checks::{CheckSpec, Instance, Registration},
@@ -95,7 +95,7 @@ pub(super) fn has_probe(row: CheckRef<'_>) -> bool {
 pub(super) fn agreed(row: CheckRef<'_>) -> Verdict {
     match rows::published(row.status) {
         _ if row.run.is_empty() => Verdict::Unknown,
-        published if !output::is_held(row) => published,
+        published if !row.remarks().held => published,
         Verdict::Critical => Verdict::Passing,
         Verdict::Unknown | Verdict::Passing | Verdict::Warning => Verdict::Critical,
     }

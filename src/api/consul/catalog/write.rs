@@ -313,12 +313,12 @@ fn put_check(
     if let Some(row) = existing.as_ref().filter(is_probed)
         && (&row.definition, &*row.service) == (&text, &*given.service_id)
     {
-        let shape = CheckShape { run: row.run.clone(), word: ArcStr::new(), ..shape };
+        let shape = CheckShape { run: row.run.clone(), word: row.word.clone(), ..shape };
         tx.put_limited(Check { shape: shape.into(), ..row.clone() })?;
         return Ok(());
     }
-    let existing =
-        existing.filter(|existing| (existing.status, &existing.word) == (status, &shape.word));
+    let existing = existing
+        .filter(|existing| (existing.status, existing.own_word()) == (status, &*shape.word));
     let since = existing.map_or_else(|| tx.now().millis(), |existing| existing.since);
     tx.put_limited(Check {
         id: given.id.as_str().into(),

@@ -394,7 +394,7 @@ impl CheckBody {
         };
         let (shape, status) = shape.with_status(&self.status);
         let before = tx.check(&self.node, id);
-        let before = before.filter(|row| (row.status, &row.word) == (status, &shape.word));
+        let before = before.filter(|row| (row.status, row.own_word()) == (status, &*shape.word));
         let since = before.map_or_else(|| tx.now().millis(), |row| row.since);
         Ok(Row::from(row::Check {
             id: id.clone(),

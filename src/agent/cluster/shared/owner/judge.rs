@@ -17,7 +17,6 @@ use crate::{
             slots::{Holder, Slot},
             subject::{self, Subject},
         },
-        output,
         publish::holds::status,
         survey,
     },
@@ -167,12 +166,11 @@ impl Case {
         let own =
             self.check.current_output(stats).or_else(|| stats.detail.as_deref().map(Into::into));
         let own = own.filter(|_| stats.verdict == self.agreement.agreed).unwrap_or_default();
-        let own = output::without_note(&own);
         match self.call.as_ref().map(|call| call.tally).filter(|(_, of)| *of > 1) {
             Some((critical, of)) => {
                 format!("{own} ({critical} of {of} daemons see it fail)").trim_start().to_owned()
             }
-            None => own.to_owned(),
+            None => own,
         }
     }
 }
@@ -249,7 +247,7 @@ impl Owner {
         if let Some(from) = case.agreement.take_report(is_overdue) {
             self.report(case.transition(from));
         }
-        let needs_write = !case.agreement.is_stored() || row.is_some_and(output::is_held);
+        let needs_write = !case.agreement.is_stored() || row.is_some_and(|row| row.remarks().held);
         case.is_calm = !needs_write && case.call.is_none() && own != Vote::Pending;
         needs_write && case.is_writable()
     }

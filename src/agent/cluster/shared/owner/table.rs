@@ -13,7 +13,7 @@ use crate::{
             slots::Slot,
             subject::{self, Definitions, NODE, Subject},
         },
-        output, rows,
+        rows,
     },
     judge::{Streak, Verdict},
     model::{
@@ -278,7 +278,7 @@ impl Owner {
             since: judged.map(|row| row.since()),
             streak,
             output: (judged.filter(|_| verdict != Verdict::Passing))
-                .map(|row| output::without_note(&row.output()).into()),
+                .map(|row| row.remarks().strip(&row.output()).into()),
             is_reported: true,
             is_held: false,
         };

@@ -241,13 +241,14 @@ impl Owner {
         let holds = &self.agent.publisher.shared_holds;
         let decision = holds.decide(tables, &self.agent.check_table, candidate, reports);
         let Some(status) = rows::health(decision.status) else { return };
-        let was_held = output::is_held(found);
+        let was_held = found.remarks().held;
         let is_judged = subject::agreed(found) != Verdict::Unknown;
         if is_judged && (status, decision.held.is_some()) == (row.status, was_held) {
             return;
         }
-        let text = case.output(&own);
-        let text = decision.held.map_or_else(|| text.clone(), |by| output::with_hold(&text, by));
+        // The row is not written again when only the age of a result changes.
+        let fresh = Stats { stale: false, ..agreed };
+        let (output, remarks) = output::worded(&case.output(&own), &fresh, decision.held);
         let from = case.agreement.begin_write();
         batch.updates.push(Update {
             subject: subject.clone(),
@@ -258,7 +259,7 @@ impl Owner {
             takes_room: status == Health::Critical && status != row.status && !was_held,
         });
         let since = if status == row.status { row.since } else { clock::now().millis() };
-        let row = Check { status, judged: true, since, output: text.into(), ..row };
+        let row = Check { status, judged: true, since, ..row }.with_output(output, remarks);
         batch.edits.extend(put(tables, row.run_as(check.definition.id.shared()).into()));
     }
 
