@@ -462,8 +462,11 @@ fn key(check: CheckRef<'_>) -> Option<CheckKey> {
 
 /// The state of a check according to the store, if it has any.
 fn known(tables: &Tables, check: CheckRef<'_>) -> Option<Known> {
-    let verdict = rows::verdict(check);
     let mark = tables.note(&notes::mark_name(&check.id()));
+    // After maintenance, the row keeps a status that no longer counts as observed.
+    let is_outdated =
+        mark.is_some_and(|mark| notes::streak(&mark.text, Verdict::Unknown).is_some());
+    let verdict = rows::verdict(check).filter(|_| !is_outdated);
     let streak = mark.and_then(|mark| notes::streak(&mark.text, verdict.unwrap_or_default()));
     if verdict.is_none() && streak.is_none() {
         return None;

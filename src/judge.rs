@@ -19,7 +19,8 @@
 //! was missed does interrupt it ([`Machine::interrupt`]).
 //!
 //! Maintenance overrides all this: while it lasts, the status is maintenance. Results are still
-//! counted, and their verdict becomes visible when maintenance ends.
+//! counted, but they say nothing about the time after it, when the status is unknown again until new
+//! results decide.
 //!
 //! [`policy`] decides which statuses are published, and [`self_health`] how far the daemon trusts its
 //! own observations.
@@ -265,7 +266,23 @@ impl Machine {
         self.change_since(from)
     }
 
-    /// Starts or ends maintenance. Returns the status change, if there is one.
+    /// Ends maintenance, if there is any, and with it the verdict. Returns the status change.
+    pub(crate) fn reinstate(&mut self) -> Option<Change> {
+        if self.maintenance == Maintenance::On {
+            // The next result is not the very first, even if those before the verdict are forgotten.
+            let is_forgotten = self.streak.is_empty() && self.verdict != Verdict::Unknown;
+            let streak = if is_forgotten { Streak::new(-1) } else { self.streak };
+            (self.verdict, self.streak) = (Verdict::Unknown, streak.interrupted());
+        }
+        self.maintain(Maintenance::Off)
+    }
+
+    /// Whether there have been results, but none of them counts, as after maintenance.
+    pub(crate) fn awaits_results(&self) -> bool {
+        self.status() == Status::Unknown && self.is_wavering() && self.streak.since_gap().is_empty()
+    }
+
+    /// Starts or ends maintenance, and leaves the verdict. Returns the status change, if there is one.
     pub fn maintain(&mut self, maintenance: Maintenance) -> Option<Change> {
         let from = self.status();
         self.maintenance = maintenance;

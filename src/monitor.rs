@@ -14,7 +14,7 @@ use arcstr::ArcStr;
 use tracing::{debug, info};
 
 use crate::{
-    judge::{Change, Machine, Maintenance},
+    judge::{Change, Machine, Maintenance, Verdict},
     model::{
         Cause, Observation, Outcome, Status, Transition,
         clock::{self, Timestamp},
@@ -25,6 +25,7 @@ use crate::{
         recording::{Entry, Input},
         state::{Extras, Kept},
     },
+    probe::Protocol,
     runtime::{metrics::Daemon, traces::Tracer},
 };
 
@@ -122,6 +123,9 @@ impl Monitor {
             check.slot.changed(at);
         }
         check.count_time();
+        if verdict == Verdict::Critical && agrees && machine.streak().successes() > 0 {
+            self.check_table.dirty().recovered(&check.key());
+        }
         // Progress towards another verdict is published too, so that it survives a restart. Recorded
         // before the event, whose readers wait for its publication.
         if let Some(output) = output {
@@ -183,7 +187,7 @@ impl Monitor {
         }
     }
 
-    /// Starts or ends maintenance.
+    /// Starts or ends maintenance. After its end, the status is unknown until new results decide.
     pub fn maintain(
         &self,
         check: &Check,
@@ -194,9 +198,20 @@ impl Monitor {
         let mut recording = self.check_table.recent().begin();
         let input = Input::Maintenance(maintenance);
         self.offer(check, || Entry::new(check, clock::now(), Duration::ZERO, input));
-        let change = machine.maintain(maintenance);
+        let verdict = machine.verdict();
+        let change = if check.slot.is_shared() {
+            // It is not on this node, and has never been out of service.
+            machine.maintain(maintenance)
+        } else {
+            switch_maintenance(machine, check.target.protocol(), maintenance)
+        };
         check.slot.judged(machine);
         check.count_time();
+        if machine.verdict() != verdict {
+            // An outage that is found now is not detected late.
+            check.slot.hinted(clock::now());
+            self.check_table.dirty().changed(&check.key());
+        }
         if let Some(change) = change.filter(|_| !check.slot.is_shared()) {
             let at = clock::now();
             check.slot.changed(at);
@@ -222,6 +237,17 @@ impl Monitor {
             "Status changed"
         );
     }
+}
+
+/// Starts or ends the maintenance of a check. Only a heartbeat outlasts it: its time to live says how
+/// long it is valid.
+fn switch_maintenance(
+    machine: &mut Machine,
+    protocol: Protocol,
+    to: Maintenance,
+) -> Option<Change> {
+    let is_alive = protocol == Protocol::Ttl && machine.verdict() == Verdict::Passing;
+    if to == Maintenance::On || is_alive { machine.maintain(to) } else { machine.reinstate() }
 }
 
 fn transition(check: &Check, change: Change, at: Timestamp, cause: Cause) -> Transition {

@@ -44,6 +44,8 @@ use super::{
     refused::Refused,
 };
 
+mod maintenance;
+
 /// Most heartbeats that may be queued. Further senders wait until there is room.
 pub(super) const DEPTH: usize = 1024;
 
@@ -166,7 +168,7 @@ impl Agent {
 struct Entry {
     check: Arc<Check>,
     machine: Machine,
-    /// The end of its time to live, if it is running.
+    /// The end of its time to live, if it is running; for an alias, when to look again.
     alarm: Option<Alarm>,
 }
 
@@ -268,9 +270,7 @@ impl Engine {
             Command::Run(check, start) => self.admit(&check, start),
             Command::Stop(key) => drop(self.dismiss(&key)),
             Command::Maintain { key, maintenance, reason } => {
-                if let Some(entry) = self.entries.get_mut(&key) {
-                    self.monitor.maintain(&entry.check, &mut entry.machine, maintenance, reason);
-                }
+                self.maintain(&key, maintenance, reason);
             }
             // These checks cannot be probed on demand.
             Command::Recheck(_) => {}
@@ -324,7 +324,8 @@ impl Engine {
             Some(Passive::Ttl(ttl)) => {
                 let left = match silence {
                     Some(silence) => ttl.saturating_sub(silence),
-                    None => self.agent.ttl_clock.left(&check.public_id(), ttl),
+                    None => maintenance::left(check, &machine, ttl)
+                        .max(self.agent.ttl_clock.left(&check.public_id(), ttl)),
                 };
                 // A check that has expired already remains so until the next heartbeat.
                 if machine.verdict() != Verdict::Critical {
@@ -364,7 +365,9 @@ impl Engine {
             return;
         };
         let now = Instant::now();
-        if now < alarm.at {
+        if self.aliases.get(key).is_some() {
+            self.aliases.outdate(key);
+        } else if now < alarm.at {
             self.arm(key, alarm.at);
         } else if now - alarm.at > HELD_UP {
             warn!("The daemon was stalled; all TTL checks get their full time again");
@@ -420,7 +423,7 @@ impl Engine {
         if !self.aliases.has_outdated() {
             return;
         }
-        let mut by_target = HashMap::new();
+        let (mut by_target, mut waiting) = (HashMap::new(), Vec::new());
         for key in self.aliases.take_outdated() {
             let (Some(alias), Some(entry)) = (self.aliases.get(&key), self.entries.get_mut(&key))
             else {
@@ -433,11 +436,18 @@ impl Engine {
                     AliasResolver { tables, own, aliases: &self.aliases }.look(alias);
                 (health, output::bounded(&output, MAX_OUTPUT))
             });
+            if entry.machine.awaits_results() && !self.agent.is_current(alias, *health) {
+                waiting.push(key);
+                continue;
+            }
             let stats = entry.check.slot.read();
             let is_same = super::rows::health(stats.verdict) == Some(*health);
             if !is_same || stats.detail.as_deref() != Some(&**output) {
                 observe(&self.monitor, entry, *health, output.clone());
             }
+        }
+        for key in waiting {
+            self.arm(&key, Instant::now() + maintenance::LOOK_AGAIN);
         }
     }
 }

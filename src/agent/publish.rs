@@ -22,6 +22,7 @@ use super::{cluster::shared::Shared, key, notes, output, rows};
 
 mod census;
 pub(super) mod holds;
+mod siblings;
 
 use crate::{
     judge::Verdict,
@@ -108,6 +109,7 @@ impl Publisher {
             if is_over {
                 return;
             }
+            self.probe_siblings().await;
             if !is_written {
                 // New changes have to wait too, since writing them would fail as well.
                 drop(timeout(RETRY, stop.cancelled()).await);

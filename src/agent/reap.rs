@@ -135,13 +135,14 @@ impl Agent {
             return Some(row.since());
         };
         let stats = check.slot.read_numbers();
+        // The last change may also be the end of maintenance, or another target.
+        let since = row.since().max(stats.changed.unwrap_or(row.since()));
         match stats.verdict {
             // Without a heartbeat, a pushed check keeps its registered status. One that has not
             // been probed yet may be fine.
-            Verdict::Unknown => check.definition.probe.pushed().map(|_| row.since()),
+            Verdict::Unknown => check.definition.probe.pushed().map(|_| since),
             Verdict::Critical if self.is_stale(&check, ages) => None,
-            // The last change may also be the end of maintenance, or another target.
-            Verdict::Critical => Some(row.since().max(stats.changed.unwrap_or(row.since()))),
+            Verdict::Critical => Some(since),
             Verdict::Passing | Verdict::Warning => None,
         }
     }

@@ -33,10 +33,12 @@ mod configured;
 mod expiring;
 mod heartbeat;
 mod holds;
+mod maintenance;
 mod many;
 mod registration;
 mod restart;
 mod resuming;
+mod siblings;
 mod sources;
 mod witness;
 

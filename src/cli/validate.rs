@@ -11,7 +11,7 @@ use crate::{
     daemon::config::{
         Config, Inputs, Loaded,
         budget::{Budget, Busiest, Means},
-        detection_time::{self, Manner},
+        detection_time::{self, Manner, Overlap},
         diagnostic::{Location, Problem, Report, Severity},
     },
     model::duration::Period,
@@ -239,12 +239,10 @@ impl Row<'_> {
     }
 
     fn noticed(&self, manner: Manner, percent: u8) -> Duration {
-        detection_time::noticed(
-            &self.definition.schedule,
-            &self.definition.thresholds,
-            manner,
-            percent,
-        )
+        let Definition { probe, schedule, thresholds, .. } = &**self.definition;
+        let overlap =
+            if probe.protocol().runs_program() { Overlap::Never } else { Overlap::Allowed };
+        detection_time::noticed_by(schedule, thresholds, (manner, overlap), percent)
     }
 
     /// The expected number for all instances together.

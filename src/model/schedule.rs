@@ -88,13 +88,13 @@ closed_set! {
         New = "new",
         /// A run could not take place when it was due, and the next one is long in coming.
         Late = "late",
-        /// To confirm a failure.
+        /// To confirm a failure, or to see whether it lasts.
         Confirm = "confirm",
         /// The target asked to be probed again this soon.
         Asked = "asked",
         /// An idle connection to the target was closed, or the target reported a change itself.
         Tripwire = "tripwire",
-        /// An operator requested it.
+        /// An operator requested it or ended maintenance, or another part of the daemon needs a result.
         Operator = "operator",
     }
 }

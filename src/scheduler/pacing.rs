@@ -4,32 +4,39 @@
 //! - When a passing or new check fails, it is probed again a few times in quick succession. A dead
 //!   target is thus detected within about a second of the first failure instead of several intervals
 //!   later, and a lost packet is forgiven just as quickly.
+//!   Each probe has the whole timeout, so those that follow a timeout do not wait for each other.
+//! - A failing check with a long interval is retried, ever more rarely, until it is back at its
+//!   interval. A short outage thus does not last until the next run.
 //! - A target that has been critical for long is probed less and less often.
 //! - A target may say when it wants to be probed again. This is respected, within limits.
 //!
 //! The grid itself never moves. Extra probes have a budget: over time at most one per interval,
-//! with a burst large enough to confirm one failure. A target is therefore never probed more than
-//! twice as often as its interval says. The budget is a generic cell rate algorithm (ITU-T I.371),
-//! whose only state is the time at which it is fully replenished.
+//! with a burst large enough to confirm one failure. Retries aside, which are few in each outage, a
+//! target is therefore never probed more than twice as often as its interval says. The budget is a
+//! generic cell rate algorithm (ITU-T I.371), whose only state is the time at which it is fully
+//! replenished.
 
 use std::time::Duration;
 
-use super::plan::{Grid, Micros, micros};
+use super::plan::{Grid, Micros, interval, micros};
 use crate::{
     judge::{Machine, Thresholds, Verdict},
     model::{Extra, Outcome, Pace, Reason, Schedule, Status},
+    monitor::checks::Definition,
 };
 
 /// Each time a critical target has failed this many more times in a row, it is probed half as
 /// often.
 const EASE_AFTER: u32 = 10;
 
-/// The timeout of a confirming probe, as a multiple of the usual duration of a success...
-const PATIENCE: u32 = 4;
+/// Backoff leaves no longer gap between two probes: it also delays the end of an alert.
+const LONGEST_BACKOFF: Micros = 120_000_000;
 
-/// ...but at least this long: a lost packet is retransmitted after 200 ms (the minimum in Linux,
-/// `TCP_RTO_MIN`), and scheduling takes some time as well.
-const LEAST_TIMEOUT: Duration = Duration::from_millis(500);
+/// The wait before each of the first retries.
+const RETRY_AFTER: Micros = 10_000_000;
+
+/// Later retries wait for one part in this many of the time that the check has been failing.
+const RETRY_SHARE: u8 = 4;
 
 /// The shortest delay that a target can request before the next probe.
 const SOONEST: Duration = Duration::from_millis(100);
@@ -43,11 +50,10 @@ const RESOLVED_AFTER: Duration = Duration::from_secs(15);
 pub(super) struct Pacing {
     /// When the budget is fully replenished.
     whole: Micros,
-    /// How long successes on new connections have recently taken, in microseconds. It rises
-    /// immediately and falls slowly. Zero before the first success.
-    usual: u32,
     /// Failures in a row that are ignored when backing off.
     forgiven: u32,
+    /// Retries since the check began to fail.
+    retries: u8,
     /// Whether the target has asked to leave out the next run.
     rests: bool,
     /// Whether the target has been probed early at its own request since the last run.
@@ -64,25 +70,15 @@ pub(super) struct Ended<'a> {
     /// When the next run on the grid is due.
     pub(super) next: Micros,
     pub(super) outcome: Outcome,
-    pub(super) took: Duration,
-    /// Whether it reused the connection of an earlier probe. A probe that confirms a timeout has to
-    /// open a new one, and needs enough time for that.
-    pub(super) was_connected: bool,
     pub(super) ask_again: Option<Duration>,
     /// The machine after this result.
     pub(super) machine: &'a Machine,
 }
 
 impl Pacing {
-    /// The pacing of a check whose successes take `usual` microseconds, and that is otherwise as new.
-    pub(super) fn at_rest(usual: u32) -> Self {
-        Self { usual, ..Self::default() }
-    }
-
-    /// What [`Pacing::at_rest`] needs, if that behaves like this one from `now` on.
-    pub(super) fn calm(&self, now: Micros) -> Option<u32> {
-        let is_calm = self.whole <= now && Self { whole: 0, ..*self } == Self::at_rest(self.usual);
-        is_calm.then_some(self.usual)
+    /// Whether it behaves like that of a new check from `now` on.
+    pub(super) fn is_calm(&self, now: Micros) -> bool {
+        self.whole <= now && Self { whole: 0, ..*self } == Self::default()
     }
 
     /// Processes a finished probe. Returns when to probe outside the grid, and why, if necessary.
@@ -92,27 +88,72 @@ impl Pacing {
         schedule: &Schedule,
         thresholds: &Thresholds,
     ) -> Option<(Micros, Extra)> {
-        if ended.outcome == Outcome::Success && !ended.was_connected {
-            let took = u32::try_from(ended.took.as_micros()).unwrap_or(u32::MAX).max(1);
-            self.usual = took.max(self.usual - self.usual / 8);
-        }
         if ended.machine.streak().failures() == 0 {
             self.forgiven = 0;
         }
         self.silent = is_timeout(ended.outcome);
+        let is_unsettled = is_unsettled(ended.machine, &schedule.pace, thresholds);
+        if !is_unsettled {
+            self.retries = 0;
+        }
         let wish = ended.ask_again.filter(|_| schedule.pace.heeds_wishes);
         let confirmation = confirmation(ended, &schedule.pace, thresholds);
-        let (start, why) = match wish {
-            Some(wish) => return self.heed(wish, ended, schedule, confirmation.is_some()),
-            None => confirmation.or_else(|| self.retry(ended, &schedule.pace))?,
+        let extra = match wish {
+            Some(wish) => self.heed(wish, ended, schedule, confirmation.is_some()),
+            None => confirmation.or_else(|| self.resolved(ended, &schedule.pace)).filter(|extra| {
+                let is_worth_it = extra.0 + spacing(&schedule.pace) <= ended.next;
+                is_worth_it && self.spend(extra.0, schedule)
+            }),
         };
-        let is_worth_it = start + spacing(&schedule.pace) <= ended.next;
-        (is_worth_it && self.spend(start, schedule)).then_some((start, why))
+        if extra.is_none() && is_unsettled { self.retry(ended, wish, schedule) } else { extra }
+    }
+
+    /// When to try a failing check again before its next run, though no sooner than the target has
+    /// asked for. The waits grow until they reach the interval, so an outage costs few probes however
+    /// long it lasts, and its end is seen late by only a share of its length.
+    fn retry(
+        &mut self,
+        ended: &Ended<'_>,
+        wish: Option<Duration>,
+        schedule: &Schedule,
+    ) -> Option<(Micros, Extra)> {
+        let grow = |wait: Micros, _| wait + wait / Micros::from(RETRY_SHARE);
+        let wait = (RETRY_SHARE..self.retries).fold(RETRY_AFTER, grow);
+        if wait >= micros(schedule.interval) {
+            return None;
+        }
+        self.retries += 1;
+        let start = (ended.now + wait).max(ended.started + wish.map_or(0, micros));
+        (start + RETRY_AFTER / 2 <= ended.next).then_some((start, Extra::Confirm))
+    }
+
+    /// Whether the last probe has timed out, and that is still to be confirmed.
+    pub(super) fn doubts_silence(&self, machine: &Machine, definition: &Definition) -> bool {
+        self.silent && is_unconfirmed(machine, &definition.schedule.pace, &definition.thresholds)
+    }
+
+    /// When a further probe may join the `flying` ones, the last of which has started at `last`: if
+    /// they follow a timeout, and their own timeouts would not be enough for a verdict.
+    pub(super) fn overlap(
+        &self,
+        (flying, last): (u8, Micros),
+        machine: &Machine,
+        definition: &Definition,
+    ) -> Option<Micros> {
+        // A program may not expect to run twice at once.
+        if !self.doubts_silence(machine, definition) || definition.probe.protocol().runs_program() {
+            return None;
+        }
+        let Definition { schedule, thresholds, .. } = definition;
+        let failures = machine.streak().since_gap().failures().saturating_add(flying.into());
+        let start = last + spacing(&schedule.pace);
+        let is_due = is_confirmed_further(failures, &schedule.pace, thresholds);
+        (is_due && self.affords(start, schedule)).then_some(start)
     }
 
     /// When to probe a check that has no status because its name was not resolved in time. Only with
     /// a full budget, so that enough is left to confirm a failure.
-    fn retry(&self, ended: &Ended<'_>, pace: &Pace) -> Option<(Micros, Extra)> {
+    fn resolved(&self, ended: &Ended<'_>, pace: &Pace) -> Option<(Micros, Extra)> {
         let is_due = ended.outcome == Outcome::Inconclusive(Reason::Dns)
             && ended.machine.status() == Status::Unknown
             && pace.confirm_probes > 0
@@ -166,11 +207,16 @@ impl Pacing {
         self.rests = false;
     }
 
-    /// Takes one probe from the budget, if possible.
-    fn spend(&mut self, start: Micros, schedule: &Schedule) -> bool {
-        let interval = micros(schedule.interval);
+    /// Whether the budget has a probe left at this time.
+    fn affords(&self, start: Micros, schedule: &Schedule) -> bool {
         let burst = Micros::from(schedule.pace.confirm_probes.max(1));
-        if self.whole - start > (burst - 1) * interval {
+        self.whole - start <= (burst - 1) * micros(schedule.interval)
+    }
+
+    /// Takes one probe from the budget, if possible.
+    pub(super) fn spend(&mut self, start: Micros, schedule: &Schedule) -> bool {
+        let interval = micros(schedule.interval);
+        if !self.affords(start, schedule) {
             return false;
         }
         self.whole = self.whole.max(start) + interval;
@@ -200,7 +246,8 @@ impl Pacing {
         let counted = self.forgiven.max(thresholds.failures_before_critical());
         let beyond = machine.streak().failures().saturating_sub(counted);
         let doubled = 1_u32.checked_shl(beyond / EASE_AFTER).unwrap_or(u32::MAX);
-        doubled.clamp(1, u32::from(schedule.pace.max_backoff.max(1)))
+        let fitting = u32::try_from(LONGEST_BACKOFF / interval(schedule)).unwrap_or(u32::MAX);
+        doubled.clamp(1, fitting.min(schedule.pace.max_backoff.into()).max(1))
     }
 
     /// Whether to leave out run `number`. A request by the target to leave out a run is thereby
@@ -230,22 +277,10 @@ impl Pacing {
         let rests = i64::from(self.rests);
         rests + (-(number + rests)).rem_euclid(stretch)
     }
-
-    /// The timeout of a probe. It is shorter for a confirming probe if the target is usually fast and
-    /// has just let a probe time out, so that a target that does not respond is detected almost as
-    /// quickly as one that refuses connections. After any other failure, such as a reset during a
-    /// restart, the target has the configured time to respond.
-    pub(super) fn timeout(&self, why: Option<Extra>, schedule: &Schedule) -> Duration {
-        if why != Some(Extra::Confirm) || self.usual == 0 || !self.silent {
-            return schedule.timeout;
-        }
-        let usual = Duration::from_micros(u64::from(self.usual));
-        schedule.timeout.min(LEAST_TIMEOUT.max(usual * PATIENCE))
-    }
 }
 
 /// Whether the target did not answer in time.
-const fn is_timeout(outcome: Outcome) -> bool {
+pub(super) const fn is_timeout(outcome: Outcome) -> bool {
     use crate::model::Reason::{TimeoutConnect, TimeoutResponse, TimeoutTls};
     matches!(outcome, Outcome::Failure(TimeoutConnect | TimeoutTls | TimeoutResponse))
 }
@@ -277,8 +312,25 @@ fn is_unconfirmed(machine: &Machine, pace: &Pace, thresholds: &Thresholds) -> bo
     let failures = machine.streak().since_gap().failures();
     failures > 0
         && matches!(machine.status(), Status::Unknown | Status::Passing | Status::Warning)
-        && failures <= u32::from(pace.confirm_probes)
-        && failures < thresholds.failures_before_critical()
+        && is_confirmed_further(failures, pace, thresholds)
+}
+
+/// Whether a confirming probe follows this many failures in a row.
+fn is_confirmed_further(failures: u32, pace: &Pace, thresholds: &Thresholds) -> bool {
+    failures <= u32::from(pace.confirm_probes) && failures < thresholds.failures_before_critical()
+}
+
+/// Whether the check is critical, has a failure to confirm, or lacks successes for a verdict. Other
+/// failures are left to the schedule: their threshold says how long they are tolerated.
+fn is_unsettled(machine: &Machine, pace: &Pace, thresholds: &Thresholds) -> bool {
+    match machine.status() {
+        Status::Critical => true,
+        Status::Maintenance => false,
+        Status::Unknown if machine.streak().since_gap().failures() == 0 => machine.is_wavering(),
+        Status::Unknown | Status::Passing | Status::Warning => {
+            is_unconfirmed(machine, pace, thresholds)
+        }
+    }
 }
 
 /// When the probe after the last one was due at the latest, if that one was due by `last`.

@@ -3,12 +3,12 @@
 use std::{num::NonZeroU64, sync::Arc};
 
 use super::{
-    pacing::Pacing,
+    pacing::{Pacing, is_timeout},
     plan::{Grid, Micros, Phase, interval},
 };
 use crate::{
     judge::Machine,
-    model::{Extra, Schedule, Turn},
+    model::{Extra, Outcome, Schedule, Turn},
     monitor::checks::Check,
 };
 
@@ -25,6 +25,8 @@ pub(super) struct Row {
     /// A pending probe outside the grid, which is also in the queue of such probes.
     pub(super) extra: Option<(Micros, Extra)>,
     pub(super) flight: Option<FlightId>,
+    /// How many probes are in flight under that id: several if they confirm a timeout.
+    pub(super) flying: u8,
 }
 
 impl Row {
@@ -42,6 +44,27 @@ impl Row {
             self.due = grid.due(self.number);
         }
         self.number.abs_diff(before)
+    }
+
+    /// Stops waiting for the probes in flight. Their results are ignored.
+    pub(super) const fn abandon(&mut self) {
+        (self.flight, self.flying) = (None, 0);
+    }
+
+    /// Notes that a probe has ended. Unless it has timed out, it has overtaken those that overlap it.
+    pub(super) fn landed(&mut self, outcome: Option<Outcome>) {
+        if self.flying > 1 && outcome.is_some_and(is_timeout) {
+            self.flying -= 1;
+            return;
+        }
+        self.abandon();
+        // The result decides anew whether there is a failure to confirm.
+        self.extra.take_if(|(_, why)| *why == Extra::Confirm);
+    }
+
+    /// When a further probe may join those in flight, the last of which has started at `last`.
+    pub(super) fn overlap(&self, last: Micros) -> Option<Micros> {
+        self.pacing.overlap((self.flying, last), &self.machine, &self.check.as_ref()?.definition)
     }
 
     /// Whether the next run is only counted from the end of the probe in flight.

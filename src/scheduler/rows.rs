@@ -6,7 +6,6 @@
 use std::{borrow::Cow, hint::black_box, mem, ops::Range, sync::Arc};
 
 use super::{
-    pacing::Pacing,
     plan::{Micros, Phase},
     row::Row,
 };
@@ -42,21 +41,18 @@ struct Resting {
     machine: Machine,
     offset: Micros,
     number: i64,
-    usual: u32,
 }
 
 impl Resting {
     fn of(row: &Row, now: Micros) -> Option<Self> {
         let is_idle = row.flight.is_none() && row.extra.is_none();
-        let usual = row.pacing.calm(now).filter(|_| is_idle)?;
-        let check = row.check.as_ref()?;
+        let check = row.check.as_ref().filter(|_| is_idle && row.pacing.is_calm(now))?;
         // The first run may have been moved off the grid.
         (row.phase.grid(&check.definition.schedule).due(row.number) == row.due).then(|| Self {
             check: Arc::clone(check),
             machine: row.machine,
             offset: row.phase.offset,
             number: row.number,
-            usual,
         })
     }
 }
@@ -66,10 +62,10 @@ impl Slot {
     fn wake(self) -> Row {
         match self {
             Self::Vacant => Row::default(),
-            Self::Resting(Resting { check, machine, offset, number, usual }) => {
+            Self::Resting(Resting { check, machine, offset, number }) => {
                 let grid = Phase::new(offset, check.stable_hash()).grid(&check.definition.schedule);
                 let row = Row::new(&grid, (number, grid.due(number)));
-                Row { check: Some(check), machine, pacing: Pacing::at_rest(usual), ..row }
+                Row { check: Some(check), machine, ..row }
             }
             Self::Awake(row) => *row,
         }

@@ -102,6 +102,8 @@ pub(super) struct Shard<P> {
     /// Probes outside the grid, with their rows. An entry is void if its row no longer waits for
     /// it.
     extras: BinaryHeap<Reverse<(Micros, u32)>>,
+    /// When the next check may be probed whose maintenance has ended.
+    next_return: Micros,
     wires: Wires,
     stall: Stall,
 }
@@ -121,6 +123,7 @@ impl<P: Prober> Shard<P> {
             last_flight: FlightId::MIN,
             fired: Vec::new(),
             extras: BinaryHeap::new(),
+            next_return: 0,
             stall: Stall::new(),
         }
     }
@@ -194,7 +197,8 @@ impl<P: Prober> Shard<P> {
         let round = self.now() + micros(pulse::ROUND);
         let due = self.next_tick().unwrap_or(round);
         let extra = self.extras.peek().map_or(round, |Reverse((due, _))| *due);
-        let next = due.min(round).min(extra).max(0);
+        let opening = self.wires.next_opening().unwrap_or(round);
+        let next = due.min(round).min(extra).min(opening).max(0);
         let next = self.anchor.instant() + Duration::from_micros(next.unsigned_abs());
         self.flights.next_deadline().map_or(next, |deadline| deadline.min(next))
     }
@@ -209,11 +213,7 @@ impl<P: Prober> Shard<P> {
             }
             Command::Maintain { key, maintenance, reason } => {
                 let Some(index) = self.rows.find(&key) else { return };
-                let row = self.rows.wake(index);
-                if let Some(check) = &row.check {
-                    self.partners.monitor.maintain(check, &mut row.machine, maintenance, reason);
-                    row.pacing.forgive(&row.machine);
-                }
+                self.maintain(index, maintenance, reason);
                 self.rows.rest(index, self.now());
             }
             Command::Recheck(key) => {
@@ -297,7 +297,9 @@ impl<P: Prober> Shard<P> {
                 (row.phase, row.number, row.due) = (existing.phase, existing.number, existing.due);
             }
             self.partners.monitor.hand_over(before, check, &row.machine);
-            row.flight = existing.flight.filter(|_| before.asks_the_same_as(check));
+            if before.asks_the_same_as(check) {
+                (row.flight, row.flying) = (existing.flight, existing.flying);
+            }
         }
     }
 
@@ -334,6 +336,7 @@ impl<P: Prober> Shard<P> {
     fn fire(&mut self) {
         let now = self.now();
         self.fire_extras(now);
+        self.open_wires(now);
         if self.next_tick().is_some_and(|tick| now < tick) {
             return;
         }
@@ -369,7 +372,11 @@ impl<P: Prober> Shard<P> {
             let number = row.number - 1 + row.phase.lot();
             if !row.awaits_end(schedule) {
                 self.partners.metrics.skip(Skip::Late, passed - 1);
-                if !row.pacing.leaves_out(number, &row.machine, schedule, thresholds) {
+                // Probes that confirm a timeout stand for the runs that come due meanwhile.
+                let is_covered = row.flight.is_some()
+                    && row.pacing.doubts_silence(&row.machine, &check.definition);
+                if !row.pacing.leaves_out(number, &row.machine, schedule, thresholds) && !is_covered
+                {
                     self.start(index, check, due, None);
                 }
             }
@@ -383,7 +390,7 @@ impl<P: Prober> Shard<P> {
         let lateness = (started - due).max(0);
         let lag = Duration::from_micros(lateness.unsigned_abs());
         self.partners.self_health.started(lag);
-        if let Some(skip) = self.obstacle(index, &check, lateness) {
+        if let Some(skip) = self.obstacle(index, &check, lateness, why) {
             if self.postpones(index, started, why, skip) {
                 return;
             }
@@ -395,10 +402,13 @@ impl<P: Prober> Shard<P> {
             *self.hosts.entry(destination.host.clone()).or_default() += 1;
         }
         self.last_flight = self.last_flight.saturating_add(1);
-        let id = self.last_flight;
         let row = self.rows.wake(index);
-        row.flight = Some(id);
-        let timeout = row.pacing.timeout(why, &check.definition.schedule);
+        if row.flight.is_some() {
+            row.pacing.spend(started, &check.definition.schedule);
+        }
+        let id = *row.flight.get_or_insert(self.last_flight);
+        row.flying += 1;
+        let overlap = row.overlap(started);
         let room = Duration::from_micros((row.due - started).max(0).unsigned_abs());
         let room = room.min(check.definition.schedule.interval);
         if let Some(why) = why {
@@ -406,18 +416,27 @@ impl<P: Prober> Shard<P> {
         }
         self.partners.metrics.in_flight(check.target.protocol()).inc();
         self.partners.metrics.lag.observe(lag.as_secs_f64());
-        let timeout = self.partners.self_health.stretch(timeout, room);
+        let timeout = self.partners.self_health.stretch(check.definition.schedule.timeout, room);
         let departure = self.stall.depart(timeout);
         let flight = Flight { row: index, id, check, started, departure, is_traced: false };
         self.flights.start(&self.partners.prober, flight, timeout);
+        if let Some(at) = overlap {
+            self.add(index, (at, Extra::Confirm));
+        }
     }
 
     /// Why a run cannot start now, if there is a reason.
-    fn obstacle(&self, index: u32, check: &Check, lateness: Micros) -> Option<Skip> {
+    fn obstacle(
+        &self,
+        index: u32,
+        check: &Check,
+        lateness: Micros,
+        why: Option<Extra>,
+    ) -> Option<Skip> {
         let to_host = || check.target.destination().and_then(|to| self.hosts.get(&to.host));
         let (row, in_flight) = (self.rows.get(index), self.flights.len());
         let fills_a_host = |n: &usize| *n >= room_for(&row.machine, self.settings.max_per_host);
-        if row.flight.is_some() {
+        if row.flight.is_some() && why != Some(Extra::Confirm) {
             Some(Skip::Overrun)
         } else if lateness > self.lateness_bound(&check.definition.schedule) {
             Some(Skip::Late)
@@ -446,9 +465,9 @@ impl<P: Prober> Shard<P> {
             error!(check = %check.key(), "Probe panicked; this is a bug in rollcall, not a failure \
                                         of the target");
         }
-        // If the check has been stopped or has a new target, nobody waits for this probe.
+        // If the check has been stopped, has a new target or a later result, nobody waits for this.
         let Some(row) = self.waiting(row, id, &check) else { return };
-        self.rows.wake(row).flight = None;
+        self.rows.wake(row).landed(observation.as_ref().map(|found| found.outcome));
         if let Some(observation) = observation {
             let Partners { self_health, metrics, .. } = &self.partners;
             let observation = self.stall.weigh(departure, observation, self_health, metrics);

@@ -3,9 +3,12 @@
 mod delay;
 mod figures;
 mod limits;
+mod maintenance;
 mod pacing;
 mod reload;
 mod restart;
+mod retry;
+mod timeout;
 mod tripwire;
 
 use std::{
@@ -196,6 +199,16 @@ impl Rig {
         self.prober.holds.lock().unwrap().get(&port).cloned().unwrap_or_default()
     }
 
+    /// Waits until there have been this many transitions. Returns how long that took.
+    async fn until_told(&self, count: usize) -> Duration {
+        let began = Instant::now();
+        while self.events.last() < count as u64 {
+            assert!(began.elapsed() < TEN * 100_000, "only {:?}", self.told());
+            sleep(SETTINGS.tick.max(began.elapsed() / 1000)).await;
+        }
+        began.elapsed()
+    }
+
     fn told(&self) -> Vec<String> {
         let line = |event: &Arc<Event>| {
             let t = &event.transition;
@@ -216,6 +229,7 @@ const SETTINGS: Settings = Settings {
 const WALL: i64 = 1_795_183_200;
 
 const TEN: Duration = Duration::from_secs(10);
+const HOUR: Duration = Duration::from_secs(3600);
 
 fn schedule(interval: Duration) -> Schedule {
     Schedule {
@@ -253,6 +267,19 @@ fn registration(port: u16, schedule: Schedule) -> Registration {
             consul_id: None,
         }],
     }
+}
+
+/// The same check with other thresholds, counted as in Consul or not.
+fn with_thresholds(
+    mut registration: Registration,
+    numbers: [u32; 3],
+    in_consul: bool,
+) -> Registration {
+    let [passing, warning, critical] = numbers.map(|n| NonZeroU32::new(n).unwrap());
+    let thresholds = Thresholds::new(passing, warning, critical).unwrap();
+    Arc::get_mut(&mut registration.checks[0].definition).unwrap().thresholds =
+        if in_consul { thresholds.as_in_consul() } else { thresholds };
+    registration
 }
 
 /// The longest and the shortest time between starts.
@@ -380,26 +407,6 @@ async fn after_a_pause_nothing_is_caught_up_with() {
     assert!(rig.metrics.skipped(Skip::Late) >= 85);
     sleep(TEN * 2).await;
     assert!((1..=100).all(|port| rig.starts(port).last().unwrap().elapsed() <= TEN * 12 / 10));
-}
-
-#[tokio::test(start_paused = true)]
-async fn an_operator_takes_an_instance_out_and_puts_it_back() {
-    let rig = Rig::new(SETTINGS, |_, _| OK);
-    rig.check_table.replace(vec![registration(1, schedule(TEN))]).await;
-    sleep(TEN * 2).await;
-    rig.check_table.maintain("web-1", Some("new disk".into())).await.unwrap();
-    sleep(TEN).await;
-    rig.check_table.maintain("web-1", None).await.unwrap();
-    sleep(TEN).await;
-    assert_eq!(
-        rig.told(),
-        [
-            "web-1:up unknown to passing (ok)",
-            "web-1:up passing to maintenance (operator)",
-            "web-1:up maintenance to passing (operator)",
-        ]
-    );
-    assert!(rig.check_table.maintain("web-2", None).await.is_err());
 }
 
 #[tokio::test(start_paused = true)]

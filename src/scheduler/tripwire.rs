@@ -5,6 +5,8 @@
 //! connection. This is only a hint; what counts is the result of the probe. By default, only a
 //! connection that has completed a request is held ([`Holding`]); a silent one must be asked for.
 //!
+//! - Many checks that start together. Their connections are opened one after the other
+//!   (`openings`), and each keeps its place in the cycle of renewals.
 //! - Servers that close idle connections. If the target is healthy after a cut, the cut was
 //!   harmless. After two harmless cuts at the same age, the server's idle timeout is known:
 //!   connections are renewed before it ends or, if that would be too often, not opened for an hour.
@@ -22,13 +24,16 @@ use tokio::{
     time::Instant,
 };
 
+use self::openings::Openings;
 use super::plan::{Micros, micros};
 use crate::{
-    model::{Outcome, Reason, Status, Tripwire},
+    model::{Outcome, Reason, Status, Tripwire, hash::mix},
     monitor::checks::Check,
     probe::{Held, Holding, Prober},
     runtime::metrics::Daemon,
 };
+
+mod openings;
 
 /// The longest time for which a connection is held, or not opened again.
 const HOUR: Duration = Duration::from_secs(3600);
@@ -120,6 +125,8 @@ impl Record {
 enum State {
     /// There is no connection.
     Loose,
+    /// It waits for its turn to be opened.
+    Queued,
     /// It is held.
     Armed(AbortHandle),
     /// The target closed it at this age and has not been probed since.
@@ -135,6 +142,8 @@ struct Wire {
     holding: Holding,
     state: State,
     record: Record,
+    /// When the connection is to be renewed; `None` unless the next one follows it directly.
+    expires: Option<Micros>,
 }
 
 /// The end of a connection.
@@ -162,6 +171,7 @@ pub(super) struct Wires {
     limit: usize,
     tasks: JoinSet<End>,
     rows: HashMap<u32, Wire, foldhash::fast::RandomState>,
+    openings: Openings,
     last: u64,
     metrics: Daemon,
 }
@@ -195,6 +205,25 @@ pub(super) struct ProbeResult {
 }
 
 impl Wire {
+    /// How long the connection is held that is opened now.
+    fn life(&self, holding: Holding, check: &Check, now: Micros) -> Duration {
+        let whole = self.record.patience.unwrap_or(match holding {
+            Holding::Separate => (check.definition.schedule.interval / 2).clamp(RENEWAL, HOUR),
+            Holding::Shared | Holding::Silent => HOUR,
+        });
+        let shorter_by = match self.expires {
+            _ if holding == Holding::Shared => 0,
+            // Renewals that have been held up together would otherwise stay together.
+            Some(due) => (now - due).max(0) % micros(whole).max(1),
+            // Openings are spread over `RENEWAL`. The first life spreads them over a longer cycle.
+            None => {
+                let rest = micros(whole.saturating_sub(RENEWAL)).unsigned_abs();
+                (mix(check.stable_hash()) % (rest + 1)).cast_signed()
+            }
+        };
+        whole.saturating_sub(Duration::from_micros(shorter_by.unsigned_abs()))
+    }
+
     /// Processes the result of a probe.
     fn judged(&mut self, check: &Check, result: ProbeResult, metrics: &Daemon) {
         let ProbeResult { outcome, took, status, now } = result;
@@ -245,7 +274,8 @@ impl Wire {
                 record.is_proven = true;
                 State::Armed(task)
             }
-            (State::Suspected | State::Loose, _) => State::Loose,
+            (State::Queued, Outcome::Success) => State::Queued,
+            (State::Suspected | State::Loose | State::Queued, _) => State::Loose,
         };
     }
 }
@@ -253,7 +283,8 @@ impl Wire {
 impl Wires {
     /// Creates an empty set of at most `limit` connections.
     pub(super) fn new(limit: usize, metrics: Daemon) -> Self {
-        Self { limit, tasks: JoinSet::new(), rows: HashMap::default(), last: 0, metrics }
+        let (tasks, rows, openings) = Default::default();
+        Self { limit, tasks, rows, openings, last: 0, metrics }
     }
 
     /// Waits for the next connection to end; `None` if there are none.
@@ -314,32 +345,52 @@ impl Wires {
             }
         }
         // A target that reports its changes also reports its recovery.
-        if (outcome == Outcome::Success && status == Status::Passing || is_listened_to)
-            && let Some(record) = self.open(row, check, prober)
-        {
-            record.unhindered = took;
+        let is_due = outcome == Outcome::Success && status == Status::Passing || is_listened_to;
+        if !is_due || self.tasks.len() + self.openings.len() >= self.limit {
+            return;
         }
-    }
-
-    /// Opens another connection for a row whose last one has expired.
-    pub(super) fn renew<P: Prober>(&mut self, row: u32, check: &Arc<Check>, prober: &P) {
-        self.open(row, check, prober);
-    }
-
-    /// Opens a connection for a row, if it should have one and the limit is not reached.
-    fn open<P: Prober>(&mut self, row: u32, check: &Arc<Check>, prober: &P) -> Option<&mut Record> {
-        if self.tasks.len() >= self.limit {
-            return None;
-        }
-        let holding = wanted(check)?;
-        self.last += 1;
-        let number = self.last;
+        let Some(holding) = wanted(check) else { return };
         let record = self.rows.get(&row).map(|wire| wire.record).unwrap_or_default();
+        let record = Record { unhindered: took, ..record };
+        let wire = Wire { number: 0, holding, state: State::Queued, record, expires: None };
+        self.rows.insert(row, wire);
+        if holding == Holding::Shared {
+            // The target sees nothing of this.
+            self.open(row, check, now, prober);
+        } else {
+            self.openings.push(row);
+        }
+    }
+
+    /// When the next connection is to be opened, if any is waiting.
+    pub(super) fn next_opening(&self) -> Option<Micros> {
+        self.openings.next_due()
+    }
+
+    /// Takes a row whose turn it is to have its connection opened.
+    pub(super) fn take_due(&mut self, now: Micros) -> Option<u32> {
+        let rows = &mut self.rows;
+        self.openings.take_due(now, |row| {
+            let wire = rows.get_mut(&row).filter(|wire| matches!(wire.state, State::Queued));
+            wire.map(|wire| wire.state = State::Loose).is_some()
+        })
+    }
+
+    /// Opens a connection for a row whose turn it is or whose last one has expired, if it should have
+    /// one and the limit is not reached.
+    pub(super) fn open<P: Prober>(
+        &mut self,
+        row: u32,
+        check: &Arc<Check>,
+        now: Micros,
+        prober: &P,
+    ) {
+        let Some(wire) = self.rows.get_mut(&row) else { return };
+        let Some(holding) = wanted(check).filter(|_| self.tasks.len() < self.limit) else { return };
+        self.last += 1;
+        let (number, record) = (self.last, wire.record);
         let interval = check.definition.schedule.interval;
-        let life = record.patience.unwrap_or(match holding {
-            Holding::Separate => (interval / 2).clamp(RENEWAL, HOUR),
-            Holding::Shared | Holding::Silent => HOUR,
-        });
+        let life = wire.life(holding, check, now);
         let (prober, check, is_proven) = (prober.clone(), Arc::clone(check), record.is_proven);
         let task = self.tasks.spawn(async move {
             let (within, began) = (check.definition.schedule.timeout, Instant::now());
@@ -352,9 +403,9 @@ impl Wires {
             let declined = (is_early && holding == Holding::Separate).then_some(interval);
             End { row, number, how, declined }
         });
+        let expires = Some(now + micros(life));
+        *wire = Wire { number, holding, state: State::Armed(task), record, expires };
         self.count();
-        let wire = Wire { number, holding, state: State::Armed(task), record };
-        Some(&mut self.rows.entry(row).insert_entry(wire).into_mut().record)
     }
 
     /// Closes a row's connection, and forgets what is known about its target.

@@ -94,6 +94,11 @@ impl Aliases {
         }
     }
 
+    /// Marks one alias as outdated.
+    pub(in crate::agent) fn outdate(&mut self, key: &CheckKey) {
+        self.outdated.insert(key.clone());
+    }
+
     /// Marks all aliases as outdated.
     pub(in crate::agent) fn invalidate_all(&mut self) {
         self.outdated.extend(self.all.keys().cloned());

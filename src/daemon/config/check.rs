@@ -120,17 +120,17 @@ pub struct Check {
     pub failures_before_critical: Option<NonZeroU32>,
     /// Maximum number of extra probes that confirm the first failure of a healthy or new check. They
     /// follow at short intervals instead of waiting for the next scheduled run, and count like any
-    /// other probe. Over time there is at most one extra probe per interval. 0 to 10; with 0, the
-    /// check waits for its next run. Default: 3.
+    /// other probe, with the whole timeout. Over time there is at most one of them per interval. 0 to
+    /// 10; with 0, the check waits for its next run. Default: 3.
     #[schemars(range(max = 10))]
     pub confirm_probes: Option<u8>,
     /// The time over which the confirming probes are spread. 10ms to 1m. Default: 1s.
     pub confirm_within: Option<Period>,
     /// The maximum number of intervals between two probes of a target that stays critical. After
     /// ten failures more than needed for critical, it is probed at every second interval only,
-    /// after another ten at every fourth, and so on up to this number. The first success,
-    /// maintenance and `rollcall recheck` restore the normal rate. 1 to 16; 1 disables the backoff.
-    /// Default: 4.
+    /// after another ten at every fourth, and so on up to this number, as long as that is within two
+    /// minutes. The first success, maintenance and `rollcall recheck` restore the normal rate. 1 to
+    /// 16; 1 disables the backoff. Default: 4.
     #[schemars(range(min = 1, max = 16))]
     pub max_backoff: Option<u8>,
     /// Whether to keep an idle connection open to the target, in order to detect a crashed process

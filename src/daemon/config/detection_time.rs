@@ -12,9 +12,6 @@ use std::time::Duration;
 
 use crate::{judge::Thresholds, model::Schedule};
 
-/// The scheduler's timeout for a confirming probe if the target usually responds quickly.
-const CONFIRMED_WITHIN: Duration = Duration::from_millis(500);
-
 /// The length of a year in seconds.
 const YEAR: f64 = 365.25 * 86_400.0;
 
@@ -28,12 +25,30 @@ pub enum Manner {
 }
 
 /// The given percentile of the time from a target's failure until it is observed critical. Assumes
-/// that the target was healthy and responded quickly before, that the budget for confirming probes
-/// was not used up, and that no tripwire detected the failure earlier.
+/// that the target was healthy before, that the budget for confirming probes was not used up, and that
+/// no tripwire detected the failure earlier.
 pub fn noticed(
     schedule: &Schedule,
     thresholds: &Thresholds,
     manner: Manner,
+    percent: u8,
+) -> Duration {
+    noticed_by(schedule, thresholds, (manner, Overlap::Allowed), percent)
+}
+
+/// Whether probes that confirm a timeout may be in flight together.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Overlap {
+    Allowed,
+    /// Each waits for the end of the one before, as programs do.
+    Never,
+}
+
+/// Like [`noticed`], for probes of any type.
+pub(crate) fn noticed_by(
+    schedule: &Schedule,
+    thresholds: &Thresholds,
+    (manner, overlap): (Manner, Overlap),
     percent: u8,
 ) -> Duration {
     let share = f64::from(percent.min(100)) / 100.0;
@@ -41,7 +56,7 @@ pub fn noticed(
     // In the worst case, jitter brings two runs closer together by up to twice its share.
     let closer = if percent > 90 { 2.0 * schedule.jitter } else { 0.0 };
     let closer = schedule.interval.mul_f64(closer);
-    schedule.interval.mul_f64(rest) + after_first(schedule, thresholds, (manner, closer))
+    schedule.interval.mul_f64(rest) + after_first(schedule, thresholds, (manner, overlap), closer)
 }
 
 /// The expected number of false alarms per year for one check if this share of its probes fails by
@@ -80,20 +95,22 @@ fn rest(jitter: f64, share: f64) -> f64 {
 /// The time from the start of the first failing probe to the end of the deciding one. Each
 /// confirming probe follows the previous one at the schedule's spacing, if it ends well before the
 /// next run. All others wait for scheduled runs, of which those that come due during a probe are
-/// skipped; with a fixed delay, none do.
+/// skipped; with a fixed delay, none do. From the second probe on, a confirming one does not wait for a
+/// timeout.
 fn after_first(
     schedule: &Schedule,
     thresholds: &Thresholds,
-    (manner, closer): (Manner, Duration),
+    (manner, overlap): (Manner, Overlap),
+    closer: Duration,
 ) -> Duration {
-    let takes = |most: Duration| match manner {
+    let takes = match manner {
         Manner::Refusing => Duration::ZERO,
-        Manner::Silent => most,
+        Manner::Silent => schedule.timeout,
     };
     let pace = &schedule.pace;
     let spacing = pace.confirm_within / u32::from(pace.confirm_probes.max(1));
     let mut start = Duration::ZERO;
-    let mut end = takes(schedule.timeout);
+    let mut end = takes;
     let mut last_run = Duration::ZERO;
     for failures in 1..thresholds.failures_before_critical().min(MOST) {
         let next = if pace.fixed_delay {
@@ -101,16 +118,17 @@ fn after_first(
         } else {
             next_run(last_run, end.saturating_add(closer), schedule.interval)
         };
-        let confirming = end.max(start.saturating_add(spacing));
+        let spaced = start.saturating_add(spacing);
+        let overlaps = overlap == Overlap::Allowed && failures > 1 && spaced < end;
+        let confirming = if overlaps { spaced } else { end.max(spaced) };
         let confirms = failures <= u32::from(pace.confirm_probes)
-            && confirming.saturating_add(spacing) <= next;
+            && (overlaps || confirming.saturating_add(spacing) <= next);
         if confirms {
             start = confirming;
-            end = start.saturating_add(takes(schedule.timeout.min(CONFIRMED_WITHIN)));
         } else {
             (start, last_run) = (next, next);
-            end = start.saturating_add(takes(schedule.timeout));
         }
+        end = start.saturating_add(takes);
     }
     end
 }
@@ -164,7 +182,10 @@ mod tests {
     fn confirming_takes_its_own_time() {
         let confirmed = schedule(10_000, 2_000, 0.0, 3);
         check(&confirmed, 3, Manner::Refusing, [5_666, 10_566]);
-        check(&confirmed, 3, Manner::Silent, [8_000, 12_900]);
+        check(&confirmed, 3, Manner::Silent, [9_333, 14_233]);
+        check(&confirmed, 4, Manner::Silent, [9_666, 14_566]);
+        let program = noticed_by(&confirmed, &thresholds(3), (Manner::Silent, Overlap::Never), 50);
+        assert_eq!(program.as_millis(), 11_000);
     }
 
     #[test]

@@ -24,7 +24,7 @@ use crate::{
         Answer, CheckKey, InstanceId, Outcome,
         clock::{self, Timestamp},
     },
-    monitor::state::Stats,
+    monitor::{state::Stats, switch_maintenance},
 };
 
 use super::{Check, checkpoint::log::Record};
@@ -186,6 +186,16 @@ impl Checkpoint {
     pub(super) fn recall(&mut self, check: &Check, maintenance: Maintenance) -> Machine {
         let remembered = self.checks.remove(&check.key());
         let machine = match &remembered {
+            // Its maintenance has ended since the state was saved.
+            Some(stats)
+                if stats.last_started.is_some()
+                    && (self.maintenance.of(&check.instance), maintenance)
+                        == (Maintenance::On, Maintenance::Off) =>
+            {
+                let mut machine = Machine::restore(stats.verdict, stats.streak, Maintenance::On);
+                switch_maintenance(&mut machine, check.target.protocol(), maintenance);
+                machine
+            }
             Some(stats) => Machine::restore(stats.verdict, stats.streak, maintenance),
             None => Machine::new(maintenance),
         };

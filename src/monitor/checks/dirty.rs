@@ -31,6 +31,8 @@ struct Left {
     outputs: HashSet<CheckKey, foldhash::fast::RandomState>,
     /// Outputs that may still have to be published.
     pending: HashMap<CheckKey, String, foldhash::fast::RandomState>,
+    /// Checks that were critical and have recovered.
+    recovered: HashSet<CheckKey, foldhash::fast::RandomState>,
     /// How many changes have been recorded.
     recorded: u64,
     /// How many had been when the publisher last took them.
@@ -49,6 +51,16 @@ impl DirtySet {
     pub fn changed(&self, key: &CheckKey) {
         self.lock().change(key);
         self.urgent.notify_one();
+    }
+
+    /// Records that a critical check has recovered. Call it before [`DirtySet::changed`].
+    pub(crate) fn recovered(&self, key: &CheckKey) {
+        self.lock().recovered.insert(key.clone());
+    }
+
+    /// Takes the checks recorded by [`DirtySet::recovered`].
+    pub(crate) fn take_recovered(&self) -> impl Iterator<Item = CheckKey> + use<> {
+        mem::take(&mut self.lock().recovered).into_iter()
     }
 
     /// Records that a check's output has changed while its status has not.

@@ -6,6 +6,7 @@ use super::{Entry, Input, Subject};
 use crate::{
     judge::{Change, Machine, Maintenance, Streak, ThresholdError, Thresholds, Verdict},
     model::{CheckKey, Outcome, Status, clock::Timestamp},
+    monitor::switch_maintenance,
 };
 
 /// Thresholds that replace the real ones.
@@ -121,14 +122,15 @@ impl Progress {
         let outcome = match entry.input {
             Input::Result(outcome) => outcome,
             Input::Maintenance(maintenance) => {
-                self.real.maintain(maintenance);
-                let change = self.machine.maintain(maintenance)?;
+                let protocol = entry.subject.protocol;
+                switch_maintenance(&mut self.real, protocol, maintenance);
+                let change = switch_maintenance(&mut self.machine, protocol, maintenance)?;
                 return Some(Transition { entry, change, detection: None });
             }
         };
         let streak = self.machine.streak();
         let fails = matches!(outcome, Outcome::Failure(_));
-        if streak.is_empty() || fails != (streak.failures() > 0) {
+        if streak.is_empty() || self.machine.awaits_results() || fails != (streak.failures() > 0) {
             self.row_started = Some(entry.started);
         }
         self.real.observe(&entry.subject.thresholds, outcome);

@@ -53,7 +53,9 @@ fn live(subject: &Arc<Subject>, story: &str) -> (Vec<Entry>, Vec<Change>) {
         entries.push(Entry { subject, started, micros: 5000, input, before: machine });
         changes.extend(match input {
             Input::Result(outcome) => machine.observe(&thresholds, outcome),
-            Input::Maintenance(maintenance) => machine.maintain(maintenance),
+            Input::Maintenance(maintenance) => {
+                crate::monitor::switch_maintenance(&mut machine, Protocol::Http, maintenance)
+            }
         });
     }
     (entries, changes)

@@ -234,7 +234,7 @@ families! {
     SCHEDULER_SKIPPED = "rollcall_scheduler_skipped_runs_total" Counter Process ["reason"]
         "Skipped probe runs, by reason: the previous run had not finished (overrun), too many probes were in flight in total (saturated) or to the same host (destination), the run was already too late (late), or the daemon was stopping (shutdown).";
     EXTRA_PROBES = "rollcall_scheduler_extra_probes_total" Counter Process ["reason"]
-        "Probes outside the regular schedule, by reason: the first of a check with a long interval after its registration or a restart (new), instead of a run that could not take place when it was due (late), to confirm a failure (confirm), at the request of the target (asked), because the target closed an idle connection or announced a change (tripwire), or at the request of an operator (operator).";
+        "Probes outside the regular schedule, by reason: the first of a check with a long interval after its registration or a restart (new), instead of a run that could not take place when it was due (late), to confirm a failure or see whether it lasts (confirm), at the request of the target (asked), because the target closed an idle connection or announced a change (tripwire), or on demand, as by an operator, at the end of maintenance or when another check of the instance recovers (operator).";
     TRIPWIRES = "rollcall_tripwires" Gauge Process []
         "Idle connections held to targets to detect immediately when a process dies.";
     TRIPWIRE_CUTS = "rollcall_tripwire_cuts_total" Counter Process ["result"]

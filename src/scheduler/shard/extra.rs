@@ -2,15 +2,17 @@
 
 use std::cmp::Reverse;
 
+use arcstr::ArcStr;
 use tracing::debug;
 
 use super::Shard;
 use crate::{
-    model::{Extra, Observation, Phase, Status, clock},
+    judge::Maintenance,
+    model::{Extra, Observation, Status, clock},
     probe::Prober,
     runtime::metrics::Skip,
     scheduler::{
-        pacing::Ended,
+        pacing::{Ended, Pacing},
         plan::Micros,
         row::Row,
         tripwire::{End, ProbeResult, Then},
@@ -24,6 +26,9 @@ const RETRY: Micros = 50_000;
 /// for each of them.
 const SOON: Micros = 10_000_000;
 const SPACE: Micros = 1000;
+
+/// The longest time between the first probes of two checks whose maintenance has ended together.
+const WIDEST_SPACE: Micros = 10_000;
 
 /// The number of different lots.
 const LOTS: Micros = 1 << 16;
@@ -58,8 +63,9 @@ impl<P: Prober> Shard<P> {
                 continue;
             }
             row.extra = None;
-            // Otherwise the probe in flight provides the answer.
-            if let Some(check) = row.check.clone().filter(|_| !is_flying) {
+            // Otherwise the probes in flight provide the answer.
+            let is_needed = !is_flying || (why == Extra::Confirm && row.overlap(now).is_some());
+            if let Some(check) = row.check.clone().filter(|_| is_needed) {
                 self.start(index, check, due, Some(why));
             }
         }
@@ -77,7 +83,8 @@ impl<P: Prober> Shard<P> {
         skip: Skip,
     ) -> bool {
         let (row, again) = (self.rows.get(index), now + RETRY);
-        let is_urgent = why.is_some_and(is_urgent) && again < row.due;
+        let is_retry = why == Some(Extra::Confirm) && row.machine.status() == Status::Critical;
+        let is_urgent = why.is_some_and(is_urgent) && !is_retry && again < row.due;
         let again = match skip {
             Skip::Saturated | Skip::Destination if is_urgent => Some(again),
             Skip::Saturated | Skip::Destination | Skip::Late => self.soon(&row, again),
@@ -115,14 +122,14 @@ impl<P: Prober> Shard<P> {
         row.delay(now, &check.definition.schedule);
         let (outcome, took) = (observation.outcome, observation.duration);
         let ask_again = observation.ask_again;
-        let was_connected = check.definition.probe.keeps_connections()
-            && observation.phases.get(Phase::Connect).is_zero();
         self.partners.monitor.observe(&check, &mut row.machine, observation);
         let (next, machine) = (row.due, &row.machine);
-        let ended = Ended { started, now, next, outcome, took, was_connected, ask_again, machine };
+        let ended = Ended { started, now, next, outcome, ask_again, machine };
         let (schedule, thresholds) = (&check.definition.schedule, &check.definition.thresholds);
         let status = row.machine.status();
-        let extra = row.pacing.after(&ended, schedule, thresholds);
+        // The last of the probes that overlap decides what follows them.
+        let is_last = row.flight.is_none();
+        let extra = is_last.then(|| row.pacing.after(&ended, schedule, thresholds)).flatten();
         // A probe that started before a connection was cut says nothing about the cut.
         let is_older = row.extra.is_some_and(|(due, why)| due <= now && why == Extra::Tripwire);
         if !is_older {
@@ -146,6 +153,45 @@ impl<P: Prober> Shard<P> {
         (row.due - from > window).then(|| from + row.phase.lot() * (window / LOTS))
     }
 
+    /// Starts or ends the maintenance of a check. Afterwards it has no status until it has been probed
+    /// again, which happens at once, or one after the other if a whole node returns.
+    pub(super) fn maintain(&mut self, index: u32, maintenance: Maintenance, reason: ArcStr) {
+        let (now, count) = (self.now(), Micros::from(self.rows.positions().end));
+        let row = self.rows.wake(index);
+        let Some(check) = row.check.clone() else { return };
+        let was_out = row.machine.status() == Status::Maintenance;
+        self.partners.monitor.maintain(&check, &mut row.machine, maintenance, reason);
+        let returns = was_out && row.machine.status() == Status::Unknown;
+        if returns {
+            row.abandon();
+            row.pacing = Pacing::default();
+        }
+        row.pacing.forgive(&row.machine);
+        let is_delayed = !check.definition.schedule.initial_delay.is_zero()
+            && check.slot.last_started().is_none();
+        let at = self.next_return.max(now);
+        if returns && !is_delayed && at < row.due {
+            self.next_return = at + (SOON / count).clamp(SPACE, WIDEST_SPACE);
+            self.add(index, (at, Extra::Operator));
+        }
+    }
+
+    /// Opens the tripwires whose turn it is.
+    pub(super) fn open_wires(&mut self, now: Micros) {
+        while let Some(index) = self.wires.take_due(now) {
+            self.open_wire(index, now);
+        }
+    }
+
+    fn open_wire(&mut self, index: u32, now: Micros) {
+        let row = self.rows.get(index);
+        if let Some(check) = &row.check
+            && row.machine.status() == Status::Passing
+        {
+            self.wires.open(index, check, now, &self.partners.prober);
+        }
+    }
+
     /// Handles the end of a tripwire, whether cut by the target or expired.
     pub(super) fn hear(&mut self, end: &End) {
         let now = self.now();
@@ -159,14 +205,7 @@ impl<P: Prober> Shard<P> {
                     self.add(index, extra);
                 }
             }
-            Some(Then::Renew(index)) => {
-                let row = self.rows.get(index);
-                if let Some(check) = row.check.clone()
-                    && row.machine.status() == Status::Passing
-                {
-                    self.wires.renew(index, &check, &self.partners.prober);
-                }
-            }
+            Some(Then::Renew(index)) => self.open_wire(index, now),
             None => {}
         }
     }

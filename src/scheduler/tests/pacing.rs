@@ -6,12 +6,12 @@ use super::*;
 use crate::model::Extra;
 
 /// Everything that results may change.
-fn lively(interval: Duration) -> Schedule {
+pub(super) fn lively(interval: Duration) -> Schedule {
     Schedule { pace: Pace::default(), ..schedule(interval) }
 }
 
 /// Takes its time and finds what it says.
-fn after(millis: u64, outcome: Outcome) -> Act {
+pub(super) fn after(millis: u64, outcome: Outcome) -> Act {
     Act::Finds(Duration::from_millis(millis), outcome)
 }
 
@@ -21,7 +21,7 @@ fn dies_at(n: usize) -> impl Fn(u16, usize) -> Act + Send + Sync {
 }
 
 /// The time between starts, in milliseconds.
-fn millis(starts: &[Instant]) -> Vec<u128> {
+pub(super) fn millis(starts: &[Instant]) -> Vec<u128> {
     starts.windows(2).map(|pair| (pair[1] - pair[0]).as_millis()).collect()
 }
 
@@ -45,7 +45,7 @@ async fn the_first_failure_of_a_new_hourly_check_is_confirmed_within_a_second() 
     let rig = Rig::new(SETTINGS, |_, _| FAILS);
     rig.check_table.replace(vec![registration(1, lively(TEN * 360))]).await;
     sleep(TEN + Duration::from_secs(1)).await;
-    assert_eq!(millis(&rig.starts(1)), [334, 334]);
+    assert_eq!(millis(&rig.starts(1)[..3]), [334, 334]);
     assert_eq!(rig.told(), ["web-1:up unknown to critical (status)"]);
 }
 
@@ -92,24 +92,6 @@ async fn a_lost_packet_is_forgiven_as_soon() {
     sleep(TEN * 5).await;
     assert_eq!(rig.told(), ["web-1:up unknown to passing (ok)"]);
     assert_eq!(rig.metrics.extra(Extra::Confirm).get(), 1);
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_target_that_says_nothing_is_found_out_soon_after_the_first_timeout() {
-    let timeout = Duration::from_secs(2);
-    let script = |_, n| if n < 3 { OK } else { Act::Hangs };
-    let rig = Rig::new(SETTINGS, script);
-    let schedule = Schedule { timeout, ..lively(TEN) };
-    rig.check_table.replace(vec![registration(1, schedule)]).await;
-    while rig.starts(1).len() < 3 {
-        sleep(SETTINGS.tick).await;
-    }
-    let first = rig.starts(1)[2];
-    while rig.told().len() < 2 {
-        sleep(SETTINGS.tick).await;
-    }
-    let took = Instant::now() - first;
-    assert!(took <= timeout + Duration::from_millis(1100), "{took:?}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -286,8 +268,6 @@ proptest! {
                         now,
                         next: now + 10_000_000,
                         outcome,
-                        took: Duration::from_millis(1),
-                        was_connected: false,
                         ask_again: (what == 3).then_some(Duration::from_secs(1)),
                         machine: &machine,
                     },
@@ -310,43 +290,6 @@ proptest! {
 }
 
 const FAILED: Outcome = Outcome::Failure(Reason::Status);
-
-#[test]
-fn a_target_whose_connections_are_kept_is_given_the_time_of_a_fresh_one_to_confirm() {
-    use super::super::pacing::{Ended, Pacing};
-    use crate::judge::Machine;
-    let n = |n| NonZeroU32::new(n).unwrap();
-    let thresholds = Thresholds::new(n(1), n(3), n(3)).unwrap();
-    let schedule = &lively(TEN);
-    let (mut pacing, machine) = (Pacing::default(), Machine::default());
-    let mut ends = |millis, was_connected, outcome| {
-        let ended = Ended {
-            started: 0,
-            now: 1,
-            next: 10_000_000,
-            outcome,
-            took: Duration::from_millis(millis),
-            was_connected,
-            ask_again: None,
-            machine: &machine,
-        };
-        pacing.after(&ended, schedule, &thresholds);
-        pacing.timeout(Some(Extra::Confirm), schedule)
-    };
-    let silence = Outcome::Failure(Reason::TimeoutResponse);
-    let mut after_silence = |millis, was_connected| {
-        ends(millis, was_connected, Outcome::Success);
-        ends(2000, was_connected, silence)
-    };
-    let whole = schedule.timeout;
-    assert_eq!(after_silence(2, true), whole, "nothing is known of fresh ones");
-    let fresh = after_silence(150, false);
-    assert_eq!(fresh, Duration::from_millis(600).min(whole));
-    for _ in 0..100 {
-        assert_eq!(after_silence(2, true), fresh);
-    }
-    assert_eq!(ends(1, false, FAILED), whole, "who answers is given all of the time");
-}
 
 #[tokio::test(start_paused = true)]
 async fn a_wish_of_any_length_is_heard_within_bounds() {
@@ -375,8 +318,6 @@ fn ends(
         now: started + 1000,
         next: started + 10_000_000,
         outcome,
-        took: Duration::from_millis(1),
-        was_connected: false,
         ask_again,
         machine,
     };
@@ -416,7 +357,6 @@ fn wishes_leave_room_to_confirm_a_crash() {
 
 #[tokio::test(start_paused = true)]
 async fn a_new_check_is_probed_soon_however_long_its_interval_is() {
-    const HOUR: Duration = Duration::from_secs(3600);
     let rig = Rig::new(SETTINGS, |_, _| OK);
     let hourly = Schedule { jitter: 0.0, ..schedule(HOUR) };
     rig.check_table.replace((1..=50).map(|port| registration(port, hourly))).await;

@@ -6,7 +6,6 @@ use super::*;
 use crate::{
     model::{Extra, Outcome},
     scheduler::{
-        pacing::Pacing,
         plan::Grid,
         row::{FlightId, Row},
         rows::Rows,
@@ -21,7 +20,7 @@ async fn a_row_rests_unless_something_would_be_lost() {
     let schedule = &check.definition.schedule;
     let grid = Grid::new(check.stable_hash(), schedule, &Anchor::read()).through(77);
     let mut waiting = Row::new(&grid, grid.next_from(0));
-    (waiting.check, waiting.pacing) = (Some(Arc::clone(&check)), Pacing::at_rest(1234));
+    waiting.check = Some(Arc::clone(&check));
     waiting.machine.observe(&check.definition.thresholds, Outcome::Success);
     let mut indebted = waiting.clone();
     indebted.pacing.tripped(0, schedule).unwrap();

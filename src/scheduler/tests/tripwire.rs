@@ -267,3 +267,60 @@ async fn a_server_without_keep_alive_costs_no_probes_and_few_requests() {
     assert_eq!(rig.metrics.extra(Extra::Tripwire).get(), 0);
     assert_eq!(rig.holds(1).len(), 5);
 }
+
+/// The most connections that were opened to these ports in any second.
+fn busiest_second(rig: &Rig, ports: u16, since: Instant) -> usize {
+    let mut all: Vec<_> = (1..=ports).flat_map(|port| rig.holds(port)).collect();
+    all.retain(|at| *at >= since);
+    all.sort_unstable();
+    let within = |(n, first)| all[n..].partition_point(|at| *at - first < Duration::from_secs(1));
+    all.iter().copied().enumerate().map(within).max().unwrap()
+}
+
+/// A thousand checks that are all probed within a second, as after a takeover.
+async fn taken_over(interval: Duration) -> Rig {
+    let rig = Rig::new(Settings { max_tripwires: 1000, ..SETTINGS }, |_, _| OK);
+    rig.check_table.replace((1..=1000).map(|port| registration(port, watched(interval)))).await;
+    for check in rig.check_table.checks() {
+        rig.check_table.recheck(&check.key()).await;
+        sleep(Duration::from_millis(1)).await;
+    }
+    rig
+}
+
+#[tokio::test(start_paused = true)]
+async fn connections_are_opened_and_renewed_evenly_after_a_start_and_after_a_takeover() {
+    let started = Rig::new(Settings { max_tripwires: 1000, ..SETTINGS }, |_, _| OK);
+    started.check_table.replace((1..=1000).map(|port| registration(port, watched(TEN)))).await;
+    let taken_over = taken_over(TEN).await;
+    sleep(MINUTE).await;
+    for rig in [&started, &taken_over] {
+        assert_eq!(rig.prober.held.load(Relaxed), 1000);
+    }
+    sleep(MINUTE * 2).await;
+    for rig in [started, taken_over] {
+        // A thousand in 50 s are 20 a second.
+        let most = busiest_second(&rig, 1000, rig.began);
+        assert!(most <= 40, "{most}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn renewals_that_are_rare_are_spread_over_their_whole_cycle() {
+    let rig = taken_over(HOUR).await;
+    sleep(HOUR).await;
+    let most = busiest_second(&rig, 1000, rig.began + MINUTE);
+    assert!(most <= 7, "{most}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn renewals_that_a_pause_has_brought_together_part_again() {
+    let rig = taken_over(MINUTE).await;
+    sleep(MINUTE * 2).await;
+    advance(TEN * 3).await;
+    sleep(TEN / 10).await;
+    let since = Instant::now();
+    sleep(MINUTE * 2).await;
+    let most = busiest_second(&rig, 1000, since);
+    assert!(most <= 40, "{most}");
+}

@@ -30,10 +30,10 @@ fn a_good_file_shows_what_would_run() {
     assert_eq!((code, err.as_str()), (Some(0), ""));
     expect![[r#"
         SERVICE  CHECK  TYPE  INSTANCES  INTERVAL  TIMEOUT  FAILURES  DETECTION P50        P99
-        web      http   http          2        5s       1s         3        4s500ms    7s100ms
-        web      port   tcp           2       10s       2s         3             8s   13s200ms
-        cart     grpc   grpc          1       10s       2s         3             8s   13s700ms
-        cart     own    tcp           1        1m       1s         3            32s  1m2s900ms
+        web      http   http          2        5s       1s         3        4s800ms    7s400ms
+        web      port   tcp           2       10s       2s         3        9s300ms   14s500ms
+        cart     grpc   grpc          1       10s       2s         3        9s300ms        15s
+        cart     own    tcp           1        1m       1s         3       32s300ms  1m3s300ms
         2 services, 3 instances, 6 checks: 0.7 probes and 0.6 new connections per second
     "#]]
     .assert_eq(&out);

@@ -169,7 +169,8 @@ fn inconclusive(case: &Case<'_>) -> Option<Holding> {
     Some(Holding::new("inconclusive", text))
 }
 
-/// The daemon missed a probe, so the results before that no longer lead to another verdict.
+/// The daemon missed a probe, or maintenance has ended, so the results before that no longer lead to
+/// another verdict.
 fn gap(case: &Case<'_>) -> Option<Holding> {
     let streak = case.stats.streak;
     let before = match streak.len() - streak.since_gap().len() {
@@ -177,10 +178,14 @@ fn gap(case: &Case<'_>) -> Option<Holding> {
         1 => "the result".to_owned(),
         n => format!("the {n} results"),
     };
-    let text = format!(
-        "a probe was missed during a restart; {before} before that cannot change \
-                        the status any more"
-    );
+    // Only the end of maintenance takes a verdict away.
+    let was_judged = case.row.as_ref().is_some_and(|row| row.judged);
+    let what = if was_judged && case.stats.verdict == Verdict::Unknown {
+        "maintenance has ended"
+    } else {
+        "a probe was missed during a restart"
+    };
+    let text = format!("{what}; {before} before that cannot change the status any more");
     Some(Holding::new("gap", text))
 }
 

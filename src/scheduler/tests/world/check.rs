@@ -2,10 +2,10 @@
 //! world and by what was seen from outside.
 
 use super::{
-    history::History,
+    history::{Given, History},
     plan::{Kind, Ms, Subject, World},
 };
-use crate::model::{Outcome, Status};
+use crate::model::{Outcome, Reason, Status};
 
 mod judged;
 mod pacing;
@@ -36,6 +36,8 @@ const PROMISES: &[(&str, Promise)] = &[
     ),
     ("S5: who is dead is observed dead in time", judged::the_dead_are_found),
     ("no probe takes longer than is left for it", pacing::probes_have_an_end),
+    ("no probe gets less than its timeout", pacing::probes_have_their_timeout),
+    ("probes overlap only to confirm a timeout", pacing::only_timeouts_are_overlapped),
     ("S7: the load is bounded", pacing::load_is_bounded),
     ("S7: runs are not left out but for those critical for long", pacing::runs_take_place),
     ("S7: who is critical for long is asked less often", pacing::the_dead_are_asked_less),
@@ -70,6 +72,15 @@ fn broken<T>(
 
 const fn is_failure(outcome: Outcome) -> bool {
     matches!(outcome, Outcome::Failure(_))
+}
+
+const TIMEOUT: Outcome = Outcome::Failure(Reason::TimeoutResponse);
+
+/// Whether another of these probes of a check, in flight together with this one, had a result other
+/// than a timeout by then.
+fn is_overtaken(probe: &Given, all: &[&Given], by: Ms) -> bool {
+    let is_together = |other: &Given| other.began != probe.began && other.ended > probe.began;
+    all.iter().any(|other| is_together(other) && other.ended <= by && other.outcome != TIMEOUT)
 }
 
 /// Whether the daemon has nothing to hold against itself over this time.

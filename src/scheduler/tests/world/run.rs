@@ -194,13 +194,14 @@ impl Daemonette {
         for subject in &self.world.subjects {
             let check = self.check_table.check(&key(subject)).expect("nobody leaves");
             let last = &mut self.noted[usize::from(subject.port) - 1];
-            for attempt in check.slot.attempts() {
-                let began = targets::began(&attempt);
-                if last.is_none_or(|last| last < began) {
-                    *last = Some(began);
-                    let (port, outcome) = (subject.port, attempt.outcome);
-                    self.history.noted.push(Noted { port, began, outcome });
-                }
+            let attempts = check.slot.attempts();
+            // Probes that overlap need not end in the order in which they began.
+            let known = attempts.iter().rposition(|it| Some(targets::began(it)) == *last);
+            for attempt in &attempts[known.map_or(0, |at| at + 1)..] {
+                let (port, began, outcome) =
+                    (subject.port, targets::began(attempt), attempt.outcome);
+                *last = Some(began);
+                self.history.noted.push(Noted { port, began, outcome });
             }
         }
     }

@@ -1,11 +1,15 @@
 //! What is made of results.
 
 use super::{
-    Finding, History, Kind, Ms, Outcome, Status, Subject, World, broken, is_failure, is_untroubled,
+    Finding, History, Kind, Ms, Outcome, Status, Subject, World, broken, is_failure, is_overtaken,
+    is_untroubled,
 };
-use crate::scheduler::tests::world::{
-    history::Changed,
-    plan::{Loss, State},
+use crate::{
+    model::Tripwire,
+    scheduler::tests::world::{
+        history::Changed,
+        plan::{Loss, State},
+    },
 };
 
 /// Longer than this no probe may go unjudged.
@@ -13,15 +17,18 @@ const MARGIN: Ms = 100;
 
 pub(super) fn all_is_noted(world: &World, history: &History) -> Finding {
     for subject in &world.subjects {
-        let given = history.given.iter().filter(|one| one.port == subject.port);
-        let mut noted = history.noted.iter().filter(|one| one.port == subject.port);
-        for given in given {
-            match noted.next() {
-                Some(noted) if noted.began == given.began => {}
-                None if given.ended + MARGIN > world.length => {}
-                other => {
-                    return broken(subject, given.ended, format!("{given:?} became {other:?}"));
-                }
+        let mut all: Vec<_> = history.given.iter().filter(|one| one.port == subject.port).collect();
+        all.sort_by_key(|one| (one.ended, one.began));
+        let mut noted = history.noted.iter().filter(|one| one.port == subject.port).peekable();
+        for given in &all {
+            let is_noted = noted.next_if(|noted| noted.began == given.began).is_some();
+            let is_last = noted.peek().is_none() && given.ended + MARGIN > world.length;
+            if !is_noted && !is_last && !is_overtaken(given, &all, given.ended) {
+                return broken(
+                    subject,
+                    given.ended,
+                    format!("{given:?} became {:?}", noted.peek()),
+                );
             }
         }
     }
@@ -157,8 +164,12 @@ fn deadline(subject: &Subject, before: &[(Ms, State)], from: Ms, status: Status)
         && subject.patience.is_none()
         && !subject.serves_one;
     if is_fast {
-        let step = subject.confirm_within / confirms.max(1) + subject.timeout;
-        run + subject.timeout + 2 * step * u64::from(subject.critical - 1) + MARGIN
+        let step = subject.confirm_within / confirms.max(1);
+        // The probe after a cut is paid from the same budget, and may leave the last one to a run.
+        let may_lack = subject.tripwire != Tripwire::Off && u64::from(subject.critical) > confirms;
+        let timeouts = if may_lack { 2 * subject.critical - 1 } else { subject.critical.min(2) };
+        let timeouts = subject.timeout * u64::from(timeouts);
+        run + timeouts + 2 * step * u64::from(subject.critical - 1) + MARGIN
     } else {
         by_runs + if wishes { 2 * subject.interval } else { 0 }
     }
@@ -172,6 +183,10 @@ pub(super) fn the_dead_are_found(world: &World, history: &History) -> Finding {
             let until = subject.phases.get(n + 1).map_or(world.length, |(next, _)| *next);
             let before = &subject.phases[..n];
             let due = from + deadline(subject, before, *from, history.status(subject.port, *from));
+            // Local faults of other checks make the daemon extend its timeouts.
+            let given = history.given.iter().filter(|one| one.port == subject.port);
+            let given = given.filter(|one| (*from..due).contains(&one.began));
+            let due = due + given.map(|one| one.limit.saturating_sub(subject.timeout)).sum::<Ms>();
             if due >= until.min(world.length) || !is_untroubled(world, *from, due) {
                 continue;
             }

@@ -1,7 +1,8 @@
 //! When targets are asked.
 
 use super::{
-    Finding, History, Ms, Outcome, Status, Subject, World, broken, is_failure, is_untroubled,
+    Finding, History, Ms, Outcome, Status, Subject, TIMEOUT, World, broken, is_failure,
+    is_overtaken, is_untroubled,
 };
 use crate::scheduler::tests::world::plan::State;
 
@@ -15,6 +16,34 @@ pub(super) fn probes_have_an_end(world: &World, history: &History) -> Finding {
         let subject = &world.subjects[usize::from(given.port) - 1];
         if given.limit > subject.timeout.max(subject.interval * 3 / 4) {
             return broken(subject, given.began, format!("{given:?}"));
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn probes_have_their_timeout(world: &World, history: &History) -> Finding {
+    for given in &history.given {
+        let subject = &world.subjects[usize::from(given.port) - 1];
+        if given.limit < subject.timeout {
+            return broken(subject, given.began, format!("{given:?}"));
+        }
+    }
+    Ok(())
+}
+
+/// A probe joins others only after a timeout, and no more are awaited than confirm a failure.
+pub(super) fn only_timeouts_are_overlapped(world: &World, history: &History) -> Finding {
+    for subject in &world.subjects {
+        let all: Vec<_> = history.given.iter().filter(|one| one.port == subject.port).collect();
+        for probe in &all {
+            let flying =
+                all.iter().filter(|one| one.began < probe.began && probe.began < one.ended);
+            let awaited = flying.filter(|one| !is_overtaken(one, &all, probe.began)).count();
+            let last = || all.iter().rfind(|one| one.ended <= probe.began).map(|one| one.outcome);
+            if awaited > 0 && (awaited >= subject.confirm_probes.into() || last() != Some(TIMEOUT))
+            {
+                return broken(subject, probe.began, format!("{probe:?} beside {awaited} others"));
+            }
         }
     }
     Ok(())
