@@ -98,7 +98,8 @@ impl Monitor {
         // Consumers read the last output in favour of the status, which this result may replace.
         let agrees = machine.agrees(&check.definition.thresholds, observation.outcome);
         let output = if agrees { None } else { check.current_output(&check.slot.read()) };
-        let says_otherwise = check.slot.record(&observation, self.attempts);
+        let is_forecast = check.definition.probe.is_forecast(&observation);
+        let says_otherwise = check.slot.record_as(&observation, self.attempts, is_forecast);
         if !is_excused {
             check.class.slot.record(&observation);
             if check.class.slot.has_extras() {

@@ -51,7 +51,7 @@ pub(super) fn worded(text: &str, stats: &Stats, held_by: Option<HeldBy>) -> (Arc
         }
         HeldBy::Damping => format!("{held}it has recovered, but it is flapping)"),
     });
-    let remarks = Remarks { stale: age.is_some(), held: hold.is_some() };
+    let remarks = Remarks { stale: age.is_some(), held: hold.is_some(), forecast: false };
     ([text, &age.unwrap_or_default(), &hold.unwrap_or_default()].concat().into(), remarks)
 }
 

@@ -21,6 +21,7 @@ use tracing::warn;
 use super::{cluster::shared::Shared, key, notes, output, rows};
 
 mod census;
+pub(super) mod forecast;
 pub(super) mod holds;
 mod siblings;
 
@@ -35,7 +36,7 @@ use crate::{
     runtime::metrics,
     store::{
         Key, Store, Tx, WriteError,
-        row::{Check, Health, Note},
+        row::{Check, Health, Note, Remarks},
     },
 };
 use holds::{Candidate, Holds, Report};
@@ -250,6 +251,8 @@ impl Publisher {
         let has_output = reported.is_some();
         let text = reported.as_deref().unwrap_or_else(|| existing.text());
         let (mut output, remarks) = output::worded(text, &stats, decision.held);
+        let forecast = !remarks.held && forecast::is_withheld(check, &stats, existing.status);
+        let remarks = Remarks { forecast, ..remarks };
         // A check that has never been judged remains so while its status is held back.
         let judged = existing.judged || decision.held.is_none();
         let is_alone = (health, judged) == (existing.status, existing.judged);

@@ -31,6 +31,7 @@ mod agree;
 mod alias;
 mod configured;
 mod expiring;
+mod forecast;
 mod heartbeat;
 mod holds;
 mod maintenance;

@@ -38,7 +38,12 @@ impl Validity {
     /// With less time left, renewal is overdue: it is usual with a third of the lifetime left. The
     /// shipped alert rules have the same bound.
     pub(crate) fn overdue_within(self) -> Duration {
-        (self.lifetime() / 4).min(Duration::from_secs(14 * 86_400))
+        Self::overdue_within_of(self.lifetime())
+    }
+
+    /// [`Self::overdue_within`] for a lifetime.
+    pub(crate) fn overdue_within_of(lifetime: Duration) -> Duration {
+        (lifetime / 4).min(Duration::from_secs(14 * 86_400))
     }
 
     /// With less time left, renewal is urgent. The shipped alert rules page from then on.

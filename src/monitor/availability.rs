@@ -80,7 +80,10 @@ impl Counts {
 
     /// Adds an instance that this daemon observes. Returns its status.
     pub(crate) fn add_observed(&mut self, instance: InstanceRef<'_>) -> Status {
-        let status = instance.current_status();
+        self.add_as(instance, instance.current_status())
+    }
+
+    fn add_as(&mut self, instance: InstanceRef<'_>, status: Status) -> Status {
         self.add(status);
         self.stays_unknown |= status == Status::Unknown && instance.stays_unknown();
         status

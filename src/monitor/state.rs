@@ -95,6 +95,8 @@ struct Rare {
     certificate_expiry: Timestamp,
     chain_expiry: Timestamp,
     lifetimes: Lifetimes,
+    /// Whether the last warning or failure said only that a valid certificate will expire.
+    is_forecast: bool,
 }
 
 thread_local! {
@@ -271,6 +273,8 @@ impl CheckState {
             certificate_expiry: from.certificate_expiry.unwrap_or_default(),
             chain_expiry: from.chain_expiry.unwrap_or_default(),
             lifetimes: Lifetimes::default(),
+            is_forecast: from.last_outcome.and_then(Outcome::reason) == Some(Reason::TlsExpired)
+                && from.chain_expiry > from.last_started,
         });
     }
 
@@ -308,6 +312,16 @@ impl CheckState {
     /// Records a finished probe and keeps it among the last `attempts`, which must be the same
     /// number in every call. Returns whether the result differs from the previous one.
     pub fn record(&self, observation: &Observation, attempts: usize) -> bool {
+        self.record_as(observation, attempts, false)
+    }
+
+    /// Like [`Self::record`], for a result that may only be a forecast, which is no downtime.
+    pub(crate) fn record_as(
+        &self,
+        observation: &Observation,
+        attempts: usize,
+        is_forecast: bool,
+    ) -> bool {
         let Observation { started, outcome, .. } = *observation;
         let state = &mut *self.state();
         let mut rare = state.rare();
@@ -325,6 +339,9 @@ impl CheckState {
             state.conclusive = state.conclusive.saturating_add(1);
             rare.last_conclusive = started;
             says_otherwise |= mem::take(&mut state.stale);
+        }
+        if matches!(outcome, Outcome::Warning(_) | Outcome::Failure(_)) {
+            rare.is_forecast = is_forecast;
         }
         if let Some(certificate) = &observation.certificate {
             says_otherwise |= differs(&mut rare.certificate_expiry, certificate.expiry);

@@ -264,10 +264,11 @@ impl Holds {
             // An external node is one among many, not the host of all instances.
             groups.service = Some(check.service.clone());
         }
+        let is_withheld = super::forecast::is_withheld(check, stats, row.status);
         let input = Input {
             key: &check.key(),
             place: &groups,
-            observed: stats.verdict,
+            observed: if is_withheld { Verdict::Passing } else { stats.verdict },
             published: rows::published(row.status),
             flips: check.slot.take_flips(),
             evidence: evidence(check, stats, self.has_local_clients.load(Relaxed)),

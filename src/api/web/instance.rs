@@ -139,7 +139,7 @@ impl CheckCard {
                 .filter(|output| !output.is_empty() && Some(*output) != observed.detail.as_ref())
                 .cloned(),
             facts: facts(check, &explained),
-            expiry: expiry.map(|at| Expiry::new(at, now)),
+            expiry: expiry.map(|at| Expiry::new(at, check, now)),
             certificate: certificates.find_map(Option::as_ref).map(describe),
             plot: Plot::new(&check.slot.attempts()),
             waterfall: last.unwrap_or_default(),

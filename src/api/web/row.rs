@@ -9,16 +9,13 @@ use super::{
 };
 use crate::{
     api::{View, auth::Resource},
-    model::{InstanceId, Outcome, Reason, Status, clock::Timestamp},
+    model::{InstanceId, Outcome, Reason, Status, Validity, clock::Timestamp},
     monitor::checks::{Check, Instance, InstanceView},
 };
 
 /// Most checks in a row, and most characters of what each has found. The instance's page has all.
 const MAX_CHECKS: usize = 8;
 const MAX_FINDING: usize = 200;
-
-/// From when the expiry of a certificate is pointed out.
-const SOON: Duration = Duration::from_secs(14 * 86_400);
 
 #[derive(Debug)]
 pub(super) struct InstanceRow {
@@ -55,12 +52,14 @@ pub(super) struct Expiry {
 }
 
 impl Expiry {
-    pub(super) fn new(at: Timestamp, now: Timestamp) -> Self {
+    pub(super) fn new(at: Timestamp, check: &Check, now: Timestamp) -> Self {
         let Moment { utc, distance, .. } = Moment::new(at, now);
         if at <= now {
             return Self { utc, text: format!("expired {distance} ago"), tone: "bad" };
         }
-        let tone = if at.since(now) < SOON { "warn" } else { "none" };
+        let soon =
+            Validity::overdue_within_of(check.slot.lifetimes().own().unwrap_or(Duration::MAX));
+        let tone = if at.since(now) < soon { "warn" } else { "none" };
         Self { utc, text: format!("expires in {distance}"), tone }
     }
 }
@@ -125,7 +124,7 @@ impl CheckRow {
             latency: latency.map(|latency| format::latency(latency.as_secs_f64())),
             finding: finding.map(|finding| format::cut(finding, MAX_FINDING)),
             marks: marks.into_iter().flatten().collect(),
-            certificate: stats.certificate_expiry.map(|at| Expiry::new(at, now)),
+            certificate: stats.certificate_expiry.map(|at| Expiry::new(at, check, now)),
             plot: Plot::new(&attempts),
         }
     }

@@ -80,7 +80,7 @@ pub(crate) async fn sample(check_table: &CheckTable) -> usize {
             services.push((instance.service().clone(), Counts::default()));
         }
         if let Some((_, counts)) = services.last_mut() {
-            counts.add_observed(instance);
+            counts.add_as(instance, instance.status_for_uptime());
         }
     }) {
         yield_now().await;

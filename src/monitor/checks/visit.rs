@@ -42,6 +42,16 @@ impl<'a> InstanceRef<'a> {
         current_status(self.held.checks(), is_out)
     }
 
+    /// Like [`Self::current_status`], without forecasts: what availability counts.
+    pub(crate) fn status_for_uptime(self) -> Status {
+        let status = self.current_status();
+        if !matches!(status, Status::Warning | Status::Critical) {
+            return status;
+        }
+        let checks = self.held.checks().iter();
+        judge::worst(checks.map(|check| check.slot.status_for_uptime().unwrap_or_default()))
+    }
+
     /// Whether a check has been without a result for too long. One that is new or starting has not.
     pub(crate) fn stays_unknown(self) -> bool {
         self.held.checks().iter().any(|check| check.slot.stays_unknown() && !self.graces.has(check))

@@ -56,6 +56,22 @@ impl CheckState {
         state.stale || is_fruitless
     }
 
+    /// Like [`Self::current_status`], but passing if nothing is wrong except that a valid certificate
+    /// will expire.
+    pub(crate) fn status_for_uptime(&self) -> Option<Status> {
+        let state = self.state();
+        match state.current_status()? {
+            Status::Warning | Status::Critical if state.rare().is_forecast => {
+                (!state.stale).then_some(Status::Passing)
+            }
+            status @ (Status::Unknown
+            | Status::Passing
+            | Status::Warning
+            | Status::Critical
+            | Status::Maintenance) => Some(status),
+        }
+    }
+
     /// Records that the target gave a sign of life without being probed: it closed an idle
     /// connection or reported its state.
     pub fn hinted(&self, at: Timestamp) {

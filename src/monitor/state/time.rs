@@ -109,7 +109,7 @@ impl State {
         if self.status == Status::Maintenance || self.stale || is_inconclusive || streak.is_empty()
         {
             Counted::Not
-        } else if streak.failures() > 0 {
+        } else if streak.failures() > 0 && !self.rare().is_forecast {
             Counted::Failing
         } else {
             Counted::Well

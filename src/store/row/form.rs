@@ -106,6 +106,8 @@ struct CheckForm<'a> {
     held: Option<bool>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     stale: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    forecast: bool,
     #[serde(borrow, skip_serializing_if = "str::is_empty")]
     kind: Cow<'a, str>,
     #[serde(borrow, skip_serializing_if = "str::is_empty")]
@@ -156,7 +158,7 @@ impl CheckForm<'_> {
     fn word(&self) -> &str {
         match (&self.status, self.held) {
             (Status::Other(Lent(word)), _) => word,
-            (_, Some(held)) => Remarks { stale: self.stale, held }.word(),
+            (_, Some(held)) => Remarks { stale: self.stale, held, forecast: self.forecast }.word(),
             (_, None) => Remarks::search(&self.output).word(),
         }
     }
@@ -176,8 +178,10 @@ impl Serialize for Check {
             since: self.since,
             notes: Cow::Borrowed(notes),
             output: Cow::Borrowed(&self.output),
-            held: (!self.output.is_empty()).then_some(self.remarks().held),
+            held: (!self.output.is_empty() || self.remarks().forecast)
+                .then_some(self.remarks().held),
             stale: self.remarks().stale,
+            forecast: self.remarks().forecast,
             kind: Cow::Borrowed(kind),
             definition: Cow::Borrowed(&self.definition),
             interval: Cow::Borrowed(interval),

@@ -19,6 +19,9 @@ pub(crate) struct Remarks {
     pub(crate) stale: bool,
     /// The published status differs from the observed one.
     pub(crate) held: bool,
+    /// The check is published as passing, but warns that a valid certificate will expire. This adds no
+    /// text to the output, which is that warning.
+    pub(crate) forecast: bool,
 }
 
 impl Remarks {
@@ -29,11 +32,14 @@ impl Remarks {
 
     pub(super) fn of(status: Health, shape: &CheckShape) -> Self {
         let word = if status == Health::Other { "" } else { &*shape.word };
-        Self { stale: word.starts_with("stale"), held: word.ends_with("held") }
+        let (held, forecast) = (word.ends_with("held"), word.ends_with("forecast"));
+        Self { stale: word.starts_with("stale"), held, forecast }
     }
 
     pub(super) const fn word(self) -> &'static str {
         match (self.stale, self.held) {
+            (false, false) if self.forecast => "forecast",
+            (true, false) if self.forecast => "stale forecast",
             (false, false) => "",
             (true, false) => "stale",
             (false, true) => "held",
@@ -54,7 +60,7 @@ impl Remarks {
             let is_dated = why.starts_with("the last result is from ") && why.ends_with(')');
             (is_dated && !why.contains('\n')) || why == "no result since the daemon started)"
         });
-        Self { stale, held: held.is_some() }
+        Self { stale, held: held.is_some(), forecast: false }
     }
 
     /// What an output with these remarks says without them.
@@ -123,9 +129,13 @@ mod tests {
         for (stale, held) in [(false, false), (true, false), (false, true), (true, true)] {
             let output =
                 [&*text, if stale { AGE } else { "" }, if held { HOLD } else { "" }].concat();
-            let row = Check::default().with_output(output.into(), Remarks { stale, held });
+            let row = Check::default()
+                .with_output(output.into(), Remarks { stale, held, forecast: false });
             let again = read(&serde_json::to_value(&row).unwrap());
-            assert_eq!((again.remarks(), again.text()), (Remarks { stale, held }, &*text));
+            assert_eq!(
+                (again.remarks(), again.text()),
+                (Remarks { stale, held, forecast: false }, &*text)
+            );
             assert_eq!((&again, again.status()), (&row, "critical"));
         }
     }
@@ -140,7 +150,20 @@ mod tests {
             ("ok", [AGE, HOLD].concat(), true, true),
         ] {
             let row = read(&json!({"status": "passing", "output": format!("{text}{end}")}));
-            assert_eq!((row.remarks(), row.text()), (Remarks { stale, held }, text));
+            assert_eq!(
+                (row.remarks(), row.text()),
+                (Remarks { stale, held, forecast: false }, text)
+            );
+        }
+    }
+
+    #[test]
+    fn a_file_keeps_that_a_warning_is_a_forecast() {
+        for (stale, output) in [(false, "soon".to_owned()), (true, format!("soon{AGE}"))] {
+            let remarks = Remarks { stale, held: false, forecast: true };
+            let row = Check::default().with_output(output.into(), remarks);
+            let again = read(&serde_json::to_value(&row).unwrap());
+            assert_eq!((again.remarks(), again.text()), (remarks, "soon"));
         }
     }
 

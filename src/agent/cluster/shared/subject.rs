@@ -95,6 +95,7 @@ pub(super) fn has_probe(row: CheckRef<'_>) -> bool {
 pub(super) fn agreed(row: CheckRef<'_>) -> Verdict {
     match rows::published(row.status) {
         _ if row.run.is_empty() => Verdict::Unknown,
+        Verdict::Passing if row.remarks().forecast => Verdict::Warning,
         published if !row.remarks().held => published,
         Verdict::Critical => Verdict::Passing,
         Verdict::Unknown | Verdict::Passing | Verdict::Warning => Verdict::Critical,

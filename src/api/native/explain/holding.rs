@@ -21,8 +21,8 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Holding {
     /// The source, in one word: `maintenance`, `guard`, `damping`, `flapping`, `doubt`, `back_off`,
-    /// `stale`, `inconclusive`, `gap`, `first_result`, `publishing`, `unregistered`, and for
-    /// shared checks `owner`, `quorum` and `vote`. Others may be added.
+    /// `stale`, `inconclusive`, `gap`, `first_result`, `forecast`, `publishing`, `unregistered`, and
+    /// for shared checks `owner`, `quorum` and `vote`. Others may be added.
     pub source: String,
     /// A human-readable sentence without its full stop.
     pub text: String,
@@ -211,6 +211,10 @@ fn publishing(case: &Case<'_>) -> Option<Holding> {
         return None;
     }
     let verdict = case.stats.verdict;
+    if verdict == Verdict::Warning && row.remarks().forecast {
+        let text = "the certificate is still valid, so its warning is published as passing";
+        return Some(Holding::new("forecast", text));
+    }
     Some(Holding::new(
         "publishing",
         format!("the verdict of the probes, {verdict}, has not been published yet"),

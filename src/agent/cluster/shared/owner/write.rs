@@ -25,7 +25,10 @@ use crate::{
             subject::{self, NODE, Subject},
         },
         output,
-        publish::holds::{Candidate, Report},
+        publish::{
+            forecast,
+            holds::{Candidate, Report},
+        },
         rows,
     },
     judge::{Verdict, policy::HeldBy},
@@ -35,7 +38,7 @@ use crate::{
     store::{
         Key, Tables, Tx, WriteError,
         etcd::{Failure, Fence, Fenced},
-        row::{Check, Health, Index, Node, Origin, Row},
+        row::{Check, Health, Index, Node, Origin, Remarks, Row},
     },
 };
 
@@ -243,12 +246,16 @@ impl Owner {
         let Some(status) = rows::health(decision.status) else { return };
         let was_held = found.remarks().held;
         let is_judged = subject::agreed(found) != Verdict::Unknown;
-        if is_judged && (status, decision.held.is_some()) == (row.status, was_held) {
+        let is_held = decision.held.is_some();
+        let forecast = !is_held && forecast::is_withheld(&check, &agreed, row.status);
+        let before = (row.status, was_held, found.remarks().forecast);
+        if is_judged && (status, is_held, forecast) == before {
             return;
         }
         // The row is not written again when only the age of a result changes.
         let fresh = Stats { stale: false, ..agreed };
         let (output, remarks) = output::worded(&case.output(&own), &fresh, decision.held);
+        let remarks = Remarks { forecast, ..remarks };
         let from = case.agreement.begin_write();
         batch.updates.push(Update {
             subject: subject.clone(),
