@@ -124,7 +124,7 @@ impl Cluster {
             self.metrics.etcd_full.set(is_full.into());
             match (std::mem::replace(&mut was_full, is_full), is_full) {
                 (false, true) => {
-                    error!("etcd is out of space; the catalog is frozen, probing goes on")
+                    error!("etcd is out of space; the catalog is frozen, probing goes on");
                 }
                 (true, false) => info!("etcd has space again"),
                 _ => {}

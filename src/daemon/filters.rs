@@ -8,7 +8,12 @@ use tokio::{sync::watch, time::sleep};
 use tracing::warn;
 
 use super::config::Config;
-use crate::{agent::Agent, api::Readiness, model::pattern, monitor::checks::CheckTable};
+use crate::{
+    agent::Agent,
+    api::Readiness,
+    model::{ServiceName, pattern},
+    monitor::checks::CheckTable,
+};
 
 /// How long clients have to register after a start or a reload.
 const WAIT: Duration = Duration::from_secs(3);
@@ -39,7 +44,7 @@ pub(super) async fn watch(
     readiness.wait_for(|state| *state == Readiness::Ready).await.ok();
     loop {
         sleep(WAIT).await;
-        let mut names: Vec<_> = check_table.services().iter().map(|name| name.shared()).collect();
+        let mut names: Vec<_> = check_table.services().iter().map(ServiceName::shared).collect();
         if let Some(cluster) = agent.cluster() {
             names.extend(cluster.catalog.read().service_names().cloned());
         }

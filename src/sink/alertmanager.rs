@@ -34,7 +34,7 @@ use self::{
     ledger::Ledger,
     peer::Peer,
     receipts::Receipts,
-    rules::{Findings, Service},
+    rules::Service,
 };
 use super::observed::{Observed, Snapshot};
 use crate::{
@@ -121,7 +121,7 @@ impl Alerter {
         let is_accepted = peers.iter().any(Peer::is_accepting);
         for &name in self.rules.names() {
             // Without the statuses of other daemons, it may not know that a whole check is down.
-            let is_blind = name == rules::CHECK_DOWN && self.observed.is_catalog_stale();
+            let is_blind = name == rules::CHECK_DOWN && self.observed.snapshot().is_catalog_stale;
             let is_missing = missing.iter().any(|alert| label(&alert.labels, "alertname") == name);
             let gauge = self.metrics.alerts_direct.with_label_values(&[name]);
             gauge.set((is_accepted && !is_blind && !is_missing).into());
@@ -201,7 +201,8 @@ impl Alerter {
         if let Some(cluster) = &observed.cluster {
             services.extend(cluster.take_changed());
             let index = cluster.index();
-            has_changed |= std::mem::replace(&mut reviewed.catalog_index, index) != index;
+            has_changed |= std::mem::replace(&mut reviewed.catalog_index, index) != index
+                || before.is_catalog_stale != reviewed.snapshot.is_catalog_stale;
         }
         if !before.is_complete {
             services.extend(observed.check_table.services());
@@ -259,10 +260,7 @@ impl Alerter {
             let shared = self.observed.cluster.as_ref().map(|cluster| cluster.of_service(&service));
             let (shared, now) = (shared.unwrap_or_default(), clock::now());
             let seen = Service { instances: &instances, shared: &shared, snapshot: &snapshot };
-            let mut take = |mut findings: Findings| {
-                findings.elsewhere.is_stale = self.observed.is_catalog_stale();
-                ledger.update(&service, findings, snapshot.is_complete, now)
-            };
+            let mut take = |findings| ledger.update(&service, findings, snapshot.is_complete, now);
             // A check that recovers as soon as it has arrived has alerts that only its former owner
             // has sent. They must be known here to be ended.
             let inherited = recovered.get(&service);

@@ -250,18 +250,14 @@ impl<N: Notification> Delivery<N> {
         }
         match batch {
             _ if error.is_unsent() => {}
-            [entry] => {
-                let mut outbox = self.outbox();
-                if error.is_about_content() || outbox.fail(entry, error.is_outage(), Instant::now())
-                {
-                    let earlier = outbox.settle(entry, None);
-                    drop(outbox);
-                    self.is_unsaved.store(true, SeqCst);
-                    for notification in earlier.iter().chain([&entry.notification]) {
-                        self.report_drop(sender, notification, error);
-                    }
+            [entry] if error.is_about_content() => {
+                let earlier = self.outbox().settle(entry, None);
+                self.is_unsaved.store(true, SeqCst);
+                for notification in earlier.iter().chain([&entry.notification]) {
+                    self.report_drop(sender, notification, error);
                 }
             }
+            [entry] => self.outbox().fail(entry, error.is_outage(), Instant::now()),
             _ if error.status() == Some(StatusCode::PAYLOAD_TOO_LARGE) => {
                 sender.bytes = batch.iter().map(|it| it.notification.size()).sum::<usize>() / 2;
             }

@@ -56,6 +56,8 @@ pub(super) struct Snapshot {
     pub(super) survey: Arc<Survey>,
     pub(super) is_starting: bool,
     pub(super) is_complete: bool,
+    /// Whether what other daemons have found may be out of date.
+    pub(super) is_catalog_stale: bool,
 }
 
 /// What can be said about a check.
@@ -93,12 +95,8 @@ impl Observed {
             survey: Arc::clone(&self.survey.borrow()),
             is_starting: self.started.elapsed() < STARTUP,
             is_complete: *self.is_complete.borrow(),
+            is_catalog_stale: self.cluster.as_ref().is_some_and(|cluster| cluster.is_stale()),
         }
-    }
-
-    /// Whether what other daemons have found may be out of date.
-    pub(super) fn is_catalog_stale(&self) -> bool {
-        self.cluster.as_ref().is_some_and(|cluster| cluster.is_stale())
     }
 
     /// Surveys all checks again and again. Never returns.

@@ -27,7 +27,9 @@ use super::{
     observed::{Condition, Evidence, Observed, Snapshot},
 };
 use crate::{
-    model::{Cause, CheckKey, Outcome, ServiceName, Status, Transition, clock, pattern},
+    model::{
+        Cause, CheckId, CheckKey, Outcome, Reason, ServiceName, Status, Transition, clock, pattern,
+    },
     monitor::{
         checks::Check,
         events::{Event, Missed, Subscription},
@@ -253,7 +255,7 @@ impl Poster {
         let Some(cluster) = cluster else { return Found::Gone };
         let statuses = catalog.entry(service.clone()).or_insert_with(|| {
             let all = cluster.of_service(service).into_iter();
-            let id = |check: Option<crate::model::CheckId>| check.map(|it| it.shared());
+            let id = |check: Option<CheckId>| check.map(|it| it.shared());
             all.map(|it| ((it.instance.shared(), id(it.check).unwrap_or_default()), it.status))
                 .collect()
         });
@@ -336,7 +338,7 @@ impl Poster {
                 at = stats.changed.unwrap_or(at);
                 last = check.slot.attempts().pop().map(|last| (last, stats.streak.len()));
                 let reason = stats.last_outcome.and_then(Outcome::reason);
-                (reason.map_or("ok", |reason| reason.as_str()), stats.detail.map(String::from))
+                (reason.map_or("ok", Reason::as_str), stats.detail.map(String::from))
             }
             Found::Elsewhere(_) => ("catalog", Some("another daemon probes the check".to_owned())),
             Found::Gone | Found::NotKnownYet => (REMOVED, None),

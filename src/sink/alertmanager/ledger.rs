@@ -40,6 +40,8 @@ pub(super) struct Ledger {
     resolved: BTreeMap<Labels, Arc<Alert>>,
     /// Those from the file that no probe has confirmed yet.
     restored: BTreeSet<Labels>,
+    /// Those that are neither repeated nor ended: they expire unless somebody who knows sends them.
+    suspended: BTreeSet<Labels>,
     /// The pages that wait for their last targets, with since when.
     recovering: BTreeMap<ServiceName, BTreeMap<Labels, Timestamp>>,
 }
@@ -114,7 +116,7 @@ impl Ledger {
         is_complete: bool,
         now: Timestamp,
     ) -> Vec<Arc<Alert>> {
-        let Findings { firing, undecided, recovering, exists, elsewhere } = findings;
+        let Findings { firing, undecided, unverified, recovering, exists, elsewhere } = findings;
         let recovering = self.follow_recovery(service, recovering, now);
         let mut before = self.firing.remove(service).unwrap_or_default();
         let mut moved = self.moved.remove(service).unwrap_or_default();
@@ -128,7 +130,9 @@ impl Ledger {
                 |known| (known.since_ms, known.daemon.clone()),
             );
             let alert = Arc::new(Alert { daemon, since_ms, ..alert });
-            if self.restored.remove(&alert.labels) || known.is_none() {
+            let was_withheld =
+                self.restored.remove(&alert.labels) | self.suspended.remove(&alert.labels);
+            if was_withheld || known.is_none() {
                 changed.push(Arc::clone(&alert));
                 self.resolved.remove(&alert.labels);
             }
@@ -139,10 +143,15 @@ impl Ledger {
                 || recovering.contains(&labels)
                 || elsewhere.keeps(&labels);
             if is_open || !(exists || is_complete) {
+                if unverified.contains(&labels) || (elsewhere.is_stale && elsewhere.keeps(&labels))
+                {
+                    self.suspended.insert(Arc::clone(&labels));
+                }
                 after.insert(labels, alert);
                 continue;
             }
             self.restored.remove(&labels);
+            self.suspended.remove(&labels);
             if alert.is_shared && elsewhere.owns(&labels) {
                 moved.insert(labels, (alert, now));
                 continue;
@@ -198,6 +207,7 @@ impl Ledger {
     pub(super) fn due(&mut self, now: Timestamp) -> Vec<Arc<Alert>> {
         let is_recent = |ended| now.since(Timestamp::from_millis(ended)) < RESOLVED_FOR;
         self.resolved.retain(|_, alert| alert.ended_ms.is_some_and(is_recent));
-        self.firing().chain(self.resolved.values()).cloned().collect()
+        let firing = self.firing().filter(|alert| !self.suspended.contains(&alert.labels));
+        firing.chain(self.resolved.values()).cloned().collect()
     }
 }

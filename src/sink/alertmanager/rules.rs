@@ -70,6 +70,8 @@ pub(super) struct Findings {
     pub(super) firing: Vec<Alert>,
     /// Alerts that stay as they are, because their targets have no status yet.
     pub(super) undecided: BTreeSet<Labels>,
+    /// Those of them that rest only on a catalog that is out of date.
+    pub(super) unverified: BTreeSet<Labels>,
     /// Pages whose condition is over, although some of their targets are still critical.
     pub(super) recovering: BTreeSet<Labels>,
     /// Whether the service has any instance.
@@ -221,44 +223,65 @@ impl Rules {
         }
         let mut findings = Findings {
             exists: !instances.is_empty(),
-            elsewhere: Elsewhere::new(shared, instances),
+            elsewhere: Elsewhere {
+                is_stale: snapshot.is_catalog_stale,
+                ..Elsewhere::new(shared, instances)
+            },
             ..Findings::default()
         };
         for ((id, _), tally) in tallies {
-            let Tally { critical, unknown, healthy, open, overdue, is_awaited, any } = tally;
-            match (overdue.first(), any) {
-                (Some(check), _) => {
-                    findings.firing.push(self.check_unknown(check, overdue.len(), now))
-                }
-                (None, Some(check)) if is_awaited => {
-                    findings.undecided.insert(self.labels(CHECK_UNKNOWN, check));
-                }
-                (None, _) => {}
-            }
-            let others = findings.elsewhere.counts.entry(id.shared()).or_default();
-            others.is_also_here = true;
-            let (down, up) = (critical.len() + others.critical, healthy + others.healthy);
-            // These cannot keep a page from beginning, but are no recovery either.
-            let unknown_for_long = unknown.len() - open;
-            let open = open + findings.elsewhere.unknown;
-            findings.firing.extend(critical.iter().map(|check| self.target_down(check, now)));
-            findings.undecided.extend(unknown.iter().map(|check| self.labels(TARGET_DOWN, check)));
-            // Failures show sooner than successes, so targets without a status count for neither
-            // side: the alert begins and ends only if they could not change that.
-            match critical.first().copied().or(any).filter(|_| self.check_down) {
-                Some(check) if !critical.is_empty() && down > up + open => {
-                    findings.firing.push(self.check_down(check, down, down + up + open, now));
-                }
-                Some(check) if down + open + unknown_for_long > up => {
-                    findings.undecided.insert(self.labels(CHECK_DOWN, check));
-                }
-                Some(check) if down > 0 => {
-                    findings.recovering.insert(self.labels(CHECK_DOWN, check));
-                }
-                Some(_) | None => {}
-            }
+            self.judge((id, tally), snapshot, now, &mut findings);
         }
         findings
+    }
+
+    /// Adds what follows for the checks of one id and protocol.
+    fn judge(
+        &self,
+        (id, tally): (&CheckId, Tally<'_>),
+        snapshot: &Snapshot,
+        now: Timestamp,
+        findings: &mut Findings,
+    ) {
+        let Tally { critical, unknown, healthy, open, overdue, is_awaited, any } = tally;
+        match (overdue.first(), any) {
+            (Some(check), _) => {
+                findings.firing.push(self.check_unknown(check, overdue.len(), now));
+            }
+            (None, Some(check)) if is_awaited => {
+                findings.undecided.insert(self.labels(CHECK_UNKNOWN, check));
+            }
+            (None, _) => {}
+        }
+        let others = findings.elsewhere.counts.entry(id.shared()).or_default();
+        others.is_also_here = true;
+        let (down, up) = (critical.len() + others.critical, healthy + others.healthy);
+        // These cannot keep a page from beginning, and do not end it while others are critical.
+        let unknown_for_long = if down > 0 { unknown.len() - open } else { 0 };
+        // Other daemons may have instances too, which the catalog will show in a moment.
+        let is_early = snapshot.is_starting
+            && snapshot.is_catalog_stale
+            && critical.iter().any(|check| !check.slot.is_shared());
+        let open = open + findings.elsewhere.unknown;
+        findings.firing.extend(critical.iter().map(|check| self.target_down(check, now)));
+        findings.undecided.extend(unknown.iter().map(|check| self.labels(TARGET_DOWN, check)));
+        // Failures show sooner than successes, so targets without a status count for neither
+        // side: the alert begins and ends only if they could not change that.
+        match critical.first().copied().or(any).filter(|_| self.check_down) {
+            Some(check) if !critical.is_empty() && down > up + open && !is_early => {
+                findings.firing.push(self.check_down(check, down, down + up + open, now));
+            }
+            Some(check) if down + open + unknown_for_long > up => {
+                if snapshot.is_catalog_stale && critical.is_empty() && down > 0 {
+                    findings.unverified.insert(self.labels(CHECK_DOWN, check));
+                }
+                findings.undecided.insert(self.labels(CHECK_DOWN, check));
+            }
+            Some(check) if down > 0 => {
+                findings.recovering.insert(self.labels(CHECK_DOWN, check));
+            }
+            Some(_) | None => {}
+        }
     }
 
     fn labels(&self, name: &str, check: &Check) -> Labels {

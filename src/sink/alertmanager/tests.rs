@@ -6,7 +6,7 @@ use axum::{Json, Router, routing::post};
 use http::{StatusCode, header};
 use serde_json::Value;
 
-use super::*;
+use super::{rules::Findings, *};
 use crate::{
     model::{Observation, Outcome, Reason},
     monitor::{
@@ -344,7 +344,7 @@ async fn a_failure_from_before_a_restart_is_sent_only_if_a_probe_confirms_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_check_that_stays_unknown_or_stale_alerts_and_ends_no_page() {
+async fn a_check_that_stays_unknown_or_stale_alerts_and_hides_no_outage() {
     let folder = tempfile::tempdir().unwrap();
     let rig = Rig::new(folder.path(), &["a", "b"]);
     rig.observe("a", Outcome::Inconclusive(Reason::Dns));
@@ -352,9 +352,10 @@ async fn a_check_that_stays_unknown_or_stale_alerts_and_ends_no_page() {
     rig.run(async {
         assert_eq!(rig.sent_within(59_000).await, "+b");
         assert!(rig.sent_within(7_000).await.starts_with("+* +?"), "all that is known is down");
-        rig.observe("a", Outcome::Success);
         rig.observe("b", Outcome::Success);
-        assert_eq!(rig.sent_within(1_100).await, "-* -? -b");
+        assert_eq!(rig.sent_within(1_100).await, "-* -b");
+        rig.observe("a", Outcome::Success);
+        assert_eq!(rig.sent_within(1_100).await, "-?");
         rig.world.check("a").slot.grow_stale();
         assert!(!rig.sent_within(55_000).await.contains('+'));
         assert_eq!(rig.sent_within(15_000).await, "+?");
@@ -461,6 +462,27 @@ async fn a_page_waits_ninety_seconds_at_most_for_its_last_target() {
         rig.observe("a", Outcome::Success);
         assert!(!rig.sent_within(89_000).await.contains("-*"));
         assert_eq!(rig.sent_within(2_000).await, "-*");
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_page_rests_on_a_catalog_that_is_not_read_yet_or_frozen() {
+    let folder = tempfile::tempdir().unwrap();
+    let catalog = Catalog::of(&[]);
+    let set_stale = |is_stale| *catalog.is_stale.lock().unwrap() = is_stale;
+    let rig = Rig::of(folder.path(), World::new(&["a"], Some(&catalog)));
+    set_stale(true);
+    rig.observe("a", FAILS);
+    rig.run(async {
+        assert_eq!(rig.sent_within(5_000).await, "+a");
+        *catalog.statuses.lock().unwrap() =
+            ["n2/a", "n3/a"].map(|id| (id, Status::Critical)).into();
+        set_stale(false);
+        assert_eq!(rig.sent_within(2_000).await, "+*");
+        set_stale(true);
+        rig.observe("a", Outcome::Success);
+        assert_eq!(rig.sent_within(60_000).await, "-a -a", "the page is left to expire");
     })
     .await;
 }

@@ -21,14 +21,13 @@ const MAX_PAUSE_IF_SINGLED_OUT: Duration = Duration::from_secs(60);
 /// After so many failures, the newest notification of the subject is tried in its place.
 const FAILURES_TO_SKIP: u32 = 3;
 
-/// A notification is dropped once it has failed so often although others were taken in between.
-const FAILURES_TO_DROP: u32 = 10;
-
 /// A notification that waits.
 #[derive(Debug)]
 pub(super) struct Entry<N> {
     /// Rises with every notification.
     pub(super) serial: u64,
+    /// Its place in the order of sending.
+    turn: u64,
     pub(super) added: Instant,
     pub(super) notification: Arc<N>,
 }
@@ -47,6 +46,8 @@ pub(in crate::sink) struct Outbox<N: Notification> {
     /// Those that have failed, by the time of their next attempt.
     paused: BTreeSet<(Instant, N::Subject)>,
     serial: u64,
+    /// The last turn that was given out.
+    turn: u64,
     waiting: usize,
     /// How many requests the receiver has accepted.
     accepted: u64,
@@ -74,8 +75,8 @@ enum Place {
 #[derive(Debug, Clone, Copy, Default)]
 struct Failures {
     count: u32,
-    /// Those before which the receiver had accepted something else.
-    singled_out: u32,
+    /// Whether the receiver has accepted something else between two of them.
+    is_singled_out: bool,
     /// [`Outbox::accepted`] at the last one.
     accepted: u64,
     /// Whether the next attempt is made with the newest notification.
@@ -102,6 +103,7 @@ impl<N: Notification> Default for Outbox<N> {
             ready: BTreeSet::new(),
             paused: BTreeSet::new(),
             serial: 0,
+            turn: 0,
             waiting: 0,
             accepted: 0,
         }
@@ -127,8 +129,8 @@ impl<N: Notification> Outbox<N> {
     /// changes what the receiver knows in the end.
     pub(in crate::sink) fn push(&mut self, notification: Arc<N>, now: Instant) -> usize {
         let (subject, is_full) = (notification.subject(), self.waiting >= N::CAPACITY);
-        self.serial += 1;
-        let entry = Entry { serial: self.serial, added: now, notification };
+        (self.serial, self.turn) = (self.serial + 1, self.turn + 1);
+        let entry = Entry { serial: self.serial, turn: self.turn, added: now, notification };
         let queue = self.queues.entry(subject.clone()).or_default();
         let (before, is_unheard_of) =
             (queue.waiting.len(), queue.settled.is_none() && !queue.was_sent);
@@ -146,7 +148,7 @@ impl<N: Notification> Outbox<N> {
         self.waiting = self.waiting + queue.waiting.len() - before;
         let turn = match queue.place {
             Some(Place::Ready(_, turn)) => turn,
-            Some(Place::Paused(_)) | None => self.serial,
+            Some(Place::Paused(_)) | None => self.turn,
         };
         self.make_ready(&subject, turn);
         dropped
@@ -204,7 +206,8 @@ impl<N: Notification> Outbox<N> {
     pub(super) fn batch(&mut self, count: usize, bytes: usize, now: Instant) -> Vec<Entry<N>> {
         while let Some((_, subject)) = self.paused.first().filter(|(due, _)| *due <= now).cloned() {
             // Behind all others, or a few that always fail could take every attempt.
-            self.make_ready(&subject, self.serial + 1);
+            self.turn += 1;
+            self.make_ready(&subject, self.turn);
         }
         let (mut batch, mut size) = (Vec::new(), 0);
         for (_, _, subject) in self.ready.iter().take(count) {
@@ -241,32 +244,30 @@ impl<N: Notification> Outbox<N> {
         queue.settled = is_open.then(|| entry.notification.summary());
         queue.accepted_at = accepted.or(queue.accepted_at).filter(|_| is_open);
         (queue.was_sent, queue.failures) = (false, Failures::default());
-        let turn = queue.waiting.front().map_or(0, |next| next.serial);
+        let turn = queue.waiting.front().map_or(0, |next| next.turn);
         self.make_ready(&subject, turn);
         overtaken
     }
 
     /// Takes note that a single notification has failed; `is_outage` if the answer says that any
-    /// would have. Returns whether to give it up.
-    pub(super) fn fail(&mut self, entry: &Entry<N>, is_outage: bool, now: Instant) -> bool {
+    /// would have.
+    pub(super) fn fail(&mut self, entry: &Entry<N>, is_outage: bool, now: Instant) {
         let subject = entry.notification.subject();
-        let Some(queue) = self.queues.get_mut(&subject) else { return false };
+        let Some(queue) = self.queues.get_mut(&subject) else { return };
         let failures = &mut queue.failures;
-        failures.singled_out += u32::from(failures.count > 0 && failures.accepted < self.accepted);
+        failures.is_singled_out |= failures.count > 0 && failures.accepted < self.accepted;
         (failures.count, failures.accepted) = (failures.count.saturating_add(1), self.accepted);
-        let is_singled_out = failures.singled_out > 0;
+        let is_singled_out = failures.is_singled_out;
         // At once, since the receiver should not come back between the two attempts.
         failures.skips = !failures.skips
             && failures.count >= FAILURES_TO_SKIP
             && (is_singled_out || !is_outage)
             && queue.waiting.len() > 1;
-        let is_hopeless = failures.singled_out >= FAILURES_TO_DROP;
         if !failures.skips {
             let longest = if is_singled_out { MAX_PAUSE_IF_SINGLED_OUT } else { MAX_PAUSE };
             let pause = Duration::from_millis(250 << failures.count.min(10)).min(longest);
             self.place(&subject, Some(Place::Paused(now + pause)));
         }
-        is_hopeless
     }
 
     fn make_ready(&mut self, subject: &N::Subject, turn: u64) {

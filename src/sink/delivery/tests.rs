@@ -120,20 +120,19 @@ async fn one_that_always_fails_blocks_neither_other_subjects_nor_its_own() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_is_given_up_only_while_the_receiver_takes_others() {
-    let folder = tempfile::tempdir().unwrap();
+async fn one_that_fails_for_an_hour_while_others_are_taken_is_kept() {
+    let (folder, status) = (tempfile::tempdir().unwrap(), AtomicU16::new(500));
     let delivery = open::<1>(folder.path(), "a!").await;
-    let fake = Fake::new(|batch| if words(batch) == "a!" { 500 } else { 200 });
+    let fake = Fake::new(|batch| if words(batch) == "a!" { status.load(Relaxed) } else { 200 });
     run(&delivery, &fake, async {
-        fake.within(3600.0).await;
-        assert_eq!(delivery.metrics.queue_length.get(), 1);
-        for _ in 0..11 {
+        for _ in 0..60 {
             add(&delivery, "b1");
-            assert_eq!(words(&fake.within(61.0).await), "b1");
+            assert_eq!(words(&fake.within(60.0).await), "b1");
         }
+        status.store(200, Relaxed);
+        assert_eq!(words(&fake.within(61.0).await), "a!");
     })
     .await;
-    assert_eq!((delivery.metrics.dropped.get(), delivery.metrics.queue_length.get()), (1, 0));
 }
 
 #[tokio::test(start_paused = true)]

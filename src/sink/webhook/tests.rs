@@ -5,10 +5,7 @@ use std::sync::atomic::{AtomicU16, Ordering::Relaxed};
 use serde_json::json;
 
 use super::*;
-use crate::{
-    model::Reason,
-    sink::testing::{Catalog, FAILS, Fake, World},
-};
+use crate::sink::testing::{Catalog, FAILS, Fake, World};
 
 struct Rig {
     world: World,

@@ -9,7 +9,7 @@ use super::{
     subject::{self, Definitions, Subject},
 };
 use crate::{
-    agent::{Agent, SERVICE_MAINTENANCE, publish::holds::status, rows},
+    agent::{Agent, NODE_MAINTENANCE, SERVICE_MAINTENANCE, publish::holds::status, rows},
     judge::quorum::Vote,
     model::{ServiceName, Status},
     monitor::{
@@ -129,7 +129,8 @@ impl ClusterChecks for Agent {
         let instances = tables.checked_service(service.as_str());
         let instances = instances.filter(|instance| instance.row.name == service.as_str());
         let of_another_daemon = |row: CheckRef<'_>| {
-            let is_in_service = tables.failing_node_checks(&row.node) == 0
+            // A daemon that has stopped says nothing about its instances: their last statuses count.
+            let is_in_service = tables.check_ref(&row.node, NODE_MAINTENANCE).is_none()
                 && tables
                     .check_ref(&row.node, &format!("{SERVICE_MAINTENANCE}{}", row.service()))
                     .is_none();
