@@ -11,10 +11,7 @@ pub(super) fn warn(reader: &mut Reader<'_>, root: &Node, metrics: &metrics::Conf
         PerTarget::Off => ("exports none of them", ", RollcallTargetDown, RollcallTargetFlapping"),
     };
     let problem = Problem::warning("without all per-target series, some alerts cannot fire")
-        .help(format!(
-            "affected alerts: RollcallErrorBudgetBurn, RollcallCertificateExpiry, \
-             RollcallProbesStalled{more}"
-        ))
+        .help(format!("affected alerts: RollcallCertificateExpiry, RollcallProbesStalled{more}"))
         .help("use `full` unless that is too much for Prometheus, or do without these alerts");
     Setting { root, path: ["metrics", "per_target"], flag: false }.blame(reader, problem, label);
 }

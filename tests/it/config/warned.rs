@@ -345,11 +345,12 @@ fn series_that_alerts_need() {
         1 | metrics: { per_target: state }
           |                        ^^^^^ only exports health and status changes
           |
-          = help: affected alerts: RollcallErrorBudgetBurn, RollcallCertificateExpiry, RollcallProbesStalled
+          = help: affected alerts: RollcallCertificateExpiry, RollcallProbesStalled
           = help: use `full` unless that is too much for Prometheus, or do without these alerts
 
         warning: 0 errors, 1 warning
-    "#]].assert_eq(&report(&[("rollcall.yaml", text)]));
+    "#]]
+    .assert_eq(&report(&[("rollcall.yaml", text)]));
     let text = "metrics: { per_target: off }\n";
     expect![[r#"
         warning: without all per-target series, some alerts cannot fire
@@ -358,7 +359,7 @@ fn series_that_alerts_need() {
         1 | metrics: { per_target: off }
           |                        ^^^ exports none of them
           |
-          = help: affected alerts: RollcallErrorBudgetBurn, RollcallCertificateExpiry, RollcallProbesStalled, RollcallTargetDown, RollcallTargetFlapping
+          = help: affected alerts: RollcallCertificateExpiry, RollcallProbesStalled, RollcallTargetDown, RollcallTargetFlapping
           = help: use `full` unless that is too much for Prometheus, or do without these alerts
 
         warning: 0 errors, 1 warning
