@@ -131,6 +131,8 @@ pub(super) struct Owner {
     unannounced: BTreeSet<Slot>,
     /// What former owners have handed over, by the hash of the check.
     handed: HashMap<u64, Progress>,
+    /// Adopted checks, by when their schedule should have given them a first result here.
+    expected: BTreeSet<(Instant, CheckKey)>,
     rechecks: VecDeque<CheckKey>,
     rechecks_per_step: usize,
     next_recheck: Instant,
@@ -170,6 +172,7 @@ impl Owner {
             unwritten: BTreeSet::new(),
             unannounced: BTreeSet::new(),
             handed: HashMap::new(),
+            expected: BTreeSet::new(),
             rechecks: VecDeque::new(),
             rechecks_per_step: 0,
             next_recheck: now,
@@ -245,7 +248,8 @@ impl Owner {
 
     fn next_wake(&self) -> Instant {
         let recheck = (!self.rechecks.is_empty()).then_some(self.next_recheck);
-        let all = [recheck, self.claiming.not_before, self.writing.not_before];
+        let expected = self.expected.first().map(|(at, _)| *at);
+        let all = [recheck, expected, self.claiming.not_before, self.writing.not_before];
         all.into_iter().flatten().fold(self.next_review, Instant::min)
     }
 
@@ -366,6 +370,7 @@ impl Owner {
 
     /// Probes some of the checks that are waiting for it. Returns whether there were any.
     fn recheck(&mut self) -> bool {
+        self.queue_missed_runs();
         if self.rechecks.is_empty() || self.next_recheck > Instant::now() {
             return false;
         }

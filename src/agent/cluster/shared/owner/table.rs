@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use futures_util::FutureExt as _;
+use tokio::time::Instant;
 use tracing::warn;
 
 use super::{CHUNK, Known, Owner, judge::Case};
@@ -27,8 +28,8 @@ use crate::{
     },
 };
 
-/// A check whose next probe is due this soon when it arrives might miss it.
-const IMMINENT: Duration = Duration::from_millis(250);
+/// How late the first result of an adopted check may be before its run counts as missed.
+const GRACE: Duration = Duration::from_millis(250);
 
 impl Owner {
     /// Has everything looked at again. Returns a subscription to what changes afterwards.
@@ -264,7 +265,7 @@ impl Owner {
     }
 
     /// Lets a check that is new here continue from its row and from what its former owner has handed
-    /// over. Unless that tells that its next probe is not due yet, it gets one soon.
+    /// over. That tells when its next result is due; without it, the check is probed at once.
     fn adopt(&mut self, subject: &Subject, check: &CheckSpec, tables: &Tables) {
         let key = CheckKey { instance: subject.id.clone(), check: check.definition.id.clone() };
         let row = check.consul_id.as_ref().and_then(|id| subject.row(tables, id));
@@ -285,10 +286,23 @@ impl Owner {
         self.agent.check_table.remember([(key.clone(), None), (key.clone(), Some(known))]);
         self.shared.metrics.adopted.inc();
         let schedule = &check.definition.schedule;
-        let earliest = schedule.interval.mul_f64((1.0 - 2.0 * schedule.jitter).clamp(0.0, 1.0));
-        let is_due = streak.is_none_or(|(_, last)| clock::now().since(last) + IMMINENT >= earliest);
-        if is_due && (judged.is_some() || schedule.initial_delay.is_zero()) {
-            self.rechecks.push_back(key);
+        if judged.is_some() || schedule.initial_delay.is_zero() {
+            let longest = schedule.interval.mul_f64((1.0 + 2.0 * schedule.jitter).clamp(1.0, 2.0));
+            let left = |(_, last)| (longest + GRACE).saturating_sub(clock::now().since(last));
+            self.expected.insert((Instant::now() + streak.map_or(Duration::ZERO, left), key));
+        }
+    }
+
+    /// Makes up for runs that came due while their checks moved here, however long that took.
+    pub(super) fn queue_missed_runs(&mut self) {
+        let now = Instant::now();
+        while self.expected.first().is_some_and(|(at, _)| *at <= now)
+            && let Some((_, key)) = self.expected.pop_first()
+        {
+            let check = self.agent.check_table.check(&key);
+            if check.is_some_and(|check| check.slot.read_numbers().probes == 0) {
+                self.rechecks.push_back(key);
+            }
         }
     }
 }
