@@ -44,6 +44,9 @@ const REVIEW: Duration = Duration::from_secs(1);
 /// That takes at most one part in this many of the time.
 const REVIEW_SHARE: u32 = 50;
 
+/// The longest time between two reviews. One that the machine has stalled must not put off the next.
+const REVIEW_AT_LATEST: Duration = Duration::from_secs(5);
+
 /// Instances that are dealt with before other tasks get their turn.
 const CHUNK: usize = 500;
 
@@ -365,7 +368,8 @@ impl Owner {
         self.follow_cluster();
         self.review_cases();
         self.review_holds();
-        self.next_review = began + REVIEW.max(began.elapsed() * REVIEW_SHARE);
+        self.next_review =
+            Instant::now() + (began.elapsed() * REVIEW_SHARE).clamp(REVIEW, REVIEW_AT_LATEST);
     }
 
     /// Probes some of the checks that are waiting for it. Returns whether there were any.
