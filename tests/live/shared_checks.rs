@@ -300,9 +300,9 @@ fn etcd_refuses_the_write_of_an_owner_that_has_lost_its_claim() {
     let slot = rollcall::model::hash::check("rollcall-shared/w0", "") % 4096;
     assert!(keys.contains(&format!("writes/{slot:04x}")), "{keys}");
 
-    let held = gate.write().unwrap();
+    let (held, before) = (gate.lock.write().unwrap(), gate.arrived());
     rig.world().down.insert("w0".to_owned());
-    wait_until("its write is on the way", SOON, || rig.sum("rollcall_target_healthy") == 11);
+    wait_until("its write is on the way", SOON, || gate.arrived() > before);
     let claim = format!("/rollcall/v1/shared/claims/{slot:04x}");
     rig.etcd.ctl(&["put", &claim, r#"{"v":1,"daemon":"another"}"#]);
     drop(held);

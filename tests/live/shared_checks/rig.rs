@@ -1,12 +1,15 @@
 //! Daemons on one etcd, targets that each of them reaches by a path of its own, and a relay that can
-//! hold back what a daemon sends.
+//! hold back a daemon's write of a status.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     io::{self, BufRead as _, BufReader, Read as _, Write as _},
     net::{TcpListener, TcpStream},
     path::PathBuf,
-    sync::{Arc, Mutex, MutexGuard, RwLock},
+    sync::{
+        Arc, Mutex, MutexGuard, RwLock,
+        atomic::{AtomicUsize, Ordering::SeqCst},
+    },
     thread,
     time::Duration,
 };
@@ -243,11 +246,33 @@ fn serve(path: usize, world: Arc<Mutex<World>>) -> u16 {
     port
 }
 
-/// Relays connections to a URL. Returns its own, and a lock whose writer holds back all requests.
-pub(super) fn relay(to: &str) -> (String, Arc<RwLock<()>>) {
+/// What writes of statuses pass in a relay. Other requests go on until one is held, so that a daemon
+/// keeps its lease while a test waits for that.
+#[derive(Debug, Default)]
+pub(super) struct Gate {
+    /// Its writer holds them back.
+    pub(super) lock: RwLock<()>,
+    arrived: AtomicUsize,
+}
+
+impl Gate {
+    pub(super) fn arrived(&self) -> usize {
+        self.arrived.load(SeqCst)
+    }
+
+    fn pass(&self, bytes: &[u8]) {
+        if String::from_utf8_lossy(bytes).contains("/shared/writes/") {
+            self.arrived.fetch_add(1, SeqCst);
+            drop(self.lock.read());
+        }
+    }
+}
+
+/// Relays connections to a URL, and returns its own.
+pub(super) fn relay(to: &str) -> (String, Arc<Gate>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let (url, gate) =
-        (format!("http://{}", listener.local_addr().unwrap()), Arc::<RwLock<()>>::default());
+        (format!("http://{}", listener.local_addr().unwrap()), Arc::<Gate>::default());
     let (to, shared) = (to.trim_start_matches("http://").to_owned(), Arc::clone(&gate));
     thread::spawn(move || {
         for mut client in listener.incoming().flatten() {
@@ -258,7 +283,7 @@ pub(super) fn relay(to: &str) -> (String, Arc<RwLock<()>>) {
             thread::spawn(move || -> io::Result<()> {
                 let mut buffer = [0; 16_384];
                 while let length @ 1.. = client.read(&mut buffer)? {
-                    drop(gate.read());
+                    gate.pass(&buffer[..length]);
                     server.write_all(&buffer[..length])?;
                 }
                 server.shutdown(std::net::Shutdown::Both)
