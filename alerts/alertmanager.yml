@@ -40,11 +40,12 @@ route:
             - namespace="shop"
           receiver: team-shop
     # The first target of a total outage may be seen a probe or a scrape before the others. Its
-    # ticket waits for the page that mutes it.
+    # ticket waits for the page that mutes it. The wait is no multiple of the evaluation interval,
+    # or tickets would go out just when Prometheus has ended the page, but not yet the targets' alerts.
     - matchers:
         - alertname="RollcallTargetDown"
       receiver: ticket
-      group_wait: 75s
+      group_wait: 82s
       routes: *teams
     - matchers:
         - severity="warning"

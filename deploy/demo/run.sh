@@ -278,7 +278,7 @@ if [[ -n $once ]]; then
     title "amtool alert query"
     amtool alert query --alertmanager.url="http://127.0.0.1:$alertmanager"
 
-    title "75 seconds later somebody is told: $state/notifications.log"
+    title "82 seconds later somebody is told: $state/notifications.log"
     within 120 "a ticket is opened" grep -q ' /ticket$' "$state/notifications.log"
     cat "$state/notifications.log"
 

@@ -104,7 +104,7 @@ SCENES = [
         [
             fail(*WEB),
             told(PAGE),
-            silence_until(45),
+            silence_until(52),
             mend("web-1", "web-2"),
             sees("passing", 2),
             silence_for(40),
