@@ -234,7 +234,7 @@ fn group(listed: &[InstanceView], standings: &Standings) -> Vec<Service> {
 /// The status of a service: passing or warning if an instance is, else unknown if none has a
 /// verdict yet, else the worst.
 fn best(group: &[InstanceView]) -> Status {
-    let statuses = || group.iter().map(InstanceView::current_status);
+    let statuses = || group.iter().map(InstanceView::status);
     [Status::Passing, Status::Warning]
         .into_iter()
         .find(|wanted| statuses().any(|status| status == *wanted))
@@ -247,7 +247,7 @@ impl Instance {
         Self {
             id: instance.id.to_string(),
             address: instance.endpoint.to_string(),
-            status: listed.current_status().to_string(),
+            status: listed.status().to_string(),
             maintenance: listed.maintenance.as_ref().map(ToString::to_string),
             tags: instance.tags.iter().map(ToString::to_string).collect(),
             meta: instance.meta.iter().map(|(k, v)| (k.to_string(), v.to_string())).collect(),
