@@ -26,7 +26,7 @@ pub(super) mod holds;
 mod siblings;
 
 use crate::{
-    judge::Verdict,
+    judge::{Machine, Maintenance, Verdict},
     model::{CheckKey, Status, clock},
     monitor::{
         checks::{self, CheckTable},
@@ -239,6 +239,12 @@ impl Publisher {
         if stats.verdict == Verdict::Unknown {
             // Any hold under this key was for another check.
             self.holds.forget(&check.key());
+            // Consumers go on avoiding it, but other daemons must not count a failure from within
+            // maintenance towards a page.
+            let machine = Machine::restore(stats.verdict, stats.streak, Maintenance::Off);
+            if machine.awaits_results() && existing.judged && existing.status == Health::Critical {
+                tx.put(Check { judged: false, ..existing });
+            }
             return None;
         }
         let decision = self.holds.decide(

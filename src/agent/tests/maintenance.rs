@@ -73,6 +73,7 @@ async fn a_restart_after_maintenance_does_not_bring_back_a_verdict_from_within_i
     rig.observe("app", "page", &[FAILED]).await;
     rig.switch(Maintenance::On, Maintenance::Off);
     rig.publish().await;
+    assert!(!rig.row(PAGE).judged, "other daemons must not count it");
     let rig = rig.killed().await;
     assert_eq!((rig.observed(PAGE), rig.row(PAGE).status), (Status::Unknown, Health::Critical));
     rig.observe("app", "page", &[Outcome::Success]).await;
