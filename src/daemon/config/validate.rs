@@ -76,7 +76,7 @@ fn bounds(reader: &mut Reader<'_>, root: &Node, file: &File) {
         setting("grace_period", "").blame(reader, problem, &label);
     }
     if file.dns.udp_answer_limit > 8 {
-        let problem = Problem::error("`udp_answer_limit` must be between 1 and 8");
+        let problem = Problem::error("`udp_answer_limit` must be at most 8; 0 means no limit");
         let label = format!("set to {}", file.dns.udp_answer_limit);
         setting("dns", "udp_answer_limit").blame(reader, problem, &label);
     }

@@ -682,7 +682,7 @@ fn dns_is_vetted() {
             1 | listen: { http: "127.0.0.1:9", dns: "127.0.0.1:9" }
               |                                     ^^^^^^^^^^^^^ also set to 127.0.0.1:9
 
-            error: `udp_answer_limit` must be between 1 and 8
+            error: `udp_answer_limit` must be at most 8; 0 means no limit
              --> rollcall.yaml:2:26
               |
             2 | dns: { udp_answer_limit: 9 }
