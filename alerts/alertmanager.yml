@@ -72,6 +72,13 @@ inhibit_rules:
       - alertname=~"Rollcall.*"
       - check=~".+"
     equal: [service_name, check, target]
+  - source_matchers:
+      - alertname="RollcallCertificateExpiry"
+      - severity="critical"
+    target_matchers:
+      - alertname="RollcallCertificateExpiry"
+      - severity="warning"
+    equal: [service_name, check, target, daemon]
 
   # When a whole check is down, its error budget and its latency say nothing new.
   - source_matchers:

@@ -419,13 +419,17 @@ groups:
         expr: |
           label_replace(label_replace(
             min by (job, target_namespace, target_node, check, service_name, target) (
-              rollcall_target_cert_chain_expiry_timestamp_seconds - time()
-                < clamp_max(rollcall_target_cert_chain_lifetime_seconds / 4, 14 * 86400)
-              or
-              rollcall_target_cert_expiry_timestamp_seconds - time() < 14 * 86400
-              unless
-              rollcall_target_cert_expiry_timestamp_seconds - time()
-                >= rollcall_target_cert_lifetime_seconds / 4
+              (
+                rollcall_target_cert_chain_expiry_timestamp_seconds - time()
+                  < clamp_max(rollcall_target_cert_chain_lifetime_seconds / 4, 14 * 86400)
+                or
+                rollcall_target_cert_expiry_timestamp_seconds - time() < 14 * 86400
+                unless
+                rollcall_target_cert_expiry_timestamp_seconds - time()
+                  >= rollcall_target_cert_lifetime_seconds / 4
+              )
+              unless on (job, instance, check, service_name, target)
+              rollcall_alert_delivered{alert="RollcallCertificateExpiry"} == 1
             ),
           "namespace", "$1", "target_namespace", "(.+)"), "node", "$1", "target_node", "(.+)")
         for: 1h
@@ -443,13 +447,17 @@ groups:
         expr: |
           label_replace(label_replace(
             min by (job, target_namespace, target_node, check, service_name, target) (
-              rollcall_target_cert_chain_expiry_timestamp_seconds - time()
-                < clamp_max(rollcall_target_cert_chain_lifetime_seconds / 10, 3 * 86400)
-              or
-              rollcall_target_cert_expiry_timestamp_seconds - time() < 3 * 86400
-              unless
-              rollcall_target_cert_expiry_timestamp_seconds - time()
-                >= rollcall_target_cert_lifetime_seconds / 10
+              (
+                rollcall_target_cert_chain_expiry_timestamp_seconds - time()
+                  < clamp_max(rollcall_target_cert_chain_lifetime_seconds / 10, 3 * 86400)
+                or
+                rollcall_target_cert_expiry_timestamp_seconds - time() < 3 * 86400
+                unless
+                rollcall_target_cert_expiry_timestamp_seconds - time()
+                  >= rollcall_target_cert_lifetime_seconds / 10
+              )
+              unless on (job, instance, check, service_name, target)
+              rollcall_alert_delivered{alert="RollcallCertificateExpiry"} == 1
             ),
           "namespace", "$1", "target_namespace", "(.+)"), "node", "$1", "target_node", "(.+)")
         for: 10m

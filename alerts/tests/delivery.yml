@@ -307,3 +307,18 @@ tests:
       - expr: count by (service_name) (ALERTS{alertname="RollcallProbeLatencyHigh", alertstate="firing"})
         eval_time: 20m
         exp_samples: []
+
+  - name: of two certificates that expire, the rules take the one that was not delivered
+    interval: 1m
+    input_series:
+      - series: rollcall_target_cert_expiry_timestamp_seconds{job="rollcall", instance="a:8500", check="tls", service_name="web", protocol="certificate", target="w1"}
+        values: 86400x90
+      - series: rollcall_target_cert_expiry_timestamp_seconds{job="rollcall", instance="a:8500", check="tls", service_name="web", protocol="certificate", target="w2"}
+        values: 86400x90
+      - series: rollcall_alert_delivered{job="rollcall", instance="a:8500", alert="RollcallCertificateExpiry", check="tls", service_name="web", target="w1"}
+        values: 1x90
+    promql_expr_test:
+      - expr: count by (target) (ALERTS{alertname="RollcallCertificateExpiry", alertstate="firing"})
+        eval_time: 70m
+        exp_samples:
+          - { labels: '{target="w2"}', value: 2 }

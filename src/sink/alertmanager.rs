@@ -109,15 +109,12 @@ impl Alerter {
         tokio::join!(evaluating, delivering, closed.run_until_cancelled(contacting));
     }
 
-    /// Sets the gauges of what fires and what has been delivered.
-    fn report(&self, ledger: &Ledger, peers: &[Peer], receipts: &mut Receipts) {
+    /// Sets the gauges of what fires and what has been delivered, and returns the latter.
+    fn report(&self, ledger: &Ledger, peers: &[Peer], receipts: &mut Receipts) -> BTreeSet<Labels> {
         let delivered = receipts::delivered(peers, self.resend_interval * 3 / 2);
         let (arrived, missing): (Vec<_>, Vec<_>) =
             ledger.firing().partition(|alert| delivered.contains(&alert.labels));
-        receipts.show(
-            &arrived.iter().map(|alert| Labels::clone(&alert.labels)).collect(),
-            &self.metrics,
-        );
+        receipts.show(&arrived, &missing, &self.metrics);
         let is_accepted = peers.iter().any(Peer::is_accepting);
         for &name in self.rules.names() {
             // Without the statuses of other daemons, it may not know that a whole check is down.
@@ -130,6 +127,7 @@ impl Alerter {
             let gauge = self.metrics.alerts.with_label_values(&["firing", severity]);
             set_count(&gauge, ledger.firing().filter(|alert| alert.severity() == severity).count());
         }
+        delivered
     }
 
     /// Calls `send` with every alert that begins, ends or is due again, and `report` every second.
@@ -137,13 +135,15 @@ impl Alerter {
         &self,
         mut events: Subscription,
         send: impl Fn(&[Arc<Alert>]),
-        mut report: impl FnMut(&Ledger),
+        mut report: impl FnMut(&Ledger) -> BTreeSet<Labels>,
         stop: &CancellationToken,
     ) {
         let mut ledger = Ledger::load(&self.folder.join(FILE)).await;
         let changes = self.observed.check_table.changes();
         let mut reviewed = Reviewed { changes, snapshot: Snapshot::default(), catalog_index: 0 };
-        // Not at once: what fired before the start may have recovered, and expired in Alertmanager.
+        // What Alertmanager still holds is no news to it, and keeps the rules standing down. The rest
+        // waits for a probe: it may have recovered, and would be a new page.
+        send(&ledger.held(self.resend_interval * 2, clock::now()));
         let mut resend = interval_at(Instant::now() + self.resend_interval, self.resend_interval);
         let mut review = interval(REVIEW_EVERY);
         for ticks in [&mut resend, &mut review] {
@@ -177,8 +177,11 @@ impl Alerter {
             if is_resend {
                 send(&ledger.due(clock::now()));
             }
+            // The file also says when the alerts were last held.
+            is_saved &= !(is_resend || is_last) || ledger.firing().next().is_none();
             if is_review {
-                report(&ledger);
+                let delivered = report(&ledger);
+                is_saved &= !ledger.set_delivered(delivered, clock::now());
             }
             let rest = started.elapsed() * REST;
             if !is_saved && (is_review || is_last) {

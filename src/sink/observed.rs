@@ -132,12 +132,14 @@ impl Observed {
 
     /// How long a check may go on without a result; `None` if it has one, or none can be expected.
     fn patience(&self, check: &Check, stats: &Stats) -> Option<Duration> {
-        // A heartbeat has its own deadline, and the pods with a grace have alerts of their own.
-        if !lacks_result(stats)
-            || check.definition.probe.pushed().is_some()
-            || self.check_table.graces().has(check)
-        {
+        // The pods with a grace have alerts of their own.
+        if !lacks_result(stats) || self.check_table.graces().has(check) {
             return None;
+        }
+        // A first heartbeat has its own deadline. After maintenance that begins anew, which must not
+        // hide for long that the last one was missed.
+        if check.definition.probe.pushed().is_some() {
+            return (!stats.streak.is_empty()).then_some(PATIENCE);
         }
         let schedule = &check.definition.schedule;
         Some(match stats.last_outcome {

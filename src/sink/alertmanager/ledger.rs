@@ -8,6 +8,7 @@ use std::{
     time::Duration,
 };
 
+use serde::{Deserialize, Serialize};
 use tracing::warn;
 
 use super::{
@@ -40,10 +41,21 @@ pub(super) struct Ledger {
     resolved: BTreeMap<Labels, Arc<Alert>>,
     /// Those from the file that no probe has confirmed yet.
     restored: BTreeSet<Labels>,
+    /// Those that an Alertmanager holds, with when that was last known.
+    delivered: BTreeMap<Labels, Timestamp>,
     /// Those that are neither repeated nor ended: they expire unless somebody who knows sends them.
     suspended: BTreeSet<Labels>,
     /// The pages that wait for their last targets, with since when.
     recovering: BTreeMap<ServiceName, BTreeMap<Labels, Timestamp>>,
+}
+
+/// A firing alert in the file.
+#[derive(Debug, Serialize, Deserialize)]
+struct Saved {
+    #[serde(flatten)]
+    alert: Arc<Alert>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    delivered_ms: Option<i64>,
 }
 
 impl Ledger {
@@ -51,7 +63,7 @@ impl Ledger {
     /// instead of being resolved, so a damaged one does not stop the daemon.
     pub(super) async fn load(path: &Path) -> Self {
         let read = tokio::fs::read(path).await;
-        let saved = read.and_then(|json| Ok(serde_json::from_slice::<Vec<Alert>>(&json)?));
+        let saved = read.and_then(|json| Ok(serde_json::from_slice::<Vec<Saved>>(&json)?));
         let saved = saved.unwrap_or_else(|error| {
             if error.kind() != io::ErrorKind::NotFound {
                 warn!(path = %path.display(), %error, "Cannot read the alerts that were firing");
@@ -59,7 +71,8 @@ impl Ledger {
             Vec::new()
         });
         let mut ledger = Self::default();
-        for mut alert in saved {
+        for Saved { alert, delivered_ms } in saved {
+            let mut alert = Arc::unwrap_or_clone(alert);
             let Ok(service) = label(&alert.labels, "service_name").parse() else { continue };
             // Earlier releases kept it among the others, if `alerting.labels` had it.
             if let Some(daemon) = Arc::make_mut(&mut alert.labels).remove(DAEMON) {
@@ -72,6 +85,8 @@ impl Ledger {
                 continue;
             }
             ledger.restored.insert(Arc::clone(&alert.labels));
+            let delivered = delivered_ms.map(Timestamp::from_millis);
+            ledger.delivered.extend(delivered.map(|at| (Arc::clone(&alert.labels), at)));
             ledger
                 .firing
                 .entry(service)
@@ -86,7 +101,25 @@ impl Ledger {
         // An alert about a whole shared check is kept up by the owners of its targets.
         let all = self.firing.values().flat_map(BTreeMap::values).chain(moved);
         let all = all.filter(|alert| !alert.is_shared || alert.labels.contains_key("target"));
+        let all = all.map(|alert| {
+            let delivered_ms = self.delivered.get(&alert.labels).map(|at| at.millis());
+            Saved { alert: Arc::clone(alert), delivered_ms }
+        });
         serde_json::to_vec(&all.collect::<Vec<_>>()).expect("maps of strings are JSON")
+    }
+
+    /// Takes note of which alerts an Alertmanager holds. Returns whether they are others than before.
+    pub(super) fn set_delivered(&mut self, delivered: BTreeSet<Labels>, now: Timestamp) -> bool {
+        let has_changed = !self.delivered.keys().eq(&delivered);
+        self.delivered = delivered.into_iter().map(|labels| (labels, now)).collect();
+        has_changed
+    }
+
+    /// The firing alerts that an Alertmanager has held at some time within `max_age`.
+    pub(super) fn held(&self, max_age: Duration, now: Timestamp) -> Vec<Arc<Alert>> {
+        let is_held =
+            |labels| self.delivered.get(labels).is_some_and(|at| now.since(*at) < max_age);
+        self.firing().filter(|alert| is_held(&alert.labels)).cloned().collect()
     }
 
     /// The services that have alerts.

@@ -1,10 +1,10 @@
 //! Tells Prometheus which alerts have been delivered, so that its rules can leave out those and no
 //! others.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use super::{
-    alert::{Labels, label},
+    alert::{Alert, Labels, label},
     peer::Peer,
 };
 use crate::runtime::metrics::outbound::Outbound as Metrics;
@@ -34,12 +34,21 @@ pub(super) fn delivered(peers: &[Peer], max_age: Duration) -> BTreeSet<Labels> {
 
 impl Receipts {
     /// Replaces all series. Those that stay are never missing from a scrape.
-    pub(super) fn show(&mut self, delivered: &BTreeSet<Labels>, metrics: &Metrics) {
+    pub(super) fn show(
+        &mut self,
+        arrived: &[&Arc<Alert>],
+        missing: &[&Arc<Alert>],
+        metrics: &Metrics,
+    ) {
         fn values(labels: &Labels) -> [&str; 5] {
             ["alertname", "service_name", "check", "protocol", "target"].map(|it| label(labels, it))
         }
+        // Alerts that differ only in severity share a series.
+        let missing: BTreeSet<_> = missing.iter().map(|alert| values(&alert.labels)).collect();
+        let delivered =
+            arrived.iter().map(|alert| &alert.labels).filter(|it| !missing.contains(&values(it)));
         let (of_targets, of_checks): (Vec<_>, Vec<_>) =
-            delivered.iter().partition(|labels| labels.contains_key("target"));
+            delivered.partition(|labels| labels.contains_key("target"));
         let all = of_checks.into_iter().chain(of_targets);
         let shown: BTreeSet<_> = all.take(MAX_SERIES).cloned().collect();
         for labels in self.shown.difference(&shown) {

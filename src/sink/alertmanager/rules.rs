@@ -13,11 +13,12 @@ use url::Url;
 
 use super::alert::{Alert, DAEMON, Labels};
 use crate::{
-    model::{CheckId, CheckKey, Outcome, Status, clock::Timestamp},
+    model::{CheckId, CheckKey, Outcome, Reason, Status, Validity, clock::Timestamp},
     monitor::{
         checks::{Check, InstanceView, NODE_INSTANCE, discovered},
         cluster::SharedCheck,
     },
+    probe::Protocol,
     sink::{
         Alerting,
         observed::{Condition, Evidence, Snapshot},
@@ -27,6 +28,7 @@ use crate::{
 pub(super) const CHECK_DOWN: &str = "RollcallCheckDown";
 const TARGET_DOWN: &str = "RollcallTargetDown";
 const CHECK_UNKNOWN: &str = "RollcallCheckUnknown";
+const CERTIFICATE: &str = "RollcallCertificateExpiry";
 
 pub(super) const SEVERITIES: [&str; 2] = ["critical", "warning"];
 
@@ -210,6 +212,14 @@ impl Rules {
     ) -> Findings {
         let Service { instances, shared, snapshot } = service;
         let failing: HashSet<_> = failing.iter().collect();
+        let mut findings = Findings {
+            exists: !instances.is_empty(),
+            elsewhere: Elsewhere {
+                is_stale: snapshot.is_catalog_stale,
+                ..Elsewhere::new(shared, instances)
+            },
+            ..Findings::default()
+        };
         let mut tallies = BTreeMap::<_, Tally<'_>>::new();
         let checks = instances.iter().flat_map(|instance| &instance.checks);
         for check in checks.filter(|check| check.service.as_str() != self.exempt) {
@@ -220,15 +230,10 @@ impl Rules {
                 snapshot.condition(check)
             };
             tallies.entry(key).or_default().add(check, condition);
+            if check.definition.probe.protocol() == Protocol::Certificate {
+                self.judge_certificate(check, condition.status, now, &mut findings);
+            }
         }
-        let mut findings = Findings {
-            exists: !instances.is_empty(),
-            elsewhere: Elsewhere {
-                is_stale: snapshot.is_catalog_stale,
-                ..Elsewhere::new(shared, instances)
-            },
-            ..Findings::default()
-        };
         for ((id, _), tally) in tallies {
             self.judge((id, tally), snapshot, now, &mut findings);
         }
@@ -284,6 +289,50 @@ impl Rules {
         }
     }
 
+    /// Adds the alerts about a certificate that is still valid: a warning, and a page once its renewal
+    /// is urgent.
+    fn judge_certificate(
+        &self,
+        check: &Check,
+        status: Status,
+        now: Timestamp,
+        findings: &mut Findings,
+    ) {
+        let labels = |severity: &str| {
+            let mut labels = self.labels(CERTIFICATE, check);
+            Arc::make_mut(&mut labels).insert("severity".to_owned(), severity.to_owned());
+            labels
+        };
+        let stats = check.slot.read_numbers();
+        match (status, stats.last_outcome) {
+            (Status::Warning, Some(Outcome::Warning(Reason::TlsExpired))) => {}
+            (Status::Passing | Status::Maintenance, _) => return,
+            // Other trouble does not renew it.
+            _ => return findings.undecided.extend(SEVERITIES.map(labels)),
+        }
+        let lifetimes = check.slot.lifetimes();
+        let both =
+            [(stats.certificate_expiry, lifetimes.own()), (stats.chain_expiry, lifetimes.chain())];
+        let mut known = both.into_iter().filter_map(|(expiry, lifetime)| expiry.zip(lifetime));
+        let is_urgent = known.any(|(expiry, lifetime)| {
+            let start = Timestamp::default();
+            expiry.since(now) < Validity { start, expiry: start.after(lifetime) }.urgent_within()
+        });
+        let mut alert = self.alert(CERTIFICATE, check, now);
+        let description = format!(
+            "Renew the certificate of target {} of service {}.",
+            check.instance, check.service
+        );
+        let summary = "The certificate of a target expires soon.".to_owned();
+        alert
+            .annotations
+            .extend([("summary".into(), summary), ("description".into(), description)]);
+        if is_urgent {
+            findings.firing.push(Alert { labels: labels("critical"), ..alert.clone() });
+        }
+        findings.firing.push(alert);
+    }
+
     fn labels(&self, name: &str, check: &Check) -> Labels {
         let mut labels = self.labels.clone();
         let mut set = |name: &str, value: &str| labels.insert(name.to_owned(), value.to_owned());
@@ -292,12 +341,14 @@ impl Rules {
         set("severity", SEVERITIES[usize::from(name != CHECK_DOWN)]);
         set("service_name", check.service.as_str());
         set("check", check.definition.id.as_str());
-        set("protocol", check.definition.probe.protocol().as_str());
+        if name != CERTIFICATE {
+            set("protocol", check.definition.probe.protocol().as_str());
+        }
         if let Some(namespace) = meta(discovered::NAMESPACE) {
             set(discovered::NAMESPACE, namespace);
             set("namespace", namespace);
         }
-        if name == TARGET_DOWN {
+        if matches!(name, TARGET_DOWN | CERTIFICATE) {
             set("target", check.instance.as_str());
             if let Some(node) = meta(discovered::NODE) {
                 set(discovered::NODE, node);
@@ -368,7 +419,7 @@ impl Rules {
                     || is_of_kubernetes
                     || (self.is_in_cluster && check.service.as_str() != NODE_INSTANCE)
             }
-            TARGET_DOWN => check.slot.is_shared() || is_of_kubernetes,
+            TARGET_DOWN | CERTIFICATE => check.slot.is_shared() || is_of_kubernetes,
             _ => false,
         };
         let (daemon, is_configured) = &self.daemon;

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::{rules::Findings, *};
 use crate::{
-    model::{Observation, Outcome, Reason},
+    model::{Certificate, Observation, Outcome, Reason},
     monitor::{
         checks::InstanceView,
         cluster::{ClusterChecks as _, SharedCheck},
@@ -28,6 +28,7 @@ struct Rig {
     alerter: Alerter,
     world: World,
     sent: RefCell<Vec<Arc<Alert>>>,
+    is_delivering: bool,
 }
 
 fn evaluate(
@@ -55,15 +56,22 @@ impl Rig {
             folder: folder.to_owned(),
             metrics: world.metrics.clone(),
         };
-        Self { alerter, world, sent: RefCell::default() }
+        Self { alerter, world, sent: RefCell::default(), is_delivering: false }
     }
 
     async fn run(&self, test: impl Future<Output = ()>) {
         let send = |alerts: &[Arc<Alert>]| self.sent.borrow_mut().extend_from_slice(alerts);
+        let report = |ledger: &Ledger| {
+            ledger
+                .firing()
+                .filter(|_| self.is_delivering)
+                .map(|it| Arc::clone(&it.labels))
+                .collect()
+        };
         let (events, stop) = (self.world.events.follow(0).1, CancellationToken::new());
         tokio::select! {
             biased;
-            () = Box::pin(self.alerter.evaluate(events, send, |_| {}, &stop)) => pending().await,
+            () = Box::pin(self.alerter.evaluate(events, send, report, &stop)) => pending().await,
             () = self.world.observed.survey() => {}
             () = test => {}
         }
@@ -485,4 +493,52 @@ async fn no_page_rests_on_a_catalog_that_is_not_read_yet_or_frozen() {
         assert_eq!(rig.sent_within(60_000).await, "-a -a", "the page is left to expire");
     })
     .await;
+}
+
+#[test]
+fn a_valid_certificate_warns_and_then_pages_but_its_check_is_not_down() {
+    const HOUR: Duration = Duration::from_secs(3600);
+    let rig = Rig::new("".as_ref(), &[]);
+    let mut registration = discovered(SourceId("test"), "a", "").registration;
+    let spec = crate::probe::Spec::Certificate(crate::probe::certificate::Spec::default());
+    Arc::get_mut(&mut registration.checks[0].definition).unwrap().probe =
+        Arc::new(crate::probe::Probe::prepare(&spec).unwrap());
+    rig.world.observed.check_table.put(registration, crate::monitor::checks::Source::Config);
+    let (start, warns) = (clock::now(), Outcome::Warning(Reason::TlsExpired));
+    let expiry = start.after(160 * HOUR);
+    let (subject, issuer) = ("CN=a".into(), "CN=b".into());
+    let certificate =
+        Certificate { start, expiry, chain_expiry: expiry, is_for_name: true, subject, issuer };
+    let mut observation = Observation::new(start, Duration::ZERO, warns);
+    observation.certificate = Some(certificate.into());
+    rig.world.check("a").slot.record(&observation, 1);
+    rig.observe("a", warns);
+    let firing = |hours: u32| {
+        let findings =
+            evaluate(&rig.alerter.rules, &rig.instances(), &[], start.after(hours * HOUR));
+        let name = |it: &Alert| format!("{} {}", label(&it.labels, "alertname"), it.severity());
+        findings.firing.iter().map(name).collect::<Vec<_>>()
+    };
+    assert_eq!(firing(143), ["RollcallCertificateExpiry warning"]);
+    assert_eq!(
+        firing(145),
+        ["RollcallCertificateExpiry critical", "RollcallCertificateExpiry warning"]
+    );
+    rig.observe("a", Outcome::Success);
+    assert!(firing(145).is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restart_repeats_at_once_only_what_alertmanager_still_holds() {
+    let _clock = clock::played::begin(clock::now());
+    for (down_for, expected) in [(100, "+* +a"), (300, "")] {
+        let folder = tempfile::tempdir().unwrap();
+        let before = Rig { is_delivering: true, ..Rig::new(folder.path(), &["a"]) };
+        before.observe("a", FAILS);
+        before.run(async { drop(before.sent_within(610_000).await) }).await;
+        sleep(Duration::from_secs(down_for)).await;
+        let rig = Rig::new(folder.path(), &["a"]);
+        rig.world.restore("a", FAILS);
+        rig.run(async { assert_eq!(rig.sent_within(5).await, expected) }).await;
+    }
 }
