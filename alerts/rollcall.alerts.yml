@@ -413,7 +413,8 @@ groups:
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallProbeLatencyHigh.md'
 
       # In the last 14 days, or the last quarter of a shorter life; critical in the last 3 days or
-      # the last tenth. Where the lifetime is not exported, the days alone count. The chain is
+      # the last tenth. Where the lifetime is not exported, the days alone count. A
+      # restarted daemon exports it only after the next handshake, so the last one is used. The chain is
       # the verified path, whose issuers may expire before the target's own certificate.
       - alert: RollcallCertificateExpiry
         expr: |
@@ -421,12 +422,12 @@ groups:
             min by (job, target_namespace, target_node, check, service_name, target) (
               (
                 rollcall_target_cert_chain_expiry_timestamp_seconds - time()
-                  < clamp_max(rollcall_target_cert_chain_lifetime_seconds / 4, 14 * 86400)
+                  < clamp_max(last_over_time(rollcall_target_cert_chain_lifetime_seconds[1d]) / 4, 14 * 86400)
                 or
                 rollcall_target_cert_expiry_timestamp_seconds - time() < 14 * 86400
                 unless
                 rollcall_target_cert_expiry_timestamp_seconds - time()
-                  >= rollcall_target_cert_lifetime_seconds / 4
+                  >= last_over_time(rollcall_target_cert_lifetime_seconds[1d]) / 4
               )
               unless on (job, instance, check, service_name, target)
               rollcall_alert_delivered{alert="RollcallCertificateExpiry"} == 1
@@ -449,12 +450,12 @@ groups:
             min by (job, target_namespace, target_node, check, service_name, target) (
               (
                 rollcall_target_cert_chain_expiry_timestamp_seconds - time()
-                  < clamp_max(rollcall_target_cert_chain_lifetime_seconds / 10, 3 * 86400)
+                  < clamp_max(last_over_time(rollcall_target_cert_chain_lifetime_seconds[1d]) / 10, 3 * 86400)
                 or
                 rollcall_target_cert_expiry_timestamp_seconds - time() < 3 * 86400
                 unless
                 rollcall_target_cert_expiry_timestamp_seconds - time()
-                  >= rollcall_target_cert_lifetime_seconds / 10
+                  >= last_over_time(rollcall_target_cert_lifetime_seconds[1d]) / 10
               )
               unless on (job, instance, check, service_name, target)
               rollcall_alert_delivered{alert="RollcallCertificateExpiry"} == 1

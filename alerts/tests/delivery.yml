@@ -322,3 +322,15 @@ tests:
         eval_time: 70m
         exp_samples:
           - { labels: '{target="w2"}', value: 2 }
+
+  - name: a six-day certificate with two days left does not page while a restarted daemon has not seen it again
+    interval: 1m
+    input_series:
+      - series: rollcall_target_cert_expiry_timestamp_seconds{job="rollcall", instance="a:8500", check="tls", service_name="web", protocol="certificate", target="w1"}
+        values: 172800x90
+      - series: rollcall_target_cert_lifetime_seconds{job="rollcall", instance="a:8500", check="tls", service_name="web", protocol="certificate", target="w1"}
+        values: 576000x10
+    promql_expr_test:
+      - expr: ALERTS{alertname="RollcallCertificateExpiry"}
+        eval_time: 70m
+        exp_samples: []
