@@ -80,12 +80,14 @@ inhibit_rules:
       - severity="warning"
     equal: [service_name, check, target, daemon]
 
-  # When a whole check is down, its error budget and its latency say nothing new.
+  # When a whole check is down, its error budget and its latency say nothing new. The burn rules
+  # end their pages themselves then; muted here, that end would never be told.
   - source_matchers:
       - alertname="RollcallCheckDown"
       - check=~".+"
     target_matchers:
       - alertname=~"RollcallErrorBudgetBurn|RollcallProbeLatencyHigh|RollcallProbesInconclusive"
+      - severity="warning"
       - check=~".+"
     equal: [service_name, check]
 

@@ -413,9 +413,9 @@ groups:
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallProbeLatencyHigh.md'
 
       # In the last 14 days, or the last quarter of a shorter life; critical in the last 3 days or
-      # the last tenth. Where the lifetime is not exported, the days alone count. A
-      # restarted daemon exports it only after the next handshake, so the last one is used. The chain is
-      # the verified path, whose issuers may expire before the target's own certificate.
+      # the last tenth. Where the lifetime is not exported, the days alone count. A restarted
+      # daemon exports it only after the next handshake, so the last one is used. The chain is the
+      # verified path, whose issuers may expire before the target's own certificate.
       - alert: RollcallCertificateExpiry
         expr: |
           label_replace(label_replace(
