@@ -45,14 +45,14 @@ pub(super) fn worded(text: &str, stats: &Stats, held_by: Option<HeldBy>) -> (Arc
         Some(last) => format!("{stale}the last result is from {last})"),
         None => format!("{stale}no result since the daemon started)"),
     });
-    let hold = held_by.map(|held_by| match held_by {
+    let reason = held_by.map(|held_by| match held_by {
         HeldBy::Guard => {
             format!("{held}it is critical, but too many checks turned critical at once)")
         }
         HeldBy::Damping => format!("{held}it has recovered, but it is flapping)"),
     });
-    let remarks = Remarks { stale: age.is_some(), held: hold.is_some(), forecast: false };
-    ([text, &age.unwrap_or_default(), &hold.unwrap_or_default()].concat().into(), remarks)
+    let remarks = Remarks { stale: age.is_some(), held: reason.is_some(), forecast: false };
+    ([text, &age.unwrap_or_default(), &reason.unwrap_or_default()].concat().into(), remarks)
 }
 
 /// The output of a row with another text before the same remarks.

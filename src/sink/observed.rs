@@ -164,13 +164,13 @@ fn lacks_result(stats: &Stats) -> bool {
 
 impl Snapshot {
     pub(super) fn condition(&self, check: &Check) -> Condition {
-        let stats = check.slot.read_numbers();
+        let results = check.slot.read_numbers();
         // The status of a shared check is the cluster's, and has not waited for this daemon.
         let is_new = self.is_starting && !check.slot.is_shared();
-        let is_restored = is_new && stats.probes == stats.inconclusive;
+        let is_restored = is_new && results.probes == results.inconclusive;
         let is_unconfirmed =
-            is_restored || (is_new && stats.last_outcome == Some(Outcome::Success));
-        let status = match stats.status {
+            is_restored || (is_new && results.last_outcome == Some(Outcome::Success));
+        let status = match results.status {
             Status::Critical | Status::Warning if is_unconfirmed => Status::Unknown,
             status @ (Status::Unknown
             | Status::Passing
@@ -181,9 +181,9 @@ impl Snapshot {
         let is_overdue =
             || self.survey.get(&check.key()).is_some_and(|(_, is_overdue)| *is_overdue);
         let evidence = match status {
-            _ if lacks_result(&stats) && is_overdue() => Evidence::Overdue,
+            _ if lacks_result(&results) && is_overdue() => Evidence::Overdue,
             Status::Unknown => Evidence::Awaited,
-            Status::Passing | Status::Warning if stats.stale || is_restored => Evidence::Awaited,
+            Status::Passing | Status::Warning if results.stale || is_restored => Evidence::Awaited,
             Status::Passing | Status::Warning | Status::Critical | Status::Maintenance => {
                 Evidence::Current
             }

@@ -300,11 +300,11 @@ impl Poster {
             review.late.remove(subject);
         }
         // The daemon that commits a transition of a shared check posts it, and no other.
-        let is_left_to_owner = !matches!(found, Found::Here(check, _) if !check.slot.is_shared())
-            && !review.late.contains(subject)
-            && !(is_here && review.lost_events.is_some())
-            && ![known, status.as_str()].contains(&Status::Unknown.as_str());
-        if !is_left_to_owner {
+        let is_ours = matches!(found, Found::Here(check, _) if !check.slot.is_shared())
+            || review.late.contains(subject)
+            || (is_here && review.lost_events.is_some())
+            || [known, status.as_str()].contains(&Status::Unknown.as_str());
+        if is_ours {
             return (!is_same).then(|| status.as_str());
         }
         if is_waiting {

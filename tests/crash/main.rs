@@ -118,9 +118,9 @@ fn kill_again_and_again(data: &Path, rounds: u32, chance: &mut Chance, tally: &m
     for _ in 0..rounds {
         // One draw for both, so that some rounds end before the first answer.
         let permille = chance.below(1000);
-        let (time, writes) =
+        let (time, quota) =
             (ROUND * u32::try_from(permille).unwrap() / 1000, WRITES * permille / 1000);
-        let wrong = write_until_killed(&mut daemon, &mut writers, time, writes);
+        let wrong = write_until_killed(&mut daemon, &mut writers, time, quota);
         for wrong in wrong {
             tally.add(wrong);
         }
@@ -149,7 +149,7 @@ fn write_until_killed(
     daemon: &mut Daemon,
     writers: &mut [Writer],
     time: Duration,
-    writes: u64,
+    quota: u64,
 ) -> Vec<Wrong> {
     let mut power = env::var("CRASH_CUT").ok().map(Power::new);
     let (is_cut, answers) = (AtomicBool::new(false), &Answers::default());
@@ -163,7 +163,7 @@ fn write_until_killed(
             })
             .collect();
         thread::sleep(time);
-        let enough = || (answers.acknowledged() >= writes).then_some(()).ok_or(());
+        let enough = || (answers.acknowledged() >= quota).then_some(()).ok_or(());
         let written = poll(TIMEOUT, Duration::from_millis(1), enough);
         if let Some(power) = &mut power {
             is_cut.store(true, SeqCst);
@@ -175,7 +175,7 @@ fn write_until_killed(
         if let Some(power) = &mut power {
             power.restore();
         }
-        assert!(written.is_ok(), "fewer than {writes} writes: {answers:?}, {wrong:?}");
+        assert!(written.is_ok(), "fewer than {quota} writes: {answers:?}, {wrong:?}");
         wrong
     })
 }

@@ -117,9 +117,6 @@ async fn a_read_waits_for_a_mirror_that_lags() {
 
 #[tokio::test]
 async fn a_daemon_that_starts_later_shows_the_same_indexes() {
-    if !crate::testing::in_own_network() {
-        return;
-    }
     const READS: [&str; 9] = [
         "health/service/web",
         "health/service/none",
@@ -131,6 +128,9 @@ async fn a_daemon_that_starts_later_shows_the_same_indexes() {
         "kv/gone?recurse",
         "session/list",
     ];
+    if !crate::testing::in_own_network() {
+        return;
+    }
     let indexes = async |rig: &Rig| {
         let mut indexes = Vec::new();
         for read in READS {

@@ -152,7 +152,7 @@ families! {
     ALERTS = "rollcall_alerts" Gauge Process ["state", "severity"]
         "Alerts that the daemon itself sends to Alertmanager; the state is always firing.";
     ALERTS_DIRECT = "rollcall_alerts_direct" Gauge Process ["alert"]
-        "1 while the daemon sends this alert itself and all of that name arrive, otherwise 0. Rules should use rollcall_alert_delivered.";
+        "1 while the daemon sends this alert itself and all of that name arrive, otherwise 0. The shipped rules use `rollcall_alert_delivered` instead.";
     ALERT_DELIVERED = "rollcall_alert_delivered" Gauge Target ["alert", "service_name", "check", "protocol", "target"]
         "1 for a firing alert whose last repetition an Alertmanager has accepted; otherwise absent. The shipped rule of that name then stands down. At most 10,000 series.";
     NOTIFICATIONS_SENT = "rollcall_notifications_sent_total" Counter Process ["alertmanager"]

@@ -303,16 +303,18 @@ impl Rules {
             Arc::make_mut(&mut labels).insert("severity".to_owned(), severity.to_owned());
             labels
         };
-        let stats = check.slot.read_numbers();
-        match (status, stats.last_outcome) {
+        let results = check.slot.read_numbers();
+        match (status, results.last_outcome) {
             (Status::Warning, Some(Outcome::Warning(Reason::TlsExpired))) => {}
             (Status::Passing | Status::Maintenance, _) => return,
             // Other trouble does not renew it.
             _ => return findings.undecided.extend(SEVERITIES.map(labels)),
         }
         let lifetimes = check.slot.lifetimes();
-        let both =
-            [(stats.certificate_expiry, lifetimes.own()), (stats.chain_expiry, lifetimes.chain())];
+        let both = [
+            (results.certificate_expiry, lifetimes.own()),
+            (results.chain_expiry, lifetimes.chain()),
+        ];
         let mut known = both.into_iter().filter_map(|(expiry, lifetime)| expiry.zip(lifetime));
         let is_urgent = known.any(|(expiry, lifetime)| {
             let start = Timestamp::default();

@@ -319,7 +319,7 @@ async fn a_restarted_owner_ends_its_alert_only_when_a_current_catalog_shows_the_
         (Rules::new(&Alerting::default(), Place { sees_all: false, ..ALONE }), Ledger::default());
     let findings = evaluate(&rules, &rig.instances(), &[], clock::now());
     assert_eq!(ledger.update(&check.service, findings, true, clock::now()).len(), 1);
-    std::fs::write(&folder.path().join(FILE), ledger.to_json()).unwrap();
+    std::fs::write(folder.path().join(FILE), ledger.to_json()).unwrap();
 
     let mut ledger = Ledger::load(&folder.path().join(FILE)).await;
     let now = clock::now().after(Duration::from_secs(10));

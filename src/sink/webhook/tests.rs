@@ -7,11 +7,13 @@ use serde_json::json;
 use super::*;
 use crate::sink::testing::{Catalog, FAILS, Fake, World};
 
+type Answer = Box<dyn Fn(&[Arc<Change>]) -> u16 + Sync>;
+
 struct Rig {
     world: World,
     poster: Poster,
     status: Arc<AtomicU16>,
-    fake: Fake<Change, Box<dyn Fn(&[Arc<Change>]) -> u16 + Sync>>,
+    fake: Fake<Change, Answer>,
 }
 
 fn encode(event: &Event) -> Value {
