@@ -35,7 +35,11 @@ groups:
 
       # last_over_time, so that a few failed scrapes do not restart the `for`.
       - alert: BlackboxCertExpiry
-        expr: last_over_time(probe_ssl_earliest_cert_expiry[10m]) - time() < 14 * 86400
+        expr: |
+          last_over_time(probe_ssl_earliest_cert_expiry[10m]) - time() < 14 * 86400
+          unless
+          last_over_time(probe_ssl_earliest_cert_expiry[10m]) - time()
+            >= last_over_time(probe_ssl_earliest_cert_lifetime_seconds[10m]) / 4
         for: 1h
         labels:
           severity: warning
@@ -47,7 +51,11 @@ groups:
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/BlackboxCertExpiry.md'
 
       - alert: BlackboxCertExpiry
-        expr: last_over_time(probe_ssl_earliest_cert_expiry[10m]) - time() < 3 * 86400
+        expr: |
+          last_over_time(probe_ssl_earliest_cert_expiry[10m]) - time() < 3 * 86400
+          unless
+          last_over_time(probe_ssl_earliest_cert_expiry[10m]) - time()
+            >= last_over_time(probe_ssl_earliest_cert_lifetime_seconds[10m]) / 10
         for: 10m
         labels:
           severity: critical

@@ -912,7 +912,11 @@ groups:
 
       - alert: RollcallOwnCertificateExpiry
         expr: |
-          min by (job, instance, node, file) (rollcall_tls_cert_expiry_timestamp_seconds) - time() < 14 * 86400
+          min by (job, instance, node, file) (
+            rollcall_tls_cert_expiry_timestamp_seconds - time() < 14 * 86400
+            unless
+            rollcall_tls_cert_expiry_timestamp_seconds - time() >= rollcall_tls_cert_lifetime_seconds / 4
+          )
         for: 1h
         labels:
           severity: warning
@@ -925,7 +929,11 @@ groups:
 
       - alert: RollcallOwnCertificateExpiry
         expr: |
-          min by (job, instance, node, file) (rollcall_tls_cert_expiry_timestamp_seconds) - time() < 3 * 86400
+          min by (job, instance, node, file) (
+            rollcall_tls_cert_expiry_timestamp_seconds - time() < 3 * 86400
+            unless
+            rollcall_tls_cert_expiry_timestamp_seconds - time() >= rollcall_tls_cert_lifetime_seconds / 10
+          )
         for: 10m
         labels:
           severity: critical

@@ -146,3 +146,24 @@ tests:
       - eval_time: 25m
         alertname: BlackboxReloadFailed
         exp_alerts: []
+
+  - name: a certificate of 160 hours warns with 40 hours left, and pages with 16
+    interval: 1m
+    input_series:
+      - series: probe_ssl_earliest_cert_expiry{job="blackbox", instance="https://shop"}
+        values: 151200x1700
+      - series: probe_ssl_earliest_cert_lifetime_seconds{job="blackbox", instance="https://shop"}
+        values: 576000x1700
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="BlackboxCertExpiry"})
+        eval_time: 110m
+        exp_samples: []
+      - expr: count by (severity) (ALERTS{alertname="BlackboxCertExpiry"})
+        eval_time: 130m
+        exp_samples:
+          - { labels: '{severity="warning"}', value: 1 }
+      - expr: count by (severity) (ALERTS{alertname="BlackboxCertExpiry"})
+        eval_time: 1570m
+        exp_samples:
+          - { labels: '{severity="warning"}', value: 1 }
+          - { labels: '{severity="critical"}', value: 1 }

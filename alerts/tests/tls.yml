@@ -46,3 +46,24 @@ tests:
               summary: A certificate of the daemon expires soon.
               description: "A certificate in tls.client_ca_file of the rollcall daemon a:8500 expires in 10d 0h 0m 0s."
               runbook_url: docs/runbooks/RollcallOwnCertificateExpiry.md
+
+  - name: a certificate of 160 hours warns with 40 hours left, and pages with 16
+    interval: 1m
+    input_series:
+      - series: rollcall_tls_cert_expiry_timestamp_seconds{job="rollcall", instance="a:8500", file="cert_file"}
+        values: 151200x1700
+      - series: rollcall_tls_cert_lifetime_seconds{job="rollcall", instance="a:8500", file="cert_file"}
+        values: 576000x1700
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RollcallOwnCertificateExpiry"})
+        eval_time: 110m
+        exp_samples: []
+      - expr: count by (severity) (ALERTS{alertname="RollcallOwnCertificateExpiry"})
+        eval_time: 130m
+        exp_samples:
+          - { labels: '{severity="warning"}', value: 1 }
+      - expr: count by (severity) (ALERTS{alertname="RollcallOwnCertificateExpiry"})
+        eval_time: 1570m
+        exp_samples:
+          - { labels: '{severity="warning"}', value: 1 }
+          - { labels: '{severity="critical"}', value: 1 }

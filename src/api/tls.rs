@@ -125,7 +125,8 @@ impl Certificates {
     }
 
     fn measure(&self) {
-        for (setting, expiry) in &self.files.get().expiries {
+        for (setting, (expiry, lifetime)) in &self.files.get().expiries {
+            self.metrics.lifetime.with_label_values(&[setting]).set(*lifetime);
             self.metrics.expiry.with_label_values(&[setting]).set(*expiry);
         }
     }

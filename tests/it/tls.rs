@@ -178,6 +178,10 @@ fn certificates_and_authorities_rotate_under_open_connections() {
     assert_eq!(open.status("/v1/catalog/nodes").unwrap(), 200);
     assert_eq!(expiry_of("cert_file", old, client), expiry(2100));
     assert_eq!(expiry_of("client_ca_file", old, client), expiry(Authority::UNTIL));
+    let lifetime = Connection::new(secured.metrics_listener(), old, Some(client))
+        .metric("rollcall_tls_cert_lifetime_seconds{file=\"cert_file\"}");
+    // rcgen's certificates are valid from 1975.
+    assert_eq!(lifetime, expiry(2100) - expiry(1975));
 
     let new = Authority::new(secured.folder.path(), "new");
     let (next, newcomer) = (new.issue("next", 2150), new.issue("newcomer", 2150));

@@ -84,6 +84,7 @@ fn align(theirs: &mut Scrape, ours: &mut Scrape) {
     if is_ours_alone && !theirs.has(EARLIEST_EXPIRY) {
         ours.values.remove(EARLIEST_EXPIRY);
     }
+    ours.values.remove("probe_ssl_earliest_cert_lifetime_seconds");
     ours.values
         .retain(|series, _| !NEWER.contains(&name_of(series)) || theirs.has(name_of(series)));
     if !theirs.values.keys().any(|series| series.contains("serialnumber=")) {

@@ -107,6 +107,7 @@ pub(crate) fn blackbox_rules_have_data(stage: &mut Stage) {
         (r#"ALERTS{alertname="BlackboxProbeFailed", alertstate="firing", instance=~".*/fail"}"#, 1),
         ("probe_duration_seconds / probe_timeout_seconds", 3),
         ("probe_ssl_earliest_cert_expiry > time()", 1),
+        ("probe_ssl_earliest_cert_lifetime_seconds >= probe_ssl_earliest_cert_expiry - time()", 1),
         ("blackbox_exporter_config_last_reload_successful == 1", 1),
     ] {
         wait_for(&format!("{expr} has {count} series"), SOON, || {

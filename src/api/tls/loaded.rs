@@ -37,10 +37,12 @@ fn blame(setting: &'static str) -> impl Fn(FileError) -> LoadError {
 pub(super) struct Loaded {
     pub(super) http1: Arc<ServerConfig>,
     pub(super) http2: Arc<ServerConfig>,
-    /// For each setting with certificates, when the first of them expires, in seconds since the
-    /// Unix epoch.
-    pub(super) expiries: Vec<(&'static str, i64)>,
+    /// For each setting with certificates, the first of them to expire.
+    pub(super) expiries: Vec<(&'static str, Expiry)>,
 }
+
+/// When a certificate expires, in seconds since the Unix epoch, and its lifetime in seconds.
+pub(super) type Expiry = (i64, i64);
 
 impl Loaded {
     pub(super) fn read(config: &Config) -> Result<Self, LoadError> {
@@ -86,13 +88,14 @@ fn regular(path: &Path) -> Result<&Path, FileError> {
 }
 
 /// The certificates in a file, and when the first of them expires.
-fn dated(path: &Path) -> Result<(Vec<CertificateDer<'static>>, i64), FileError> {
+fn dated(path: &Path) -> Result<(Vec<CertificateDer<'static>>, Expiry), FileError> {
     let certificates = pem::certificates(regular(path)?)?;
-    let mut first = i64::MAX;
+    let mut first = (i64::MAX, 0);
     for certificate in &certificates {
         let (_, parsed) = parse_x509_certificate(certificate)
             .map_err(|_| FileError::new(path, "a certificate in it is not valid X.509"))?;
-        first = first.min(parsed.validity().not_after.timestamp());
+        let expiry = parsed.validity().not_after.timestamp();
+        first = first.min((expiry, expiry - parsed.validity().not_before.timestamp()));
     }
     Ok((certificates, first))
 }

@@ -97,7 +97,14 @@ impl Exporter {
                     "probe_ssl_earliest_cert_expiry",
                     "Returns last SSL chain expiry in unixtime"
                 ),
-                chain.presented_expiry,
+                chain.presented.expiry,
+            );
+            series.one(
+                gauge!(
+                    "probe_ssl_earliest_cert_lifetime_seconds",
+                    "Returns the whole validity period of the certificate that expires first"
+                ),
+                chain.presented.lifetime(),
             );
         }
         series.one(

@@ -34,8 +34,8 @@ pub(in crate::probe) struct Chain {
     pub(in crate::probe) certificate: Arc<Certificate>,
     /// Of the certificate on the path that expires first.
     first: Validity,
-    /// The earliest expiry of all that were presented, on the path or not.
-    pub(in crate::probe) presented_expiry: Timestamp,
+    /// Of the one that expires first among all that were presented, on the path or not.
+    pub(in crate::probe) presented: Validity,
     /// Where the presented certificates end, unless that is a self-signed one.
     pub(super) open_end: Option<OpenEnd>,
     reuses: AtomicU8,
@@ -55,7 +55,7 @@ impl Chain {
         let first = Validity { start: first_start, expiry: certificate.chain_expiry };
         let certificate = Arc::new(certificate);
         let reuses = AtomicU8::new(0);
-        Self { certificate, first, presented_expiry: first.expiry, open_end: None, reuses }
+        Self { certificate, first, presented: first, open_end: None, reuses }
     }
 
     /// The validity of the target's own certificate, and of the first on its path to expire.

@@ -49,7 +49,7 @@ pub(super) fn of(
         issuer: text(parsed.issuer()),
     };
     let mut chain = Chain::new(certificate, first.start);
-    chain.presented_expiry = others.iter().map(self::expiry).fold(expiry, Timestamp::min);
+    chain.presented = others.iter().map(validity).fold(validity(&parsed), sooner);
     let last = issuers.last().copied().unwrap_or(&parsed);
     chain.open_end = (verified.is_none() && !is_self_issued(last))
         .then(|| OpenEnd { issuer: text(last.issuer()), is_of_leaf: issuers.is_empty() });

@@ -86,6 +86,8 @@ families! {
     TLS:
     TLS_EXPIRY = "rollcall_tls_cert_expiry_timestamp_seconds" Gauge Process ["file"]
         "When the first certificate in use from `cert_file` or `client_ca_file` expires, in seconds since the Unix epoch.";
+    TLS_LIFETIME = "rollcall_tls_cert_lifetime_seconds" Gauge Process ["file"]
+        "Whole validity period of that certificate.";
     TLS_HANDSHAKE_FAILURES = "rollcall_tls_handshake_failures_total" Counter Process []
         "TLS handshakes of clients that failed or timed out.";
 }

@@ -4,7 +4,7 @@ use prometheus::{IntCounter, IntGaugeVec};
 
 use super::{
     Daemon,
-    catalogue::{TLS_EXPIRY, TLS_HANDSHAKE_FAILURES},
+    catalogue::{TLS_EXPIRY, TLS_HANDSHAKE_FAILURES, TLS_LIFETIME},
     daemon::{add, opts},
 };
 
@@ -12,6 +12,7 @@ use super::{
 #[derive(Debug, Clone)]
 pub(crate) struct Tls {
     pub(crate) expiry: IntGaugeVec,
+    pub(crate) lifetime: IntGaugeVec,
     pub(crate) handshake_failures: IntCounter,
 }
 
@@ -20,9 +21,11 @@ impl Tls {
     pub(crate) fn register(daemon: &Daemon) -> Self {
         const VALID: &str = "the catalogue's names are valid and unique";
         let expiry = IntGaugeVec::new(opts(&TLS_EXPIRY), TLS_EXPIRY.labels);
+        let lifetime = IntGaugeVec::new(opts(&TLS_LIFETIME), TLS_LIFETIME.labels);
         let failures = IntCounter::with_opts(opts(&TLS_HANDSHAKE_FAILURES));
         Self {
             expiry: add(&daemon.registry, expiry).expect(VALID),
+            lifetime: add(&daemon.registry, lifetime).expect(VALID),
             handshake_failures: add(&daemon.registry, failures).expect(VALID),
         }
     }
