@@ -18,7 +18,6 @@ use crate::{
         checks::{Check, InstanceView, NODE_INSTANCE, discovered},
         cluster::SharedCheck,
     },
-    probe::Protocol,
     sink::{
         Alerting,
         observed::{Condition, Evidence, Snapshot},
@@ -230,7 +229,7 @@ impl Rules {
                 snapshot.condition(check)
             };
             tallies.entry(key).or_default().add(check, condition);
-            if check.definition.probe.protocol() == Protocol::Certificate {
+            if check.slot.read_numbers().certificate_expiry.is_some() {
                 self.judge_certificate(check, condition.status, now, &mut findings);
             }
         }

@@ -498,12 +498,7 @@ async fn no_page_rests_on_a_catalog_that_is_not_read_yet_or_frozen() {
 #[test]
 fn a_valid_certificate_warns_and_then_pages_but_its_check_is_not_down() {
     const HOUR: Duration = Duration::from_secs(3600);
-    let rig = Rig::new("".as_ref(), &[]);
-    let mut registration = discovered(SourceId("test"), "a", "").registration;
-    let spec = crate::probe::Spec::Certificate(crate::probe::certificate::Spec::default());
-    Arc::get_mut(&mut registration.checks[0].definition).unwrap().probe =
-        Arc::new(crate::probe::Probe::prepare(&spec).unwrap());
-    rig.world.observed.check_table.put(registration, crate::monitor::checks::Source::Config);
+    let rig = Rig::new("".as_ref(), &["a"]);
     let (start, warns) = (clock::now(), Outcome::Warning(Reason::TlsExpired));
     let expiry = start.after(160 * HOUR);
     let (subject, issuer) = ("CN=a".into(), "CN=b".into());
