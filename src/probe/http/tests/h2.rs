@@ -216,8 +216,9 @@ async fn a_kept_connection_carries_many_requests() {
     let network = Network::keeping(9, egress::Policy::default());
     let tls = with_tls(&["h2"]).await;
     let (plain, _) = plain().await;
-    for (server, more) in
-        [(&tls, json!({ "tls": { "insecure_skip_verify": true } })), (&plain, json!({}))]
+    // With TLS, the fourth probe connects anew to see the certificate.
+    for (server, more, connections) in
+        [(&tls, json!({ "tls": { "insecure_skip_verify": true } }), 2), (&plain, json!({}), 1)]
     {
         let mut spec = more;
         spec["version"] = json!(2);
@@ -230,7 +231,7 @@ async fn a_kept_connection_carries_many_requests() {
             assert_eq!(observation.peer, Some(server.address));
             phases.push(observation.phases.get(Phase::Connect));
         }
-        assert_eq!(server.connections(), 1);
+        assert_eq!(server.connections(), connections);
         assert!(!phases[0].is_zero() && phases[4].is_zero(), "{phases:?}");
     }
 }
