@@ -146,7 +146,9 @@ impl ClusterChecks for Agent {
     }
 
     fn is_stale(&self) -> bool {
-        self.cluster().is_some_and(|cluster| cluster.catalog.is_stale() || cluster.is_etcd_full())
+        // Receivers are served before the daemon has begun to join.
+        let cluster = self.shared().map(|shared| &shared.cluster);
+        cluster.is_none_or(|cluster| cluster.catalog.is_stale() || cluster.is_etcd_full())
     }
 
     fn index(&self) -> u64 {
