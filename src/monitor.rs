@@ -197,15 +197,13 @@ impl Monitor {
         reason: ArcStr,
     ) {
         let mut recording = self.check_table.recent().begin();
-        let input = Input::Maintenance(maintenance);
-        self.offer(check, || Entry::new(check, clock::now(), Duration::ZERO, input));
         let verdict = machine.verdict();
-        let change = if check.slot.is_shared() {
-            // It is not on this node, and has never been out of service.
-            machine.maintain(maintenance)
-        } else {
-            switch_maintenance(machine, check.target.protocol(), maintenance)
-        };
+        // A shared check is not on this node, and has never been out of service.
+        let keeps_verdict = check.slot.is_shared() || keeps_verdict(check, verdict, maintenance);
+        let input = if keeps_verdict { Input::Maintenance(maintenance) } else { Input::Reinstated };
+        self.offer(check, || Entry::new(check, clock::now(), Duration::ZERO, input));
+        let change =
+            if keeps_verdict { machine.maintain(maintenance) } else { machine.reinstate() };
         check.slot.judged(machine);
         check.count_time();
         if machine.verdict() != verdict {
@@ -240,15 +238,11 @@ impl Monitor {
     }
 }
 
-/// Starts or ends the maintenance of a check. Only a heartbeat outlasts it: its time to live says how
-/// long it is valid.
-fn switch_maintenance(
-    machine: &mut Machine,
-    protocol: Protocol,
-    to: Maintenance,
-) -> Option<Change> {
-    let is_alive = protocol == Protocol::Ttl && machine.verdict() == Verdict::Passing;
-    if to == Maintenance::On || is_alive { machine.maintain(to) } else { machine.reinstate() }
+/// Whether a verdict stays when maintenance is switched. Only a heartbeat outlasts its end: its time to
+/// live says how long it is valid.
+fn keeps_verdict(check: &Check, verdict: Verdict, to: Maintenance) -> bool {
+    to == Maintenance::On
+        || (check.target.protocol() == Protocol::Ttl && verdict == Verdict::Passing)
 }
 
 fn transition(check: &Check, change: Change, at: Timestamp, cause: Cause) -> Transition {

@@ -80,7 +80,10 @@ pub(crate) struct Subject {
 pub(crate) enum Input {
     /// A conclusive result.
     Result(Outcome),
+    /// Maintenance has begun or ended, and the verdict stays.
     Maintenance(Maintenance),
+    /// Maintenance has ended, and with it the verdict.
+    Reinstated,
 }
 
 /// One input to the judge of a check.

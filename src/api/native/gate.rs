@@ -187,7 +187,9 @@ fn add(samples: &mut Samples, group: Group, entry: &Entry, at: Duration) {
         Input::Result(outcome) if entry.before.status() != Status::Maintenance => {
             samples.add(group, Sample { key, protocol, at, outcome, duration: entry.duration() });
         }
-        Input::Result(_) | Input::Maintenance(_) => samples.interrupt(group, key),
+        Input::Result(_) | Input::Maintenance(_) | Input::Reinstated => {
+            samples.interrupt(group, key)
+        }
     }
 }
 

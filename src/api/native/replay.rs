@@ -158,7 +158,7 @@ impl Transition {
     fn of(replay::Transition { entry, change, detection }: &replay::Transition<'_>) -> Self {
         let reason = match entry.input {
             Input::Result(outcome) => outcome.reason().map_or("ok", Reason::as_str),
-            Input::Maintenance(_) => "operator",
+            Input::Maintenance(_) | Input::Reinstated => "operator",
         };
         Self {
             at: entry.ended().to_string(),

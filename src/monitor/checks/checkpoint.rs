@@ -24,7 +24,7 @@ use crate::{
         Answer, CheckKey, InstanceId, Outcome,
         clock::{self, Timestamp},
     },
-    monitor::{state::Stats, switch_maintenance},
+    monitor::{keeps_verdict, state::Stats},
 };
 
 use super::{Check, checkpoint::log::Record};
@@ -193,7 +193,11 @@ impl Checkpoint {
                         == (Maintenance::On, Maintenance::Off) =>
             {
                 let mut machine = Machine::restore(stats.verdict, stats.streak, Maintenance::On);
-                switch_maintenance(&mut machine, check.target.protocol(), maintenance);
+                if keeps_verdict(check, machine.verdict(), maintenance) {
+                    machine.maintain(maintenance);
+                } else {
+                    machine.reinstate();
+                }
                 machine
             }
             Some(stats) => Machine::restore(stats.verdict, stats.streak, maintenance),

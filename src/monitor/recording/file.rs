@@ -71,6 +71,7 @@ enum SavedInput {
     Warning(String),
     Failure(String),
     Maintenance(bool),
+    Reinstated,
 }
 
 /// The verdict, the streak, its gap, and whether it is in maintenance.
@@ -158,6 +159,7 @@ impl Service {
                 Input::Result(Outcome::Failure(reason)) => SavedInput::Failure(reason.to_string()),
                 Input::Result(Outcome::Inconclusive(_)) => return None,
                 Input::Maintenance(now) => SavedInput::Maintenance(now == Maintenance::On),
+                Input::Reinstated => SavedInput::Reinstated,
             };
             let (verdict, streak) = (entry.before.verdict().to_string(), entry.before.streak());
             let is_out = entry.before.status() == Status::Maintenance;
@@ -179,6 +181,7 @@ impl Service {
                 SavedInput::Warning(word) => Input::Result(Outcome::Warning(reason(word)?)),
                 SavedInput::Failure(word) => Input::Result(Outcome::Failure(reason(word)?)),
                 SavedInput::Maintenance(is_on) => Input::Maintenance(maintenance(is_on)),
+                SavedInput::Reinstated => Input::Reinstated,
             };
             let SavedMachine(word, streak, gap, is_out) = before;
             let verdict = *Verdict::ALL.iter().find(|verdict| verdict.as_str() == word)?;

@@ -6,7 +6,6 @@ use super::{Entry, Input, Subject};
 use crate::{
     judge::{Change, Machine, Maintenance, Streak, ThresholdError, Thresholds, Verdict},
     model::{CheckKey, Outcome, Status, clock::Timestamp},
-    monitor::switch_maintenance,
 };
 
 /// Thresholds that replace the real ones.
@@ -122,9 +121,13 @@ impl Progress {
         let outcome = match entry.input {
             Input::Result(outcome) => outcome,
             Input::Maintenance(maintenance) => {
-                let protocol = entry.subject.protocol;
-                switch_maintenance(&mut self.real, protocol, maintenance);
-                let change = switch_maintenance(&mut self.machine, protocol, maintenance)?;
+                self.real.maintain(maintenance);
+                let change = self.machine.maintain(maintenance)?;
+                return Some(Transition { entry, change, detection: None });
+            }
+            Input::Reinstated => {
+                self.real.reinstate();
+                let change = self.machine.reinstate()?;
                 return Some(Transition { entry, change, detection: None });
             }
         };

@@ -35,7 +35,7 @@ fn live(subject: &Arc<Subject>, story: &str) -> (Vec<Entry>, Vec<Change>) {
             'w' => Input::Result(Outcome::Warning(Reason::Status)),
             'x' => Input::Result(Outcome::Failure(Reason::Status)),
             '[' => Input::Maintenance(Maintenance::On),
-            ']' => Input::Maintenance(Maintenance::Off),
+            ']' => Input::Reinstated,
             _ => {
                 match letter {
                     '|' => machine.interrupt(),
@@ -53,9 +53,8 @@ fn live(subject: &Arc<Subject>, story: &str) -> (Vec<Entry>, Vec<Change>) {
         entries.push(Entry { subject, started, micros: 5000, input, before: machine });
         changes.extend(match input {
             Input::Result(outcome) => machine.observe(&thresholds, outcome),
-            Input::Maintenance(maintenance) => {
-                crate::monitor::switch_maintenance(&mut machine, Protocol::Http, maintenance)
-            }
+            Input::Maintenance(maintenance) => machine.maintain(maintenance),
+            Input::Reinstated => machine.reinstate(),
         });
     }
     (entries, changes)
