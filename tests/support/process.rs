@@ -139,8 +139,22 @@ impl Process {
         status
     }
 
+    /// After `SIGSTOP`, waits until the program has stopped: its threads run on for a moment, and may
+    /// still answer a request.
     pub(crate) fn signal(&self, signal: Signal) {
         kill_process(Pid::from_child(&self.child), signal).expect("it is our child");
+        if signal == Signal::STOP {
+            let has_stopped = || self.is_stopped().then_some(()).ok_or(());
+            poll(TIMEOUT, Duration::from_millis(1), has_stopped).expect("it stops");
+        }
+    }
+
+    fn is_stopped(&self) -> bool {
+        let threads = fs::read_dir(format!("/proc/{}/task", self.pid())).expect("it exists");
+        // A thread that has just ended has no status.
+        let mut statuses = threads
+            .filter_map(|thread| fs::read_to_string(thread.ok()?.path().join("status")).ok());
+        statuses.all(|status| status.contains("State:\tT"))
     }
 
     /// Sets its limit of open files.
