@@ -100,13 +100,7 @@ impl Publisher {
             changed.append(&mut dirty.take_changed());
             self.tell_owner(&changed);
             let later = if is_over { Output::Now } else { Output::Later };
-            let is_written = self.publish_or_retry(changed, later).await
-                & self.publish_or_retry(output, Output::Now).await;
-            if is_written {
-                dirty.done();
-            } else {
-                dirty.failed();
-            }
+            let is_written = self.publish_both(changed, later, output).await;
             if is_over {
                 return;
             }
@@ -116,6 +110,24 @@ impl Publisher {
                 drop(timeout(RETRY, stop.cancelled()).await);
             }
         }
+    }
+
+    /// Publishes changed statuses, and then changed outputs. Returns whether all is written.
+    async fn publish_both(
+        &self,
+        changed: Vec<CheckKey>,
+        when: Output,
+        outputs: Vec<CheckKey>,
+    ) -> bool {
+        let is_written = self.publish_or_retry(changed, when).await
+            & self.publish_or_retry(outputs, Output::Now).await;
+        let dirty = self.check_table.dirty();
+        if is_written {
+            dirty.done();
+        } else {
+            dirty.failed();
+        }
+        is_written
     }
 
     /// In a cluster, the owner of shared checks publishes those among these.

@@ -15,7 +15,7 @@ use std::{
 use futures_util::future::join_all;
 use tokio::{
     task::yield_now,
-    time::{Instant, MissedTickBehavior, interval, interval_at, sleep},
+    time::{Instant, Interval, MissedTickBehavior, interval, interval_at, sleep},
 };
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
@@ -72,6 +72,16 @@ pub(crate) struct Alerter {
     /// The data directory.
     pub(crate) folder: PathBuf,
     pub(crate) metrics: Metrics,
+}
+
+/// What one round of evaluation has to do.
+#[derive(Debug, Default)]
+struct Due {
+    services: BTreeSet<ServiceName>,
+    recovered: Recovered,
+    is_resend: bool,
+    is_review: bool,
+    is_last: bool,
 }
 
 /// What the last review saw.
@@ -144,25 +154,15 @@ impl Alerter {
         // What Alertmanager still holds is no news to it, and keeps the rules standing down. The rest
         // waits for a probe: it may have recovered, and would be a new page.
         send(&ledger.held(self.resend_interval * 2, clock::now()));
-        let mut resend = interval_at(Instant::now() + self.resend_interval, self.resend_interval);
-        let mut review = interval(REVIEW_EVERY);
-        for ticks in [&mut resend, &mut review] {
+        let resend = interval_at(Instant::now() + self.resend_interval, self.resend_interval);
+        let mut ticks = [resend, interval(REVIEW_EVERY)];
+        for ticks in &mut ticks {
             ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         }
         let mut is_saved = true;
         loop {
-            let (mut services, mut recovered) = (BTreeSet::new(), Recovered::new());
-            let (mut is_resend, mut is_review, mut is_last) = (false, false, false);
-            tokio::select! {
-                biased;
-                () = stop.cancelled() => is_last = true,
-                _ = resend.tick() => is_resend = true,
-                _ = review.tick() => is_review = true,
-                Some(event) = events.next() => self.note(event, &mut services, &mut recovered),
-            }
-            while let Some(event) = events.try_next() {
-                self.note(event, &mut services, &mut recovered);
-            }
+            let Due { mut services, recovered, is_resend, is_review, is_last } =
+                self.next_due(&mut events, &mut ticks, stop).await;
             let started = Instant::now();
             if is_review {
                 services.extend(self.to_review(&ledger, &mut reviewed));
@@ -192,6 +192,27 @@ impl Alerter {
             }
             stop.run_until_cancelled(sleep(rest)).await;
         }
+    }
+
+    /// Waits until there is something to do.
+    async fn next_due(
+        &self,
+        events: &mut Subscription,
+        [resend, review]: &mut [Interval; 2],
+        stop: &CancellationToken,
+    ) -> Due {
+        let mut due = Due::default();
+        tokio::select! {
+            biased;
+            () = stop.cancelled() => due.is_last = true,
+            _ = resend.tick() => due.is_resend = true,
+            _ = review.tick() => due.is_review = true,
+            Some(event) = events.next() => self.note(event, &mut due.services, &mut due.recovered),
+        }
+        while let Some(event) = events.try_next() {
+            self.note(event, &mut due.services, &mut due.recovered);
+        }
+        due
     }
 
     /// The services whose alerts may have changed without an event.

@@ -188,7 +188,7 @@ fn add(samples: &mut Samples, group: Group, entry: &Entry, at: Duration) {
             samples.add(group, Sample { key, protocol, at, outcome, duration: entry.duration() });
         }
         Input::Result(_) | Input::Maintenance(_) | Input::Reinstated => {
-            samples.interrupt(group, key)
+            samples.interrupt(group, key);
         }
     }
 }
