@@ -23,7 +23,6 @@ use tracing::warn;
 mod alias;
 pub(crate) mod cluster;
 mod configured;
-pub mod datacenters;
 mod files;
 mod history;
 mod listeners;
@@ -49,6 +48,8 @@ mod tests;
 mod ttl_clock;
 mod validate;
 
+#[doc(hidden)]
+pub use crate::compat::moved::agent::*;
 pub use cluster::Config as ClusterConfig;
 pub use files::FileDefinitions;
 #[doc(hidden)]
@@ -60,6 +61,7 @@ use ttl_clock::TtlClock;
 pub use self::Hold as Standstill;
 pub(crate) use self::rows::NODE_INSTANCE;
 use crate::{
+    definition::{CheckTls, Context, Programs},
     judge::{
         Change, Verdict,
         policy::{damping, guard},
@@ -70,12 +72,10 @@ use crate::{
         checks::{CheckTable, InstanceView, Registration, checkpoint::Known},
         events,
     },
+    outbound::datacenters::Datacenters,
     probe::egress,
     runtime::metrics,
-    source::{
-        SourceId,
-        consul::{CheckTls, Context, Programs},
-    },
+    source::SourceId,
     store::{
         CheckRef, Key, Store, Tables, Tx, WriteError, folded,
         row::{Check, Coordinate, Health, Note, Service, Session, Tombstone},
@@ -84,9 +84,6 @@ use crate::{
 use history::History;
 pub(crate) use listeners::Listeners;
 use publish::{Publisher, holds::Holds};
-
-/// The default name of the data centre.
-pub const DATACENTER: &str = "dc1";
 
 /// The service under which Consul registers itself. Clients expect to find it.
 pub const CONSUL: &str = "consul";
@@ -119,7 +116,7 @@ pub struct Agent {
     programs: AtomicBool,
     /// The files that they use for TLS.
     check_tls: CheckTls,
-    pub(crate) datacenters: Arc<datacenters::Datacenters>,
+    pub(crate) datacenters: Arc<Datacenters>,
     /// After how many intervals without a result a check is stale.
     stale_after: AtomicU32,
     /// Writes results into the rows.
@@ -487,4 +484,12 @@ fn known(tables: &Tables, check: CheckRef<'_>) -> Option<Known> {
         is_reported: rows::is_passive(check),
         is_held: check.remarks().held,
     })
+}
+
+impl Agent {
+    /// Returns the agent as one of a data centre among these.
+    #[must_use]
+    pub(crate) fn within(self, datacenters: Datacenters) -> Self {
+        Self { datacenters: datacenters.into(), ..self }
+    }
 }

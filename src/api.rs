@@ -170,7 +170,7 @@ pub struct View {
     /// Who may do what.
     pub access: auth::Access,
     /// Traces requests, if traces are on.
-    pub tracer: Option<crate::runtime::traces::Tracer>,
+    pub tracer: Option<crate::outbound::traces::Tracer>,
     /// When the daemon started.
     pub started: Timestamp,
 }

@@ -4,6 +4,7 @@
 #![allow(missing_docs, reason = "the items are documented where they are defined")]
 
 mod methods;
+pub(crate) mod moved;
 
 pub use crate::{
     daemon::config,
@@ -13,7 +14,7 @@ pub use crate::{
 };
 
 pub mod consul {
-    pub use crate::source::consul::{validate_meta as vet_meta, *};
+    pub use crate::{compat::moved::consul::*, definition::validate_meta as vet_meta};
 }
 
 pub mod dns {

@@ -37,10 +37,14 @@ pub mod probe;
 
 pub mod runtime;
 
+mod outbound;
+
 pub mod monitor;
 pub mod store;
 
+mod definition;
 pub mod scheduler;
+
 pub mod source;
 
 pub mod agent;

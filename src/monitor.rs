@@ -25,8 +25,9 @@ use crate::{
         recording::{Entry, Input},
         state::{Extras, Kept},
     },
+    outbound::traces::Tracer,
     probe::Protocol,
-    runtime::{metrics::Daemon, traces::Tracer},
+    runtime::metrics::Daemon,
 };
 
 pub(crate) mod availability;

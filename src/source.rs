@@ -2,8 +2,6 @@
 //!
 //! A source lists what exists, follows it, and says so in `Change`s, which the agent applies.
 //! It owns its instances: no other source, and no reload of the configuration, removes them.
-//!
-//! [`consul`] reads Consul's definitions, which arrive in files and through the API.
 
 use std::collections::BTreeMap;
 

@@ -19,7 +19,8 @@ pub use self::config::Config;
 use self::member::{Member, Membership, State, lease::Holder};
 use super::Agent;
 use crate::{
-    runtime::{build, etcd, metrics, tasks::Tasks},
+    outbound::etcd,
+    runtime::{build, metrics, tasks::Tasks},
     store::{Store, row::Node},
 };
 

@@ -15,10 +15,10 @@ use tracing::error;
 
 use super::{Agent, notes, reconcile::again, rows, sources::Scope};
 use crate::{
+    definition::UniqueIds,
     model::{InstanceId, compact::Pairs},
     monitor::checks::{self, Difference, Registration},
     probe::Passive,
-    source::consul::UniqueIds,
     store::{
         CheckRef, Key, Tables, Tx, WriteError,
         row::{CheckShape, Origin, Service},

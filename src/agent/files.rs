@@ -15,10 +15,10 @@ use arcstr::ArcStr;
 
 use super::{Agent, rows, sidecar, validate};
 use crate::{
+    definition::{CheckDefinition, Programs, ServiceDefinition, Time, UniqueIds},
     model::{CheckKey, InstanceId, clock::Timestamp},
     monitor::checks::{CheckSpec, Instance},
     probe::Passive,
-    source::consul::{CheckDefinition, Programs, ServiceDefinition, Time, UniqueIds},
     store::{
         CheckRef, Tx, WriteError,
         row::{Check, Origin, Service},

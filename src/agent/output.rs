@@ -3,9 +3,9 @@
 use arcstr::ArcStr;
 
 use crate::{
+    definition::CheckDefinition,
     judge::policy::HeldBy,
     monitor::state::Stats,
-    source::consul::CheckDefinition,
     store::{
         CheckRef,
         row::{Check, Remarks},

@@ -10,9 +10,9 @@ use arcstr::ArcStr;
 
 use super::{Agent, key, known, maintain::taken_out, refused::Refused, rows};
 use crate::{
+    definition::{CheckDefinition, Context, Kind, Naming, Programs},
     model::{CheckKey, InstanceId},
     monitor::checks::{self, CheckSpec, Registration, Source},
-    source::consul::{CheckDefinition, Context, Kind, Naming, Programs},
     store::{
         CheckRef, Tables, Tx,
         row::{Check, Index, Origin, Stamp},

@@ -20,9 +20,9 @@ use super::{
     sidecar, validate,
 };
 use crate::{
+    definition::{CheckDefinition, Naming, ServiceDefinition, UniqueIds},
     model::{CheckId, InstanceId},
     probe::Passive,
-    source::consul::{CheckDefinition, Naming, ServiceDefinition, UniqueIds},
     store::{Key, Tables, Tx, row::Service},
 };
 

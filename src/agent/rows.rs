@@ -7,11 +7,11 @@ use ecow::{EcoString, eco_format};
 
 use super::{ALIVE, CONSUL, CONSUL_VERSION, SERVER_PORT};
 use crate::{
+    definition::{CheckDefinition, Naming, ServiceDefinition, Status, Time, mesh, type_word},
     judge::Verdict,
     model::clock::Timestamp,
     monitor::checks::{self, CheckSpec},
     probe::{Endpoint, Host, Protocol},
-    source::consul::{CheckDefinition, Naming, ServiceDefinition, Status, Time, mesh, type_word},
     store::{
         CheckRef,
         row::{
@@ -351,7 +351,7 @@ pub(super) fn is_guarded(check: CheckRef<'_>) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::source::consul::{Programs, decode_json};
+    use crate::definition::{Programs, decode_json};
 
     /// The row of a check with this definition.
     fn row(definition: &str) -> Check {

@@ -1,7 +1,7 @@
 //! Sidecar proxies, which services register along with themselves, and their default ports.
 
 use crate::{
-    source::consul::sidecar_id,
+    definition::sidecar_id,
     store::{Tables, row::Service},
 };
 

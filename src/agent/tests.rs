@@ -11,6 +11,7 @@ use super::{
     *,
 };
 use crate::{
+    definition::decode_json,
     judge::{Machine, Maintenance},
     model::{
         Observation, Outcome, Reason, Transition,
@@ -22,7 +23,6 @@ use crate::{
         events::Log,
     },
     runtime::{metrics::Daemon, tasks::Tasks},
-    source::consul,
     store::{Store, Writer, row::Health},
 };
 
@@ -163,13 +163,13 @@ impl Rig {
     }
 
     async fn put_on(&self, definition: Value, terms: Terms) -> Result<(), Refused> {
-        let definition = consul::decode_json(definition.to_string().as_bytes()).unwrap();
+        let definition = decode_json(definition.to_string().as_bytes()).unwrap();
         self.agent.register(&definition, terms).await
     }
 
     /// Registers a check.
     async fn put_check(&self, definition: Value) -> Result<(), Refused> {
-        let definition = consul::decode_json(definition.to_string().as_bytes()).unwrap();
+        let definition = decode_json(definition.to_string().as_bytes()).unwrap();
         self.agent.register_check(&definition).await
     }
 

@@ -4,10 +4,12 @@ use super::{
     ALIVE, CONSUL, NODE_MAINTENANCE, SERVICE_MAINTENANCE, refused::Refused, rows::NODE_INSTANCE,
 };
 use crate::{
+    definition::{
+        CheckDefinition, Kind, Naming, Programs, ServiceDefinition, Weights, validate_meta,
+    },
     model::limits::{self, Exceeded, MAX_ALIASES, MAX_CHECKS},
     monitor::checks::CheckSpec,
     probe::{Host, egress::Policy},
-    source::consul::{self, CheckDefinition, Kind, Naming, Programs, ServiceDefinition, Weights},
     store::{
         Tables,
         row::{Check, Service},
@@ -35,7 +37,7 @@ pub(super) fn service(definition: &ServiceDefinition) -> Result<(), Refused> {
         validate_weights(weights)
             .map_err(|text| Refused::Invalid(format!("Invalid Weights: {text}")))?;
     }
-    consul::validate_meta(&definition.meta)
+    validate_meta(&definition.meta)
         .map_err(|text| Refused::Invalid(format!("Invalid Service Meta: {text}")))
 }
 

@@ -18,7 +18,7 @@ use arc_swap::ArcSwap;
 use http::{Extensions, HeaderMap};
 
 use super::tls::ClientNames;
-use crate::agent::datacenters::FORWARDED;
+use crate::outbound::datacenters::FORWARDED;
 
 mod audit;
 pub(super) mod browser;

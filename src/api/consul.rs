@@ -182,7 +182,7 @@ fn encode(params: &Params, value: &impl Serialize) -> Vec<u8> {
 
 /// Decodes a request body by Consul's rules.
 fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
-    crate::source::consul::decode_json(body).map_err(|error| ApiError::bad(error.to_string()))
+    crate::definition::decode_json(body).map_err(|error| ApiError::bad(error.to_string()))
 }
 
 /// A JSON response without an index.

@@ -12,7 +12,7 @@ use tracing::{Instrument as _, info_span};
 
 use crate::{
     model::clock,
-    runtime::traces::{Parent, Span, Tracer},
+    outbound::traces::{Parent, Span, Tracer},
 };
 
 /// Traces the requests of a router, if there is a tracer. A span names the `route` and not the

@@ -12,7 +12,8 @@ use crate::{
         join::{self, Keep, Moved},
         shared,
     },
-    runtime::{etcd, tasks::Tasks},
+    outbound::etcd,
+    runtime::tasks::Tasks,
     store::{self, Store, etcd::Follower, row::Index},
 };
 

@@ -47,8 +47,7 @@ mod validate;
 use std::{
     collections::BTreeMap,
     fmt,
-    net::SocketAddr,
-    net::{IpAddr, Ipv4Addr},
+    net::{IpAddr, Ipv4Addr, SocketAddr},
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -69,19 +68,24 @@ use self::{
 };
 pub(crate) use self::{consul::Requests, inputs::Inputs};
 use crate::{
-    agent::{ClusterConfig, DATACENTER, FileDefinitions, datacenters},
+    agent::{ClusterConfig, FileDefinitions},
     api::{self, dns},
+    definition::CheckTls,
     judge::policy,
     model::duration::Period,
     monitor::checks::Registration,
+    outbound::{
+        datacenters::{self, DATACENTER},
+        traces,
+    },
     probe::{
         egress::{self, Policy},
         exec,
     },
-    runtime::{log, metrics, traces},
+    runtime::{log, metrics},
     scheduler::{self, canary as own},
     sink,
-    source::{consul::CheckTls, kubernetes, sd},
+    source::{kubernetes, sd},
 };
 
 /// Hash collections for the contents of the file, which may have a hundred thousand entries.
@@ -101,7 +105,7 @@ pub struct File {
     /// `web.service.dc2.consul` lead. An entry for this one is ignored.
     pub datacenters: BTreeMap<String, datacenters::Config>,
     /// A Consul whose external nodes are probed, in place of consul-esm. Default: none.
-    pub consul: Option<crate::source::consul::catalog::Config>,
+    pub consul: Option<crate::source::consul::Config>,
     /// The folder for data that must survive a restart. Created if it does not exist.
     pub data_dir: PathBuf,
     /// The addresses that the daemon listens on.
@@ -248,7 +252,7 @@ pub struct Config {
     /// The other data centres.
     pub datacenters: BTreeMap<String, datacenters::Config>,
     /// The Consul whose external nodes are probed.
-    pub consul: Option<crate::source::consul::catalog::Config>,
+    pub consul: Option<crate::source::consul::Config>,
     /// The folder for data that must survive a restart.
     pub data_dir: PathBuf,
     /// The addresses that the daemon listens on.

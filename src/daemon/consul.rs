@@ -10,7 +10,7 @@ use crate::{
     daemon::config::Config,
     runtime::tasks::Tasks,
     sink::consul::Writer,
-    source::consul::catalog::{Api, Follower, SOURCE},
+    source::consul::{Api, Follower, SOURCE},
 };
 
 /// Follows the Consul of the configuration, if there is one. The result turns true once it has listed.

@@ -9,7 +9,6 @@ use super::{COMMAND_DEPTH, Fault, cluster, state, stops::Stops};
 use crate::{
     agent::{
         Agent,
-        datacenters::Datacenters,
         passive::{Engine, Heartbeat},
     },
     api::{OnDemand, Readiness, ReloadHandle, View, auth::Access},
@@ -21,6 +20,7 @@ use crate::{
         checks::{CheckTable, Command, CommandSenders},
         events,
     },
+    outbound::datacenters::Datacenters,
     probe::{Network, Prober as _, blackbox::Exporter, egress::Policy},
     runtime::{
         log::Streams,
@@ -64,7 +64,7 @@ pub(super) struct Core {
     pub(super) access: Access,
     attempts: crate::monitor::state::Kept,
     native_histograms: bool,
-    pub(super) tracer: Option<crate::runtime::traces::Tracer>,
+    pub(super) tracer: Option<crate::outbound::traces::Tracer>,
     pub(super) network: Network,
 }
 

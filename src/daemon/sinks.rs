@@ -10,11 +10,11 @@ use crate::{
     api::{Readiness, native},
     daemon::config::Config,
     monitor::{cluster::ClusterChecks, events::Event, recording},
-    runtime::{
-        outbound::{Client, Destination},
-        tasks::Tasks,
+    outbound::{
+        http::{Client, Destination},
         traces,
     },
+    runtime::tasks::Tasks,
     sink::{
         alertmanager::{Alerter, Place, Rules},
         observed::Observed,

@@ -37,7 +37,7 @@ impl Sources {
         tasks: &mut Tasks,
     ) -> Result<Self, Fault> {
         let ids: Vec<_> = config.discovery.iter().map(sd::List::source).collect();
-        let consul = config.consul.iter().map(|_| crate::source::consul::catalog::SOURCE).collect();
+        let consul = config.consul.iter().map(|_| crate::source::consul::SOURCE).collect();
         core.agent.expect_sources([config.kubernetes.sources(), ids.clone(), consul].concat());
         let mut sources = Self::default();
         #[cfg(feature = "kubernetes")]

@@ -43,10 +43,10 @@ use crate::{
         checks::Changes,
         events::{Event, Missed, Subscription},
     },
+    outbound::http::Client,
     runtime::{
         files,
         metrics::{outbound::Outbound as Metrics, set_count},
-        outbound::Client,
     },
 };
 

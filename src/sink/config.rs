@@ -7,8 +7,8 @@ use serde::Deserialize;
 
 use crate::{
     model::duration::Period,
+    outbound::http::Destination,
     probe::{http::Auth, tls},
-    runtime::outbound::Destination,
 };
 
 /// How alerts are sent to `alertmanagers`. See [Alerts](alerts.md).

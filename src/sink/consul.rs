@@ -30,7 +30,7 @@ use crate::{
     model::{Outcome, Reason, clock},
     monitor::checks::CheckTable,
     runtime::metrics::outbound::Notifications,
-    source::consul::catalog::{Api, Followed},
+    source::consul::{Api, Followed},
     store::{Store, Topic, folded, row::Health},
 };
 

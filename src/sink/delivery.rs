@@ -35,9 +35,9 @@ mod tests;
 
 use self::{file::Saved, outbox::Entry};
 pub(super) use self::{file::path, outbox::Outbox};
-use crate::runtime::{
-    metrics::{outbound::Notifications, set_count},
-    outbound::Error,
+use crate::{
+    outbound::http::Error,
+    runtime::metrics::{outbound::Notifications, set_count},
 };
 
 /// The size of a batch: a quarter of what nginx accepts by default.

@@ -18,10 +18,8 @@ use crate::{
         cluster::{ClusterChecks, SharedCheck},
         events::Log,
     },
-    runtime::{
-        metrics::{Daemon, outbound::Outbound},
-        outbound::Error,
-    },
+    outbound::http::Error,
+    runtime::metrics::{Daemon, outbound::Outbound},
     source::{SourceId, testing::discovered},
 };
 

@@ -34,10 +34,8 @@ use crate::{
         checks::Check,
         events::{Event, Missed, Subscription},
     },
-    runtime::{
-        metrics::outbound::Outbound as Metrics,
-        outbound::{Client, Error},
-    },
+    outbound::http::{Client, Error},
+    runtime::metrics::outbound::Outbound as Metrics,
 };
 
 /// How often the receiver's knowledge is compared with the present state, if either has changed.

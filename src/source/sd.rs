@@ -25,10 +25,10 @@ use super::{
 };
 use crate::{
     model::clock,
+    outbound::http::Destination,
     runtime::{
         files,
         metrics::{self, outbound::Outbound},
-        outbound::Destination,
     },
 };
 

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use tokio::sync::{Mutex, mpsc, watch};
 
 use super::{Index, Store, Tables, WriteError};
-use crate::runtime::etcd::{self, Client, pb};
+use crate::outbound::etcd::{self, Client, pb};
 
 mod commit;
 mod draft;

@@ -5,7 +5,7 @@ use std::{net::IpAddr, time::Duration};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use crate::{model::duration::Period, runtime::etcd};
+use crate::{model::duration::Period, outbound::etcd};
 
 /// Several daemons that form one registry in etcd.
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]

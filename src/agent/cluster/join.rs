@@ -19,7 +19,8 @@ use super::{
 use crate::{
     agent::rows,
     model::duration::Period,
-    runtime::{etcd, metrics, tasks::Tasks},
+    outbound::etcd,
+    runtime::{metrics, tasks::Tasks},
     store::{
         self, Key, Row, Store, Tables, Tx, WriteError,
         etcd::Failure,

@@ -23,10 +23,8 @@ mod failures;
 pub(super) mod lease;
 
 use crate::{
-    runtime::{
-        etcd::{Client, Update, compare, pb},
-        metrics,
-    },
+    outbound::etcd::{Client, Update, compare, pb},
+    runtime::metrics,
     store::folded,
 };
 
@@ -268,7 +266,7 @@ impl Keys {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::runtime::etcd::Listing;
+    use crate::outbound::etcd::Listing;
 
     fn member(name: &str) -> Member {
         Member {

@@ -22,6 +22,7 @@ use crate::{
         key, rows,
         survey::{self, Surveyor},
     },
+    definition::type_word,
     judge::{
         Verdict,
         policy::{
@@ -40,7 +41,6 @@ use crate::{
         state::Stats,
     },
     probe::{Passive, Protocol},
-    source::consul::type_word,
     store::{CheckRef, Tables, row::Check},
 };
 

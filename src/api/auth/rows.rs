@@ -7,7 +7,7 @@ use super::{Caller, Denied, Level, Resource};
 use crate::{
     agent::{ALIVE, NODE_INSTANCE, NODE_MAINTENANCE, SERVICE_MAINTENANCE},
     api::View,
-    source::consul::{CheckDefinition, Kind},
+    definition::{CheckDefinition, Kind},
     store::{
         Change, CheckRef, Row, Tables,
         row::{Check, Service},

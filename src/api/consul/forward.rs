@@ -16,9 +16,8 @@ use serde::Deserialize;
 
 use super::decode;
 use crate::{
-    agent::datacenters::FORWARDED,
     api::{auth::Caller, error::ApiError, params::Params, serve::Peer, state::App},
-    runtime::outbound::exchange::Call,
+    outbound::{datacenters::FORWARDED, http::exchange::Call},
 };
 
 /// The beginnings of the routes that concern a data centre, as opposed to an agent.

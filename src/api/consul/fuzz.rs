@@ -8,7 +8,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use serde_json::json;
 
 use super::filter::{Filter, field};
-use crate::source::consul::{CheckDefinition, Programs, ServiceDefinition, decode_json};
+use crate::definition::{CheckDefinition, Programs, ServiceDefinition, decode_json};
 
 /// A filter expression.
 pub fn filter(data: &[u8]) {

@@ -17,7 +17,7 @@ use crate::{
         params::Params,
         state::App,
     },
-    source::consul::{self, CheckDefinition, DecodeError, ServiceDefinition},
+    definition::{CheckDefinition, DecodeError, ServiceDefinition, decode_json},
     store::row::Health,
 };
 
@@ -145,7 +145,7 @@ async fn register(
 ) -> Result<Box<ServiceDefinition>, ApiError> {
     const STATUS: &str = "Status for checks must 'passing', 'warning', 'critical'";
     let definition: Box<ServiceDefinition> =
-        consul::decode_json(&body).map_err(|error| undecodable(&error, STATUS))?;
+        decode_json(&body).map_err(|error| undecodable(&error, STATUS))?;
     // It is a part of the connection's read buffer, which can then be used again.
     drop(body);
     if caller.is_checked() {
@@ -188,7 +188,7 @@ pub(super) async fn check(
     body: Bytes,
 ) -> Result<(), ApiError> {
     let definition: CheckDefinition =
-        consul::decode_json(&body).map_err(|error| undecodable(&error, "Bad check status"))?;
+        decode_json(&body).map_err(|error| undecodable(&error, "Bad check status"))?;
     drop(body);
     match &definition.service_id {
         Some(id) => caller.require_own_instance(&app.view, id.as_str())?,
@@ -257,7 +257,7 @@ pub(super) async fn update(
 ) -> Result<(), ApiError> {
     caller.require_own_check(&app.view, &id)?;
     let output: CheckUpdate =
-        consul::decode_json(&body).map_err(|error| ApiError::bad(error.to_string()))?;
+        decode_json(&body).map_err(|error| ApiError::bad(error.to_string()))?;
     let status = match Health::from(&*output.status) {
         Health::Other => return Err(strange(&output.status)),
         Health::Critical if output.status.is_empty() => return Err(strange("")),

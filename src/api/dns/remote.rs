@@ -24,10 +24,12 @@ use super::{
     name::{self, Scope, Subject},
 };
 use crate::{
-    agent::datacenters::{Datacenters, Remote},
     api::auth::{Access, Permitted},
-    runtime::outbound::exchange::{Call, read_body},
-    source::consul::decode_json,
+    definition::decode_json,
+    outbound::{
+        datacenters::{Datacenters, Remote},
+        http::exchange::{Call, read_body},
+    },
 };
 
 /// How long one API of a data centre may take, and a whole query. Resolvers wait five seconds.

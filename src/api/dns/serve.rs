@@ -30,7 +30,9 @@ use super::{
     datagram::{Path, Socket},
     remote::Remotes,
 };
-use crate::{agent::datacenters::Datacenters, api::auth::Access, model::clock, runtime::metrics};
+use crate::{
+    api::auth::Access, model::clock, outbound::datacenters::Datacenters, runtime::metrics,
+};
 
 /// How long a connection may be idle; RFC 7766 recommends a few seconds.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);

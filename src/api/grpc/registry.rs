@@ -25,8 +25,8 @@ use crate::{
         overload::{Kind, Permit},
         params::Params,
     },
+    definition::{ServiceDefinition, decode_json},
     runtime::tasks,
-    source::consul::{self, ServiceDefinition},
 };
 
 /// Maximum size of a request in bytes, as for registrations and results over HTTP.
@@ -170,7 +170,7 @@ fn definition(
         "Name": wanted.service, "ID": id, "Address": wanted.address, "Port": wanted.port,
         "Tags": wanted.tags, "Meta": wanted.meta, "Check": check,
     });
-    consul::decode_json(definition.to_string().as_bytes())
+    decode_json(definition.to_string().as_bytes())
         .map_err(|error| Status::invalid_argument(error.to_string()))
 }
 

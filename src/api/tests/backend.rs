@@ -14,7 +14,7 @@ use axum::middleware::{Next, from_fn};
 use super::*;
 use crate::{
     agent::cluster::{self, Cluster, Parts},
-    runtime::etcd::{self, testing::Etcd},
+    outbound::etcd::{self, testing::Etcd},
     store::{CheckRef, etcd::testing::Replica},
 };
 

@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep};
 use super::{backend::quick_etcd, *};
 use crate::{
     api::dns::{Directory as _, registry::Registered},
-    runtime::etcd::testing::Etcd,
+    outbound::etcd::testing::Etcd,
     store::{Tx, etcd::testing::Replica, kv::Entry, row},
 };
 

@@ -99,7 +99,7 @@ fn targets(config: &Config) -> (Vec<(Target, Duration)>, usize) {
 fn back_ends(config: &Config) -> Vec<(Target, Duration)> {
     let alertmanagers = config.alertmanagers.iter().map(|url| config.alerting.destination(url));
     let webhooks = config.webhooks.iter().map(crate::sink::Webhook::destination);
-    let consul = config.consul.iter().map(crate::source::consul::catalog::Config::destination);
+    let consul = config.consul.iter().map(crate::source::consul::Config::destination);
     let lists = config.discovery.iter().flat_map(|list| match &list.origin {
         Origin::Url(destination) => vec![destination.address()],
         Origin::Etcd(source) => source.etcd.addresses(),

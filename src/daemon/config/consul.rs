@@ -37,10 +37,10 @@ use super::{
 };
 use crate::{
     agent::FileDefinitions,
+    definition::{CheckDefinition, Naming, ServiceDefinition},
     model::{InstanceId, compact::Pairs},
     monitor::checks::{CheckSpec, Instance, Registration},
     probe::{Endpoint, Host},
-    source::consul::{CheckDefinition, Naming, ServiceDefinition},
 };
 
 /// What the meaning of a service file depends on.

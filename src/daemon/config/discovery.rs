@@ -15,8 +15,8 @@ use super::{
 };
 use crate::{
     model::duration::Period,
+    outbound::{etcd, http::Destination},
     probe::{http::Auth, tls},
-    runtime::{etcd, outbound::Destination},
     source::sd::{
         List, Origin, Template,
         etcd::{Prefix, SERVICE_LABEL},

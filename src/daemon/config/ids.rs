@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::HashMap;
-use crate::{model::CheckId, monitor::checks::Definition, source::consul::numbered};
+use crate::{definition::numbered, model::CheckId, monitor::checks::Definition};
 
 /// The ids in use, each with the last number that was appended to it.
 #[derive(Debug, Default)]

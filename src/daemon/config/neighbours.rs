@@ -1,7 +1,7 @@
 //! Validates `datacenter`, `datacenters` and `consul`.
 
 use super::{File, diagnostic::Problem, read::Reader, setting::Setting, tree::Node};
-use crate::{agent::datacenters::validate_name, source::consul::catalog};
+use crate::{outbound::datacenters::validate_name, source::consul};
 
 pub(super) fn validate(reader: &mut Reader<'_>, root: &Node, file: &File) {
     let mut report = |section, key, problem: String| {
@@ -19,7 +19,7 @@ pub(super) fn validate(reader: &mut Reader<'_>, root: &Node, file: &File) {
             report("datacenters", name.as_str(), problem);
         }
     }
-    if let Some(Err(problem)) = file.consul.as_ref().map(catalog::Config::destination) {
+    if let Some(Err(problem)) = file.consul.as_ref().map(consul::Config::destination) {
         report("consul", "", format!("cannot follow Consul: {problem}"));
     }
 }

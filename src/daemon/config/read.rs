@@ -29,8 +29,8 @@ use super::{
     tree::{Entry, Node, Span, Value},
 };
 use crate::{
+    definition::same_key,
     probe::{egress::Policy, exec},
-    source::consul::same_key,
 };
 
 /// Maximum number of errors to find in one value, since each requires deserializing it once more.
@@ -73,7 +73,7 @@ pub(super) struct May<'a> {
     /// Who may define checks that run a program.
     pub exec: exec::Allowed,
     /// The files that checks in Consul's form use for TLS.
-    pub tls: &'a crate::source::consul::CheckTls,
+    pub tls: &'a crate::definition::CheckTls,
 }
 
 /// Reads the trees of one file and collects their problems.

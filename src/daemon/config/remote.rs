@@ -25,8 +25,8 @@ use super::{
 };
 use crate::{
     model::duration::Period,
+    outbound::{etcd, http::Destination},
     probe::{http::Auth, tls},
-    runtime::{etcd, outbound::Destination},
 };
 
 /// The keys that a document may have.

@@ -14,14 +14,14 @@ use tracing::{info, warn};
 use crate::{
     daemon::config::remote::{Origin, RemoteConfig},
     model::clock,
-    runtime::{
+    outbound::{
         etcd::{Follow, Update},
-        metrics::{self, outbound::Outbound},
-        outbound::{
-            self, Client,
+        http::{
+            Client, Error, TIMEOUT,
             exchange::{Call, read_body},
         },
     },
+    runtime::metrics::{self, outbound::Outbound},
 };
 
 /// The label `source` in the metrics of discovery, whose alert tells that fetching fails.
@@ -85,12 +85,12 @@ impl Fetcher {
     /// Follows a key by blocking queries.
     async fn query(&mut self, client: &Client, key: &str, wait: Duration) {
         let key = utf8_percent_encode(key.trim_start_matches('/'), ESCAPED).to_string();
-        let (mut index, longest) = (0, wait + wait / 16 + outbound::TIMEOUT);
+        let (mut index, longest) = (0, wait + wait / 16 + TIMEOUT);
         loop {
             let start = Instant::now();
             let path = format!("/v1/kv/{key}?raw&index={index}&wait={}ms", wait.as_millis());
             let read = read_key(client, Call::get(path, longest));
-            let (next, value) = match timeout(longest + outbound::TIMEOUT, read).await {
+            let (next, value) = match timeout(longest + TIMEOUT, read).await {
                 Ok(Ok(answer)) => answer,
                 Ok(Err(error)) => (0, Err(error.to_string())),
                 Err(_) => (0, Err("the answer does not end".to_owned())),
@@ -157,10 +157,7 @@ impl Fetcher {
 }
 
 /// The index of an answer, or 0, and the value or why there is none.
-async fn read_key(
-    client: &Client,
-    call: Call,
-) -> Result<(u64, Result<Bytes, String>), outbound::Error> {
+async fn read_key(client: &Client, call: Call) -> Result<(u64, Result<Bytes, String>), Error> {
     let response = client.exchange(call).await.map_err(|unanswered| unanswered.error)?;
     let (head, body) = read_body(response).await?.into_parts();
     let index = head.headers.get("x-consul-index").and_then(|it| it.to_str().ok()?.parse().ok());

@@ -1,10 +1,11 @@
-//! The paths that modules had in version 0.1.0, which log filters may use.
+//! The paths that modules had in earlier releases, which log filters may use.
 
-/// The path of a module in version 0.1.0, and its path today. A parent comes before its children.
+/// The path of a module in an earlier release, and its path today. A parent comes before its children.
 const ALIASES: &[(&str, &str)] = &[
     ("agent::brakes", "agent::publish::holds"),
     ("agent::pushed", "agent::passive"),
     ("agent::silence", "agent::ttl_clock"),
+    ("agent::datacenters", "outbound::datacenters"),
     ("api::guard", "api::middleware"),
     ("config", "daemon::config"),
     ("consul", "source::consul"),
@@ -15,7 +16,11 @@ const ALIASES: &[(&str, &str)] = &[
     ("metrics", "runtime::metrics"),
     ("publish", "judge::policy"),
     ("registry", "monitor::checks"),
+    ("runtime::etcd", "outbound::etcd"),
+    ("runtime::outbound", "outbound::http"),
+    ("runtime::traces", "outbound::traces"),
     ("scheduler::shard::beyond", "scheduler::shard::extra"),
+    ("source::consul::catalog", "source::consul"),
     ("tasks", "runtime::tasks"),
     ("telemetry", "runtime::log"),
     ("vantage", "scheduler::canary"),

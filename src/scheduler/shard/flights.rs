@@ -9,8 +9,8 @@ use tracing::error;
 use crate::{
     model::Observation,
     monitor::checks::Check,
+    outbound::traces::Tracer,
     probe::{Poller, Prober, Target, Ticket, http::Ids},
-    runtime::traces::Tracer,
 };
 
 use super::{

@@ -8,11 +8,9 @@ use tracing::debug;
 use crate::{
     model::{Answer, Observation, Outcome},
     monitor::checks::Check,
+    outbound::traces::{Span, Tracer},
     probe::{Prober, http::Ids},
-    runtime::{
-        metrics::histogram::Exemplar,
-        traces::{Span, Tracer},
-    },
+    runtime::metrics::histogram::Exemplar,
 };
 
 /// The ids of the next probe of a check, if it is to be traced. One that follows a failure is.

@@ -15,10 +15,8 @@ use tracing::warn;
 use super::alert::Alert;
 use crate::{
     model::clock::{self, Timestamp},
-    runtime::{
-        metrics::outbound::Outbound as Metrics,
-        outbound::{self, Client, Error},
-    },
+    outbound::http::{Client, Error, date},
+    runtime::metrics::outbound::Outbound as Metrics,
     sink::delivery::{self, Delivery, Receiver},
 };
 
@@ -77,7 +75,7 @@ impl Peer {
             batch.iter().map(|it| it.postable(sent, self.valid_for, used)).collect();
         let body = serde_json::to_vec(&alerts).expect("maps of strings are JSON");
         let headers = self.client.post_json(body).await?;
-        let Some(date) = outbound::date(&headers) else { return Ok(false) };
+        let Some(date) = date(&headers) else { return Ok(false) };
         let found = skew(used, (sent, clock::now()), date);
         if self.skew_ms.swap(found, Relaxed) != found && found != 0 {
             let (receiver, ahead_seconds) = (self.client.name(), found / 1000);

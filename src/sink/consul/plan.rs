@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use crate::source::consul::catalog::{Followed, HealthCheck};
+use crate::source::consul::{Followed, HealthCheck};
 
 /// How soon the same write is made again. It bounds the writes if somebody keeps overwriting ours.
 const REPEAT: Duration = Duration::from_secs(5);

@@ -13,7 +13,7 @@ use tracing::warn;
 use super::{Contents, Template, group::Group};
 use crate::{
     model::limits,
-    runtime::etcd::{Client, Config, Follow, Update, pb},
+    outbound::etcd::{Client, Config, Follow, Update, pb},
 };
 
 /// How long changes are collected, at least and for each known key: every publication goes through

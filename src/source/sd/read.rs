@@ -7,7 +7,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method, header};
 use tokio::task::spawn_blocking;
 
 use super::{Contents, List, Origin, etcd::Registered, group::Group};
-use crate::runtime::{metrics::outbound::Outbound, outbound::Client};
+use crate::{outbound::http::Client, runtime::metrics::outbound::Outbound};
 
 /// Maximum size of a file.
 const MAX_FILE: u64 = 64 << 20;

@@ -16,7 +16,7 @@ use super::{
     revision, sessions,
 };
 use crate::{
-    runtime::etcd::{compare, op, pb},
+    outbound::etcd::{compare, op, pb},
     store::{Change, CheckRef, Index, Key, Row, Tables, folded, tables::Read},
 };
 

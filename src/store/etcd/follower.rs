@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     model::clock::Anchor,
-    runtime::etcd::{Update, pb},
+    outbound::etcd::{Update, pb},
     store::{
         Change, Delta, FIRST_INDEX, Index, Key, Row, Settled, Store, Tables, history::History,
         tables::Trace, tx::Done,

@@ -14,7 +14,7 @@ use tracing::{info, warn};
 
 use super::{CATCH_UP_DEPTH, Failure, Mirror, index};
 use crate::{
-    runtime::etcd::{self, op, pb},
+    outbound::etcd::{self, op, pb},
     store::{Index, Store, WriteError},
 };
 

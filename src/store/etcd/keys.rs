@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::index;
 use crate::{
-    runtime::etcd::pb,
+    outbound::etcd::pb,
     store::{Key, Row, folded, row::Stamp},
 };
 

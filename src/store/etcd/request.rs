@@ -10,7 +10,7 @@ use prost::Message as _;
 
 use super::{Failure, Fence, index, keys::Keys};
 use crate::{
-    runtime::etcd::{self, op, pb},
+    outbound::etcd::{self, op, pb},
     store::Index,
 };
 

@@ -15,7 +15,8 @@ use tracing::{info, warn};
 
 use super::{Failure, Fence, Removal};
 use crate::{
-    runtime::{etcd, metrics},
+    outbound::etcd,
+    runtime::metrics,
     store::{
         Delta, Key, Store, Tables, Tx, WriteError,
         row::{Note, Session},

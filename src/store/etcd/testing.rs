@@ -9,7 +9,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    runtime::etcd::{
+    outbound::etcd::{
         Client,
         testing::{self, Etcd},
     },

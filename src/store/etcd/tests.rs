@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use super::{testing::Replica, *};
 use crate::{
-    runtime::etcd::{compare, op, testing::Etcd},
+    outbound::etcd::{compare, op, testing::Etcd},
     store::{
         Compacted, Key, Tx,
         kv::Entry,

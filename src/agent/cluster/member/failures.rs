@@ -13,7 +13,7 @@ use super::Member;
 use crate::{
     agent::{ALIVE, cluster::Cluster, rows},
     model::clock,
-    runtime::etcd::{compare, op},
+    outbound::etcd::{compare, op},
     store::{
         Key, WriteError,
         etcd::{Fence, Fenced},

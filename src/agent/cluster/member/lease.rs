@@ -11,10 +11,8 @@ use tracing::{info, warn};
 
 use super::{Incarnation, Member, Members, Membership};
 use crate::{
-    runtime::{
-        etcd::{self, Client, compare, op, pb},
-        metrics,
-    },
+    outbound::etcd::{self, Client, compare, op, pb},
+    runtime::metrics,
     store::{Store, WriteError, row::Note},
 };
 

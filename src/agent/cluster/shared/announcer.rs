@@ -13,7 +13,7 @@ use tracing::debug;
 
 use crate::{
     agent::cluster::Cluster,
-    runtime::etcd::{op, pb},
+    outbound::etcd::{op, pb},
 };
 
 /// Most keys and bytes in one transaction, well within etcd's defaults.

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use super::slots::{Assignment, Holder, SLOTS, Slot};
 use crate::{
     judge::quorum::Vote,
-    runtime::etcd::{Update, pb},
+    outbound::etcd::{Update, pb},
 };
 
 /// The names of the keys.

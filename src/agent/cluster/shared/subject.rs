@@ -7,11 +7,11 @@ use arcstr::ArcStr;
 use super::slots::Slot;
 use crate::{
     agent::{Agent, reconcile, refused::Refused, rows, validate},
+    definition::{Context, Naming, Programs, UniqueIds, external},
     judge::Verdict,
     model::{InstanceId, hash},
     monitor::checks::{CheckSpec, Instance, Registration},
     probe::{Endpoint, Host, Target},
-    source::consul::{Context, Naming, Programs, UniqueIds, external},
     store::{
         CheckRef, Tables, folded,
         row::{Node, Origin},

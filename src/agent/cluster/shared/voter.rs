@@ -245,7 +245,7 @@ async fn probe(prober: &impl Prober, target: Target, timeout: Duration) -> Optio
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::source::consul::{CheckDefinition, Naming, Programs, decode_json};
+    use crate::definition::{CheckDefinition, Naming, Programs, decode_json};
 
     const FAILURE: Option<Outcome> = Some(Outcome::Failure(Reason::ConnectionRefused));
 

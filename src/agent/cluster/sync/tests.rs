@@ -6,11 +6,12 @@ use super::*;
 use crate::{
     agent::{
         ALIVE,
-        cluster::{Config, member, member::Membership},
+        cluster::{Config, member::Membership},
         rows,
     },
     model::clock,
-    runtime::{etcd, metrics},
+    outbound::etcd,
+    runtime::metrics,
     store::{
         Store, Tx,
         row::{Check, CheckShape, Extras, Health, Origin, Service, ServiceShape},
@@ -28,7 +29,10 @@ async fn cluster() -> Cluster {
     let config: Config = serde_json::from_value(config).unwrap();
     let node = rows::own_node(&NODE, "id".into(), [10, 0, 0, 1].into());
     let cluster = Cluster {
-        members: Membership::new(member(&node, &config, ([10, 0, 0, 1], 1).into()), "/"),
+        members: Membership::new(
+            crate::agent::cluster::member(&node, &config, ([10, 0, 0, 1], 1).into()),
+            "/",
+        ),
         client: etcd::Client::new(&config.etcd).unwrap(),
         config: Arc::new(config),
         catalog: Arc::new(Store::in_memory()),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::source::consul::{Time, mesh};
+use crate::definition::{Time, mesh};
 
 /// Registers a node, and optionally an instance and checks on it.
 #[derive(Debug, Default, Deserialize)]

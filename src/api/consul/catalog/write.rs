@@ -22,7 +22,7 @@ use crate::{
         error::ApiError,
         state::App,
     },
-    source::consul::{self, mesh},
+    definition::{mesh, validate_meta},
     store::{
         Key, Tables, Tx,
         etcd::{Fence, Removal},
@@ -234,7 +234,7 @@ fn put_service(
         tx.put_limited(kept::tagged(&existing, tags))?;
         return Ok(());
     }
-    consul::validate_meta(&given.meta).map_err(|text| {
+    validate_meta(&given.meta).map_err(|text| {
         let id = &given.id;
         refused(format!("Invalid Service Meta for node {node} and serviceID {id}: {text}"))
     })?;

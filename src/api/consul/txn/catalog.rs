@@ -12,7 +12,7 @@ use crate::{
         auth::{Caller, Denied, Level, Resource},
         consul::catalog::{body::Definition, kept},
     },
-    source::consul::{self, Time, mesh},
+    definition::{Time, mesh, validate_meta},
     store::{
         Index, Key, Row, Tables, Tx, folded,
         row::{
@@ -262,7 +262,7 @@ impl ServiceOp {
         if body.service.is_empty() {
             return Err("Must provide service name with ID".to_owned());
         }
-        consul::validate_meta(&body.meta).map_err(|text| {
+        validate_meta(&body.meta).map_err(|text| {
             format!("Invalid Service Meta for node {} and serviceID {id}: {text}", node.name)
         })?;
         let place = |at: &Address| TaggedAddress { address: at.address.clone(), port: at.port };

@@ -11,11 +11,11 @@ use crate::{
         read::{Fidelity, Ignored, Reader, Reading},
         tree::{Entry, Node},
     },
+    definition::{CheckDefinition, Context, Kind, Naming, Programs},
     judge::Verdict,
     model::duration::Period,
     monitor::checks::CheckSpec,
     probe::egress::Origin,
-    source::consul::{CheckDefinition, Context, Kind, Naming, Programs},
 };
 
 /// The key and the kind of a check that is a shell script, which Consul supported before 1.1.

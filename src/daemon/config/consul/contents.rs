@@ -10,7 +10,7 @@ use crate::{
         read::{Ignored, Reader},
         tree::{self, Entry, Node, Value},
     },
-    source::consul::{CheckDefinition, ServiceDefinition, same_key},
+    definition::{CheckDefinition, ServiceDefinition, same_key},
 };
 
 const KEYS: &[&str] = &["service", "services", "check", "checks"];

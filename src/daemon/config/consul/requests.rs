@@ -16,8 +16,8 @@ use crate::{
         text,
         tree::{self, Entry, Node, Value},
     },
+    definition::{CheckDefinition, ServiceDefinition, decode_json},
     probe::{egress::Policy, exec},
-    source::consul::{CheckDefinition, ServiceDefinition, decode_json},
 };
 
 /// The definitions in service files, in the format of the API.
@@ -48,7 +48,7 @@ impl Requests {
         let may = May {
             egress: &egress,
             exec: exec::Allowed::Api,
-            tls: crate::source::consul::CheckTls::NONE,
+            tls: crate::definition::CheckTls::NONE,
         };
         let reader = &mut Reader { source, dialect: Dialect::Consul, may, problems };
         let root = parse(reader)?;

@@ -13,7 +13,7 @@ use serde::{
 use super::{Dialect, fault::Error, ignored::Ignored};
 use crate::{
     daemon::config::tree::{self, Entry, Node, Value},
-    source::consul::same_key,
+    definition::same_key,
 };
 
 /// Deserializes a node.

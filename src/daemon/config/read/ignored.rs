@@ -9,7 +9,7 @@ use crate::{
         diagnostic::{Location, Problem, Source, nearest},
         tree::{Entry, Span},
     },
-    source::consul::same_key,
+    definition::same_key,
 };
 
 /// Keys of services and checks that Consul knows and rollcall does not use.

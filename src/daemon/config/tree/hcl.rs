@@ -17,7 +17,7 @@ use crate::{
         HashMap, HashSet,
         diagnostic::{Location, Problem, Source},
     },
-    source::consul::same_key,
+    definition::same_key,
 };
 
 /// Maximum size of a file. The parser keeps every space and comment, in many times their size.

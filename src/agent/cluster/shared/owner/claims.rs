@@ -14,7 +14,7 @@ use crate::{
         board::{Board, Claim, Progress, encode},
         slots::Slot,
     },
-    runtime::etcd::{compare, op, pb},
+    outbound::etcd::{compare, op, pb},
 };
 
 /// Most slots and streaks in one transaction, well within etcd's defaults.

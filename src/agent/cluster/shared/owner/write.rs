@@ -34,7 +34,7 @@ use crate::{
     judge::{Verdict, policy::HeldBy},
     model::{CheckId, Transition, clock},
     monitor::{checks::Registration, state::Stats},
-    runtime::etcd::{compare, op},
+    outbound::etcd::{compare, op},
     store::{
         Key, Tables, Tx, WriteError,
         etcd::{Failure, Fence, Fenced},

@@ -13,14 +13,14 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use tracing::debug;
 
-use super::{Agent, DATACENTER};
 use crate::{
+    outbound::http::{Client, Destination, exchange::Call},
     probe::{http::Auth, tls},
-    runtime::{
-        metrics::outbound::{Outbound, Series},
-        outbound::{Client, Destination, exchange::Call},
-    },
+    runtime::metrics::outbound::{Outbound, Series},
 };
+
+/// The default name of the data centre.
+pub const DATACENTER: &str = "dc1";
 
 /// Marks a request that another daemon has forwarded. It is not forwarded again.
 pub(crate) const FORWARDED: HeaderName = HeaderName::from_static("x-rollcall-forwarded");
@@ -152,13 +152,5 @@ impl Remote {
             }
         }
         None
-    }
-}
-
-impl Agent {
-    /// Returns the agent as one of a data centre among these.
-    #[must_use]
-    pub(crate) fn within(self, datacenters: Datacenters) -> Self {
-        Self { datacenters: datacenters.into(), ..self }
     }
 }

@@ -7,9 +7,9 @@ use serde::Deserialize;
 use url::form_urlencoded;
 
 use crate::{
+    definition::external::EXTERNAL_NODE,
+    outbound::http::Destination,
     probe::{http::Auth, tls},
-    runtime::outbound::Destination,
-    source::consul::external::EXTERNAL_NODE,
 };
 
 /// A Consul whose external nodes are probed. See [Beside Consul](consul.md#beside-consul).

@@ -44,7 +44,7 @@ pub(crate) fn definition(json: &[u8]) -> Result<Option<CheckDefinition>, Invalid
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::source::consul::Kind;
+    use crate::definition::Kind;
 
     #[test]
     fn only_probes_over_the_network_are_taken() {

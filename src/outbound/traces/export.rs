@@ -24,10 +24,9 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::{Settings, Tracer, Transport};
-use crate::runtime::{
-    build,
-    metrics::outbound::Outbound as Metrics,
-    outbound::{Client, Error},
+use crate::{
+    outbound::http::{Client, Error},
+    runtime::{build, metrics::outbound::Outbound as Metrics},
 };
 
 /// How many probes and requests may wait for export.
@@ -140,7 +139,7 @@ impl Exporter {
         self.queue.recv_many(&mut traces, BATCH).await;
         let spans: Vec<_> = traces.into_iter().flatten().collect();
         // A gRPC channel would stay with its server for ever.
-        if self.otlp.1.elapsed() >= crate::runtime::outbound::MAX_CONNECTION_AGE {
+        if self.otlp.1.elapsed() >= crate::outbound::http::MAX_CONNECTION_AGE {
             self.otlp = (connect(self.protocol, &self.client, &self.resource)?, Instant::now());
         }
         let attempt = || async {

@@ -22,7 +22,7 @@ thread_local! {
 
 /// Prepares a probe, or returns an identical one that is in use. A probe follows the changes of
 /// its files, so it is never out of date.
-pub(super) fn probe(spec: Spec, origin: Origin) -> Result<Arc<Probe>, PrepareError> {
+pub(crate) fn probe(spec: Spec, origin: Origin) -> Result<Arc<Probe>, PrepareError> {
     LATEST.with_borrow_mut(|latest| {
         let same = latest.iter().position(|(held, by, _)| *by == origin && *held == spec);
         let same = same.and_then(|place| latest.remove(place));

@@ -14,19 +14,17 @@ use tracing::warn;
 
 use super::SOURCE;
 use crate::{
+    definition::{
+        CheckDefinition, CheckTls, Context, Kind, Naming, Programs,
+        check::set,
+        external::{self, EXTERNAL_PROBE, NODE_CHECK},
+        prepared,
+    },
     judge::{Thresholds, Verdict},
     model::{CheckKey, InstanceId, Pace, Schedule, clock::Timestamp},
     monitor::checks::{CheckSpec, Definition, Instance, Registration, discovered},
     probe::{Endpoint, Host, egress::Origin, parse_url},
-    source::{
-        Discovered,
-        consul::{
-            CheckDefinition, CheckTls, Context, Kind, Naming, Programs,
-            check::set,
-            external::{self, EXTERNAL_PROBE, NODE_CHECK},
-            prepared,
-        },
-    },
+    source::Discovered,
 };
 
 /// The service of the checks that belong to a node.

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use crate::{probe::tls, runtime::outbound::Destination};
+use crate::{outbound::http::Destination, probe::tls};
 
 /// How to reach an etcd cluster.
 #[derive(Debug, Clone, PartialEq, Default, Deserialize, JsonSchema)]

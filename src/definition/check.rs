@@ -317,7 +317,7 @@ impl CheckDefinition {
 }
 
 /// The duration, with zero treated as absent.
-pub(super) fn set(time: Option<Time>) -> Option<Duration> {
+pub(crate) fn set(time: Option<Time>) -> Option<Duration> {
     time.filter(|time| !time.is_zero()).map(|time| time.0)
 }
 

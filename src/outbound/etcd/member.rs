@@ -20,7 +20,7 @@ use super::{
         watch_client::WatchClient,
     },
 };
-use crate::runtime::outbound::Destination;
+use crate::outbound::http::Destination;
 
 const CONNECT: Duration = Duration::from_secs(2);
 /// etcd hashes the password with bcrypt, and then writes to its log.

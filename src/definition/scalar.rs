@@ -107,7 +107,7 @@ pub(super) mod parsed {
     use super::{Deserializer, Serializer, Spelled, text};
 
     #[expect(clippy::ref_option, reason = "serde calls it so")]
-    pub(in crate::source::consul) fn serialize<T: Spelled, S: Serializer>(
+    pub(in crate::definition) fn serialize<T: Spelled, S: Serializer>(
         value: &Option<T>,
         serializer: S,
     ) -> Result<S::Ok, S::Error> {
@@ -117,7 +117,7 @@ pub(super) mod parsed {
         }
     }
 
-    pub(in crate::source::consul) fn deserialize<'de, T: Spelled, D: Deserializer<'de>>(
+    pub(in crate::definition) fn deserialize<'de, T: Spelled, D: Deserializer<'de>>(
         deserializer: D,
     ) -> Result<Option<T>, D::Error> {
         text(deserializer)?.as_deref().map(T::read).transpose()

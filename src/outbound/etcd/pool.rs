@@ -14,7 +14,7 @@ use super::{
     error::Failure,
     member::{Connection, Member, within},
 };
-use crate::runtime::outbound::Destination;
+use crate::outbound::http::Destination;
 
 /// One connection to each member.
 #[derive(Debug)]

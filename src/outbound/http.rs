@@ -31,13 +31,13 @@ mod retry;
 mod tests;
 
 use self::{breaker::Breaker, connector::Connector};
-use super::{build, metrics::outbound::Outbound as Metrics, printable};
 use crate::{
     model::clock::Timestamp,
     probe::{
         http::{Auth, User},
         tls,
     },
+    runtime::{build, metrics::outbound::Outbound as Metrics, printable},
 };
 
 /// The timeout of one attempt, unless a destination has its own.

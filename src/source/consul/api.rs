@@ -9,12 +9,12 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::time::sleep;
 
-use crate::runtime::{
-    metrics::outbound::Outbound,
-    outbound::{
+use crate::{
+    outbound::http::{
         Client, Destination, Error, TIMEOUT,
         exchange::{Call, read_body},
     },
+    runtime::metrics::outbound::Outbound,
 };
 
 /// How long a query blocks: less than load balancers leave a connection idle.

@@ -7,7 +7,7 @@ use std::{num::NonZeroU32, path::PathBuf, time::Duration};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{model::share::Share, probe::tls, runtime::outbound::Destination};
+use crate::{model::share::Share, outbound::http::Destination, probe::tls};
 
 /// Traces of probes and API requests. See [Traces](traces.md).
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]

@@ -31,10 +31,10 @@ mod export;
 use self::config::Settings;
 pub use self::config::{Config, Transport};
 pub(crate) use self::export::start;
-use super::build;
 use crate::{
     model::{clock::Timestamp, share::Share},
     probe::http::Ids,
+    runtime::build,
 };
 
 /// Decides what is traced, and queues spans for export. Clones share the limits and the queue.
