@@ -1,9 +1,9 @@
 //! The HTTP, gRPC and DNS listeners and everything they serve.
 //!
-//! Handlers read from the [`View`] and never probe themselves; a probe requested by a client runs
+//! Handlers read from the [`DaemonView`] and never probe themselves; a probe requested by a client runs
 //! through [`OnDemand`], which the daemon provides. They change state only through the agent
 //! (registrations with this daemon), the store (entries that others are responsible for) and the
-//! daemon's own controls ([`ReloadHandle`], [`View::leave`]).
+//! daemon's own controls ([`ReloadHandle`], [`DaemonView::leave`]).
 //!
 //! [`serve::http`] and [`serve::grpc`] each run one listener until told to stop.
 
@@ -17,12 +17,14 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    agent::Agent,
+    agent::{Agent, register::Refused, upkeep::TagExpiry},
+    cluster::{Cluster, shared::SharedChecks},
     judge::self_health::SelfHealth,
     model::clock::Timestamp,
     monitor::{checks::CheckTable, events},
+    outbound::datacenters::Datacenters,
     runtime::{log::Streams, metrics},
-    store::{Store, expiry::Renewer},
+    store::{Store, Tables, expiry::Renewer},
 };
 
 mod accept;
@@ -59,9 +61,12 @@ mod web;
 #[cfg(any(test, fuzzing))]
 pub use self::consul::fuzz;
 
+pub(crate) use listen::Listeners;
 pub use listen::{Binding, Listen};
 pub use on_demand::{OnDemand, PendingProbe};
 pub use web::StatusPage;
+
+pub use crate::compat::view::View;
 
 #[doc(hidden)]
 pub use self::{OnDemand as Asking, PendingProbe as Asked};
@@ -135,51 +140,64 @@ impl Limits {
 
 /// The state the API serves: handles to data that other modules own.
 #[derive(Debug, Clone)]
-pub struct View {
+pub(crate) struct DaemonView {
     /// The name of this node in the Consul API.
-    pub node_name: ArcStr,
+    pub(crate) node_name: ArcStr,
     /// The address of this node in the Consul API; never an unspecified one such as `0.0.0.0`.
-    pub node_address: IpAddr,
+    pub(crate) node_address: IpAddr,
     /// Manages what is registered with this daemon.
-    pub agent: Arc<Agent>,
+    pub(crate) agent: Arc<Agent>,
     /// What this daemon has on its disk. Unless it is in a cluster, that is also the catalog, as
     /// published to consumers.
-    pub store: Arc<Store>,
+    pub(crate) store: Arc<Store>,
     /// Renews sessions.
-    pub leases: Renewer,
+    pub(crate) leases: Renewer,
     /// The known instances and their observed statuses.
-    pub registry: Arc<CheckTable>,
+    pub(crate) check_table: Arc<CheckTable>,
     /// Recent transitions.
-    pub events: events::Log,
+    pub(crate) events: events::Log,
     /// Live streams of the daemon's own log.
-    pub log: Streams,
+    pub(crate) log: Streams,
     /// Metrics about the daemon itself.
-    pub metrics: metrics::Daemon,
+    pub(crate) metrics: metrics::Daemon,
     /// How far the daemon trusts itself.
-    pub doubt: SelfHealth,
+    pub(crate) self_health: SelfHealth,
     /// Runs single probes requested through the API.
-    pub asking: OnDemand,
+    pub(crate) on_demand: OnDemand,
     /// Settings of `/metrics`.
-    pub metrics_config: metrics::Config,
+    pub(crate) metrics_config: metrics::Config,
     /// Whether the daemon is ready.
-    pub readiness: watch::Receiver<Readiness>,
+    pub(crate) readiness: watch::Receiver<Readiness>,
     /// Cancelled to stop the daemon.
-    pub leave: CancellationToken,
+    pub(crate) leave: CancellationToken,
     /// Requests a configuration reload.
-    pub reload: ReloadHandle,
+    pub(crate) reload: ReloadHandle,
     /// Who may do what.
-    pub access: auth::Access,
+    pub(crate) access: auth::Access,
     /// Traces requests, if traces are on.
-    pub tracer: Option<crate::outbound::traces::Tracer>,
+    pub(crate) tracer: Option<crate::outbound::traces::Tracer>,
     /// When the daemon started.
-    pub started: Timestamp,
+    pub(crate) started: Timestamp,
+    /// Unknown if the API is served by another program.
+    pub(crate) listeners: Option<Listeners>,
+    pub(crate) datacenters: Arc<Datacenters>,
+    /// `None` if the daemon is alone.
+    pub(crate) cluster: Option<Cluster>,
+    pub(crate) shared: Option<Arc<SharedChecks>>,
+    pub(crate) tag_expiry: Arc<TagExpiry>,
 }
 
-impl View {
+impl DaemonView {
     /// What consumers see, with keys and sessions: a mirror of etcd in a cluster, otherwise
-    /// [`View::store`].
+    /// [`DaemonView::store`].
     pub(crate) const fn catalog(&self) -> &Arc<Store> {
         &self.leases.store
+    }
+
+    /// Rejects a check that has just been put into the catalog if a cluster would have to probe it, but
+    /// cannot.
+    fn admit(&self, tables: &Tables, node: &str, check: &str) -> Result<(), Refused> {
+        self.shared.as_ref().map_or(Ok(()), |shared| shared.admit(tables, node, check))
     }
 }
 

@@ -3,8 +3,10 @@
 
 #![allow(missing_docs, reason = "the items are documented where they are defined")]
 
+mod forwarders;
 mod methods;
 pub(crate) mod moved;
+pub(crate) mod view;
 
 pub use crate::{
     daemon::config,

@@ -22,7 +22,7 @@ use tracing::{error, info, warn};
 pub(crate) mod blackbox;
 pub(crate) mod cluster;
 pub mod config;
-mod consul;
+
 mod core;
 mod dns;
 mod filters;
@@ -125,6 +125,13 @@ pub enum Fault {
     State(#[source] checkpoint::Error),
 }
 
+impl Fault {
+    /// Makes the fault of a part that cannot start.
+    fn of(name: &'static str) -> impl FnOnce(String) -> Self {
+        move |said| Self::Failed { name, said }
+    }
+}
+
 /// How a daemon stopped after being told to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stopped {
@@ -194,21 +201,20 @@ impl Daemon {
         let mut tasks = Tasks::default();
         let (mut core, commands) = Core::new(&config, store).await?;
         sinks::start(&mut core, &config, &reloader, &stops.listening, &mut tasks).await?;
-        if let Ok(bound) = bound {
-            core.agent.set_listeners(listeners::described(&config, bound));
-        }
-        let Receivers { probed, pushed, heard, sessions } = commands;
+        let listeners = bound.ok().map(|bound| listeners::described(&config, bound));
+        let Receivers { probed, pushed, heartbeats, sessions } = commands;
         let pulse = core.start_scheduler(&config, probed, &stops, &mut tasks)?;
         core.start_canary(&config, stops.listening.clone(), &mut tasks)?;
-        core.start_agent(&config, (pushed, heard), &mut store_writer, (&stops, &mut tasks)).await?;
+        core.start_agent(&config, (pushed, heartbeats), &mut store_writer, (&stops, &mut tasks))
+            .await?;
         let address = http.local_addr().unwrap_or(config.listen.http);
-        cluster::start(&mut core, &config, address, &stops, &mut tasks)?;
+        cluster::start(&mut core, address, &stops, &mut tasks)?;
         let (reload, requests) = api::reload_channel();
         reloader.supply_status_page(&reload, &config);
         let (view, limits) =
-            (core.view(&config, reloader.streams(), reload), config.limits.clone());
+            (core.view(&config, reloader.streams(), reload, listeners), config.limits.clone());
         let end = || stops.listening.clone();
-        let tls = listeners::Tls::start(&config, &core.metrics, end(), &mut tasks)?;
+        let tls = listeners::Tls::start(&config, &core.metrics, &end(), &mut tasks)?;
         let (http, grpc) = (tls.on(Port::Http, http), tls.on(Port::Grpc, grpc));
         tasks.spawn("http", api::serve::http_on(http, view.clone(), limits.clone(), end()));
         if let Some(open) = metrics.map(|socket| tls.on(Port::Metrics, socket)) {
@@ -224,17 +230,16 @@ impl Daemon {
         tasks.spawn("saver", saver.clone().run());
         tasks.spawn("watchdog", systemd::watchdog(pulse, end()));
         let grace = config.grace_period;
-        let mut sources = Sources::start(&core, &config, metrics_port, &end(), &mut tasks).await?;
+        let mut sources = Sources::start(&core, &config, metrics_port, end(), &mut tasks).await?;
         reloader.control(core.access.clone());
         reloader.share_by(sources.sharding.take(), core.leave.clone());
         let sampling = sampler::run(Arc::clone(&core.check_table), config.data_dir.clone(), end());
-        reloader.begin((&core.agent, &core.check_table), &core.metrics, config).await;
-        Box::pin(reloader.start_remote(&core, end(), &mut tasks)).await;
+        reloader.begin(&core.reloaded(), config).await;
+        Box::pin(reloader.start_remote(&core, &end(), &mut tasks)).await;
         tasks.spawn("availability", sampling);
-        let (agent, metrics) = (Arc::clone(&core.agent), core.metrics.clone());
-        tasks.spawn("reloader", reloader.run((agent, metrics), requests, hang_up, end()));
+        tasks.spawn_until(&end(), "reloader", reloader.run(core.reloaded(), requests, hang_up));
         cluster::introduce(&core).await;
-        sources.await_lists(&core, end(), &mut tasks);
+        sources.await_lists(&mut tasks);
         systemd::ready();
 
         let fault = supervise(&mut tasks, &mut stop, &core.leave).await;

@@ -50,6 +50,8 @@ pub mod source;
 pub mod agent;
 pub mod sink;
 
+mod cluster;
+
 pub mod api;
 
 pub mod daemon;

@@ -5,6 +5,7 @@ pub(crate) mod files;
 pub mod log;
 pub mod metrics;
 pub(crate) mod printable;
+pub(crate) mod refreshes;
 pub mod tasks;
 
 #[doc(hidden)]

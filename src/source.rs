@@ -1,7 +1,7 @@
 //! Sources of instances other than the configuration and the API.
 //!
-//! A source lists what exists, follows it, and says so in `Change`s, which the agent applies.
-//! It owns its instances: no other source, and no reload of the configuration, removes them.
+//! A `feed::Source` lists what exists, and its `Feed` turns the lists into `Change`s for the agent.
+//! A source owns its instances: no other source, and no reload of the configuration, removes them.
 
 use std::collections::BTreeMap;
 
@@ -11,6 +11,7 @@ use crate::{
 };
 
 pub mod consul;
+pub(crate) mod feed;
 pub mod kubernetes;
 pub mod sd;
 pub(crate) mod sharding;
@@ -50,13 +51,13 @@ pub(crate) enum Change {
 
 /// Turns successive complete lists into changes.
 #[derive(Debug, Default)]
-pub(crate) struct Differ {
+struct Differ {
     last: Option<BTreeMap<InstanceId, Discovered>>,
 }
 
 impl Differ {
     /// The changes since the last list; a [`Change::Reset`] for the first.
-    pub(crate) fn changes(&mut self, list: Vec<Discovered>) -> Vec<Change> {
+    fn changes(&mut self, list: Vec<Discovered>) -> Vec<Change> {
         let now: BTreeMap<_, _> = list.into_iter().map(|one| (one.id().clone(), one)).collect();
         let mut changes = Vec::new();
         if let Some(last) = &self.last {
@@ -75,12 +76,11 @@ impl Differ {
         changes
     }
 
-    /// Like [`Differ::changes`], but a reset instead of many changes, each of which is a write.
-    pub(crate) fn changes_or_reset(&mut self, list: Vec<Discovered>) -> Vec<Change> {
-        const MOST: usize = 64;
+    /// Like [`Differ::changes`], but a reset instead of more than `most` changes.
+    fn changes_or_reset(&mut self, list: Vec<Discovered>, most: usize) -> Vec<Change> {
         let changes = self.changes(list);
         match &self.last {
-            Some(all) if changes.len() > MOST => {
+            Some(all) if changes.len() > most => {
                 vec![Change::Reset(all.values().cloned().collect())]
             }
             Some(_) | None => changes,
@@ -88,7 +88,7 @@ impl Differ {
     }
 
     /// Makes the next list count as the first.
-    pub(crate) fn forget(&mut self) {
+    fn forget(&mut self) {
         self.last = None;
     }
 }

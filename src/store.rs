@@ -310,7 +310,7 @@ impl Store {
         &self,
         change: impl FnOnce(&mut Tx<'_>) -> Result<T, E>,
     ) -> Result<T, E> {
-        if self.is_shared() {
+        if self.is_mirror() {
             return Err(WriteError(Arc::new(etcd::Mirrored)).into());
         }
         match self.apply(change) {

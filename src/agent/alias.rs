@@ -11,8 +11,9 @@ use std::{borrow::Cow, collections::HashSet};
 use arcstr::ArcStr;
 
 pub(super) use self::followers::Aliases;
-use super::{ALIVE, key, rows};
+use super::{ALIVE, rows};
 use crate::{
+    agent::rows::key,
     model::{InstanceId, limits::MAX_ALIASES_RESOLVED},
     probe::Alias,
     store::{CheckRef, Tables, folded, row::Health},

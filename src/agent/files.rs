@@ -13,8 +13,9 @@ use std::{
 
 use arcstr::ArcStr;
 
-use super::{Agent, rows, sidecar, validate};
+use super::{rows, sidecar, validate};
 use crate::{
+    agent::Reconciler,
     definition::{CheckDefinition, Programs, ServiceDefinition, Time, UniqueIds},
     model::{CheckKey, InstanceId, clock::Timestamp},
     monitor::checks::{CheckSpec, Instance},
@@ -132,7 +133,7 @@ impl FileDefinitions {
     }
 
     /// The row of a configured instance.
-    pub(super) fn service_row(&self, node: &ArcStr, instance: &Instance) -> Service {
+    pub(crate) fn service_row(&self, node: &ArcStr, instance: &Instance) -> Service {
         let file = self.services.get(&instance.id).filter(|file| file.instance == *instance);
         let row = file.and_then(|file| rows::registered(node, &file.definition, 0));
         let Some((file, mut row)) = file.zip(row) else { return rows::service(node, instance) };
@@ -146,7 +147,7 @@ impl FileDefinitions {
     }
 
     /// The row of a configured check, before its first result.
-    pub(super) fn check_row(
+    pub(crate) fn check_row(
         &self,
         node: &ArcStr,
         instance: &Instance,
@@ -165,8 +166,8 @@ impl FileDefinitions {
     }
 }
 
-impl Agent {
-    /// Sets what service files define. The next [`Agent::configure`] applies it.
+impl Reconciler {
+    /// Sets what service files define. The next [`Self::configure`] applies it.
     pub(crate) fn define(&self, definitions: FileDefinitions) {
         *self.files.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(definitions);
     }
@@ -186,35 +187,40 @@ impl Agent {
 
     /// Makes the rows of the node's configured checks match the service files. Returns the instances
     /// to schedule anew, among them the node as the empty id.
-    pub(super) async fn keep_node_checks(&self) -> Result<BTreeSet<ArcStr>, WriteError> {
+    pub(super) async fn store_node_checks(&self) -> Result<BTreeSet<ArcStr>, WriteError> {
         let files = self.files();
-        let had_some =
-            self.store.read().node_checks(&self.node).any(|row| row.origin == Origin::Config);
+        let had_some = self
+            .local
+            .store
+            .read()
+            .node_checks(&self.local.node)
+            .any(|row| row.origin == Origin::Config);
         if !had_some && files.node_checks.is_empty() {
             return Ok(BTreeSet::new());
         }
-        self.store.write(|tx| Ok(self.put_node_checks(tx, &files))).await
+        self.local.store.write(|tx| Ok(self.put_node_checks(tx, &files))).await
     }
 
     fn put_node_checks(&self, tx: &mut Tx<'_>, files: &FileDefinitions) -> BTreeSet<ArcStr> {
         let mut changed = BTreeSet::from([ArcStr::new()]);
-        let Some(node) = tx.node(&self.node).and_then(|node| rows::node_instance(node)) else {
+        let Some(node) = tx.node(&self.local.node).and_then(|node| rows::node_instance(node))
+        else {
             return changed;
         };
         let runs = files.node_checks.values().map(|(spec, _)| spec.definition.id.shared());
         let mut taken: UniqueIds = runs.collect();
         for (id, (spec, written)) in &files.node_checks {
-            let row = written.apply(rows::check(&self.node, &node, spec, tx.now()));
-            let existing = tx.check(&self.node, id);
+            let row = written.apply(rows::check(&self.local.node, &node, spec, tx.now()));
+            let existing = tx.check(&self.local.node, id);
             changed.extend(existing.as_ref().map(|existing| existing.service.clone()));
             if existing.is_none()
                 && let Some(Passive::Ttl(ttl)) = spec.definition.probe.pushed()
             {
-                self.store_heard(tx, id, ttl);
+                self.ttl_clock.store(tx, id, ttl);
             }
             tx.put(rows::going_on(Check { service: ArcStr::new(), ..row }, existing.as_ref()));
         }
-        let others = tx.node_checks(&self.node).filter(|row| !row.run.is_empty());
+        let others = tx.node_checks(&self.local.node).filter(|row| !row.run.is_empty());
         let others = others.filter(|row| !files.node_checks.contains_key(&*row.id()));
         for row in others.map(CheckRef::unpack).collect::<Vec<_>>() {
             if row.origin == Origin::Config {

@@ -30,7 +30,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 /// Copies transitions from the event log to the store.
 #[derive(Debug)]
-pub(super) struct History {
+pub(crate) struct History {
     store: Arc<Store>,
     events: events::Log,
     /// The sequence number up to which transitions are stored.
@@ -57,7 +57,12 @@ impl History {
     /// Stores all transitions after this sequence number until `stop`, and then those that remain.
     /// After a failed write they are read from the event log again, which keeps as many as are
     /// stored.
-    pub(super) async fn run(&self, mut written: u64, capacity: usize, stop: CancellationToken) {
+    pub(crate) async fn run(
+        self: Arc<Self>,
+        mut written: u64,
+        capacity: usize,
+        stop: CancellationToken,
+    ) {
         if capacity == 0 {
             return stop.cancelled().await;
         }

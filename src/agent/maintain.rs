@@ -38,44 +38,44 @@ impl Agent {
     /// Puts an instance into maintenance with a reason, or ends its maintenance with `None`. As in
     /// Consul, the first reason stays until the maintenance ends.
     pub async fn maintain(&self, id: &str, reason: Option<ArcStr>) -> Result<(), Unmaintained> {
-        let existing = self.store.read().instance(&self.node, id).map(|row| row.origin);
-        if let Some(origin) = existing.filter(|_| self.check_table.instance(id).is_none()) {
-            self.awake(id, origin).await;
+        let existing = self.local.store.read().instance(&self.local.node, id).map(|row| row.origin);
+        if let Some(origin) = existing.filter(|_| self.local.check_table.instance(id).is_none()) {
+            self.reconciler.awake(id, origin).await;
         }
-        let _turn = self.turn.write().await;
-        let written = self.store.write(|tx| {
-            let existing = tx.instance(&self.node, id).filter(|row| row.origin.is_local());
+        let _turn = self.reconciler.turn.write().await;
+        let written = self.local.store.write(|tx| {
+            let existing = tx.instance(&self.local.node, id).filter(|row| row.origin.is_local());
             if existing.is_none() {
                 return Err(UnknownInstance(id.to_owned()).into());
             }
             let reason = self.first_reason(tx, id, reason);
-            self.put_maintenance(tx, id, reason.as_ref());
+            put(tx, self.node(), id, reason.as_ref());
             Ok::<_, Unmaintained>(reason)
         });
         let reason = written.await?;
         // If the check table does not know the instance, there is nothing to update.
-        drop(self.check_table.maintain(id, reason).await);
+        drop(self.local.check_table.maintain(id, reason).await);
         Ok(())
     }
 
     /// Puts the whole node into maintenance with a reason, or ends it with `None`. The first reason
     /// stays until then.
     pub async fn maintain_node(&self, reason: Option<ArcStr>) -> Result<(), WriteError> {
-        let _turn = self.turn.write().await;
-        let written = self.store.write(|tx| {
+        let _turn = self.reconciler.turn.write().await;
+        let written = self.local.store.write(|tx| {
             let reason = self.first_reason(tx, "", reason);
-            self.put_maintenance(tx, "", reason.as_ref());
+            put(tx, self.node(), "", reason.as_ref());
             Ok::<_, WriteError>(reason)
         });
         let reason = written.await?;
-        self.check_table.maintain_node(reason).await;
+        self.local.check_table.maintain_node(reason).await;
         Ok(())
     }
 
     /// Ends the maintenance of an instance, if it is in maintenance by itself.
     pub async fn end_instance_maintenance(&self, instance: &str) -> Result<(), Refused> {
         let check = check_id(instance);
-        let is_out = self.store.read().check(&self.node, &check).is_some();
+        let is_out = self.local.store.read().check(&self.local.node, &check).is_some();
         match if is_out { self.end_maintenance(&check).await } else { Ok(()) } {
             // Another client has ended it meanwhile, or deregistered the instance.
             Err(Refused::UnknownCheck(_)) => Ok(()),
@@ -85,7 +85,7 @@ impl Agent {
 
     /// The reason of maintenance that has begun already, or else this one.
     fn first_reason(&self, tx: &Tx<'_>, id: &str, reason: Option<ArcStr>) -> Option<ArcStr> {
-        let existing = tx.check(&self.node, &check_id(id));
+        let existing = tx.check(&self.local.node, &check_id(id));
         reason.map(|reason| existing.map_or(reason, |existing| existing.notes.clone()))
     }
 
@@ -102,54 +102,55 @@ impl Agent {
 
     /// Restores the check table's copy from the rows. Call it before anything is registered.
     pub(super) fn restore_maintenance(&self) {
-        let tables = self.store.read();
+        let tables = self.local.store.read();
         // Once there are rows, they replace what the state file says, which may be out of date.
         if tables.note(rows::NODE_ID).is_some() {
-            self.check_table.forget_maintenance();
+            self.local.check_table.forget_maintenance();
         }
         // The daemon may have had another name, under which its rows still are.
         let id = tables.note(rows::NODE_ID).map(|note| &note.text);
-        let names = tables.nodes().filter(|node| Some(&node.id) == id || node.name == self.node);
+        let names =
+            tables.nodes().filter(|node| Some(&node.id) == id || node.name == self.local.node);
         let names: Vec<_> = names.map(|node| node.name.clone()).collect();
         let node = names.iter().find_map(|name| tables.check_ref(name, NODE_MAINTENANCE));
         let node = node.map(|row| row.notes.clone());
         let checks = names.iter().flat_map(|name| tables.each_check_on(name));
         let instances: Vec<_> = taken_out(checks).collect();
         drop(tables);
-        self.check_table.take_out(node, instances);
+        self.local.check_table.take_out(node, instances);
     }
+}
 
-    /// Writes or deletes the maintenance check of an instance, or of the node if the id is empty.
-    pub(super) fn put_maintenance(&self, tx: &mut Tx<'_>, id: &str, reason: Option<&ArcStr>) {
-        let Some(reason) = reason else {
-            let key = Key::Check(self.node.clone(), check_id(id).into());
-            tx.delete(key);
-            return;
-        };
-        let row = self.maintenance(id, reason, tx.now());
-        let since = tx.check(&self.node, &row.id).map_or(row.since, |existing| existing.since);
-        tx.put(Check { since, ..row });
-    }
+/// Writes or deletes the maintenance check of an instance, or of the node if the id is empty.
+pub(super) fn put(tx: &mut Tx<'_>, node: &ArcStr, id: &str, reason: Option<&ArcStr>) {
+    let Some(reason) = reason else {
+        let key = Key::Check(node.clone(), check_id(id).into());
+        tx.delete(key);
+        return;
+    };
+    let row = row(node, id, reason, tx.now());
+    let since = tx.check(node, &row.id).map_or(row.since, |existing| existing.since);
+    tx.put(Check { since, ..row });
+}
 
-    fn maintenance(&self, id: &str, reason: &ArcStr, now: Timestamp) -> Check {
-        let name = if id.is_empty() { "Node Maintenance Mode" } else { "Service Maintenance Mode" };
-        let shape = CheckShape {
-            node: self.node.clone(),
-            name: name.into(),
-            notes: reason.clone(),
-            kind: rows::MAINTENANCE.into(),
-            origin: Origin::Agent,
-            ..CheckShape::default()
-        };
-        Check {
-            id: check_id(id).into(),
-            service: id.into(),
-            status: Health::Critical,
-            judged: true,
-            since: now.millis(),
-            shape: shape.into(),
-            ..Check::default()
-        }
+fn row(node: &ArcStr, id: &str, reason: &ArcStr, now: Timestamp) -> Check {
+    let name = if id.is_empty() { "Node Maintenance Mode" } else { "Service Maintenance Mode" };
+    let shape = CheckShape {
+        node: node.clone(),
+        name: name.into(),
+        notes: reason.clone(),
+        kind: rows::MAINTENANCE.into(),
+        origin: Origin::Agent,
+        ..CheckShape::default()
+    };
+    Check {
+        id: check_id(id).into(),
+        service: id.into(),
+        status: Health::Critical,
+        judged: true,
+        since: now.millis(),
+        shape: shape.into(),
+        ..Check::default()
     }
 }
 

@@ -8,17 +8,15 @@
 //! publishes it.
 //! The same goes for the last output of a probe in favour of a status, if later ones are not.
 
-use std::time::Duration;
-
 use arcstr::ArcStr;
 
-use super::{Agent, output};
+use super::output;
 use crate::{
     judge::{Machine, Maintenance, Streak, Verdict},
-    model::{CheckKey, clock::Timestamp},
+    model::clock::Timestamp,
     monitor::state::Stats,
     store::{
-        Key, Tx, WriteError,
+        Key, Tx,
         row::{Check, Note},
     },
 };
@@ -70,47 +68,15 @@ pub(super) fn streak(mark: &str, verdict: Verdict) -> Option<(Streak, Timestamp)
     Some((streak.with_gap(gap), last))
 }
 
-impl Agent {
-    /// Stores a heartbeat: what the check says now, unless its row shows that already, and when it was
-    /// heard of, if its time to live is long. Returns once everything this has changed or relied on
-    /// is on disk.
-    pub(super) async fn keep_heartbeat(
-        &self,
-        id: &str,
-        key: &CheckKey,
-        ttl: Duration,
-    ) -> Result<(), WriteError> {
-        let written = self.store.write(|tx| {
-            let row = tx.check(&self.node, id);
-            // Read here, since there may have been later heartbeats.
-            let output = self
-                .check_table
-                .check(key)
-                .and_then(|check| self.publisher.output(&check, &check.slot.read()));
-            if let (Some(row), Some(output)) = (row, output) {
-                // An equal note may still be on its way to the disk. Replacing it makes this a change
-                // of its own, which is waited for.
-                forget_output(tx, id);
-                if row.text() != output {
-                    keep_output(tx, id, &output);
-                }
-            }
-            self.store_heard(tx, id, ttl);
-            Ok(())
-        });
-        written.await
-    }
-
-    /// Publishes what was reported before a restart and not published any more.
-    pub(super) fn publish_pending_output(&self, tx: &mut Tx<'_>) {
-        let text: Vec<_> = tx.notes(PENDING_OUTPUT).cloned().collect();
-        for note in text {
-            let id = note.name.strip_prefix(PENDING_OUTPUT).unwrap_or_default();
-            if let Some(row) = tx.check(&self.node, id) {
-                let output = output::with_text(&row, &note.text).into();
-                tx.put(Check { output, ..Check::clone(&row) });
-            }
-            tx.delete(Key::Note(note.name.clone()));
+/// Publishes what was reported before a restart and not published any more.
+pub(super) fn publish_pending_output(tx: &mut Tx<'_>, node: &str) {
+    let text: Vec<_> = tx.notes(PENDING_OUTPUT).cloned().collect();
+    for note in text {
+        let id = note.name.strip_prefix(PENDING_OUTPUT).unwrap_or_default();
+        if let Some(row) = tx.check(node, id) {
+            let output = output::with_text(&row, &note.text).into();
+            tx.put(Check { output, ..Check::clone(&row) });
         }
+        tx.delete(Key::Note(note.name.clone()));
     }
 }

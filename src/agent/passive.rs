@@ -40,14 +40,13 @@ pub use super::output::MAX_OUTPUT;
 use super::{
     Agent,
     alias::{AliasResolver, Aliases},
-    key, output,
-    refused::Refused,
+    output,
 };
 
+mod heartbeats;
 mod maintenance;
 
-/// Most heartbeats that may be queued. Further senders wait until there is room.
-pub(super) const DEPTH: usize = 1024;
+pub(crate) use heartbeats::Heartbeats;
 
 /// [`DelayQueue`] supports delays of up to about two years, so longer ones are set in several
 /// steps.
@@ -86,80 +85,6 @@ impl Heartbeat {
     /// Restarts a check's time to live without a result, unless it has expired.
     pub(super) fn renewal(key: CheckKey) -> Self {
         Self { key, result: None, gone_since: None, taken: oneshot::channel().0 }
-    }
-}
-
-impl Agent {
-    /// Records a pushed result. Returns once it is on disk.
-    pub async fn heartbeat(&self, id: &str, status: Health, output: &str) -> Result<(), Refused> {
-        let untimed = || Refused::NoTtl(id.to_owned());
-        let (key, service, origin, output) = {
-            let tables = self.store.read();
-            let existing =
-                tables.check_ref(&self.node, id).filter(|existing| existing.origin.is_local());
-            let existing = existing.ok_or_else(|| Refused::UnknownCheck(id.to_owned()))?;
-            let output = output::bounded(output, output::max_output(existing));
-            (
-                key(existing).ok_or_else(untimed)?,
-                existing.service().clone(),
-                existing.origin,
-                output,
-            )
-        };
-        if self.check_table.check(&key).is_none() {
-            self.awake(&service, origin).await;
-        }
-        let ttl = self.ttl(&key).ok_or_else(untimed)?;
-        // The command to run the check must arrive before its heartbeat.
-        self.check_table.sent().await;
-        let (heartbeat, taken) = Heartbeat::new(key.clone(), status, output);
-        let gone = || Refused::UnknownCheck(id.to_owned());
-        self.pushed.send(heartbeat).await.map_err(|_| gone())?;
-        taken.await.map_err(|_| gone())?;
-        let is_published = {
-            let tables = self.store.read();
-            tables
-                .check_ref(&self.node, id)
-                .is_none_or(|existing| existing.judged && existing.status == status)
-        };
-        if !is_published {
-            let published = self.publish_now(vec![key.clone()]).await;
-            published.map_err(|(write_error, _)| Refused::Forgettable(write_error))?;
-        }
-        self.keep_heartbeat(id, &key, ttl).await.map_err(Refused::Forgettable)
-    }
-
-    /// Takes the hint that the sender of a check's heartbeats is gone. Unless there has been one since
-    /// `last_heard`, the check expires within [`GRACE`].
-    pub(crate) fn suspect(&self, id: &str, last_heard: Instant) {
-        let Some(key) = self.store.read().check_ref(&self.node, id).and_then(key) else { return };
-        let hint = Heartbeat { gone_since: Some(last_heard), ..Heartbeat::renewal(key) };
-        // If there is no room, the check expires at its usual time.
-        drop(self.pushed.try_send(hint));
-    }
-
-    /// The time to live of a check; `None` if it has none.
-    fn ttl(&self, key: &CheckKey) -> Option<Duration> {
-        match self.check_table.check(key)?.definition.probe.pushed()? {
-            Passive::Ttl(ttl) => Some(ttl),
-            Passive::Alias(_) => None,
-        }
-    }
-
-    /// Restarts the time to live of checks that have been registered again.
-    pub(super) async fn renew(&self, ids: &[String]) {
-        let keys: Vec<_> = {
-            let tables = self.store.read();
-            ids.iter().filter_map(|id| key(tables.check_ref(&self.node, id)?)).collect()
-        };
-        for key in keys {
-            if self.ttl(&key).is_some() {
-                // The command to run the check must arrive before its renewal.
-                self.check_table.sent().await;
-                // The channel closes only when the daemon stops.
-                drop(self.pushed.send(Heartbeat::renewal(key)).await);
-            }
-        }
     }
 }
 
@@ -260,7 +185,7 @@ impl Engine {
 
     /// Subscribes to changes of the store if there are aliases, and has them all updated.
     fn follow(&mut self) -> Option<Subscription> {
-        let deltas = (!self.aliases.is_empty()).then(|| self.agent.store.subscribe_now());
+        let deltas = (!self.aliases.is_empty()).then(|| self.agent.local.store.subscribe_now());
         self.aliases.invalidate_all();
         deltas
     }
@@ -341,16 +266,16 @@ impl Engine {
         let Heartbeat { key, result, gone_since, taken } = heartbeat;
         let Some(entry) = self.entries.get_mut(&key) else { return };
         let Some(Passive::Ttl(ttl)) = entry.check.definition.probe.pushed() else { return };
-        if let Some(heard) = gone_since {
+        if let Some(last) = gone_since {
             let soon = Instant::now() + GRACE;
-            if entry.alarm.is_some_and(|alarm| soon < alarm.at && alarm.at <= heard + ttl) {
+            if entry.alarm.is_some_and(|alarm| soon < alarm.at && alarm.at <= last + ttl) {
                 self.arm(&key, soon);
             }
             return;
         }
         if let Some((status, output)) = result {
             observe(&self.monitor, entry, status, output);
-            self.agent.metrics.heartbeats.inc();
+            self.agent.local.metrics.heartbeats.inc();
         } else if entry.alarm.is_none() {
             return;
         }
@@ -394,7 +319,7 @@ impl Engine {
 
     fn expire(&mut self, key: &CheckKey) {
         let Some(entry) = self.entries.get_mut(key) else { return };
-        self.agent.metrics.heartbeats_missed.inc();
+        self.agent.local.metrics.heartbeats_missed.inc();
         let last = entry.check.slot.read().detail.filter(|last| !last.is_empty());
         let output = match last {
             Some(last) => format!("TTL expired (last output before timeout follows): {last}"),
@@ -411,7 +336,7 @@ impl Engine {
             self.aliases.invalidate(change);
         }
         // An alias may have seen a change that was rolled back, of which there is no delta.
-        let reverts = self.agent.store.read().seen().reverts;
+        let reverts = self.agent.local.store.read().seen().reverts;
         if reverts != self.reverts {
             self.reverts = reverts;
             self.aliases.invalidate_all();
@@ -431,12 +356,14 @@ impl Engine {
             };
             let target = (&alias.node, &alias.service);
             let (health, output) = &*by_target.entry(target).or_insert_with(|| {
-                let (tables, own) = (&*self.agent.store.read(), self.agent.node());
+                let (tables, own) = (&*self.agent.local.store.read(), self.agent.node());
                 let (health, output) =
                     AliasResolver { tables, own, aliases: &self.aliases }.look(alias);
                 (health, output::bounded(&output, MAX_OUTPUT))
             });
-            if entry.machine.awaits_results() && !self.agent.is_current(alias, *health) {
+            if entry.machine.awaits_results()
+                && !maintenance::is_current(&self.agent.local, alias, *health)
+            {
                 waiting.push(key);
                 continue;
             }

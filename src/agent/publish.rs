@@ -8,39 +8,38 @@
 //! All changes pass the guard and the damping ([`crate::judge::policy`]), which may hold back a
 //! status. These decisions are reviewed every [`RECONSIDER`].
 
-use std::{
-    sync::{Arc, OnceLock},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use arcstr::ArcStr;
-use tokio::time::{MissedTickBehavior, interval, timeout};
+use tokio::{
+    sync::watch,
+    time::{MissedTickBehavior, interval, timeout},
+};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use super::{cluster::shared::Shared, key, notes, output, rows};
-
-mod census;
-pub(super) mod forecast;
-pub(super) mod holds;
-mod siblings;
-
+use super::{Delegate, LocalNode, Setup, notes, output, rows};
 use crate::{
-    judge::{Machine, Maintenance, Verdict},
-    model::{CheckKey, Status, clock},
-    monitor::{
-        checks::{self, CheckTable},
-        events,
-        state::Stats,
+    agent::rows::key,
+    judge::{Machine, Maintenance, Verdict, policy::Decision},
+    model::{
+        CheckKey, Status,
+        clock::{self, Timestamp},
     },
-    runtime::metrics,
+    monitor::{checks, state::Stats},
     store::{
-        Key, Store, Tx, WriteError,
+        Key, Tx, WriteError,
         row::{Check, Health, Note, Remarks},
     },
 };
-use holds::{Candidate, Holds, Report};
-use tokio::sync::watch;
+
+mod census;
+mod forecast;
+pub(crate) mod holds;
+mod siblings;
+mod standing;
+
+use holds::{Candidate, Holds, Report, Scope};
 
 /// How often output is published for checks whose status has not changed.
 pub const SAY_EVERY: Duration = Duration::from_secs(5);
@@ -64,26 +63,25 @@ enum Output {
 
 /// Writes observed statuses into the rows, as far as the policy permits.
 #[derive(Debug)]
-pub(super) struct Publisher {
-    pub(super) node: ArcStr,
-    pub(super) store: Arc<Store>,
-    pub(super) check_table: Arc<CheckTable>,
-    pub(super) metrics: metrics::Daemon,
-    pub(super) events: events::Log,
-    pub(super) holds: Holds,
-    /// Shared checks have their rows in the catalog of the cluster, and are written by their owner.
-    pub(super) shared: OnceLock<Arc<Shared>>,
-    pub(super) shared_holds: Holds,
+pub(crate) struct Publisher {
+    local: LocalNode,
+    pub(crate) holds: Holds,
+    delegate: Option<Arc<dyn Delegate>>,
     /// Whether the configured instances have been scheduled since the start.
-    pub(super) configured: watch::Receiver<bool>,
+    configured: watch::Receiver<bool>,
 }
 
 impl Publisher {
+    pub(super) fn new(local: &LocalNode, setup: &Setup, configured: watch::Receiver<bool>) -> Self {
+        let holds = Holds::new(Scope::Node, local, setup.self_health.clone());
+        Self { local: local.clone(), holds, delegate: setup.delegate.clone(), configured }
+    }
+
     /// Publishes observed changes until `stop`, and then those that remain.
-    pub(super) async fn run(&self, stop: CancellationToken) {
+    pub(crate) async fn run(self: Arc<Self>, stop: CancellationToken) {
         let (mut outputs, mut reconsider) = (interval(SAY_EVERY), interval(RECONSIDER));
         reconsider.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let dirty = self.check_table.dirty();
+        let dirty = self.local.check_table.dirty();
         loop {
             let (output, mut changed, is_over) = tokio::select! {
                 biased;
@@ -98,7 +96,7 @@ impl Publisher {
                 () = dirty.wait() => (Vec::new(), Vec::new(), false),
             };
             changed.append(&mut dirty.take_changed());
-            self.tell_owner(&changed);
+            self.tell_delegate(&changed);
             let later = if is_over { Output::Now } else { Output::Later };
             let is_written = self.publish_both(changed, later, output).await;
             if is_over {
@@ -121,7 +119,7 @@ impl Publisher {
     ) -> bool {
         let is_written = self.publish_or_retry(changed, when).await
             & self.publish_or_retry(outputs, Output::Now).await;
-        let dirty = self.check_table.dirty();
+        let dirty = self.local.check_table.dirty();
         if is_written {
             dirty.done();
         } else {
@@ -130,17 +128,21 @@ impl Publisher {
         is_written
     }
 
-    /// In a cluster, the owner of shared checks publishes those among these.
-    fn tell_owner(&self, changed: &[CheckKey]) {
-        if let Some(shared) = self.shared.get() {
-            shared.notice(changed);
+    /// Passes on the checks among these that the delegate publishes.
+    fn tell_delegate(&self, changed: &[CheckKey]) {
+        let Some(delegate) = &self.delegate else { return };
+        let is_shared = |check: Arc<checks::Check>| check.slot.is_shared();
+        for key in
+            changed.iter().filter(|key| self.local.check_table.check(key).is_some_and(is_shared))
+        {
+            delegate.notice(key);
         }
     }
 
     /// Probes the held checks whose next result is long in coming.
     async fn probe_overdue(&self) {
         for key in self.holds.overdue() {
-            self.check_table.recheck(&key).await;
+            self.local.check_table.recheck(&key).await;
         }
     }
 
@@ -151,14 +153,14 @@ impl Publisher {
         let error = &error as &dyn std::error::Error;
         warn!(error, "Status not published; will retry");
         for key in &left {
-            self.check_table.dirty().changed(key);
+            self.local.check_table.dirty().changed(key);
         }
         false
     }
 
     /// Publishes the current state of these checks, output included. On failure, returns those that
     /// are left.
-    pub(super) async fn publish_now(
+    pub(crate) async fn publish_now(
         &self,
         keys: Vec<CheckKey>,
     ) -> Result<(), (WriteError, Vec<CheckKey>)> {
@@ -173,10 +175,10 @@ impl Publisher {
         self.holds.begin();
         for (done, some) in keys.chunks(CHUNK).enumerate() {
             let (mut reports, mut dead) = (Vec::new(), Vec::new());
-            let written = self.store.write(|tx| {
+            let written = self.local.store.write(|tx| {
                 // Looked up inside the transaction, so that nobody can register another check under
                 // the same key in the meantime.
-                let checks = some.iter().filter_map(|key| self.check_table.check(key));
+                let checks = some.iter().filter_map(|key| self.local.check_table.check(key));
                 let mut changed = 0;
                 for check in checks {
                     let Some(status) = self.update(tx, &check, &mut reports, output) else {
@@ -190,12 +192,12 @@ impl Publisher {
                 Ok::<_, WriteError>(changed)
             });
             let written = written.await;
-            self.report_holds(reports);
+            self.holds.report(reports);
             if written.as_ref().is_ok_and(|changed| *changed > 0) {
-                self.check_table.touch();
+                self.local.check_table.touch();
                 let now = clock::now();
                 for last in dead {
-                    self.metrics.told(now.since(last));
+                    self.local.metrics.told(now.since(last));
                 }
             }
             if let Err(error) = written {
@@ -210,14 +212,14 @@ impl Publisher {
     fn pending(&self) -> Vec<CheckKey> {
         self.holds.begin();
         let (there, missing): (Vec<_>, Vec<_>) = (self.holds.pending().into_iter())
-            .partition(|key| self.check_table.check(key).is_some());
+            .partition(|key| self.local.check_table.check(key).is_some());
         if *self.configured.borrow() {
             for key in &missing {
                 self.holds.forget(key);
             }
-            self.holds.forget_instances(|instance| !self.check_table.has(instance));
+            self.holds.forget_instances(|instance| !self.local.check_table.has(instance));
         }
-        self.report_holds(Vec::new());
+        self.holds.report(Vec::new());
         there
     }
 
@@ -225,7 +227,7 @@ impl Publisher {
     /// point to another status, it is that of the last one in favour of the current status, as in
     /// Consul.
     pub(super) fn output(&self, check: &checks::Check, stats: &Stats) -> Option<String> {
-        check.current_output(stats).or_else(|| self.check_table.dirty().kept(&check.key()))
+        check.current_output(stats).or_else(|| self.local.check_table.dirty().kept(&check.key()))
     }
 
     /// Updates a check's row with its current state, as far as consumers may see it. Returns the
@@ -237,8 +239,8 @@ impl Publisher {
         reports: &mut Vec<Report>,
         when: Output,
     ) -> Option<Health> {
-        let (dirty, stats) = (self.check_table.dirty(), check.slot.read());
-        let existing = tx.check_ref(&self.node, &check.public_id());
+        let (dirty, stats) = (self.local.check_table.dirty(), check.slot.read());
+        let existing = tx.check_ref(&self.local.node, &check.public_id());
         // If the id now belongs to a check of another instance, that check updates the row.
         let existing =
             existing.filter(|existing| key(*existing).as_ref() == Some(&check.key()))?.unpack();
@@ -259,39 +261,44 @@ impl Publisher {
             }
             return None;
         }
-        let decision = self.holds.decide(
-            tx,
-            &self.check_table,
-            Candidate { check, stats: &stats, row: &existing },
-            reports,
-        );
-        let health = rows::health(decision.status)?;
-        let has_output = reported.is_some();
+        let candidate = Candidate { check, stats: &stats, row: &existing };
+        let decision = self.holds.decide(tx, candidate, reports);
         let text = reported.as_deref().unwrap_or_else(|| existing.text());
-        let (mut output, remarks) = output::worded(text, &stats, decision.held);
-        let forecast = !remarks.held && forecast::is_withheld(check, &stats, existing.status);
-        let remarks = Remarks { forecast, ..remarks };
-        // A check that has never been judged remains so while its status is held back.
-        let judged = existing.judged || decision.held.is_none();
-        let is_alone = (health, judged) == (existing.status, existing.judged);
+        // During maintenance the verdict can change without a change of status.
+        let changed = stats.changed.filter(|_| stats.status != Status::Maintenance);
+        let mut row = decided(candidate, &decision, text, changed.unwrap_or_else(|| tx.now()))?;
+        let is_alone = (row.status, row.judged) == (existing.status, existing.judged);
         let may_wait = when == Output::Later && is_alone;
-        if may_wait && text != existing.text() && output == output::with_text(&existing, text) {
+        // A new remark never waits: it tells consumers how far to trust the status.
+        if may_wait && text != existing.text() && row.output == output::with_text(&existing, text) {
             dirty.output_changed(&check.key());
             if check.current_output(&stats).is_none() {
                 notes::keep_output(tx, &existing.id, text);
             }
-            output = existing.output.clone();
-        } else if has_output {
+            row.output = existing.output.clone();
+        } else if reported.is_some() {
             notes::forget_output(tx, &existing.id);
         }
-        let since = match health == existing.status {
-            true => existing.since,
-            // During maintenance the verdict can change without a change of status.
-            false if stats.status == Status::Maintenance => tx.now().millis(),
-            false => stats.changed.unwrap_or_else(|| tx.now()).millis(),
-        };
-        let changed = (health != existing.status).then_some(health);
-        tx.put(Check { status: health, judged, since, ..existing }.with_output(output, remarks));
+        let changed = (row.status != existing.status).then_some(row.status);
+        tx.put(row);
         changed
     }
+}
+
+/// The row that shows a decision with this text; `None` if there is no status to show. A new status
+/// counts from `changed`.
+pub(crate) fn decided(
+    Candidate { check, stats, row }: Candidate<'_>,
+    decision: &Decision,
+    text: &str,
+    changed: Timestamp,
+) -> Option<Check> {
+    let status = rows::health(decision.status)?;
+    let (output, remarks) = output::worded(text, stats, decision.held);
+    let forecast = !remarks.held && forecast::is_withheld(check, stats, row.status);
+    // A check that has never been judged remains so while its status is held back.
+    let judged = row.judged || decision.held.is_none();
+    let since = if status == row.status { row.since } else { changed.millis() };
+    let row = Check { status, judged, since, ..row.clone() };
+    Some(row.with_output(output, Remarks { forecast, ..remarks }))
 }

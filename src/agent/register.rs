@@ -14,7 +14,7 @@ use arcstr::ArcStr;
 
 pub use super::refused::Refused;
 use super::{
-    Agent, notes,
+    Agent,
     reconcile::assigned,
     rows::{self, Given},
     sidecar, validate,
@@ -23,7 +23,7 @@ use crate::{
     definition::{CheckDefinition, Naming, ServiceDefinition, UniqueIds},
     model::{CheckId, InstanceId},
     probe::Passive,
-    store::{Key, Tables, Tx, row::Service},
+    store::{Tables, Tx, row::Service},
 };
 
 /// How to handle a registration.
@@ -52,7 +52,7 @@ struct Put {
     /// Where the previous instance was and where this one is, if they have different owners.
     conflict: Option<[String; 2]>,
     /// The instances that have lost checks to this one.
-    losers: BTreeSet<ArcStr>,
+    displaced: BTreeSet<ArcStr>,
 }
 
 impl Agent {
@@ -66,11 +66,12 @@ impl Agent {
     ) -> Result<(), Refused> {
         let validated = self.validated(definition, terms)?;
         let all = self
+            .local
             .store
             .write(|tx| {
                 let mut all = vec![self.put_instance(tx, validated, terms)?];
                 let sidecar = definition
-                    .sidecar(|id| sidecar::port(tx, &self.node, id))
+                    .sidecar(|id| sidecar::port(tx, &self.local.node, id))
                     .map_err(|error| Refused::Invalid(error.to_string()))?;
                 if let Some(sidecar) = &sidecar {
                     let mut validated = self.validated(sidecar, terms)?;
@@ -81,7 +82,7 @@ impl Agent {
                     all.push(self.put_instance(tx, validated, terms)?);
                 }
                 for put in all.iter().filter(|_| terms.replaces_checks) {
-                    self.drops(tx, &put.row.id);
+                    self.reconciler.drops(tx, &put.row.id);
                 }
                 Ok::<_, Refused>(all)
             })
@@ -90,9 +91,9 @@ impl Agent {
             // New checks start with their full time to live anyway.
             let known = if put.is_new { Vec::new() } else { mem::take(&mut put.checks) };
             for id in self.announce(put) {
-                self.schedule(&id).await;
+                self.reconciler.schedule(&id).await;
             }
-            self.renew(&known).await;
+            self.heartbeats.renew(&known).await;
         }
         Ok(())
     }
@@ -103,9 +104,9 @@ impl Agent {
         terms: Terms,
     ) -> Result<Validated<'a>, Refused> {
         validate::service(definition)?;
-        let row = rows::registered(&self.node, definition, terms.token)
+        let row = rows::registered(&self.local.node, definition, terms.token)
             .ok_or_else(|| Refused::Invalid("Missing service name".to_owned()))?;
-        let checks = validate::checks(definition, &row, self.programs())?;
+        let checks = validate::checks(definition, &row, self.admission.programs())?;
         Ok(Validated { row, checks })
     }
 
@@ -116,44 +117,44 @@ impl Agent {
         Validated { row, checks }: Validated<'_>,
         terms: Terms,
     ) -> Result<Put, Refused> {
-        let existing = tx.instance(&self.node, &row.id).cloned();
-        let node = tx.node(&self.node).cloned().unwrap_or_default();
+        let existing = tx.instance(&self.local.node, &row.id).cloned();
+        let node = tx.node(&self.local.node).cloned().unwrap_or_default();
         let is_other = |existing: &&Service| !rows::same_owner(&node, existing, &row);
         let before =
             existing.as_ref().filter(is_other).map(|existing| rows::endpoint(&node, existing));
         if let Some(place) = before.clone().filter(|_| terms.respects_owner) {
-            self.metrics.registration_conflicts.inc();
+            self.local.metrics.registration_conflicts.inc();
             return Err(Refused::Owned { id: row.id.to_string(), place });
         }
         // If it was the configuration's, the next reload that still has it restores it.
         tx.put_limited(row.clone())?;
-        super::tag_expiry::renew(tx, &row.id);
+        super::upkeep::tag_expiry::renew(tx, &row.id);
         if terms.replaces_checks {
             let mentioned: HashSet<&str> = checks.iter().map(|c| &*c.1.id).collect();
-            self.drop_checks(tx, &row.id, &mentioned);
+            self.reconciler.drop_checks(tx, &row.id, &mentioned);
         }
-        let mut taken: UniqueIds = runs(tx, &self.node, &row.id).cloned().collect();
-        let mut losers = BTreeSet::new();
+        let mut taken: UniqueIds = runs(tx, &self.local.node, &row.id).cloned().collect();
+        let mut displaced = BTreeSet::new();
         for (definition, naming) in &checks {
             let given = Given { definition, naming, unset: "" };
-            losers.extend(self.put_check(tx, given, &row.id, |_, run| taken.take(run))?);
+            displaced.extend(self.put_check(tx, given, &row.id, |_, run| taken.take(run))?);
         }
         let conflict = before.map(|before| [before, rows::endpoint(&node, &row)]);
         let checks = checks.into_iter().map(|(_, naming)| naming.id).collect();
-        Ok(Put { row, is_new: existing.is_none(), checks, conflict, losers })
+        Ok(Put { row, is_new: existing.is_none(), checks, conflict, displaced })
     }
 
     /// Reports a registration whose rows have been written. Returns the instances to schedule.
     fn announce(&self, put: Put) -> impl Iterator<Item = ArcStr> + use<> {
-        let Put { row, is_new, conflict, losers, .. } = put;
+        let Put { row, is_new, conflict, displaced, .. } = put;
         tracing::debug!(instance = &*row.id, service = &*row.name, is_new, "Registered");
         if let Some(addresses) = conflict {
-            self.report_conflict(&row, &addresses);
+            self.local.report_conflict(&row, &addresses);
         }
         if is_new {
-            self.metrics.registrations.with_label_values(&["register"]).inc();
+            self.local.metrics.registrations.with_label_values(&["register"]).inc();
         }
-        losers.into_iter().chain([row.id])
+        displaced.into_iter().chain([row.id])
     }
 
     /// Registers a check of an instance, or of the node if it names no instance.
@@ -161,19 +162,21 @@ impl Agent {
         let name = definition.name.clone();
         let name = name.ok_or_else(|| Refused::Invalid("Missing check name".to_owned()))?;
         let id = definition.id.as_ref().map_or(name.as_str(), CheckId::as_str).to_owned();
-        validate::check(definition, &id, self.programs())?;
+        validate::check(definition, &id, self.admission.programs())?;
         let naming = Naming { id, name };
         let service = definition.service_id.as_ref().map_or("", InstanceId::as_str);
-        let loser = self
+        let displaced = self
+            .local
             .store
             .write(|tx| {
-                let instance = tx.instance(&self.node, service).filter(|row| row.origin.is_local());
+                let instance =
+                    tx.instance(&self.local.node, service).filter(|row| row.origin.is_local());
                 if !service.is_empty() && instance.is_none() {
                     return Err(Refused::NoSuchService(service.to_owned()));
                 }
                 let given = Given { definition, naming: &naming, unset: "0s" };
                 self.put_check(tx, given, service, |tables, run| {
-                    let taken = || runs(tables, &self.node, service);
+                    let taken = || runs(tables, &self.local.node, service);
                     if taken().all(|taken| *taken != run) {
                         return run;
                     }
@@ -181,58 +184,63 @@ impl Agent {
                 })
             })
             .await?;
-        if let Some(loser) = loser {
-            self.schedule(&loser).await;
+        if let Some(displaced) = displaced {
+            self.reconciler.schedule(&displaced).await;
         }
-        self.schedule_check(service, &naming.id).await;
-        self.renew(&[naming.id]).await;
+        self.reconciler.schedule_check(service, &naming.id).await;
+        self.heartbeats.renew(&[naming.id]).await;
         Ok(())
     }
 
     /// Deregisters an instance with its checks, and the proxy that was registered along with it.
     pub async fn deregister(&self, id: &str) -> Result<(), Refused> {
         let sidecar = self
+            .local
             .store
             .write(|tx| {
-                if !tx.instance(&self.node, id).is_some_and(|existing| existing.origin.is_local()) {
+                if !tx
+                    .instance(&self.local.node, id)
+                    .is_some_and(|existing| existing.origin.is_local())
+                {
                     return Err(Refused::UnknownService(id.to_owned()));
                 }
-                let sidecar = sidecar::of(tx, &self.node, id);
-                self.drop_instance(tx, id);
+                let sidecar = sidecar::of(tx, &self.local.node, id);
+                self.reconciler.drop_instance(tx, id);
                 if let Some(sidecar) = &sidecar {
-                    self.drop_instance(tx, sidecar);
+                    self.reconciler.drop_instance(tx, sidecar);
                 }
                 Ok::<_, Refused>(sidecar)
             })
             .await?;
         tracing::debug!(instance = id, "Deregistered");
         for id in [Some(id), sidecar.as_deref()].into_iter().flatten() {
-            self.metrics.registrations.with_label_values(&["deregister"]).inc();
-            self.schedule(id).await;
+            self.local.metrics.registrations.with_label_values(&["deregister"]).inc();
+            self.reconciler.schedule(id).await;
         }
         Ok(())
     }
 
     /// Deregisters a check. If it stands for maintenance, that ends.
     pub async fn deregister_check(&self, id: &str) -> Result<(), Refused> {
-        let existing = self.store.read().check(&self.node, id);
+        let existing = self.local.store.read().check(&self.local.node, id);
         if existing.is_some_and(|existing| {
             existing.origin.is_local() && &*existing.kind == rows::MAINTENANCE
         }) {
             return self.end_maintenance(id).await;
         }
         let removed = self
+            .local
             .store
             .write(|tx| {
                 let existing =
-                    tx.check(&self.node, id).filter(|existing| existing.origin.is_local());
+                    tx.check(&self.local.node, id).filter(|existing| existing.origin.is_local());
                 let existing = existing.ok_or_else(|| Refused::UnknownCheck(id.to_owned()))?;
-                self.drops_check(tx, &existing);
-                self.drop_check(tx, id);
+                self.reconciler.drops_check(tx, &existing);
+                self.reconciler.drop_check(tx, id);
                 Ok::<_, Refused>(existing)
             })
             .await?;
-        self.unschedule_check(&removed).await;
+        self.reconciler.unschedule_check(&removed).await;
         Ok(())
     }
 
@@ -246,46 +254,20 @@ impl Agent {
         service: &str,
         unique: impl FnOnce(&Tables, ArcStr) -> ArcStr,
     ) -> Result<Option<ArcStr>, Refused> {
-        let existing = tx.check(&self.node, &given.naming.id);
-        let assigned = assigned(given.definition, given.naming, self.context())?;
-        validate::destination(&assigned, self.egress.get())?;
+        let existing = tx.check(&self.local.node, &given.naming.id);
+        let assigned = assigned(given.definition, given.naming, self.admission.context())?;
+        validate::destination(&assigned, self.admission.egress.get())?;
         let run = match existing.as_ref().filter(|existing| *existing.service == *service) {
             Some(existing) if !existing.run.is_empty() => existing.run.clone(),
             _ => unique(tx, assigned.definition.id.shared()),
         };
-        let row = rows::registered_check(&self.node, service, run, given, tx.now());
+        let row = rows::registered_check(&self.local.node, service, run, given, tx.now());
         validate::alias(tx, &row)?;
         tx.put_limited(rows::going_on(row, existing.as_ref()))?;
         if let Some(Passive::Ttl(ttl)) = assigned.definition.probe.pushed() {
-            self.store_heard(tx, &given.naming.id, ttl);
+            self.ttl_clock.store(tx, &given.naming.id, ttl);
         }
         Ok(existing.map(|existing| existing.service.clone()).filter(|before| **before != *service))
-    }
-
-    /// Deletes the checks of an instance, but not its maintenance nor those in `except`.
-    pub(super) fn drop_checks(&self, tx: &mut Tx<'_>, service: &str, except: &HashSet<&str>) {
-        let ids: Vec<_> = tx
-            .instance_checks(&self.node, service)
-            .filter(|check| !except.contains(&*check.id()) && !check.run.is_empty())
-            .map(|check| check.id().into_owned())
-            .collect();
-        for id in ids {
-            self.drop_check(tx, &id);
-        }
-    }
-
-    /// Deletes an instance and its checks.
-    pub(super) fn drop_instance(&self, tx: &mut Tx<'_>, id: &str) {
-        self.drops(tx, id);
-        self.drop_checks(tx, id, &HashSet::new());
-        tx.delete(Key::Service(self.node.clone(), id.into()));
-    }
-
-    pub(super) fn drop_check(&self, tx: &mut Tx<'_>, id: &str) {
-        self.forget_heard(tx, id);
-        notes::forget_output(tx, id);
-        tx.delete(Key::Note(notes::mark_name(id).into()));
-        tx.delete(Key::Check(self.node.clone(), id.into()));
     }
 }
 

@@ -9,7 +9,7 @@ use super::{ALIVE, CONSUL, CONSUL_VERSION, SERVER_PORT};
 use crate::{
     definition::{CheckDefinition, Naming, ServiceDefinition, Status, Time, mesh, type_word},
     judge::Verdict,
-    model::clock::Timestamp,
+    model::{CheckKey, clock::Timestamp},
     monitor::checks::{self, CheckSpec},
     probe::{Endpoint, Host, Protocol},
     store::{
@@ -22,7 +22,7 @@ use crate::{
 };
 
 /// The note that contains the id of the daemon's own node.
-pub(super) const NODE_ID: &str = "node-id";
+pub(crate) const NODE_ID: &str = "node-id";
 
 /// The id under which the check table keeps checks of the node itself.
 pub(crate) const NODE_INSTANCE: &str = checks::NODE_INSTANCE;
@@ -31,7 +31,7 @@ pub(crate) const NODE_INSTANCE: &str = checks::NODE_INSTANCE;
 pub(super) const MAINTENANCE: &str = "maintenance";
 
 /// The daemon's own node.
-pub(super) fn own_node(name: &ArcStr, id: ArcStr, address: IpAddr) -> Node {
+pub(crate) fn own_node(name: &ArcStr, id: ArcStr, address: IpAddr) -> Node {
     let address: ArcStr = address.to_string().into();
     let (lan, wan) =
         if address.contains(':') { ("lan_ipv6", "wan_ipv6") } else { ("lan_ipv4", "wan_ipv4") };
@@ -56,7 +56,7 @@ pub(super) fn own_service(node: &ArcStr) -> Service {
 }
 
 /// The check that reports the node as alive.
-pub(super) fn alive(node: &ArcStr, now: Timestamp) -> Check {
+pub(crate) fn alive(node: &ArcStr, now: Timestamp) -> Check {
     let name = "Serf Health Status".into();
     Check {
         id: ALIVE.into(),
@@ -89,7 +89,7 @@ pub(super) fn service(node: &ArcStr, instance: &checks::Instance) -> Service {
 }
 
 /// The id of a check from the configuration, as shown in the Consul API.
-pub(super) fn public_id(instance: &checks::Instance, check_spec: &CheckSpec) -> ArcStr {
+pub(crate) fn public_id(instance: &checks::Instance, check_spec: &CheckSpec) -> ArcStr {
     match &check_spec.consul_id {
         Some(id) => id.clone(),
         None => format!("{}:{}", instance.id, check_spec.definition.id).into(),
@@ -265,7 +265,7 @@ pub(super) fn instance_id(service: &str) -> &str {
 }
 
 /// Converts an instance for the check table; `None` if its id or names are not valid there.
-pub(super) fn instance(row: &Service, node: &Node) -> Option<checks::Instance> {
+pub(crate) fn instance(row: &Service, node: &Node) -> Option<checks::Instance> {
     Some(checks::Instance {
         id: row.id.clone().try_into().ok()?,
         service: row.name.clone().try_into().ok()?,
@@ -297,7 +297,7 @@ fn host(host: &Host) -> EcoString {
 const NOTHING_YET: &str = "No probe has finished yet.";
 
 /// Keeps the status and output of a check that is registered again.
-pub(super) fn going_on(row: Check, existing: Option<&Check>) -> Check {
+pub(crate) fn going_on(row: Check, existing: Option<&Check>) -> Check {
     match existing {
         Some(existing) => Check {
             status: if existing.status == Health::Other {
@@ -325,7 +325,7 @@ pub(super) fn verdict(check: CheckRef<'_>) -> Option<Verdict> {
 }
 
 /// The published status of a row, whoever wrote it.
-pub(super) fn published(status: Health) -> Verdict {
+pub(crate) fn published(status: Health) -> Verdict {
     match status {
         Health::Passing => Verdict::Passing,
         Health::Warning => Verdict::Warning,
@@ -334,7 +334,7 @@ pub(super) fn published(status: Health) -> Verdict {
 }
 
 /// The status to publish for a verdict; `None` while it is unknown.
-pub(super) fn health(verdict: Verdict) -> Option<Health> {
+pub(crate) fn health(verdict: Verdict) -> Option<Health> {
     match verdict {
         Verdict::Unknown => None,
         Verdict::Passing => Some(Health::Passing),
@@ -346,6 +346,17 @@ pub(super) fn health(verdict: Verdict) -> Option<Health> {
 /// Whether the guard holds back a failure of this check.
 pub(super) fn is_guarded(check: CheckRef<'_>) -> bool {
     published(check.status) != Verdict::Critical && check.remarks().held
+}
+
+/// The key of a check in the check table; `None` if it does not run here.
+pub(super) fn key(check: CheckRef<'_>) -> Option<CheckKey> {
+    Some(CheckKey {
+        instance: match &**check.service() {
+            "" => NODE_INSTANCE.parse().ok()?,
+            _ => check.service().clone().try_into().ok()?,
+        },
+        check: check.run.clone().try_into().ok()?,
+    })
 }
 
 #[cfg(test)]

@@ -1,29 +1,49 @@
 //! What is registered, stored and published.
 
-use std::{collections::BTreeMap, net::Ipv4Addr, path::Path, time::Duration};
+use std::{
+    collections::{BTreeMap, HashMap},
+    net::Ipv4Addr,
+    path::Path,
+    time::Duration,
+};
 
+use arcstr::ArcStr;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use super::{
     passive::Engine,
     register::{Refused, Terms},
+    rows::key,
     *,
 };
 use crate::{
     definition::decode_json,
-    judge::{Machine, Maintenance},
+    judge::{
+        Machine, Maintenance, Verdict,
+        policy::{damping, guard},
+    },
     model::{
-        Observation, Outcome, Reason, Transition,
+        Cause, CheckKey, Observation, Outcome, Reason, Status, Transition,
         clock::{self, Ages, Timestamp},
     },
     monitor::{
         Monitor,
-        checks::{CheckSpec, Command, CommandSenders, Registration, checkpoint::Checkpoint},
+        checks::{
+            CheckSpec, CheckTable, Command, CommandSenders, InstanceView, Registration,
+            checkpoint::{Checkpoint, Known},
+        },
         events::Log,
     },
-    runtime::{metrics::Daemon, tasks::Tasks},
-    store::{Store, Writer, row::Health},
+    probe::egress,
+    runtime::{
+        metrics::{self, Daemon},
+        tasks::Tasks,
+    },
+    store::{
+        CheckRef, Key, Store, Tx, WriteError, Writer,
+        row::{Check, Health, Service, Tombstone},
+    },
 };
 
 mod aging;
@@ -51,6 +71,7 @@ fn as_of(now: Timestamp) -> Ages {
 /// An agent with its engine, over a store; nothing is probed.
 struct Rig {
     agent: Arc<Agent>,
+    tags: upkeep::TagExpiry,
     store: Arc<Store>,
     check_table: Arc<CheckTable>,
     events: Log,
@@ -80,24 +101,35 @@ impl Rig {
 
     /// A daemon that has not scheduled yet what is in the store.
     async fn waking(store: Arc<Store>, node: &str, snapshot: Checkpoint) -> Self {
+        Self::set_up(store, node, snapshot, Setup::default()).await
+    }
+
+    async fn set_up(store: Arc<Store>, node: &str, snapshot: Checkpoint, setup: Setup) -> Self {
         let (probed, commands) = mpsc::channel(1 << 20);
         let (pushed, told) = mpsc::channel(1 << 20);
         let check_table = Arc::new(CheckTable::new(snapshot, CommandSenders { probed, pushed }));
         let (events, metrics) = (Log::new(1000), Daemon::new());
-        let (agent, heard) = Agent::new(
-            node.into(),
-            Arc::clone(&store),
-            Arc::clone(&check_table),
-            (metrics.clone(), events.clone()),
-        );
+        let local = LocalNode {
+            node: node.into(),
+            store: Arc::clone(&store),
+            check_table: Arc::clone(&check_table),
+            metrics: metrics.clone(),
+            events: events.clone(),
+        };
+        let (agent, heard) = Agent::of(local, setup);
         let agent = Arc::new(agent);
+        let tags = upkeep::TagExpiry::new(&agent, upkeep::tag_expiry::Config::default());
         let monitor = Monitor::new(Arc::clone(&check_table), events.clone(), metrics.clone());
         let (mut tasks, stop) = (Tasks::default(), CancellationToken::new());
         let engine = Engine::new(Arc::clone(&agent), monitor.clone());
         tasks.spawn("heartbeats", engine.run(told, heard, stop.clone()));
         tasks.spawn("uptime", Arc::clone(&agent).keep_uptime(stop.clone()));
         agent.start(Ipv4Addr::LOCALHOST.into()).await.unwrap();
-        Self { agent, store, check_table, events, metrics, monitor, commands, stop, tasks }
+        Self { agent, tags, store, check_table, events, metrics, monitor, commands, stop, tasks }
+    }
+
+    fn reaper(&self) -> upkeep::Reaper {
+        upkeep::Reaper::of(&self.agent)
     }
 
     /// Has whatever is critical published at once.
@@ -194,13 +226,14 @@ impl Rig {
     #[track_caller]
     fn said(&self, check: &str) -> String {
         let tables = self.store.read();
-        let row = tables.check(&self.agent.node, check).unwrap_or_else(|| panic!("no {check}"));
+        let row =
+            tables.check(&self.agent.local.node, check).unwrap_or_else(|| panic!("no {check}"));
         format!("{} {}", row.status(), row.output).trim_end().to_owned()
     }
 
     #[track_caller]
     fn row(&self, check: &str) -> Check {
-        self.store.read().check(&self.agent.node, check).unwrap()
+        self.store.read().check(&self.agent.local.node, check).unwrap()
     }
 
     /// The rows of all checks, ordered by id.
@@ -213,17 +246,17 @@ impl Rig {
     /// A row as the agent shows it.
     fn freshest(&self, check: &str) -> Check {
         let (row, tables) = (self.row(check), self.store.read());
-        let fresh = self.agent.freshest(tables.check_ref(&self.agent.node, check).unwrap());
+        let fresh = self.agent.freshest(tables.check_ref(&self.agent.local.node, check).unwrap());
         fresh.map_or(row.clone(), |(status, output)| Check { status, output, ..row })
     }
 
     fn key(&self, check: &str) -> CheckKey {
-        key(self.store.read().check_ref(&self.agent.node, check).unwrap()).unwrap()
+        key(self.store.read().check_ref(&self.agent.local.node, check).unwrap()).unwrap()
     }
 
     /// The ids of the checks of an instance; of the node if it is empty.
     fn checks(&self, instance: &str) -> Vec<String> {
-        let of = self.rows().into_iter().filter(|row| row.node == self.agent.node);
+        let of = self.rows().into_iter().filter(|row| row.node == self.agent.local.node);
         let of = of.filter(|row| *row.service == *instance && &*row.id != ALIVE);
         of.map(|row| row.id.to_string()).collect()
     }
@@ -266,21 +299,24 @@ impl Rig {
     fn in_rows(&self) -> BTreeMap<String, Vec<String>> {
         let tables = self.store.read();
         let mut all = BTreeMap::new();
-        let run: Vec<_> =
-            tables.each_check_on(&self.agent.node).filter(|row| !row.run.is_empty()).collect();
+        let run: Vec<_> = tables
+            .each_check_on(&self.agent.local.node)
+            .filter(|row| !row.run.is_empty())
+            .collect();
         let checks = |of: &str| {
             let mut checks: Vec<_> = run
                 .iter()
                 .filter(|row| row.service() == of)
                 .map(|row| {
-                    let check_spec = reconcile::again(*row, self.agent.context()).unwrap();
+                    let check_spec =
+                        reconcile::again(*row, self.agent.admission.context()).unwrap();
                     format!("{} {} {}", row.run, row.id(), described(&check_spec.definition))
                 })
                 .collect();
             checks.sort();
             checks
         };
-        for row in tables.instances_on(&self.agent.node).filter(|row| row.origin.is_local()) {
+        for row in tables.instances_on(&self.agent.local.node).filter(|row| row.origin.is_local()) {
             let at = if row.address.is_empty() { "127.0.0.1" } else { &row.address };
             all.insert(format!("{} {} {at}:{}", row.id, row.name, row.port), checks(&row.id));
         }

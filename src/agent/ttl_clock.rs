@@ -17,11 +17,10 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use super::Agent;
-use crate::store::{Key, Tables, Tx, WriteError, row::Note};
+use crate::store::{Key, Store, Tables, Tx, WriteError, row::Note};
 
 /// The prefix of notes that say when a check had its last heartbeat.
-pub(super) const HEARD: &str = "heard/";
+pub(super) const LAST_HEARTBEAT: &str = "heard/";
 
 /// The note that says how long the daemon has been running, in all its lives.
 const UPTIME: &str = "uptime";
@@ -43,7 +42,10 @@ const PRECISION: Duration = Duration::from_secs(1);
 
 /// How long checks have been silent, and the clock by which this is measured.
 #[derive(Debug)]
-pub(super) struct TtlClock(Mutex<State>);
+pub(crate) struct TtlClock {
+    store: Arc<Store>,
+    state: Mutex<State>,
+}
 
 #[derive(Debug)]
 struct State {
@@ -55,16 +57,20 @@ struct State {
     before: HashMap<ArcStr, Duration>,
 }
 
-impl Default for TtlClock {
-    fn default() -> Self {
-        let (uptime, since) = (Duration::ZERO, Instant::now());
-        Self(Mutex::new(State { uptime, since, before: HashMap::new() }))
+impl State {
+    fn now(&self) -> Duration {
+        self.uptime + self.since.elapsed().min(TICK)
     }
 }
 
 impl TtlClock {
+    pub(super) fn new(store: Arc<Store>) -> Self {
+        let (uptime, since) = (Duration::ZERO, Instant::now());
+        Self { store, state: Mutex::new(State { uptime, since, before: HashMap::new() }) }
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// How much is left of a check's time to live when it runs for the first time since the daemon
@@ -73,30 +79,22 @@ impl TtlClock {
         let silent = self.state().before.remove(check).unwrap_or_default();
         ttl.saturating_sub(silent).max(ttl.min(SHORT))
     }
-}
 
-impl State {
-    fn now(&self) -> Duration {
-        self.uptime + self.since.elapsed().min(TICK)
-    }
-}
-
-impl Agent {
     /// Reads how long checks had been silent when the daemon stopped.
-    pub(super) fn recall_ttl_clock(&self, tx: &Tx<'_>) {
+    pub(super) fn recall(&self, tx: &Tx<'_>, node: &str) {
         let uptime = time(tx, UPTIME).unwrap_or_default();
         let mut before: HashMap<ArcStr, _> = HashMap::new();
-        for note in tx.notes(HEARD) {
-            let check = note.name.strip_prefix(HEARD).unwrap_or_default();
+        for note in tx.notes(LAST_HEARTBEAT) {
+            let check = note.name.strip_prefix(LAST_HEARTBEAT).unwrap_or_default();
             before.insert(check.into(), uptime.saturating_sub(parsed(note)));
         }
-        before.retain(|check, _| tx.check_ref(&self.node, check).is_some());
-        *self.ttl_clock.state() = State { uptime, since: Instant::now(), before };
+        before.retain(|check, _| tx.check_ref(node, check).is_some());
+        *self.state() = State { uptime, since: Instant::now(), before };
     }
 
     /// Stores that a check had a heartbeat, or was registered, if its time to live is long.
-    pub(super) fn store_heard(&self, tx: &mut Tx<'_>, check: &str, ttl: Duration) {
-        let (name, now) = (format!("{HEARD}{check}"), self.ttl_clock.state().now());
+    pub(super) fn store(&self, tx: &mut Tx<'_>, check: &str, ttl: Duration) {
+        let (name, now) = (format!("{LAST_HEARTBEAT}{check}"), self.state().now());
         if ttl <= SHORT {
             // It may have been longer before.
             tx.delete(Key::Note(name.into()));
@@ -107,13 +105,13 @@ impl Agent {
     }
 
     /// Forgets how long a check has been silent.
-    pub(super) fn forget_heard(&self, tx: &mut Tx<'_>, check: &str) {
-        tx.delete(Key::Note(format!("{HEARD}{check}").into()));
-        self.ttl_clock.state().before.remove(check);
+    pub(super) fn forget(&self, tx: &mut Tx<'_>, check: &str) {
+        tx.delete(Key::Note(format!("{LAST_HEARTBEAT}{check}").into()));
+        self.state().before.remove(check);
     }
 
     /// Keeps the clock running until `stop`.
-    pub async fn keep_uptime(self: Arc<Self>, stop: CancellationToken) {
+    pub(crate) async fn run(self: Arc<Self>, stop: CancellationToken) {
         let mut ticks = interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut runs = true;
@@ -121,7 +119,7 @@ impl Agent {
         while runs {
             runs = stop.run_until_cancelled(ticks.tick()).await.is_some();
             {
-                let mut state = self.ttl_clock.state();
+                let mut state = self.state();
                 (state.uptime, state.since) = (state.now(), Instant::now());
             }
             let written = self.store.write(|tx| {
@@ -136,9 +134,9 @@ impl Agent {
 
     /// Stores the clock's time if any heartbeat is measured by it.
     fn store_uptime(&self, tx: &mut Tx<'_>) {
-        let now = self.ttl_clock.state().now();
+        let now = self.state().now();
         let is_old = time(tx, UPTIME).is_none_or(|stored| now.abs_diff(stored) >= PRECISION);
-        if is_old && tx.notes(HEARD).next().is_some() {
+        if is_old && tx.notes(LAST_HEARTBEAT).next().is_some() {
             put(tx, UPTIME.to_owned(), now.as_millis().to_string());
         }
     }

@@ -88,7 +88,7 @@ async fn probe(
     let config = app.view.reload.blackbox.load_full();
     let Config { settings, modules } = &*config;
     let Some(exporter) =
-        app.view.asking.exporter(listener).filter(|_| settings.listeners.contains(&listener))
+        app.view.on_demand.exporter(listener).filter(|_| settings.listeners.contains(&listener))
     else {
         let text = "/probe is off on this port; see `blackbox.listeners`\n";
         return Err(ApiError::new(StatusCode::NOT_FOUND, text));

@@ -24,7 +24,7 @@ use tonic_health::pb::{
 pub(super) use self::calls::Calls;
 use self::calls::{MAX_WATCHES, Messages, place};
 use super::{
-    Readiness, View,
+    DaemonView, Readiness,
     auth::{Caller, Level, Resource},
     overload::Kind,
 };
@@ -97,13 +97,13 @@ impl Health for Answers {
         };
         let place = place(pool, "watches")?;
         let catalog = self.calls.view.catalog();
-        let topics = catalog.is_shared().then(|| catalog::topics(&request.get_ref().service));
+        let topics = catalog.is_mirror().then(|| catalog::topics(&request.get_ref().service));
         let watcher = Watcher {
             catalog: catalog.listen(&topics.unwrap_or_default()),
             name: request.into_inner().service,
             last: None,
             caller: caller.clone(),
-            changes: self.calls.view.registry.changes(),
+            changes: self.calls.view.check_table.changes(),
             readiness: self.calls.view.readiness.clone(),
             calls: Arc::clone(&self.calls),
             _place: place,
@@ -180,7 +180,7 @@ fn message(status: ServingStatus) -> HealthCheckResponse {
 }
 
 /// The status to answer, once what it is based on is on disk.
-async fn settled(view: &View, caller: &Caller, name: &str) -> ServingStatus {
+async fn settled(view: &DaemonView, caller: &Caller, name: &str) -> ServingStatus {
     loop {
         let status = answer(view, caller, name);
         let seen = view.store.read().seen();
@@ -190,7 +190,7 @@ async fn settled(view: &View, caller: &Caller, name: &str) -> ServingStatus {
     }
 }
 
-fn answer(view: &View, caller: &Caller, name: &str) -> ServingStatus {
+fn answer(view: &DaemonView, caller: &Caller, name: &str) -> ServingStatus {
     if name.is_empty() {
         let readiness = *view.readiness.borrow();
         return match readiness {
@@ -202,30 +202,30 @@ fn answer(view: &View, caller: &Caller, name: &str) -> ServingStatus {
         };
     }
     let catalog = view.catalog();
-    if catalog.is_shared() && !catalog.is_blank() {
+    if catalog.is_mirror() && !catalog.is_blank() {
         let statuses = catalog::statuses(&catalog.read(), caller, name);
         return if statuses.is_empty() { ServingStatus::ServiceUnknown } else { serving(statuses) };
     }
     let is_readable = |InstanceView { instance, .. }: &InstanceView| {
         caller.reads_observed(view, instance.service.as_str(), instance.id.as_str())
     };
-    let mut instances = view.registry.service(name);
+    let mut instances = view.check_table.service(name);
     instances.retain(is_readable);
     if instances.is_empty() {
         return instance(view, name)
             .filter(is_readable)
             .map_or(ServingStatus::ServiceUnknown, |listed| {
-                serving([view.agent.published(&listed)])
+                serving([view.agent.publisher.published(&listed)])
             });
     }
-    serving(instances.iter().map(|listed| view.agent.published(listed)))
+    serving(instances.iter().map(|listed| view.agent.publisher.published(listed)))
 }
 
 /// The instance named by `service/id`. Both parts may contain slashes.
-fn instance(view: &View, name: &str) -> Option<InstanceView> {
+fn instance(view: &DaemonView, name: &str) -> Option<InstanceView> {
     name.match_indices('/').find_map(|(at, _)| {
         let (service, id) = (&name[..at], &name[at + 1..]);
-        view.registry.instance(id).filter(|listed| listed.instance.service.as_str() == service)
+        view.check_table.instance(id).filter(|listed| listed.instance.service.as_str() == service)
     })
 }
 

@@ -107,3 +107,13 @@ impl JsonSchema for Binding {
         json_schema!({ "type": "string" })
     }
 }
+
+/// The addresses of the listeners, with the ports that they were given.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Listeners {
+    pub(crate) http: SocketAddr,
+    pub(crate) grpc: SocketAddr,
+    pub(crate) dns: Option<SocketAddr>,
+    pub(crate) http_has_tls: bool,
+    pub(crate) grpc_has_tls: bool,
+}

@@ -182,7 +182,7 @@ fn resumed<'a>(
 /// The index of the local store, if this daemon is in a cluster and the request may change that store.
 fn local_index(app: &App, handler: &str, method: &Method) -> Option<u64> {
     const LOCAL: [&str; 4] = ["/v1/agent/", "/v1/rollcall/", "/ui/", "/-/reload"];
-    app.view.agent.cluster()?;
+    app.view.cluster.as_ref()?;
     let writes = method != Method::GET && LOCAL.iter().any(|of| handler.starts_with(of));
     writes.then(|| app.view.store.read().index())
 }
@@ -193,7 +193,7 @@ fn in_catalog<'a>(
     before: Option<u64>,
     work: BoxFuture<'a, Response>,
 ) -> BoxFuture<'a, Response> {
-    let Some((before, cluster)) = before.zip(app.view.agent.cluster()) else { return work };
+    let Some((before, cluster)) = before.zip(app.view.cluster.as_ref()) else { return work };
     Box::pin(async move {
         let response = work.await;
         let has_changed = app.view.store.read().index() != before;

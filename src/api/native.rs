@@ -188,7 +188,7 @@ async fn recheck(
     let found = explain::find::to_probe(&app.view, &caller, &id)?;
     let mut asked = Vec::new();
     for check in found {
-        if app.view.registry.recheck(&check.key()).await {
+        if app.view.check_table.recheck(&check.key()).await {
             asked.push(check.key().to_string());
         }
     }
@@ -207,13 +207,13 @@ async fn services(
 ) -> Response {
     let params = Params::parse(query.as_deref());
     let mut listed = match params.get("service") {
-        Some(name) => app.view.registry.service(name),
-        None => app.view.registry.list(),
+        Some(name) => app.view.check_table.service(name),
+        None => app.view.check_table.list(),
     };
     listed.retain(|InstanceView { instance, .. }| {
         caller.reads_observed(&app.view, instance.service.as_str(), instance.id.as_str())
     });
-    let services = group(&listed, &app.view.agent.standings());
+    let services = group(&listed, &app.view.agent.publisher.standings());
     app.view.agent.flushed().await;
     Json(services).into_response()
 }

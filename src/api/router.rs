@@ -11,7 +11,7 @@ use http::{HeaderMap, StatusCode, Uri};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    Limits, Readiness, View,
+    DaemonView, Limits, Readiness,
     auth::{
         Caller,
         rule::{ANY_ROLE, OPERATE, PUBLIC, READ_METRICS},
@@ -28,7 +28,7 @@ use super::{
 use crate::runtime::build;
 
 /// The whole HTTP API.
-pub(super) fn router(view: View, limits: &Limits, stop: CancellationToken) -> Router {
+pub(super) fn router(view: DaemonView, limits: &Limits, stop: CancellationToken) -> Router {
     let (routes, rules) = routes().into_parts();
     let app = Arc::new(App::new(view, rules, limits, stop));
     middleware::around(routes.fallback(unknown), &app).with_state(app)
@@ -46,7 +46,11 @@ pub(super) fn routes() -> Routes {
 }
 
 /// What `listen.metrics` serves.
-pub(super) fn monitoring_router(view: View, limits: &Limits, stop: CancellationToken) -> Router {
+pub(super) fn monitoring_router(
+    view: DaemonView,
+    limits: &Limits,
+    stop: CancellationToken,
+) -> Router {
     let (routes, rules) =
         monitoring_routes().merge(blackbox::routes(Listener::Metrics)).into_parts();
     let app = Arc::new(App::new(view, rules, limits, stop));
@@ -141,7 +145,7 @@ async fn index(State(app): State<Arc<App>>, headers: HeaderMap) -> Response {
     if let Some(page) = web::for_browser(&headers) {
         return page.into_response();
     }
-    let View { node_name, started, .. } = &app.view;
+    let DaemonView { node_name, started, .. } = &app.view;
     let head = format!("rollcall {} on {node_name}, up since {started}\n\n", build::VERSION);
     let lines = PATHS.iter().map(|(path, meaning)| format!("{path:<32} {meaning}\n"));
     (head + &lines.collect::<String>()).into_response()

@@ -39,7 +39,7 @@ use tower::{Service, ServiceExt as _};
 use tracing::{debug, error, warn};
 
 use super::{
-    Limits, View,
+    DaemonView, Limits,
     clients::{Clients, Held},
     error::ApiError,
     grpc, router,
@@ -88,14 +88,9 @@ pub(crate) struct Listener {
 }
 
 /// Serves the HTTP API and `/metrics` until `stop`, and then until the last request is answered.
-pub async fn http(listener: TcpListener, view: View, limits: Limits, stop: CancellationToken) {
-    http_on(Listener { socket: listener, tls: None }, view, limits, stop).await;
-}
-
-/// Like [`http`], on a listener that may use TLS.
 pub(crate) async fn http_on(
     listener: Listener,
-    view: View,
+    view: DaemonView,
     limits: Limits,
     stop: CancellationToken,
 ) {
@@ -106,7 +101,7 @@ pub(crate) async fn http_on(
 /// Like [`http_on`], but serves only `/metrics`, `/-/healthy`, `/-/ready` and the status page.
 pub(crate) async fn metrics(
     listener: Listener,
-    view: View,
+    view: DaemonView,
     limits: Limits,
     stop: CancellationToken,
 ) {
@@ -171,14 +166,9 @@ async fn http1(listener: Listener, room: ConnectionLimit, router: Router, stop: 
 }
 
 /// Serves the gRPC services until `stop`, and then until the last call has ended.
-pub async fn grpc(listener: TcpListener, view: View, limits: Limits, stop: CancellationToken) {
-    grpc_on(Listener { socket: listener, tls: None }, view, limits, stop).await;
-}
-
-/// Like [`grpc()`], on a listener that may use TLS.
 pub(crate) async fn grpc_on(
     listener: Listener,
-    view: View,
+    view: DaemonView,
     limits: Limits,
     stop: CancellationToken,
 ) {
@@ -263,7 +253,7 @@ struct ConnectionLimit {
 type ConnectionPermit = (OwnedSemaphorePermit, Held);
 
 impl ConnectionLimit {
-    fn new(limits: &Limits, view: &View, api_error: &'static [u8]) -> Self {
+    fn new(limits: &Limits, view: &DaemonView, api_error: &'static [u8]) -> Self {
         Self::of(limits, view.metrics.connections_refused.clone(), api_error)
     }
 
@@ -412,3 +402,5 @@ fn report(ended: Result<(), JoinError>) {
         error!(%error, "Connection handler panicked");
     }
 }
+
+pub use crate::compat::moved::serve::*;

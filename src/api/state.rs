@@ -1,7 +1,7 @@
 //! The state that all handlers share.
 
 use super::{
-    Limits, View,
+    DaemonView, Limits,
     auth::Gate,
     consul::{
         event::Fired,
@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 /// The state shared by all handlers.
 #[derive(Debug)]
 pub(super) struct App {
-    pub(super) view: View,
+    pub(super) view: DaemonView,
     pub(super) gate: Gate,
     pub(super) limiter: Limiter,
     pub(super) waiters: Waiters,
@@ -30,7 +30,12 @@ pub(super) struct App {
 }
 
 impl App {
-    pub(super) fn new(view: View, rules: Rules, limits: &Limits, stop: CancellationToken) -> Self {
+    pub(super) fn new(
+        view: DaemonView,
+        rules: Rules,
+        limits: &Limits,
+        stop: CancellationToken,
+    ) -> Self {
         Self {
             waiters: Waiters::new(limits, &view.metrics),
             gate: Gate::new(&view, rules),
@@ -46,6 +51,6 @@ impl App {
 
     /// The name of our data centre.
     pub(super) fn datacenter(&self) -> &str {
-        &self.view.agent.datacenters.own
+        &self.view.datacenters.own
     }
 }

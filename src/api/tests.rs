@@ -17,7 +17,7 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 
-use self::backend::Shared;
+use self::backend::Member;
 use super::*;
 use crate::{
     agent::passive::Engine,
@@ -65,7 +65,7 @@ mod web;
 
 /// A view whose other ends the test holds.
 struct Rig {
-    view: View,
+    view: DaemonView,
     monitor: Monitor,
     orders: mpsc::Receiver<Vec<Command>>,
     readiness: watch::Sender<Readiness>,
@@ -75,7 +75,7 @@ struct Rig {
     stop: CancellationToken,
     _tasks: Tasks,
     /// Present if the catalog is in etcd.
-    shared: Option<Shared>,
+    shared: Option<Member>,
 }
 
 /// An answer with its body read.
@@ -91,7 +91,7 @@ impl Rig {
         Self::bare().started(instances).await
     }
 
-    async fn started(self, instances: &[&str]) -> Self {
+    async fn started(mut self, instances: &[&str]) -> Self {
         self.view.agent.start(Ipv4Addr::LOCALHOST.into()).await.unwrap();
         self.view.agent.resume().await;
         self.join();
@@ -101,11 +101,11 @@ impl Rig {
 
     /// Over a store without anything, not even our own node.
     fn bare() -> Self {
-        Self::on(Shared::if_asked())
+        Self::on(Member::if_asked())
     }
 
     /// The same with its catalog in etcd, or in its own store.
-    fn on(shared: Option<Shared>) -> Self {
+    fn on(shared: Option<Member>) -> Self {
         let (sender, orders) = mpsc::channel(1000);
         let (pushed, told) = mpsc::channel(1000);
         let (reload, reloads) = reload_channel();
@@ -152,6 +152,7 @@ impl Rig {
             tracer: None,
             started: Timestamp::from_seconds(1_795_183_200),
         };
+        let view = DaemonView::from(view);
         let monitor = Monitor::new(registry, view.events.clone(), view.metrics.clone());
         let mut tasks = Tasks::default();
         let stop = CancellationToken::new();
@@ -209,7 +210,7 @@ impl Rig {
     }
 
     fn check(&self, instance: &str) -> Arc<Check> {
-        Arc::clone(&self.view.registry.instance(instance).unwrap().checks[0])
+        Arc::clone(&self.view.check_table.instance(instance).unwrap().checks[0])
     }
 
     /// Lets a probe of the first check of an instance end like this, and publishes the result.
@@ -227,7 +228,7 @@ impl Rig {
     }
 
     fn publish(&self) {
-        let dirty = self.view.registry.dirty();
+        let dirty = self.view.check_table.dirty();
         self.view.agent.publish_now(dirty.take_changed()).now_or_never().unwrap().unwrap();
         dirty.done();
         self.settle();

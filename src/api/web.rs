@@ -79,7 +79,7 @@ pub(super) fn for_browser(headers: &HeaderMap) -> Option<Redirect> {
 /// again.
 async fn changes(State(app): State<Arc<App>>, RawQuery(query): RawQuery) -> Result<(), ApiError> {
     let after = Params::parse(query.as_deref()).number("after")?;
-    let mut changes = app.view.registry.changes();
+    let mut changes = app.view.check_table.changes();
     if app.view.events.last() == after {
         app.stop.run_until_cancelled(timeout(REFRESH, changes.wait())).await;
     }

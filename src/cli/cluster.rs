@@ -3,7 +3,7 @@
 use std::io::Write;
 
 use super::{Exit, file, many, run, show};
-use crate::{agent::cluster::join::Keep, daemon, store::Key};
+use crate::{cluster::join::Keep, daemon, store::Key};
 
 /// Arguments of `rollcall cluster`.
 #[derive(Debug, clap::Args)]

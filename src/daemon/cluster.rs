@@ -1,71 +1,50 @@
 //! Makes the daemon a member of its cluster, and prepares a single daemon's data for that.
 
-use std::{io, net::SocketAddr, sync::Arc, time::Duration};
+use std::{io, net::SocketAddr, time::Duration};
 
 use anyhow::{Context as _, bail};
 use tokio::time::Instant;
 
 use super::{BindError, DataDir, Fault, config::Config, core::Core, restore, stops::Stops};
 use crate::{
-    agent::cluster::{
-        Cluster, Parts,
+    cluster::{
+        Cluster,
         join::{self, Keep, Moved},
-        shared,
     },
-    outbound::etcd,
     runtime::tasks::Tasks,
-    store::{self, Store, etcd::Follower, row::Index},
+    store::row::Index,
 };
-
-/// The way to etcd, before anything runs.
-#[derive(Debug)]
-pub(super) struct Connection {
-    client: etcd::Client,
-    follower: Follower,
-}
-
-/// The catalog: a mirror of etcd, or the local store if the daemon is alone.
-pub(super) fn catalog(
-    config: &Config,
-    local: &Arc<Store>,
-) -> Result<(Arc<Store>, Option<Connection>), Fault> {
-    let Some(cluster) = &config.cluster else { return Ok((Arc::clone(local), None)) };
-    let client =
-        etcd::Client::new(&cluster.etcd).map_err(|said| Fault::Failed { name: "cluster", said })?;
-    let (catalog, follower) = store::etcd::open(client.clone(), &cluster.prefix());
-    Ok((catalog, Some(Connection { client, follower })))
-}
 
 /// Call it once the agent has started. Does not wait for etcd.
 pub(super) fn start(
     core: &mut Core,
-    config: &Config,
     http: SocketAddr,
     stops: &Stops,
     tasks: &mut Tasks,
 ) -> Result<(), Fault> {
-    let (Some(settings), Some(connection)) = (&config.cluster, core.connection.take()) else {
+    let (Some((connection, follower)), Some(shared)) = (core.connection.take(), &core.shared)
+    else {
         return Ok(());
     };
-    let Connection { client, follower } = connection;
-    tasks.spawn("mirror", Box::pin(follower.run(stops.listening.clone())));
-    let (agent, catalog) = (Arc::clone(&core.agent), Arc::clone(&core.catalog));
-    let parts = Parts { config: settings.clone(), agent, client, catalog, http };
-    Cluster::start(parts, tasks, &stops.listening).map_err(Fault::Thread)?;
-    shared::start(&core.agent, core.network.clone(), tasks, &stops.listening).map_err(Fault::Thread)
+    let (agent, stop) = (&*core.agent, &stops.listening);
+    tasks.spawn("mirror", Box::pin(follower.run(stop.clone())));
+    let cluster = Cluster::new(connection, &core.store, agent.node(), http, &core.metrics);
+    let cluster = &*core.cluster.insert(cluster);
+    cluster.start(tasks, stop).map_err(Fault::Thread)?;
+    shared.start((cluster, agent), core.network.clone(), tasks, stop).map_err(Fault::Thread)
 }
 
 /// Gives the node a moment to appear in the catalog before the daemon is ready, so that its first
 /// clients can create sessions. Probing has begun.
 pub(super) async fn introduce(core: &Core) {
-    if let Some(cluster) = core.agent.cluster() {
+    if let Some(cluster) = &core.cluster {
         cluster.synced().await;
     }
 }
 
 /// Tells the cluster of a planned stop. Returns what is left of the grace period.
 pub(super) async fn drain(core: &Core, grace: Duration) -> Duration {
-    let Some(cluster) = core.agent.cluster() else { return grace };
+    let Some(cluster) = &core.cluster else { return grace };
     let start = Instant::now();
     cluster.drain(grace).await;
     grace.saturating_sub(start.elapsed())

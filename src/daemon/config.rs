@@ -163,7 +163,7 @@ pub struct File {
     /// The services whose results are kept for `rollcall replay` and `rollcall gate --last`.
     pub recording: crate::monitor::recording::Config,
     /// Which tags and metadata expire.
-    pub tag_expiry: crate::agent::tag_expiry::Config,
+    pub tag_expiry: crate::agent::upkeep::tag_expiry::Config,
     /// What to discover in a Kubernetes cluster.
     pub kubernetes: kubernetes::Config,
     /// Whether to reload by itself within five seconds when this file, one of `service_files`, or a
@@ -226,7 +226,7 @@ impl Default for File {
             event_history: 1000,
             explain_attempts: crate::monitor::state::Kept::default(),
             recording: crate::monitor::recording::Config::default(),
-            tag_expiry: crate::agent::tag_expiry::Config::default(),
+            tag_expiry: crate::agent::upkeep::tag_expiry::Config::default(),
             kubernetes: kubernetes::Config::default(),
             watch_files: None,
             remote_config: None,
@@ -302,7 +302,7 @@ pub struct Config {
     /// The services whose results are kept for `rollcall replay` and `rollcall gate --last`.
     pub recording: crate::monitor::recording::Config,
     /// Which tags and metadata expire.
-    pub tag_expiry: crate::agent::tag_expiry::Config,
+    pub tag_expiry: crate::agent::upkeep::tag_expiry::Config,
     /// What to discover in a Kubernetes cluster.
     pub kubernetes: kubernetes::Config,
     /// Whether to reload when a file of the configuration has changed.

@@ -5,13 +5,15 @@ use std::{path::Path, sync::Arc};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
-use super::{COMMAND_DEPTH, Fault, cluster, state, stops::Stops};
+use super::{COMMAND_DEPTH, Fault, reload::Reloaded, sources, state, stops::Stops};
 use crate::{
     agent::{
-        Agent,
+        Admission, Agent, LocalNode, Setup,
         passive::{Engine, Heartbeat},
+        upkeep::{Reaper, Sweeper, TagExpiry},
     },
-    api::{OnDemand, Readiness, ReloadHandle, View, auth::Access},
+    api::{DaemonView, Listeners, OnDemand, Readiness, ReloadHandle, auth::Access},
+    cluster::{Cluster, Connection, shared::SharedChecks},
     daemon::config::Config,
     judge::self_health::SelfHealth,
     model::clock,
@@ -30,6 +32,7 @@ use crate::{
     scheduler::{Pulse, Scheduler, canary::Canary},
     store::{
         Store, Writer,
+        etcd::Follower,
         expiry::{self, Renewer},
     },
 };
@@ -39,7 +42,7 @@ use crate::{
 pub(super) struct Receivers {
     pub(super) probed: mpsc::Receiver<Vec<Command>>,
     pub(super) pushed: mpsc::Receiver<Vec<Command>>,
-    pub(super) heard: mpsc::Receiver<Heartbeat>,
+    pub(super) heartbeats: mpsc::Receiver<Heartbeat>,
     pub(super) sessions: expiry::Expirer,
 }
 
@@ -50,14 +53,19 @@ pub(super) struct Core {
     /// What clients read: the mirror of etcd in a cluster, otherwise `store`.
     pub(super) catalog: Arc<Store>,
     /// Until the daemon has joined its cluster.
-    pub(super) connection: Option<cluster::Connection>,
+    pub(super) connection: Option<(Connection, Follower)>,
+    /// From then on.
+    pub(super) cluster: Option<Cluster>,
+    pub(super) shared: Option<Arc<SharedChecks>>,
     pub(super) agent: Arc<Agent>,
+    tag_expiry: Arc<TagExpiry>,
+    pub(super) datacenters: Arc<Datacenters>,
     pub(super) leases: Renewer,
     pub(super) check_table: Arc<CheckTable>,
     pub(super) events: events::Log,
     pub(super) metrics: metrics::Daemon,
     pub(super) outbound: metrics::outbound::Outbound,
-    pub(super) doubt: SelfHealth,
+    pub(super) self_health: SelfHealth,
     pub(super) readiness: watch::Sender<Readiness>,
     /// Cancelled by the API to stop the daemon.
     pub(super) leave: CancellationToken,
@@ -75,34 +83,36 @@ impl Core {
     ) -> Result<(Self, Receivers), Fault> {
         let remembered = state::needed_at_once(&store, &config.data_dir).await?;
         let (probed, commands) = mpsc::channel(COMMAND_DEPTH);
-        let (pushed, told) = mpsc::channel(COMMAND_DEPTH);
+        let (pushed, passive) = mpsc::channel(COMMAND_DEPTH);
         let check_table = Arc::new(CheckTable::new(remembered, CommandSenders { probed, pushed }));
+        let (metrics, events) = (metrics::Daemon::new(), events::Log::new(config.event_history));
         let node = config.node_name.as_str().into();
-        let metrics = metrics::Daemon::new();
-        let events = events::Log::new(config.event_history);
-        let doubt = SelfHealth::new(config.self_health.abstain_at);
-        let (agent, heard) = Agent::new(
-            node,
-            Arc::clone(&store),
-            Arc::clone(&check_table),
-            (metrics.clone(), events.clone()),
-        );
-        let agent = agent.trusting(doubt.clone()).with_check_tls(config.consul_check_tls.clone());
+        let local = LocalNode { node, store, check_table, metrics, events };
+        let connection = config.cluster.clone().map(Connection::open).transpose();
+        let connection = connection.map_err(Fault::of("cluster"))?;
+        let mut setup = agent_setup(config);
+        let shared =
+            connection.as_ref().map(|(to, _)| Arc::new(SharedChecks::new(to, &local, &setup)));
+        setup.delegate = shared.clone().map(|shared| shared as _);
+        let self_health = setup.self_health.clone();
+        let (agent, heartbeats) = Agent::of(local.clone(), setup);
+        agent.publisher.configure_holds(&config.guard, &config.damping);
+        agent.publisher.holds.set_local_clients(config.listen.http.ip().is_loopback());
+        let LocalNode { store, check_table, metrics, events, .. } = local;
         let outbound = metrics::outbound::Outbound::register(&metrics);
-        let known = Datacenters::new(&config.datacenter, &config.datacenters, &outbound);
-        let agent =
-            agent.within(known.map_err(|said| Fault::Failed { name: "datacenters", said })?);
-        agent.configure_holds(config.guard.clone(), config.damping.clone());
-        agent.configure_tag_expiry(&config.tag_expiry);
-        agent.set_local_clients(config.listen.http.ip().is_loopback());
-        let (catalog, connection) = cluster::catalog(config, &store)?;
+        let datacenters = Datacenters::new(&config.datacenter, &config.datacenters, &outbound);
+        let catalog = Arc::clone(connection.as_ref().map_or(&store, |(to, _)| &to.catalog));
         let (leases, sessions) = expiry::leases(Arc::clone(&catalog), metrics.clone());
         let network = Network::new(Policy::new(&config.egress))
             .with_api_egress(config.api_egress())
             .with_kubernetes_egress(&config.egress)
             .reusing_sockets(config.scheduler.reuse_sockets);
         let core = Self {
+            tag_expiry: Arc::new(TagExpiry::new(&agent, config.tag_expiry.clone())),
             agent: Arc::new(agent),
+            datacenters: Arc::new(datacenters.map_err(Fault::of("datacenters"))?),
+            cluster: None,
+            shared,
             store,
             catalog,
             connection,
@@ -111,7 +121,7 @@ impl Core {
             events,
             outbound,
             metrics,
-            doubt,
+            self_health,
             readiness: watch::Sender::new(Readiness::Recalling),
             leave: CancellationToken::new(),
             access: Access::new(config.auth.as_ref(), &config.allowed_hosts),
@@ -120,7 +130,7 @@ impl Core {
             native_histograms: config.metrics.native_histograms,
             network,
         };
-        Ok((core, Receivers { probed: commands, pushed: told, heard, sessions }))
+        Ok((core, Receivers { probed: commands, pushed: passive, heartbeats, sessions }))
     }
 
     pub(super) fn monitor(&self) -> Monitor {
@@ -138,7 +148,7 @@ impl Core {
         tasks: &mut Tasks,
     ) -> Result<Pulse, Fault> {
         let (monitor, metrics) = (self.monitor(), self.metrics.clone());
-        let doubt = self.doubt.clone();
+        let doubt = self.self_health.clone();
         Scheduler { prober: self.network.clone(), monitor, metrics, doubt }
             .start(&config.scheduler, commands, (stops.probing.clone(), &stops.cut), tasks)
             .map_err(Fault::Thread)
@@ -154,7 +164,7 @@ impl Core {
         let canary = Canary {
             own: Network::new(Policy::unrestricted()),
             prober: Network::new(Policy::new(&config.egress)),
-            doubt: self.doubt.clone(),
+            doubt: self.self_health.clone(),
             metrics: self.metrics.clone(),
         };
         let config = config.self_health.clone();
@@ -165,33 +175,24 @@ impl Core {
     pub(super) async fn start_agent(
         &self,
         config: &Config,
-        (pushed, heard): (mpsc::Receiver<Vec<Command>>, mpsc::Receiver<Heartbeat>),
+        (pushed, heartbeats): (mpsc::Receiver<Vec<Command>>, mpsc::Receiver<Heartbeat>),
         store_writer: &mut Writer,
         (stops, tasks): (&Stops, &mut Tasks),
     ) -> Result<(), Fault> {
         let end = || stops.listening.clone();
-        let agent = || Arc::clone(&self.agent);
-        let (ended, stop) = (store_writer.ended(), end());
-        tasks.spawn("store", async move {
-            tokio::select! {
-                () = ended => {}
-                () = stop.cancelled() => {}
-            }
-        });
+        let agent = &self.agent;
+        tasks.spawn_until(&end(), "store", store_writer.ended());
         self.agent.recall(&self.events);
         let (kept, capacity) = (self.events.last(), config.event_history);
-        tasks.spawn("history", agent().keep_history(kept, capacity, end()));
-        let (engine, stop) = (Engine::new(agent(), self.monitor()), end());
+        tasks.spawn("history", Arc::clone(&agent.history).run(kept, capacity, end()));
+        let (engine, stop) = (Engine::new(Arc::clone(agent), self.monitor()), end());
         let beating = move || {
             // Heartbeats are due to the millisecond, whatever the requests cost.
             step_ahead();
-            engine.run(pushed, heard, stop)
+            engine.run(pushed, heartbeats, stop)
         };
         tasks.spawn_thread("heartbeats", beating).map_err(Fault::Thread)?;
-        tasks.spawn("publisher", agent().publish(end()));
-        self.agent.limit_egress(config.api_egress());
-        self.agent.allow_programs(config.checks.exec.allows_api());
-        self.agent.stale_after(config.scheduler.stale_after);
+        tasks.spawn("publisher", Arc::clone(&agent.publisher).run(end()));
         self.agent.start(config.node_address()).await.map_err(Fault::Store)
     }
 
@@ -202,21 +203,22 @@ impl Core {
         data_dir: &Path,
         (stops, tasks): (&Stops, &mut Tasks),
     ) -> Result<(), Fault> {
-        let (agent, end) = (|| Arc::clone(&self.agent), || stops.listening.clone());
+        let (agent, end) = (&self.agent, &stops.listening);
         self.check_table.continue_from(state::load(data_dir).await?);
         self.readiness.send_replace(Readiness::Resuming);
-        self.agent.resume().await;
-        tasks.spawn("uptime", agent().keep_uptime(end()));
-        tasks.spawn("sweeper", agent().sweep(end()));
-        tasks.spawn("reaper", agent().reap(end()));
-        tasks.spawn("tags", agent().expire_tags(end()));
-        tasks.spawn("stale", agent().mark_stale(end()));
+        agent.reconciler.resume().await;
+        let sweeper = Sweeper { node: agent.node().clone(), catalog: Arc::clone(&self.catalog) };
+        tasks.spawn("uptime", Arc::clone(&agent.ttl_clock).run(end.clone()));
+        tasks.spawn_until(end, "sweeper", sweeper.run());
+        tasks.spawn_until(end, "reaper", Reaper::of(agent).run());
+        tasks.spawn_until(end, "tags", Arc::clone(&self.tag_expiry).run());
+        tasks.spawn_until(end, "stale", Arc::clone(&agent.stale).run());
         self.readiness.send_replace(Readiness::Starting);
         Ok(())
     }
 
     /// Lets the API probe a target, with the same egress policy and limits as regular probes.
-    fn asking(&self) -> OnDemand {
+    fn on_demand(&self) -> OnDemand {
         let network = self.network.clone();
         OnDemand::new(move |target, timeout| {
             let network = network.clone();
@@ -224,19 +226,35 @@ impl Core {
         })
     }
 
-    pub(super) fn view(&self, config: &Config, log: Streams, reload: ReloadHandle) -> View {
-        View {
+    /// The parts that a reload changes.
+    pub(super) fn reloaded(&self) -> Reloaded {
+        Reloaded { agent: Arc::clone(&self.agent), tag_expiry: Arc::clone(&self.tag_expiry) }
+    }
+
+    pub(super) fn view(
+        &self,
+        config: &Config,
+        log: Streams,
+        reload: ReloadHandle,
+        listeners: Option<Listeners>,
+    ) -> DaemonView {
+        DaemonView {
+            listeners,
+            datacenters: Arc::clone(&self.datacenters),
+            cluster: self.cluster.clone(),
+            shared: self.shared.clone(),
+            tag_expiry: Arc::clone(&self.tag_expiry),
             node_name: config.node_name.as_str().into(),
             node_address: config.node_address(),
             agent: Arc::clone(&self.agent),
             store: Arc::clone(&self.store),
             leases: self.leases.clone(),
-            registry: Arc::clone(&self.check_table),
+            check_table: Arc::clone(&self.check_table),
             events: self.events.clone(),
             log,
             metrics: self.metrics.clone(),
-            doubt: self.doubt.clone(),
-            asking: self.asking().with_exporters(
+            self_health: self.self_health.clone(),
+            on_demand: self.on_demand().with_exporters(
                 Exporter::new(config.api_egress()),
                 Exporter::new(config.metrics_egress()),
             ),
@@ -248,5 +266,16 @@ impl Core {
             tracer: self.tracer.clone(),
             started: clock::now(),
         }
+    }
+}
+
+fn agent_setup(config: &Config) -> Setup {
+    let (programs, tls) = (config.checks.exec.allows_api(), config.consul_check_tls.clone());
+    Setup {
+        admission: Arc::new(Admission::new(programs, tls, config.api_egress())),
+        self_health: SelfHealth::new(config.self_health.abstain_at),
+        sources: sources::ids(config),
+        stale_after: Some(config.scheduler.stale_after),
+        delegate: None,
     }
 }

@@ -88,5 +88,5 @@ fn responder(config: &Config, core: &Core) -> Responder {
     let directory = Registered(Arc::clone(&core.catalog));
     let directory = Permitted { directory, access: core.access.clone() };
     Responder::new(zone, Arc::new(directory), core.metrics.clone())
-        .with_datacenters(&core.agent.datacenters, core.access.clone())
+        .with_datacenters(&core.datacenters, core.access.clone())
 }

@@ -9,10 +9,10 @@ use tracing::warn;
 
 use super::config::Config;
 use crate::{
-    agent::Agent,
     api::Readiness,
     model::{ServiceName, pattern},
     monitor::checks::CheckTable,
+    store::Store,
 };
 
 /// How long clients have to register after a start or a reload.
@@ -39,14 +39,14 @@ pub(super) fn of(config: &Config) -> Filters {
 pub(super) async fn watch(
     mut filters: watch::Receiver<Filters>,
     mut readiness: watch::Receiver<Readiness>,
-    (agent, check_table): (Arc<Agent>, Arc<CheckTable>),
+    (catalog, check_table): (Arc<Store>, Arc<CheckTable>),
 ) {
     readiness.wait_for(|state| *state == Readiness::Ready).await.ok();
     loop {
         sleep(WAIT).await;
         let mut names: Vec<_> = check_table.services().iter().map(ServiceName::shared).collect();
-        if let Some(cluster) = agent.cluster() {
-            names.extend(cluster.catalog.read().service_names().cloned());
+        if catalog.is_mirror() {
+            names.extend(catalog.read().service_names().cloned());
         }
         for (setting, pattern) in filters.borrow_and_update().iter() {
             if !names.iter().any(|name| pattern::matches(pattern, name)) {

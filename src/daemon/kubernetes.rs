@@ -3,25 +3,27 @@
 use std::sync::Arc;
 
 use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use super::{Fault, core::Core, sources::Sources};
+use super::{Fault, sources::Sources};
 use crate::{
     daemon::config::Config,
     runtime::{metrics::kubernetes::Kubernetes as Metrics, tasks::Tasks},
     sink::readiness_gate::ReadinessGate,
-    source::kubernetes::discovery::{self, Discovery},
+    source::{
+        feed::Feed,
+        kubernetes::discovery::{self, Discovery},
+    },
 };
 
 /// Starts discovery once the configuration has been applied, and the readiness gate if it is on.
 pub(super) async fn start(
-    core: &Core,
+    sources: &mut Sources<'_>,
     config: &Config,
     peer_port: Option<u16>,
-    stop: &CancellationToken,
     tasks: &mut Tasks,
-) -> Result<Sources, Fault> {
+) -> Result<(), Fault> {
+    let core = sources.core;
     let client = discovery::client().await.map_err(|error| Fault::Failed {
         name: "kubernetes",
         said: format!("`kubernetes.enabled` is set, but no cluster was found: {error}"),
@@ -39,10 +41,9 @@ pub(super) async fn start(
             check_table: Arc::clone(&core.check_table),
             metrics: metrics.clone(),
         };
-        let gate = stop.clone().run_until_cancelled_owned(gate.run(gated_pods));
-        tasks.spawn("readiness gate", async { _ = gate.await });
+        tasks.spawn_until(&sources.stop, "readiness gate", gate.run(gated_pods));
     }
-    let discovery = Discovery {
+    let mut discovery = Discovery {
         config: config.kubernetes.clone(),
         client,
         node,
@@ -50,18 +51,12 @@ pub(super) async fn start(
         metrics,
         sharding: watch::Sender::default(),
         gated,
-        listed: watch::Sender::default(),
+        lists: Vec::new(),
     };
-    let sources = Sources {
-        sharding: Some(discovery.sharding.subscribe()),
-        listed: vec![discovery.listed.subscribe()],
-    };
-    let agent = Arc::clone(&core.agent);
-    let discovery = discovery.run(move |source, change| {
-        let agent = Arc::clone(&agent);
-        async move { agent.apply(source, change).await.is_ok() }
-    });
-    let discovery = stop.clone().run_until_cancelled_owned(Box::pin(discovery));
-    tasks.spawn("kubernetes", async { _ = discovery.await });
-    Ok(sources)
+    sources.sharding = Some(discovery.sharding.subscribe());
+    for id in config.kubernetes.sources() {
+        sources.follow(Feed::new(id), discovery.source(id), tasks);
+    }
+    tasks.spawn_until(&sources.stop, "kubernetes", discovery.run());
+    Ok(())
 }

@@ -7,9 +7,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Fault, config::Config};
 use crate::{
-    agent::Listeners,
     api::{
-        Binding,
+        Binding, Listeners,
         serve::Listener,
         tls::{Certificates, Port},
     },
@@ -25,14 +24,13 @@ impl Tls {
     pub(super) fn start(
         config: &Config,
         metrics: &metrics::Daemon,
-        stop: CancellationToken,
+        stop: &CancellationToken,
         tasks: &mut Tasks,
     ) -> Result<Self, Fault> {
         let Some(config) = &config.tls else { return Ok(Self(None)) };
         let certificates = Certificates::load(config, metrics)
             .map_err(|error| Fault::Failed { name: "tls", said: error.to_string() })?;
-        let follow = stop.run_until_cancelled_owned(certificates.clone().follow());
-        tasks.spawn("tls", async { _ = follow.await });
+        tasks.spawn_until(stop, "tls", certificates.clone().follow());
         Ok(Self(Some(certificates)))
     }
 

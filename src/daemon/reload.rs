@@ -24,11 +24,11 @@ use tracing::{error, info, warn};
 
 use super::{core::Core, remote::Remote};
 use crate::{
-    agent::Agent,
+    agent::{Agent, Reconciler, upkeep::TagExpiry},
     api::{ReloadHandle, ReloadRequests, StatusPage, auth::Access},
     daemon::config::{Config, Inputs, Loaded, Overrides, Rejected, files::Files},
     model::clock,
-    monitor::checks::{CheckTable, Difference, Registration},
+    monitor::checks::{Difference, Registration},
     runtime::{log, metrics, tasks::Tasks},
     source::sharding::{self, Sharding},
 };
@@ -55,16 +55,33 @@ pub struct Reloader {
     /// The files as they were when they were last read, if they are watched.
     files: Option<Arc<Files>>,
     remote: Option<Remote>,
-    shared: Option<Shared>,
+    sharded: Option<ShardedConfig>,
     access: Access,
     filters: watch::Sender<super::filters::Filters>,
     status_page: Arc<ArcSwap<StatusPage>>,
     blackbox: Arc<ArcSwap<crate::api::blackbox::Config>>,
 }
 
+/// The parts of a running daemon that a reload changes.
+#[derive(Debug)]
+pub(super) struct Reloaded {
+    pub(super) agent: Arc<Agent>,
+    pub(super) tag_expiry: Arc<TagExpiry>,
+}
+
+impl Reloaded {
+    fn metrics(&self) -> &metrics::Daemon {
+        &self.agent.local.metrics
+    }
+
+    fn reconciler(&self) -> &Reconciler {
+        &self.agent.reconciler
+    }
+}
+
 /// The configured instances of a daemon that shares them with others.
 #[derive(Debug)]
-struct Shared {
+struct ShardedConfig {
     all: Vec<Registration>,
     sharding: watch::Receiver<Option<Sharding>>,
     /// Stops the daemon, which its supervisor then starts again.
@@ -72,7 +89,7 @@ struct Shared {
     needs_restart: bool,
 }
 
-impl Shared {
+impl ShardedConfig {
     fn own(&mut self) -> Vec<Registration> {
         sharding::share(&self.all, self.sharding.borrow_and_update().as_ref())
     }
@@ -93,7 +110,7 @@ impl Reloader {
             current: None,
             files: None,
             remote: None,
-            shared: None,
+            sharded: None,
             status_page: Arc::default(),
             blackbox: Arc::default(),
             access: Access::default(),
@@ -117,7 +134,7 @@ impl Reloader {
         sharding: Option<watch::Receiver<Option<Sharding>>>,
         restart: CancellationToken,
     ) {
-        self.shared = sharding.map(|sharding| Shared {
+        self.sharded = sharding.map(|sharding| ShardedConfig {
             all: Vec::new(),
             sharding,
             restart,
@@ -128,9 +145,9 @@ impl Reloader {
     /// Takes those instances out of a configuration that this daemon probes.
     fn own(&mut self, config: &mut Config) -> Vec<Registration> {
         let all = std::mem::take(&mut config.registrations);
-        let Some(shared) = &mut self.shared else { return all };
-        shared.all = all;
-        shared.own()
+        let Some(sharded) = &mut self.sharded else { return all };
+        sharded.all = all;
+        sharded.own()
     }
 
     /// Notes the state of the files, so that later changes are noticed.
@@ -140,16 +157,16 @@ impl Reloader {
     }
 
     /// Reloads if a file has changed.
-    async fn follow_files(&mut self, agent: &Agent, metrics: &metrics::Daemon) {
+    async fn follow_files(&mut self, parts: &Reloaded) {
         let Some(files) = self.files.clone() else { return };
         if !spawn_blocking(move || files.have_changed()).await.unwrap_or(false) {
             return;
         }
-        if self.reload(agent, metrics).await.is_ok()
-            && let Some(shared) = self.shared.as_ref().filter(|shared| shared.needs_restart)
+        if self.reload(parts).await.is_ok()
+            && let Some(sharded) = self.sharded.as_ref().filter(|sharded| sharded.needs_restart)
         {
             info!("Stopping, to start again with settings that are only read at startup");
-            shared.restart.cancel();
+            sharded.restart.cancel();
         }
     }
 
@@ -175,21 +192,21 @@ impl Reloader {
     pub(super) async fn start_remote(
         &mut self,
         core: &Core,
-        stop: CancellationToken,
+        stop: &CancellationToken,
         tasks: &mut Tasks,
     ) {
         let Some(remote) = &mut self.remote else { return };
         remote.start(core, stop, tasks);
         if timeout(REMOTE_WAIT, remote.next_attempt()).await == Ok(Some(true)) {
-            self.follow_remote(&core.agent, &core.metrics).await;
+            self.follow_remote(&core.reloaded()).await;
         }
     }
 
     /// Applies the version on offer if it is valid, and otherwise changes nothing.
-    async fn follow_remote(&mut self, agent: &Agent, metrics: &metrics::Daemon) {
+    async fn follow_remote(&mut self, parts: &Reloaded) {
         match self.load_offered().await {
-            Some(Ok(loaded)) => drop(self.take_over(agent, metrics, loaded).await),
-            Some(Err(_)) => failed(metrics),
+            Some(Ok(loaded)) => drop(self.take_over(parts, loaded).await),
+            Some(Err(_)) => failed(parts.metrics()),
             None => {}
         }
     }
@@ -212,9 +229,9 @@ impl Reloader {
     }
 
     /// Sets the gauge after a configuration has been applied.
-    fn note_outcome(&self, agent: &Agent, metrics: &metrics::Daemon) {
+    fn note_outcome(&self, parts: &Reloaded) {
         let is_refused = self.remote.as_ref().is_some_and(|remote| remote.is_refused);
-        metrics.reload_successful.set(i64::from(!agent.owes() && !is_refused));
+        parts.metrics().reload_successful.set(i64::from(!parts.reconciler().owes() && !is_refused));
     }
 
     /// Lets clients subscribe to the log.
@@ -223,19 +240,14 @@ impl Reloader {
     }
 
     /// Applies the configuration that the daemon was started with.
-    pub(super) async fn begin(
-        &mut self,
-        (agent, check_table): (&Agent, &CheckTable),
-        metrics: &metrics::Daemon,
-        mut config: Config,
-    ) {
+    pub(super) async fn begin(&mut self, parts: &Reloaded, mut config: Config) {
         if config.watch_files {
             self.note_files().await;
         }
         let registrations = self.own(&mut config);
-        agent.define(std::mem::take(&mut config.file_definitions));
-        let configured = registrations.len();
-        let difference = agent.configure(registrations).await;
+        parts.reconciler().define(std::mem::take(&mut config.file_definitions));
+        let (configured, check_table) = (registrations.len(), &parts.agent.local.check_table);
+        let difference = parts.reconciler().configure(registrations).await;
         if check_table.services().is_empty()
             && !config.kubernetes.enabled
             && config.discovery.is_empty()
@@ -252,93 +264,85 @@ impl Reloader {
         }
         self.filters.send_replace(super::filters::of(&config));
         self.current = Some(config);
-        succeeded(metrics, difference);
-        self.note_outcome(agent, metrics);
+        succeeded(parts.metrics(), difference);
+        self.note_outcome(parts);
     }
 
-    /// Reloads on every signal or request, until `stop`.
+    /// Reloads on every signal or request. Never returns.
     pub(super) async fn run(
         mut self,
-        (agent, metrics): (Arc<Agent>, metrics::Daemon),
+        parts: Reloaded,
         mut requests: ReloadRequests,
         mut hang_up: Signal,
-        stop: CancellationToken,
     ) {
         let mut ticks = interval_at(Instant::now() + WATCH_EVERY, WATCH_EVERY);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         // A deadline, since the other branches would start a delay anew.
         let mut settle_at = Instant::now() + OWED;
-        let work = async {
-            loop {
-                tokio::select! {
-                    _ = hang_up.recv() => drop(self.reload(&agent, &metrics).await),
-                    Some(request) = requests.next() => {
-                        request.answer(self.reload(&agent, &metrics).await);
+        loop {
+            tokio::select! {
+                _ = hang_up.recv() => drop(self.reload(&parts).await),
+                Some(request) = requests.next() => {
+                    request.answer(self.reload(&parts).await);
+                }
+                () = sleep_until(settle_at), if parts.reconciler().owes() => {
+                    if settle(parts.reconciler()).await {
+                        self.note_outcome(&parts);
                     }
-                    () = sleep_until(settle_at), if agent.owes() => {
-                        if settle(&agent).await {
-                            self.note_outcome(&agent, &metrics);
-                        }
-                        settle_at = Instant::now() + OWED;
-                    }
-                    _ = ticks.tick(), if self.files.is_some() => {
-                        self.follow_files(&agent, &metrics).await;
-                    }
-                    Some(is_new) = next_attempt(self.remote.as_mut()) => {
-                        if is_new {
-                            self.follow_remote(&agent, &metrics).await;
-                        }
-                    }
-                    Some(own) = next_share(self.shared.as_mut()) => {
-                        count(&metrics, agent.configure(own).await);
+                    settle_at = Instant::now() + OWED;
+                }
+                _ = ticks.tick(), if self.files.is_some() => {
+                    self.follow_files(&parts).await;
+                }
+                Some(is_new) = next_attempt(self.remote.as_mut()) => {
+                    if is_new {
+                        self.follow_remote(&parts).await;
                     }
                 }
+                Some(own) = next_share(self.sharded.as_mut()) => {
+                    count(parts.metrics(), parts.reconciler().configure(own).await);
+                }
             }
-        };
-        tokio::select! {
-            () = stop.cancelled() => {}
-            () = work => {}
         }
     }
 
     /// Reads the configuration and applies it if it is valid. Returns a human-readable summary of
     /// the changes or problems.
-    async fn reload(&mut self, agent: &Agent, metrics: &metrics::Daemon) -> Result<String, String> {
+    async fn reload(&mut self, parts: &Reloaded) -> Result<String, String> {
         if self.files.is_some() {
             self.note_files().await;
         }
         // The files may have been mended for it.
         let refusal = match self.load_offered().await {
-            Some(Ok(loaded)) => return Ok(self.take_over(agent, metrics, loaded).await),
+            Some(Ok(loaded)) => return Ok(self.take_over(parts, loaded).await),
             Some(Err(problems)) => {
                 format!("the newest remote configuration is refused: {problems}\n")
             }
             None => String::new(),
         };
         match load(self.inputs.clone()).await {
-            Ok(loaded) => Ok(self.take_over(agent, metrics, loaded).await + refusal.as_str()),
-            Err(rejected) => Err(refused(metrics, &rejected)),
+            Ok(loaded) => Ok(self.take_over(parts, loaded).await + refusal.as_str()),
+            Err(rejected) => Err(refused(parts.metrics(), &rejected)),
         }
     }
 
     async fn take_over(
         &mut self,
-        agent: &Agent,
-        metrics: &metrics::Daemon,
+        parts: &Reloaded,
         Loaded { mut config, warnings }: Loaded,
     ) -> String {
         // First, since a revocation must not wait for the disk.
         self.access.reload(config.auth.as_ref(), &config.allowed_hosts);
         warnings.log();
         let registrations = self.own(&mut config);
-        agent.define(std::mem::take(&mut config.file_definitions));
-        agent.allow_programs(config.checks.exec.allows_api());
+        parts.reconciler().define(std::mem::take(&mut config.file_definitions));
+        parts.agent.admission.allow_programs(config.checks.exec.allows_api());
         self.blackbox.store(Arc::new(config.blackbox.clone()));
-        agent.configure_holds(config.guard.clone(), config.damping.clone());
-        agent.configure_recording(&config.recording);
-        agent.configure_tag_expiry(&config.tag_expiry);
+        parts.agent.publisher.configure_holds(&config.guard, &config.damping);
+        parts.agent.local.check_table.record(&config.recording);
+        parts.tag_expiry.configure(config.tag_expiry.clone());
         self.status_page.store(Arc::new(config.status_page.clone()));
-        let difference = agent.configure(registrations).await;
+        let difference = parts.reconciler().configure(registrations).await;
         self.filters.send_replace(super::filters::of(&config));
         if let Some(log) = &self.log
             && let Err(error) = log.set_filter(&config.log.filter)
@@ -347,11 +351,11 @@ impl Reloader {
         }
         let needs_restart = self.current.as_ref().map(|old| fixed_settings(old, &config));
         let needs_restart = needs_restart.unwrap_or_default();
-        if let Some(shared) = &mut self.shared {
-            shared.needs_restart = !needs_restart.is_empty();
+        if let Some(sharded) = &mut self.sharded {
+            sharded.needs_restart = !needs_restart.is_empty();
         }
-        succeeded(metrics, difference);
-        self.note_outcome(agent, metrics);
+        succeeded(parts.metrics(), difference);
+        self.note_outcome(parts);
         let Difference { registered, deregistered, changed } = difference;
         info!(registered, deregistered, changed, ?needs_restart, "Configuration reloaded");
         let restart = if needs_restart.is_empty() {
@@ -360,7 +364,7 @@ impl Reloader {
             let names = needs_restart.join(", ");
             format!("restart rollcall to apply changes to: {names}\n")
         };
-        let owed = if agent.owes() {
+        let owed = if parts.reconciler().owes() {
             "the changes are not on disk yet and not published; rollcall keeps trying, see its \
              log\n"
         } else {
@@ -385,10 +389,10 @@ async fn next_attempt(remote: Option<&mut Remote>) -> Option<bool> {
 }
 
 /// Waits until the daemon's share of the configured instances may have changed, and returns it.
-async fn next_share(shared: Option<&mut Shared>) -> Option<Vec<Registration>> {
-    let shared = shared?;
-    shared.sharding.changed().await.ok()?;
-    Some(shared.own())
+async fn next_share(sharded: Option<&mut ShardedConfig>) -> Option<Vec<Registration>> {
+    let sharded = sharded?;
+    sharded.sharding.changed().await.ok()?;
+    Some(sharded.own())
 }
 
 /// The settings that have changed but are only read at startup.
@@ -427,8 +431,8 @@ fn fixed_settings(old: &Config, new: &Config) -> Vec<&'static str> {
 }
 
 /// Retries writing the instances that could not be stored earlier; tells whether it has worked.
-async fn settle(agent: &Agent) -> bool {
-    match agent.settle().await {
+async fn settle(reconciler: &Reconciler) -> bool {
+    match reconciler.settle().await {
         Ok(()) => {
             info!("Configured instances stored");
             true

@@ -59,12 +59,11 @@ impl Remote {
     }
 
     /// Starts to fetch.
-    pub(super) fn start(&mut self, core: &Core, stop: CancellationToken, tasks: &mut Tasks) {
+    pub(super) fn start(&mut self, core: &Core, stop: &CancellationToken, tasks: &mut Tasks) {
         let fetcher = fetch::Fetcher::new(core.metrics.clone());
         self.fetched = fetcher.subscribe();
-        let fetching = Box::pin(fetcher.run(self.settings.clone(), core.outbound.clone()));
-        let fetching = stop.run_until_cancelled_owned(fetching);
-        tasks.spawn("remote configuration", async { _ = fetching.await });
+        let fetching = fetcher.run(self.settings.clone(), core.outbound.clone());
+        tasks.spawn_until(stop, "remote configuration", fetching);
     }
 
     /// Waits for an attempt to fetch, and tells whether it has brought another version. Cancel-safe.

@@ -41,16 +41,13 @@ pub(super) async fn start(
         // The variables may have been meant for another program.
         Err(error) => warn!(error, "Nothing is traced: the OTEL_ variables cannot be used"),
     }
-    core.agent.configure_recording(&config.recording);
+    core.check_table.record(&config.recording);
     recording::file::load(core.check_table.recorder(), &config.data_dir);
     let (check_table, folder) = (Arc::clone(&core.check_table), config.data_dir.clone());
     tasks.spawn("recording", recording::file::keep(check_table, folder, stop.clone()));
-    let parts = (Arc::clone(&core.agent), Arc::clone(&core.check_table));
+    let parts = (Arc::clone(&core.catalog), Arc::clone(&core.check_table));
     let watching = filters::watch(reloader.filters(), core.readiness.subscribe(), parts);
-    let end = stop.clone();
-    tasks.spawn("filters", async move {
-        end.run_until_cancelled(watching).await;
-    });
+    tasks.spawn_until(stop, "filters", watching);
     if config.webhooks.is_empty() && config.alertmanagers.is_empty() {
         return Ok(());
     }
@@ -68,7 +65,7 @@ async fn notify(
         Err(said) => Err(Fault::Failed { name: "notifications", said }),
     };
     let subscribe = || core.events.follow(u64::MAX).1;
-    let observed = observe(core, config, stop, tasks);
+    let observed = observe(core, stop, tasks);
     for (number, webhook) in config.webhooks.iter().enumerate() {
         let encode = |event: &Event| {
             serde_json::to_value(native::Event::of(event)).expect("an event is JSON")
@@ -107,24 +104,17 @@ async fn notify(
 }
 
 /// Starts the task that keeps the present state up to date for all receivers.
-fn observe(
-    core: &Core,
-    config: &Config,
-    stop: &CancellationToken,
-    tasks: &mut Tasks,
-) -> Arc<Observed> {
-    let cluster =
-        config.cluster.as_ref().map(|_| Arc::clone(&core.agent) as Arc<dyn ClusterChecks>);
+fn observe(core: &Core, stop: &CancellationToken, tasks: &mut Tasks) -> Arc<Observed> {
+    let cluster = core.shared.clone().map(|shared| shared as Arc<dyn ClusterChecks>);
     let observed = Arc::new(Observed::new(Arc::clone(&core.check_table), cluster));
-    let (own, mut readiness, stop) =
-        (Arc::clone(&observed), core.readiness.subscribe(), stop.clone());
-    tasks.spawn("survey", async move {
+    let (own, mut readiness) = (Arc::clone(&observed), core.readiness.subscribe());
+    tasks.spawn_until(stop, "survey", async move {
         let completing = async {
             if readiness.wait_for(|state| *state == Readiness::Ready).await.is_ok() {
                 own.complete();
             }
         };
-        stop.run_until_cancelled(async { tokio::join!(completing, own.survey()) }).await;
+        tokio::join!(completing, own.survey())
     });
     observed
 }

@@ -18,6 +18,7 @@ use tokio::{
     sync::oneshot,
     task::{self, JoinSet},
 };
+use tokio_util::sync::CancellationToken;
 
 mod progress;
 
@@ -73,6 +74,17 @@ impl Tasks {
             Ok(())
         });
         self.names.insert(handle.id(), name);
+    }
+
+    /// Like [`Tasks::spawn`], for a future that is dropped at `stop`, wherever it waits.
+    pub(crate) fn spawn_until(
+        &mut self,
+        stop: &CancellationToken,
+        name: &'static str,
+        future: impl Future + Send + 'static,
+    ) {
+        let future = stop.clone().run_until_cancelled_owned(Box::pin(future));
+        self.spawn(name, async { _ = future.await });
     }
 
     /// Runs a future on its own thread with a single-threaded runtime, so that nothing else delays

@@ -29,8 +29,9 @@ use crate::{
     judge::Verdict,
     model::{Outcome, Reason, clock},
     monitor::checks::CheckTable,
+    outbound::consul::Api,
     runtime::metrics::outbound::Notifications,
-    source::consul::{Api, Followed},
+    source::consul::Followed,
     store::{Store, Topic, folded, row::Health},
 };
 

@@ -1,53 +1,47 @@
 //! Follows the external nodes in the catalog of another Consul, and their checks.
-//!
-//! While Consul cannot be read the last list stays, also over a restart.
 
-use std::{path::PathBuf, pin::pin, sync::Arc, time::Duration};
+use std::sync::Arc;
 
-use futures_util::{StreamExt as _, stream};
-use tokio::{sync::watch, time::timeout};
-use tracing::{info, warn};
+use futures_util::{
+    StreamExt as _,
+    stream::{self, BoxStream},
+};
+use tokio::sync::watch;
 
-mod api;
 mod config;
 mod list;
 #[cfg(test)]
 mod tests;
 
 use self::list::{Converter, Listing};
-pub(crate) use self::{
-    api::Api,
-    list::{Followed, HealthCheck},
-};
+pub(crate) use self::list::{Followed, HealthCheck};
 #[doc(hidden)]
 pub use crate::compat::moved::consul::*;
 use crate::{
-    definition::CheckTls,
     model::clock,
-    runtime::{files, metrics},
-    source::{Change, Differ, SourceId},
+    outbound::consul::Api,
+    source::{
+        Discovered, SourceId,
+        feed::{Reading, Source},
+    },
 };
 pub use config::Config;
 
 pub(crate) const SOURCE: SourceId = SourceId("consul");
 
-/// The wait before a list is applied again that could not be stored.
-const RETRY: Duration = Duration::from_secs(5);
-
-/// The task that follows Consul.
-#[derive(Debug)]
-pub(crate) struct Follower {
-    pub(crate) api: Arc<Api>,
-    /// The query that selects the nodes.
-    pub(crate) selection: String,
-    pub(crate) tls: CheckTls,
-    /// The file that keeps the last list.
-    pub(crate) cache: PathBuf,
-    /// Turns true once there has been a list, or an attempt to get one.
-    pub(crate) listed: watch::Sender<bool>,
+/// The source of Consul's external nodes.
+pub(crate) struct Catalog {
+    name: String,
+    updates: BoxStream<'static, Update>,
+    /// The one that has arrived and has not been read.
+    update: Option<Update>,
+    nodes: Progress,
+    checks: Progress,
+    converter: Converter,
+    /// The checks of the last instances, until those are stored.
+    pending: Vec<Followed>,
     /// The checks that are probed, as Consul has shown them last; none until it has.
     pub(crate) followed: watch::Sender<Arc<[Followed]>>,
-    pub(crate) metrics: metrics::Daemon,
 }
 
 /// The answer to one of the two blocking queries.
@@ -63,88 +57,67 @@ struct Progress {
     problem: Option<String>,
 }
 
-impl Follower {
-    /// Runs for ever. `apply` returns whether a change has been stored.
-    pub(crate) async fn run<F: Future<Output = bool>>(self, apply: impl Fn(Change) -> F) {
-        let nodes = self.api.follow(format!("/v1/catalog/nodes?{}", self.selection));
-        let checks = self.api.follow(format!("/v1/health/state/any?{}", self.selection));
-        let mut updates =
-            pin!(stream::select(nodes.map(Update::Nodes), checks.map(Update::Checks)));
-        let cached = tokio::fs::read(&self.cache).await.ok();
-        let cached: Option<Listing> = cached.and_then(|json| serde_json::from_slice(&json).ok());
-        let (mut is_due, mut listing) = (cached.is_some(), cached.unwrap_or_default());
-        let (mut converter, mut differ) = (Converter::new(self.tls.clone()), Differ::default());
-        let (mut of_nodes, mut of_checks) = (Progress::default(), Progress::default());
-        // So that a Consul that has never been read raises the alert too.
-        self.note_success();
-        loop {
-            if is_due {
-                let (found, followed) = converter.convert(&listing, clock::now());
-                let changes = differ.changes_or_reset(found);
-                let is_live = of_nodes.has_answered && of_checks.has_answered;
-                if !changes.is_empty() {
-                    self.save(&listing).await;
-                }
-                is_due = false;
-                for change in changes {
-                    is_due |= !apply(change).await;
-                }
-                if is_due {
-                    differ.forget();
-                } else if is_live {
-                    self.followed.send_replace(followed.into());
-                }
-                self.listed.send_replace(true);
-            }
-            let is_new = match timeout(RETRY, updates.next()).await {
-                Ok(Some(Update::Nodes(nodes))) => {
-                    self.take(nodes, &mut listing.nodes, &mut of_nodes)
-                }
-                Ok(Some(Update::Checks(checks))) => {
-                    self.take(checks, &mut listing.checks, &mut of_checks)
-                }
-                Ok(None) | Err(_) => continue,
-            };
-            is_due |= is_new && of_nodes.has_answered && of_checks.has_answered;
-            if of_nodes.problem.is_none() && of_checks.problem.is_none() {
-                self.note_success();
-            }
+impl Progress {
+    /// Returns whether the answer is a list.
+    fn take<T>(&mut self, answer: Result<T, String>, list: &mut T) -> bool {
+        self.problem = answer.map(|new| *list = new).err();
+        self.has_answered |= self.problem.is_none();
+        self.problem.is_none()
+    }
+}
+
+impl Catalog {
+    /// `selection` is the query that selects the nodes.
+    pub(crate) fn new(api: &Arc<Api>, selection: &str, tls: crate::definition::CheckTls) -> Self {
+        let nodes = Arc::clone(api).follow(format!("/v1/catalog/nodes?{selection}"));
+        let checks = Arc::clone(api).follow(format!("/v1/health/state/any?{selection}"));
+        Self {
+            name: api.name().to_owned(),
+            updates: stream::select(nodes.map(Update::Nodes), checks.map(Update::Checks)).boxed(),
+            update: None,
+            nodes: Progress::default(),
+            checks: Progress::default(),
+            converter: Converter::new(tls),
+            pending: Vec::new(),
+            followed: watch::Sender::default(),
         }
     }
 
-    /// Counts an answer, and logs its problem unless that is the last one. Returns whether it is a list.
-    fn take<T>(&self, answer: Result<T, String>, list: &mut T, progress: &mut Progress) -> bool {
-        let (consul, result) =
-            (self.api.name(), if answer.is_ok() { "success" } else { "failure" });
-        self.metrics.discovery_refreshes.with_label_values(&[SOURCE.0, result]).inc();
-        match answer {
-            Ok(new) => {
-                if progress.problem.take().is_some() {
-                    info!(consul, "Consul's catalog can be read again");
-                }
-                (*list, progress.has_answered) = (new, true);
-                true
-            }
-            Err(error) => {
-                if progress.problem.as_ref() != Some(&error) {
-                    warn!(consul, error, "Cannot read Consul's catalog; keeping the last list");
-                }
-                progress.problem = Some(error);
-                self.listed.send_replace(true);
-                false
-            }
-        }
+    /// Until both queries have answered, a part of the listing is that of the copy, or missing.
+    const fn is_live(&self) -> bool {
+        self.nodes.has_answered && self.checks.has_answered
+    }
+}
+
+impl Source for Catalog {
+    type Contents = Listing;
+
+    const WHAT: &str = "Consul's catalog";
+
+    async fn changed(&mut self) {
+        self.update = self.updates.next().await;
     }
 
-    fn note_success(&self) {
-        let last = self.metrics.discovery_last_success.with_label_values(&[SOURCE.0]);
-        last.set(clock::now().seconds());
+    async fn read(&mut self, listing: &mut Listing) -> Reading {
+        let is_list = match self.update.take() {
+            Some(Update::Nodes(nodes)) => self.nodes.take(nodes, &mut listing.nodes),
+            Some(Update::Checks(checks)) => self.checks.take(checks, &mut listing.checks),
+            None => false,
+        };
+        let problem = self.nodes.problem.as_ref().or(self.checks.problem.as_ref());
+        let problem = problem.map(|problem| format!("{}: {problem}", self.name));
+        Reading { is_new: is_list && self.is_live(), problem }
     }
 
-    async fn save(&self, listing: &Listing) {
-        let json = serde_json::to_vec(listing).expect("what was JSON is JSON");
-        if let Err(error) = files::replace(self.cache.clone(), json).await {
-            warn!(%error, "Cannot save the list from Consul");
+    fn instances(&mut self, listing: &Listing) -> Vec<Discovered> {
+        let (found, followed) = self.converter.convert(listing, clock::now());
+        self.pending = followed;
+        found
+    }
+
+    fn applied(&mut self, is_stored: bool) {
+        if is_stored && self.is_live() {
+            self.followed.send_replace(std::mem::take(&mut self.pending).into());
         }
     }
 }

@@ -32,11 +32,15 @@ impl Sharding {
     }
 }
 
-/// The configured instances that a daemon probes: its share, if it knows it yet, and those that
-/// are something else on every host.
+/// Whether a daemon probes a configured instance: it is of its share, if it knows that yet, or is
+/// something else on every host.
+pub(crate) fn is_own(one: &Registration, sharding: Option<&Sharding>) -> bool {
+    is_local(one) || sharding.is_some_and(|of| of.owns(&one.instance.id))
+}
+
+/// The configured instances that a daemon probes.
 pub(crate) fn share(all: &[Registration], sharding: Option<&Sharding>) -> Vec<Registration> {
-    let is_own = |one: &Registration| sharding.is_some_and(|of| of.owns(&one.instance.id));
-    all.iter().filter(|one| is_local(one) || is_own(one)).cloned().collect()
+    all.iter().filter(|one| is_own(one, sharding)).cloned().collect()
 }
 
 /// Whether no check of an instance leaves this host.

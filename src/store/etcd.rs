@@ -127,7 +127,7 @@ pub(crate) fn open(client: Client, prefix: &str) -> (Arc<Store>, Follower) {
 
 impl Store {
     /// Whether this is a mirror of etcd.
-    pub(crate) const fn is_shared(&self) -> bool {
+    pub(crate) const fn is_mirror(&self) -> bool {
         self.mirror.is_some()
     }
 }

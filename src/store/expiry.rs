@@ -82,7 +82,7 @@ impl Renewer {
 impl Expirer {
     /// Ends sessions when their time is up, until told to stop.
     pub async fn run(mut self, stop: CancellationToken) {
-        if self.store.is_shared() {
+        if self.store.is_mirror() {
             stop.run_until_cancelled(etcd::end_sessions(&self.store, &self.metrics)).await;
             return;
         }

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::Engine;
 use crate::{
-    agent::{Agent, rows},
+    agent::{LocalNode, rows},
     judge::{Machine, Maintenance},
     model::{CheckKey, InstanceId, Status, clock},
     monitor::checks::Check,
@@ -50,25 +50,23 @@ impl Engine {
     }
 }
 
-impl Agent {
-    /// Whether `health`, which an alias reads from the rows, rests on current results.
-    pub(super) fn is_current(&self, alias: &Alias, health: Health) -> bool {
-        if alias.node.as_ref().is_some_and(|node| folded(node) != folded(&self.node)) {
-            return true;
-        }
-        let id = rows::instance_id(alias.service.as_ref().map_or("", InstanceId::as_str));
-        let target = self.check_table.instance(id);
-        let Some(target) = target.filter(|target| target.maintenance.is_none()) else {
-            return true;
-        };
-        let node = self.check_table.instance(rows::NODE_INSTANCE);
-        let mut checks = target.checks.iter().chain(node.iter().flat_map(|node| &node.checks));
-        // Aliases may wait for each other.
-        let is_awaited = |check: &Check| {
-            matches!(check.slot.status(), Status::Unknown | Status::Maintenance)
-                && check.target.protocol() != Protocol::Alias
-        };
-        checks.clone().any(|check| check.slot.status() == Status::Critical)
-            || (health != Health::Critical && !checks.any(|check| is_awaited(check)))
+/// Whether `health`, which an alias reads from the rows, rests on current results.
+pub(super) fn is_current(local: &LocalNode, alias: &Alias, health: Health) -> bool {
+    if alias.node.as_ref().is_some_and(|node| folded(node) != folded(&local.node)) {
+        return true;
     }
+    let id = rows::instance_id(alias.service.as_ref().map_or("", InstanceId::as_str));
+    let target = local.check_table.instance(id);
+    let Some(target) = target.filter(|target| target.maintenance.is_none()) else {
+        return true;
+    };
+    let node = local.check_table.instance(rows::NODE_INSTANCE);
+    let mut checks = target.checks.iter().chain(node.iter().flat_map(|node| &node.checks));
+    // Aliases may wait for each other.
+    let is_awaited = |check: &Check| {
+        matches!(check.slot.status(), Status::Unknown | Status::Maintenance)
+            && check.target.protocol() != Protocol::Alias
+    };
+    checks.clone().any(|check| check.slot.status() == Status::Critical)
+        || (health != Health::Critical && !checks.any(|check| is_awaited(check)))
 }

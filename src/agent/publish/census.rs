@@ -29,7 +29,7 @@ const MAX_SERVICES: usize = 4096;
 /// The metadata keys that may name an instance's zone. The first one present is used.
 const ZONE: [&str; 2] = ["zone", "availability_zone"];
 
-/// The latest counts of the instances on a node, or in a cluster, that have running checks.
+/// The latest counts of the instances on a node, or on all nodes, that have running checks.
 #[derive(Debug, Default)]
 pub(super) struct Census {
     all: Option<Counted<All>>,

@@ -1,6 +1,6 @@
 //! A certificate that will expire deserves an alert, but its instance works. So the default warning of
 //! a `certificate` check is observed, and published as passing. The row records that, for a restart and
-//! for the other daemons of a cluster.
+//! for other daemons that read it.
 
 use crate::{
     judge::Verdict,
@@ -11,7 +11,7 @@ use crate::{
 
 /// Whether a check's verdict is a warning that consumers are not told of. `published` is what they see
 /// now.
-pub(in crate::agent) fn is_withheld(check: &Check, stats: &Stats, published: Health) -> bool {
+pub(super) fn is_withheld(check: &Check, stats: &Stats, published: Health) -> bool {
     let definition = &check.definition;
     if stats.verdict != Verdict::Warning || !definition.probe.withholds_forecasts() {
         return false;

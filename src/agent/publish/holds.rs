@@ -13,13 +13,10 @@ use std::{
 use tokio::time::Instant;
 use tracing::{info, warn};
 
-use super::{
-    Publisher,
-    census::{Census, zone},
-};
+use super::census::{Census, zone};
 use crate::{
     agent::{
-        key, rows,
+        LocalNode, rows,
         survey::{self, Surveyor},
     },
     definition::type_word,
@@ -35,26 +32,30 @@ use crate::{
         Cause, CheckKey, InstanceId, Outcome, Publication, Reason, Status, Transition,
         clock::{self, Timestamp},
     },
-    monitor::{
-        checks::{self, CheckTable},
-        events::Event,
-        state::Stats,
-    },
+    monitor::{checks, events::Event, state::Stats},
     probe::{Passive, Protocol},
     store::{CheckRef, Tables, row::Check},
 };
 
 /// The policy that decides what is held back from consumers, with the state it needs.
 #[derive(Debug)]
-pub(in crate::agent) struct Holds {
+pub(crate) struct Holds {
     state: Mutex<State>,
-    self_health: SelfHealth,
+    local: LocalNode,
+    scope: Scope,
     /// Whether all clients are on this host, so that no network can keep back their heartbeats.
     has_local_clients: AtomicBool,
     /// When the policy's clock was at [`PAST`].
     began: Instant,
-    /// Whether it decides on shared checks, for which the instances of all nodes count.
-    is_of_cluster: bool,
+}
+
+/// The instances of which the guard's limits are shares.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Scope {
+    /// Those on the node of a check.
+    Node,
+    /// Those on all nodes.
+    Catalog,
 }
 
 /// The policy's time at the start. Changes from before the start have times too, up to this long ago.
@@ -64,25 +65,28 @@ const PAST: Duration = Duration::from_secs(86_400);
 const MAX_OVERDUE: usize = 100;
 
 #[derive(Debug)]
-pub(super) struct State {
+struct State {
     policy: Policy,
+    self_health: SelfHealth,
+    /// Its part of the gauges of guarded, damped and flapping checks.
+    gauged: [i64; 3],
     census: Census,
     surveyor: RefCell<Surveyor>,
 }
 
 /// A decision of the policy, to be reported once it has been written.
 #[derive(Debug)]
-pub(in crate::agent) struct Report {
+pub(crate) struct Report {
     transition: Transition,
     limit: Option<guard::Limit>,
 }
 
 /// A check whose status is to be published, with its current row.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::agent) struct Candidate<'a> {
-    pub(in crate::agent) check: &'a checks::Check,
-    pub(in crate::agent) stats: &'a Stats,
-    pub(in crate::agent) row: &'a Check,
+pub(crate) struct Candidate<'a> {
+    pub(crate) check: &'a checks::Check,
+    pub(crate) stats: &'a Stats,
+    pub(crate) row: &'a Check,
 }
 
 /// How consumers see a check of this daemon.
@@ -111,40 +115,42 @@ pub struct Hold {
     pub until: Timestamp,
 }
 
-impl Default for Holds {
-    fn default() -> Self {
+impl Holds {
+    pub(crate) fn new(scope: Scope, local: &LocalNode, self_health: SelfHealth) -> Self {
         let policy = Policy::new(guard::Config::default(), damping::Config::default());
+        let (gauged, census, surveyor) = Default::default();
         Self {
-            state: Mutex::new(State {
-                policy,
-                census: Census::default(),
-                surveyor: RefCell::default(),
-            }),
-            self_health: SelfHealth::default(),
+            state: Mutex::new(State { policy, self_health, gauged, census, surveyor }),
+            local: local.clone(),
+            scope,
             has_local_clients: AtomicBool::new(false),
             began: Instant::now(),
-            is_of_cluster: false,
         }
     }
-}
 
-impl Holds {
-    pub(in crate::agent) fn of_cluster(self) -> Self {
-        Self { is_of_cluster: true, ..self }
+    /// Sets the limits of the guard and the damping.
+    pub(crate) fn configure(&self, guard: guard::Config, damping: damping::Config) {
+        self.lock().policy.configure(guard, damping);
     }
 
-    pub(in crate::agent) const fn self_health(&self) -> &SelfHealth {
-        &self.self_health
+    pub(crate) fn trust(&self, self_health: SelfHealth) {
+        self.lock().self_health = self_health;
+    }
+
+    /// Whether all clients are on this host. Then a missed heartbeat is published at once, however
+    /// many there are: it was not lost on the way.
+    pub(crate) fn set_local_clients(&self, is_so: bool) {
+        self.has_local_clients.store(is_so, Relaxed);
     }
 
     /// The period within which failures count as simultaneous.
-    pub(in crate::agent) fn window(&self) -> Duration {
+    pub(crate) fn window(&self) -> Duration {
         self.lock().policy.window()
     }
 
     /// Counts an instance that any daemon has just published as critical by this row, if that rests on
     /// an observation.
-    pub(in crate::agent) fn count_out(&self, id: InstanceId, tables: &Tables, row: &Check) {
+    pub(crate) fn count_out(&self, id: InstanceId, tables: &Tables, row: &Check) {
         let is_seen = !row.run.is_empty() && *row.kind != *type_word(Protocol::Alias);
         let Some(instance) = tables.instance(&row.node, &row.service).filter(|_| is_seen) else {
             return;
@@ -155,7 +161,7 @@ impl Holds {
     }
 
     /// Stops counting an instance as published critical.
-    pub(in crate::agent) fn discount(&self, id: &InstanceId) {
+    pub(crate) fn discount(&self, id: &InstanceId) {
         self.lock().policy.discount(id);
     }
 
@@ -168,19 +174,19 @@ impl Holds {
     }
 
     /// Starts a round of decisions.
-    pub(in crate::agent) fn begin(&self) {
-        let mut state = self.lock();
-        state.policy.begin(self.now(), self.self_health.confidence());
+    pub(crate) fn begin(&self) {
+        let state = &mut *self.lock();
+        state.policy.begin(self.now(), state.self_health.confidence());
         state.surveyor.get_mut().begin();
     }
 
     /// Held checks to probe now, because only their next result is missing for a decision.
-    pub(in crate::agent) fn overdue(&self) -> Vec<CheckKey> {
+    pub(crate) fn overdue(&self) -> Vec<CheckKey> {
         self.lock().policy.overdue(self.now(), MAX_OVERDUE)
     }
 
     /// The checks whose decisions have to be reviewed as time passes.
-    pub(in crate::agent) fn pending(&self) -> Vec<CheckKey> {
+    pub(crate) fn pending(&self) -> Vec<CheckKey> {
         self.lock().policy.pending()
     }
 
@@ -191,13 +197,14 @@ impl Holds {
 
     /// Whether nothing should be deregistered for being critical, because observations are
     /// unreliable.
-    pub(in crate::agent) fn is_unreliable(&self) -> bool {
-        self.lock().policy.is_guarding() || self.self_health.confidence() == Confidence::Doubtful
+    pub(crate) fn is_unreliable(&self) -> bool {
+        let state = self.lock();
+        state.policy.is_guarding() || state.self_health.confidence() == Confidence::Doubtful
     }
 
     /// Restores what was published and held back before a restart. Otherwise a restart would allow
     /// more instances to be taken out.
-    pub(in crate::agent) fn recall(&self, tables: &Tables, node: &str) {
+    pub(crate) fn recall(&self, tables: &Tables, node: &str) {
         let mut state = self.lock();
         let window = state.policy.window();
         let now = clock::now();
@@ -218,7 +225,7 @@ impl Holds {
 
     /// Restores how often checks have changed lately, from the events before a restart. Otherwise a
     /// restart would end all damping.
-    pub(in crate::agent) fn relive(&self, events: &[Arc<Event>]) {
+    pub(crate) fn relive(&self, events: &[Arc<Event>]) {
         let (now, wall) = (self.now(), clock::now());
         let mut state = self.lock();
         let mut latest = HashMap::new();
@@ -242,25 +249,24 @@ impl Holds {
     }
 
     /// Forgets a check that no longer exists.
-    pub(in crate::agent) fn forget(&self, key: &CheckKey) {
+    pub(crate) fn forget(&self, key: &CheckKey) {
         self.lock().policy.forget(self.now(), key);
     }
 
     /// Forgets instances that no longer exist.
-    pub(in crate::agent) fn forget_instances(&self, is_gone: impl Fn(&InstanceId) -> bool) {
+    pub(crate) fn forget_instances(&self, is_gone: impl Fn(&InstanceId) -> bool) {
         self.lock().policy.bury(is_gone);
     }
 
     /// Decides what is published for a check, given its current row.
-    pub(in crate::agent) fn decide(
+    pub(crate) fn decide(
         &self,
         tables: &Tables,
-        check_table: &CheckTable,
         Candidate { check, stats, row }: Candidate<'_>,
         reports: &mut Vec<Report>,
     ) -> Decision {
         let mut groups = groups(check, row);
-        if self.is_of_cluster {
+        if self.scope == Scope::Catalog {
             // An external node is one among many, not the host of all instances.
             groups.service = Some(check.service.clone());
         }
@@ -275,14 +281,15 @@ impl Holds {
             is_out: is_out(tables, row),
         };
         let mut state = self.lock();
-        let State { policy, census, surveyor } = &mut *state;
-        let crowd =
-            || census.crowd(&groups, tables, (!self.is_of_cluster).then_some(row.node.as_str()));
+        let State { policy, census, surveyor, .. } = &mut *state;
+        let crowd = || {
+            census.crowd(&groups, tables, (self.scope == Scope::Node).then_some(row.node.as_str()))
+        };
         let now = self.now();
         let context = Context {
             path: survey::path(check),
             failed_at: survey::failed_at(now, check, stats),
-            survey: &|| surveyor.borrow_mut().survey(now, check_table),
+            survey: &|| surveyor.borrow_mut().survey(now, &self.local.check_table),
         };
         let decision = policy.decide_in(now, &input, context, crowd);
         let limit = policy.limit(&check.key());
@@ -299,40 +306,11 @@ impl Holds {
         }));
         decision
     }
-}
 
-impl Publisher {
-    /// Sets the limits of the guard and the damping.
-    pub(in crate::agent) fn configure_holds(&self, guard: guard::Config, damping: damping::Config) {
-        self.shared_holds.lock().policy.configure(guard.clone(), damping.clone());
-        self.holds.lock().policy.configure(guard, damping);
-    }
-
-    /// Whether all clients are on this host. Then a missed heartbeat is published at once, however
-    /// many there are: it was not lost on the way.
-    pub(in crate::agent) fn set_local_clients(&self, is_so: bool) {
-        self.holds.has_local_clients.store(is_so, Relaxed);
-    }
-
-    /// How consumers see all checks that are held back or flapping.
-    pub(in crate::agent) fn standings(&self) -> HashMap<CheckKey, Standing> {
-        let keys = self.holds.pending().into_iter().chain(self.shared_holds.pending());
-        keys.filter_map(|key| Some((key.clone(), self.standing(&key)?))).collect()
-    }
-
-    /// How consumers see a check; `None` if there is no such check.
-    pub(in crate::agent) fn standing(&self, of: &CheckKey) -> Option<Standing> {
-        let check = self.check_table.check(of)?;
-        let holds = if check.slot.is_shared() { &self.shared_holds } else { &self.holds };
-        let published = if let Some(row) = self.shared_row(&check) {
-            rows::published(row.status)
-        } else {
-            let tables = self.store.read();
-            let row = tables.check_ref(&self.node, &check.public_id())?;
-            (key(row).as_ref() == Some(of)).then(|| rows::published(row.status))?
-        };
-        let now = holds.now();
-        let standing = holds.lock().policy.standing(now, of);
+    /// How consumers see a check whose row shows `published`.
+    pub(super) fn standing(&self, of: &CheckKey, published: Verdict) -> Standing {
+        let now = self.now();
+        let standing = self.lock().policy.standing(now, of);
         let wall = clock::now().millis();
         let at = |moment: Duration| {
             let ahead = moment.saturating_sub(now).as_millis();
@@ -346,42 +324,22 @@ impl Publisher {
             since: at(held.since),
             until: at(held.until),
         };
-        Some(Standing {
+        Standing {
             published,
             held: standing.held.map(wall_held),
             penalty: standing.penalty,
             is_flapping: standing.is_flapping,
-        })
-    }
-
-    /// The row in the catalog of a check that is shared.
-    fn shared_row(&self, check: &checks::Check) -> Option<Check> {
-        Some(self.shared.get()?.row_of(check)?.0)
-    }
-
-    /// The published status of an instance.
-    pub(in crate::agent) fn published(&self, view: &checks::InstanceView) -> Status {
-        if view.maintenance.is_some() {
-            return Status::Maintenance;
         }
-        crate::judge::worst(view.checks.iter().map(|check| {
-            if let Some(row) = self.shared_row(check).filter(|row| row.judged) {
-                return status(rows::published(row.status));
-            }
-            let tables = self.store.read();
-            let row = tables.check_ref(&self.node, &check.public_id());
-            row.and_then(rows::verdict).map_or(Status::Unknown, status)
-        }))
     }
 
     /// Reports decisions of the policy as log messages, events and metrics.
-    pub(in crate::agent) fn report_holds(&self, reports: Vec<Report>) {
+    pub(crate) fn report(&self, reports: Vec<Report>) {
         for Report { transition, limit } in reports {
             let Cause::Publication { what, detail } = &transition.cause else { continue };
             match what {
                 Publication::Held => {
                     let limit = limit.map_or("", guard::Limit::as_str);
-                    self.metrics.guard_holds.with_label_values(&[limit]).inc();
+                    self.local.metrics.guard_holds.with_label_values(&[limit]).inc();
                     warn!(check = %transition.key, service = %transition.service, limit,
                           detail = &**detail, "Failure held back by the guard");
                 }
@@ -393,16 +351,19 @@ impl Publisher {
                           what = %what, detail = &**detail, "Publication");
                 }
             }
-            self.events.push(transition);
+            self.local.events.push(transition);
         }
-        let [own, shared] = [&self.holds, &self.shared_holds].map(|it| it.lock().policy.counts());
-        let guarded = own.guarded + shared.guarded;
-        let gauge = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
-        let held = |by: HeldBy| self.metrics.published_held.with_label_values(&[by.as_str()]);
-        held(HeldBy::Guard).set(gauge(guarded));
-        held(HeldBy::Damping).set(gauge(own.damped + shared.damped));
-        self.metrics.checks_flapping.set(gauge(own.flapping + shared.flapping));
-        self.metrics.guard_active.set(i64::from(guarded > 0));
+        let (state, metrics) = (&mut *self.lock(), &self.local.metrics);
+        let held = |by: HeldBy| metrics.published_held.with_label_values(&[by.as_str()]);
+        let gauges = [held(HeldBy::Guard), held(HeldBy::Damping), metrics.checks_flapping.clone()];
+        let counts = state.policy.counts();
+        let counts = [counts.guarded, counts.damped, counts.flapping];
+        // The holds of a delegate count in the same gauges.
+        for ((gauge, count), gauged) in gauges.iter().zip(counts).zip(&mut state.gauged) {
+            let count = i64::try_from(count).unwrap_or(i64::MAX);
+            gauge.add(count - std::mem::replace(gauged, count));
+        }
+        metrics.guard_active.set(i64::from(gauges[0].get() > 0));
     }
 }
 
@@ -441,16 +402,11 @@ fn evidence(check: &checks::Check, stats: &Stats, has_local_clients: bool) -> Ev
     }
 }
 
-pub(in crate::agent) const fn status(verdict: Verdict) -> Status {
+pub(crate) const fn status(verdict: Verdict) -> Status {
     match verdict {
         Verdict::Unknown => Status::Unknown,
         Verdict::Passing => Status::Passing,
         Verdict::Warning => Status::Warning,
         Verdict::Critical => Status::Critical,
     }
-}
-
-/// Holds that take the daemon's self-health into account.
-pub(in crate::agent) fn trusting(self_health: SelfHealth) -> Holds {
-    Holds { self_health, ..Holds::default() }
 }

@@ -20,17 +20,17 @@ const RECENT: Duration = Duration::from_millis(250);
 impl Publisher {
     /// Probes the critical checks of the instances that have had a recovery since the last call.
     pub(in crate::agent) async fn probe_siblings(&self) {
-        let recovered = self.check_table.dirty().take_recovered();
+        let recovered = self.local.check_table.dirty().take_recovered();
         // The recovery of a flapping check is no news.
         let steady = recovered.filter(|key| !self.standing(key).is_some_and(|it| it.is_flapping));
         let instances: BTreeSet<_> = steady.map(|key| key.instance).collect();
         if instances.is_empty() {
             return;
         }
-        let views = instances.iter().filter_map(|id| self.check_table.instance(id.as_str()));
+        let views = instances.iter().filter_map(|id| self.local.check_table.instance(id.as_str()));
         let due = views.flat_map(|view| view.checks).filter(|check| is_due(check));
-        self.check_table.recheck_all(due.map(|check| check.key()));
-        self.check_table.sent().await;
+        self.local.check_table.recheck_all(due.map(|check| check.key()));
+        self.local.check_table.sent().await;
     }
 }
 

@@ -39,9 +39,9 @@ async fn an_instance_that_is_critical_too_long_goes_and_can_be_brought_back() {
     rig.put(json!({"ID": "web-1", "Name": "web", "Port": 80, "Check": check})).await.unwrap();
     rig.heartbeat("service:web-1", "critical", "burnt").await;
     let started = Timestamp::from_millis(0);
-    rig.agent.reap_once(started, &as_of(clock::now())).await.unwrap();
+    rig.reaper().reap_once(started, &as_of(clock::now())).await.unwrap();
     assert_eq!(rig.checks("web-1"), ["service:web-1"], "not before its time");
-    rig.agent.reap_once(started, &as_of(later(1))).await.unwrap();
+    rig.reaper().reap_once(started, &as_of(later(1))).await.unwrap();
     assert_eq!(rig.checks("web-1"), [""; 0]);
     assert_eq!(last(&rig), "web-1 _registration critical unknown expired");
     rig.agrees();
@@ -52,7 +52,7 @@ async fn an_instance_that_is_critical_too_long_goes_and_can_be_brought_back() {
     rig.agrees();
     let again = rig.agent.undo("web-1").await.unwrap_err();
     assert!(matches!(again, Refused::NoTombstone(_)), "{again}");
-    rig.agent.reap_once(started, &as_of(clock::now())).await.unwrap();
+    rig.reaper().reap_once(started, &as_of(clock::now())).await.unwrap();
     assert_eq!(rig.checks("web-1"), ["service:web-1"], "its time has begun anew");
 }
 
@@ -60,7 +60,7 @@ async fn an_instance_that_is_critical_too_long_goes_and_can_be_brought_back() {
 async fn the_last_instance_of_a_service_stays_and_somebody_is_told() {
     let rig = Rig::new().await;
     rig.put(fleeting("web-1")).await.unwrap();
-    rig.agent.reap_once(Timestamp::from_millis(0), &as_of(later(1))).await.unwrap();
+    rig.reaper().reap_once(Timestamp::from_millis(0), &as_of(later(1))).await.unwrap();
     assert_eq!(rig.checks("web-1"), ["service:web-1"]);
     assert_eq!(rig.metrics.deregistrations_held.get(), 1);
 }
@@ -72,14 +72,14 @@ async fn what_was_deregistered_is_forgotten_after_a_day_or_when_it_comes_back_by
         "Check": {"TTL": "10s", "DeregisterCriticalServiceAfter": "30m"}});
     let started = Timestamp::from_millis(0);
     rig.put(web.clone()).await.unwrap();
-    rig.agent.reap_once(started, &as_of(later(1))).await.unwrap();
+    rig.reaper().reap_once(started, &as_of(later(1))).await.unwrap();
     rig.put(web).await.unwrap();
     let refused = rig.agent.undo("web-1").await.unwrap_err();
     assert!(matches!(refused, Refused::Exists(_)), "{refused}");
     rig.agent.deregister("web-1").await.unwrap();
-    rig.agent.reap_once(started, &as_of(later(24))).await.unwrap();
+    rig.reaper().reap_once(started, &as_of(later(24))).await.unwrap();
     assert!(rig.store.read().tombstone("web-1").is_some(), "a day after one hour from now");
-    rig.agent.reap_once(started, &as_of(later(25))).await.unwrap();
+    rig.reaper().reap_once(started, &as_of(later(25))).await.unwrap();
     assert!(rig.store.read().tombstone("web-1").is_none());
 }
 
@@ -146,14 +146,14 @@ async fn what_operators_have_taken_out_is_not_deregistered() {
     rig.put(fleeting("web-1")).await.unwrap();
     let (started, late) = (Timestamp::from_millis(0), as_of(later(1)));
     rig.agent.maintain("web-1", Some("disk".into())).await.unwrap();
-    rig.agent.reap_once(started, &late).await.unwrap();
+    rig.reaper().reap_once(started, &late).await.unwrap();
     assert!(rig.store.read().instance("node-1", "web-1").is_some());
     rig.agent.maintain("web-1", None).await.unwrap();
     rig.agent.maintain_node(Some("kernel".into())).await.unwrap();
-    rig.agent.reap_once(started, &late).await.unwrap();
+    rig.reaper().reap_once(started, &late).await.unwrap();
     assert!(rig.store.read().instance("node-1", "web-1").is_some());
     rig.agent.maintain_node(None).await.unwrap();
-    rig.agent.reap_once(started, &late).await.unwrap();
+    rig.reaper().reap_once(started, &late).await.unwrap();
     assert!(rig.store.read().instance("node-1", "web-1").is_none());
 }
 
@@ -180,10 +180,10 @@ async fn a_new_target_is_not_deregistered_for_the_one_before() {
     rig.put(at(81)).await.unwrap();
     let (started, now) = (Timestamp::from_millis(0), as_of(clock::now()));
     rig.observe("web-1", "page", &failure).await;
-    rig.agent.reap_once(started, &now).await.unwrap();
+    rig.reaper().reap_once(started, &now).await.unwrap();
     assert!(rig.store.read().instance("node-1", "web-1").is_some());
     age();
-    rig.agent.reap_once(started, &now).await.unwrap();
+    rig.reaper().reap_once(started, &now).await.unwrap();
     assert!(rig.store.read().instance("node-1", "web-1").is_none());
 }
 
@@ -224,21 +224,21 @@ async fn a_window_outlasts_rounds_and_restarts() {
     let after = |minutes: i64| {
         as_of(Timestamp::from_millis(clock::now().millis() + HOUR + minutes * 60_000))
     };
-    rig.agent.reap_once(started, &after(0)).await.unwrap();
-    rig.agent.reap_once(started, &after(1)).await.unwrap();
+    rig.reaper().reap_once(started, &after(0)).await.unwrap();
+    rig.reaper().reap_once(started, &after(1)).await.unwrap();
     assert_eq!(count(&rig), 9);
     let gone = rig.store.read().tombstones().next().unwrap().service.id.to_string();
     rig.agent.undo(&gone).await.unwrap();
-    rig.agent.reap_once(started, &after(2)).await.unwrap();
+    rig.reaper().reap_once(started, &after(2)).await.unwrap();
     assert_eq!(count(&rig), 10, "none goes instead of one that was brought back");
     rig.agent.deregister(&gone).await.unwrap();
     let again = rig.agent.undo(&gone).await.unwrap_err();
     assert!(matches!(again, Refused::NoTombstone(_)), "{again}");
     let rig = rig.restarted().await;
-    rig.agent.reap_once(started, &after(9)).await.unwrap();
+    rig.reaper().reap_once(started, &after(9)).await.unwrap();
     assert_eq!(count(&rig), 9);
-    rig.agent.reap_once(started, &after(11)).await.unwrap();
-    rig.agent.reap_once(started, &after(12)).await.unwrap();
+    rig.reaper().reap_once(started, &after(11)).await.unwrap();
+    rig.reaper().reap_once(started, &after(12)).await.unwrap();
     assert_eq!(count(&rig), 8);
 }
 
@@ -305,14 +305,14 @@ async fn with_page() -> Rig {
 async fn the_time_after_a_result_has_grown_stale_is_not_observed() {
     let rig = with_page().await;
     rig.observe("web-1", "page", &[Outcome::Success]).await;
-    let check = rig.agent.check_table.checks().remove(0);
+    let check = rig.agent.local.check_table.checks().remove(0);
     let observed_in_a_minute = async || {
         let before = check.class.slot.time.read().observed.as_secs();
         tokio::time::sleep(Duration::from_secs(60)).await;
         check.class.slot.time.read().observed.as_secs() - before
     };
     assert_eq!(observed_in_a_minute().await, 60);
-    rig.agent.mark_stale_once(&as_of(later(1))).await;
+    rig.agent.stale.mark_once(&as_of(later(1))).await;
     assert_eq!(observed_in_a_minute().await, 0);
     rig.observe("web-1", "page", &[Outcome::Success]).await;
     assert_eq!(observed_in_a_minute().await, 60);
@@ -321,13 +321,13 @@ async fn the_time_after_a_result_has_grown_stale_is_not_observed() {
 #[tokio::test(start_paused = true)]
 async fn a_result_that_is_too_old_is_marked_until_there_is_a_new_one() {
     let rig = with_page().await;
-    rig.agent.mark_stale_once(&as_of(later(1))).await;
+    rig.agent.stale.mark_once(&as_of(later(1))).await;
     assert_eq!(rig.metrics.checks_stale.get(), 0, "nothing is known, so nothing is old");
     rig.observe("web-1", "page", &[Outcome::Success]).await;
     let output = rig.said("service:web-1");
-    rig.agent.mark_stale_once(&as_of(clock::now())).await;
+    rig.agent.stale.mark_once(&as_of(clock::now())).await;
     assert_eq!(rig.metrics.checks_stale.get(), 0);
-    rig.agent.mark_stale_once(&as_of(later(1))).await;
+    rig.agent.stale.mark_once(&as_of(later(1))).await;
     rig.publish().await;
     assert_eq!(rig.metrics.checks_stale.get(), 1);
     let marked = rig.said("service:web-1");
@@ -348,7 +348,7 @@ async fn how_old_a_result_may_be_can_be_set() {
     for (intervals, seconds, stale) in [(3, 31, 0), (3, 34, 1), (6, 61, 0), (6, 64, 1)] {
         rig.agent.stale_after(intervals.try_into().unwrap());
         let then = Timestamp::from_millis(clock::now().millis() + seconds * 1000);
-        rig.agent.mark_stale_once(&as_of(then)).await;
+        rig.agent.stale.mark_once(&as_of(then)).await;
         assert_eq!(rig.metrics.checks_stale.get(), stale, "{intervals} intervals, {seconds} s");
     }
 }
@@ -362,7 +362,7 @@ async fn a_result_from_before_a_restart_may_be_a_minute_younger_than_was_saved()
     let rig = Rig::remembering(store, "node-1", saved).await;
     for (seconds, stale) in [(90, 0), (94, 1)] {
         let then = Timestamp::from_millis(clock::now().millis() + seconds * 1000);
-        rig.agent.mark_stale_once(&as_of(then)).await;
+        rig.agent.stale.mark_once(&as_of(then)).await;
         assert_eq!(rig.metrics.checks_stale.get(), stale, "after {seconds} s");
     }
 }
@@ -374,11 +374,11 @@ async fn a_clock_that_is_set_makes_no_result_old() {
     let (start, second) = (tokio::time::Instant::now(), Duration::from_secs(1));
     let mut ages = Ages::new(start, clock::now());
     ages.look(start + second, later(1));
-    rig.agent.mark_stale_once(&ages).await;
+    rig.agent.stale.mark_once(&ages).await;
     assert_eq!(rig.metrics.checks_stale.get(), 0);
     let hour = Timestamp::from_millis(clock::now().millis() + HOUR + 33_000);
     ages.look(start + second * 34, hour);
-    rig.agent.mark_stale_once(&ages).await;
+    rig.agent.stale.mark_once(&ages).await;
     assert_eq!(rig.metrics.checks_stale.get(), 1, "three intervals and a timeout later it is");
 }
 
@@ -386,12 +386,12 @@ async fn a_clock_that_is_set_makes_no_result_old() {
 async fn probes_that_say_nothing_keep_no_result_young() {
     let rig = with_page().await;
     rig.observe("web-1", "page", &[Outcome::Success]).await;
-    rig.agent.mark_stale_once(&as_of(later(1))).await;
+    rig.agent.stale.mark_once(&as_of(later(1))).await;
     assert_eq!(rig.metrics.checks_stale.get(), 1);
     rig.publish().await;
     let marked = rig.said("service:web-1");
     rig.observe("web-1", "page", &[Outcome::Inconclusive(Reason::Dns)]).await;
-    rig.agent.mark_stale_once(&as_of(later(1))).await;
+    rig.agent.stale.mark_once(&as_of(later(1))).await;
     assert_eq!(rig.metrics.checks_stale.get(), 1, "nothing is known that was not before");
     assert_eq!(rig.said("service:web-1"), marked);
 }
@@ -410,7 +410,7 @@ async fn nobody_is_deregistered_without_evidence_of_late() {
     rig.observe("old", "page", &[FAILED]).await;
     assert_eq!(rig.said("service:old"), "critical connection_refused");
     let started = Timestamp::from_millis(0);
-    rig.agent.reap_once(started, &as_of(later(1))).await.unwrap();
+    rig.reaper().reap_once(started, &as_of(later(1))).await.unwrap();
     assert_eq!(rig.checks("new"), ["service:new"], "it was never asked");
     assert_eq!(rig.checks("old"), ["service:old"], "it was not asked for an hour");
 }
@@ -427,7 +427,7 @@ async fn a_proxy_goes_with_its_service_and_comes_back_with_it() {
         ["web-1", "web-1-sidecar-proxy"].map(|id| (held(id), listed(id)))
     };
     assert_eq!(there(&rig), [(true, true); 2]);
-    rig.agent.reap_once(Timestamp::from_millis(0), &as_of(later(1))).await.unwrap();
+    rig.reaper().reap_once(Timestamp::from_millis(0), &as_of(later(1))).await.unwrap();
     assert_eq!(there(&rig), [(false, false); 2]);
     rig.agent.undo("web-1").await.unwrap();
     assert_eq!(there(&rig), [(true, true); 2]);
@@ -444,7 +444,7 @@ async fn what_comes_back_takes_no_check_from_another() {
     let mut web = fleeting("web-1");
     web["Check"]["CheckID"] = json!("shared");
     rig.put(web).await.unwrap();
-    rig.agent.reap_once(Timestamp::from_millis(0), &as_of(later(1))).await.unwrap();
+    rig.reaper().reap_once(Timestamp::from_millis(0), &as_of(later(1))).await.unwrap();
     rig.put(json!({"ID": "web-2", "Name": "web", "Check": {"CheckID": "shared", "TTL": "10s"}}))
         .await
         .unwrap();

@@ -281,10 +281,10 @@ async fn a_configured_heartbeat_goes_on_whatever_is_deregistered_beside_it() {
         vec![Registration { checks: vec![one], ..bare }]
     };
     rig.agent.configure(beat()).await;
-    let busy = rig.agent.turn.write().await;
+    let busy = rig.agent.reconciler.turn.write().await;
     let (gone, ()) = tokio::join!(rig.agent.deregister("web-1"), async {
         // The configuration is read again before the check table has heard of it.
-        rig.agent.keep(&beat()).await.unwrap();
+        rig.agent.reconciler.store_rows(&beat()).await.unwrap();
         drop(busy);
     });
     gone.unwrap();

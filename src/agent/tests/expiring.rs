@@ -1,7 +1,7 @@
 //! Tags and metadata that expire.
 
 use super::*;
-use crate::{agent::tag_expiry::Config, model::clock::played};
+use crate::{agent::upkeep::tag_expiry::Config, model::clock::played};
 
 fn config(more: &Value) -> Config {
     let mut config = json!({
@@ -28,7 +28,7 @@ impl Rig {
     /// The tags and metadata keys of `web-1` after a round in so many seconds.
     async fn labels_after(&self, seconds: f64, config: &Config) -> String {
         wait(seconds).await;
-        self.agent.expire_tags_once(config).await.unwrap();
+        self.tags.expire_once(config).await.unwrap();
         let row = self.store.read().instance("node-1", "web-1").unwrap().clone();
         let names = row.tags.iter().chain(row.meta.iter().map(|(key, _)| key));
         names.map(ArcStr::as_str).collect::<Vec<_>>().join(" ")

@@ -357,8 +357,8 @@ async fn a_hundred_thousand_expire_on_time() {
     let mut last = HashMap::new();
     for (at, key) in beats {
         tokio::time::sleep_until(start + at).await;
-        let (heard, taken) = passive::Heartbeat::new(key.clone(), Health::Passing, "".into());
-        rig.agent.pushed.send(heard).await.unwrap();
+        let (heard, taken) = Heartbeat::new(key.clone(), Health::Passing, "".into());
+        rig.agent.heartbeats.queue.send(heard).await.unwrap();
         taken.await.unwrap();
         last.insert(key, tokio::time::Instant::now());
     }
@@ -380,7 +380,7 @@ async fn a_hundred_thousand_expire_on_time() {
 async fn a_check_can_be_heard_of_as_soon_as_its_registration_is_there() {
     let rig = Rig::new().await;
     rig.put(web()).await.unwrap();
-    let busy = rig.agent.turn.write().await;
+    let busy = rig.agent.reconciler.turn.write().await;
     let check = json!({"ID": "late", "Name": "late", "ServiceID": "web-1", "TTL": "10s"});
     let (registered, heard, ()) = tokio::join!(
         rig.put_check(check),
@@ -403,14 +403,14 @@ async fn a_hint_that_the_sender_is_gone_leaves_three_seconds_unless_it_has_been_
     wait(1.0).await;
     rig.heartbeat(WEB, "passing", "").await;
     let last = tokio::time::Instant::now();
-    rig.agent.suspect(WEB, earlier);
+    rig.agent.heartbeats.suspect(WEB, earlier);
     wait(4.0).await;
-    rig.agent.suspect(WEB, last);
+    rig.agent.heartbeats.suspect(WEB, last);
     wait(2.99).await;
     rig.publish().await;
     assert_eq!(rig.said(WEB), "passing");
     // A second hint gives it no more time.
-    rig.agent.suspect(WEB, last);
+    rig.agent.heartbeats.suspect(WEB, last);
     wait(0.02).await;
     rig.publish().await;
     assert_eq!(rig.said(WEB), "critical TTL expired");

@@ -258,7 +258,7 @@ async fn a_check_that_comes_and_goes_stays_out_until_it_has_settled() {
     row.since = 0;
     Arc::make_mut(&mut row.shape).deregister_after = 60;
     rig.store.write(|tx| Ok::<_, WriteError>(tx.put(row))).await.unwrap();
-    rig.agent.reap_once(Timestamp::from_millis(0), &as_of(clock::now())).await.unwrap();
+    rig.reaper().reap_once(Timestamp::from_millis(0), &as_of(clock::now())).await.unwrap();
     assert!(rig.check_table.instance("web-0").is_some());
 
     wait(200.0).await;
@@ -303,6 +303,7 @@ async fn a_restart_does_not_end_the_damping() {
 
 #[tokio::test(start_paused = true)]
 async fn after_a_restart_only_what_flapped_lately_is_flapping() {
+    let local = Rig::new().await.agent.local.clone();
     let turn = |seconds_ago: i64, is_critical: bool| {
         let (from, to) = (Status::Passing, Status::Critical);
         Arc::new(Event {
@@ -325,7 +326,7 @@ async fn after_a_restart_only_what_flapped_lately_is_flapping() {
         // One failure that is held back over five restarts.
         ((0..6).map(|n| turn(60 - n, true)).collect(), false),
     ] {
-        let holds = Holds::default();
+        let holds = Holds::new(publish::holds::Scope::Node, &local, SelfHealth::default());
         holds.relive(&events);
         assert_eq!(!holds.pending().is_empty(), is_flapping, "{events:?}");
     }
@@ -355,11 +356,11 @@ async fn nobody_is_deregistered_while_the_guard_holds() {
     Arc::make_mut(&mut row.shape).deregister_after = 1;
     rig.store.write(|tx| Ok::<_, WriteError>(tx.put(row))).await.unwrap();
     let later = as_of(Timestamp::from_millis(clock::now().millis() + 30_000));
-    rig.agent.reap_once(Timestamp::from_millis(0), &later).await.unwrap();
+    rig.reaper().reap_once(Timestamp::from_millis(0), &later).await.unwrap();
     assert!(rig.check_table.instance("web-0").is_some());
     assert_eq!(rig.metric("rollcall_deregistrations_held"), "1");
     rig.fail(&["web-3", "web-4"], Outcome::Success).await;
-    rig.agent.reap_once(Timestamp::from_millis(0), &later).await.unwrap();
+    rig.reaper().reap_once(Timestamp::from_millis(0), &later).await.unwrap();
     assert!(rig.check_table.instance("web-0").is_none());
     rig.end().await;
 }

@@ -128,7 +128,7 @@ async fn the_time_until_deregistration_begins_again() {
     rig.maintain("web-1", false).await;
     for (seconds, stays) in [(1.0, true), (1800.0, false)] {
         wait(seconds).await;
-        rig.agent.reap_once(Timestamp::from_millis(0), &as_of(clock::now())).await.unwrap();
+        rig.reaper().reap_once(Timestamp::from_millis(0), &as_of(clock::now())).await.unwrap();
         assert_eq!(rig.store.read().instance("node-1", "web-1").is_some(), stays);
     }
 }

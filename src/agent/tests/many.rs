@@ -49,7 +49,7 @@ async fn the_check_table_follows_checks_that_come_and_go_before_any_is_scheduled
         rig.put_check(ttl(&format!("c{n}"), "")).await.unwrap();
     }
     rig.heartbeat("c1", "passing", "before").await;
-    let turn = rig.agent.turn.write().await;
+    let turn = rig.agent.reconciler.turn.write().await;
     let (again, new) = (rig.put_check(ttl("c1", "")), rig.put_check(ttl("new", "")));
     let gone = |id| rig.agent.deregister_check(id);
     let done =

@@ -361,7 +361,7 @@ async fn a_row_made_again_while_its_check_goes_on_says_what_is_known() {
     rig.observe("web-1", "page", &[Outcome::Success]).await;
     assert_eq!(rig.row(WEB).status, Health::Passing);
     let deleted = rig.store.write(|tx| {
-        rig.agent.drop_instance(tx, "web-1");
+        rig.agent.reconciler.drop_instance(tx, "web-1");
         Ok::<_, WriteError>(())
     });
     deleted.await.unwrap();
@@ -379,7 +379,7 @@ fn meshed(id: &str, proxy: &Value) -> Value {
 #[tokio::test(start_paused = true)]
 async fn proxies_of_services_registered_at_once_have_a_port_each() {
     let rig = Rig::new().await;
-    let turn = rig.agent.turn.write().await;
+    let turn = rig.agent.reconciler.turn.write().await;
     let (one, other) = (rig.put(meshed("a", &json!({}))), rig.put(meshed("b", &json!({}))));
     let (one, other, ()) = tokio::join!(one, other, async {
         rig.settle().await;
@@ -464,7 +464,7 @@ async fn what_is_registered_after_a_deregistration_is_new_however_soon_it_comes(
     rig.agent.maintain("web-1", Some("disk".into())).await.unwrap();
     assert_eq!((ids.len(), passing(&rig, "web-1")), (2, 2));
 
-    let busy = rig.agent.turn.write().await;
+    let busy = rig.agent.reconciler.turn.write().await;
     let check = json!({"ID": "other", "Name": "other", "ServiceID": "web-1", "TTL": "10s"});
     let (gone, back, ()) =
         tokio::join!(rig.agent.deregister_check("other"), rig.put_check(check), async {
@@ -473,7 +473,7 @@ async fn what_is_registered_after_a_deregistration_is_new_however_soon_it_comes(
     gone.and(back).unwrap();
     assert_eq!(passing(&rig, "web-1"), 1);
 
-    let busy = rig.agent.turn.write().await;
+    let busy = rig.agent.reconciler.turn.write().await;
     let (gone, back, ()) = tokio::join!(rig.agent.deregister("web-1"), rig.put(web), async {
         drop(busy);
     });

@@ -354,12 +354,12 @@ async fn what_was_deregistered_can_be_brought_back_after_the_node_was_renamed() 
     rig.put(web()).await.unwrap();
     rig.store
         .write(|tx| {
-            rig.agent.drop_with_tombstone(tx, "web-1", clock::now());
+            rig.agent.reconciler.drop_with_tombstone(tx, "web-1", clock::now());
             Ok::<_, WriteError>(())
         })
         .await
         .unwrap();
-    rig.agent.schedule("web-1").await;
+    rig.agent.reconciler.schedule("web-1").await;
     let rig = rig.restarted_as("node-2").await;
     rig.agent.undo("web-1").await.unwrap();
     assert_eq!(rig.checks("web-1"), [WEB]);

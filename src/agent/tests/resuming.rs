@@ -71,7 +71,7 @@ async fn what_changes_after_it_was_read_is_scheduled_as_it_is_now() {
     let rig = Rig::waking(store, "node-1", snapshot).await;
     let (to, mut described) = mpsc::channel(1);
     let agent = Arc::clone(&rig.agent);
-    let reading = tokio::task::spawn_blocking(move || agent.describe_all(&to));
+    let reading = tokio::task::spawn_blocking(move || agent.reconciler.describe_all(&to));
     let described = described.recv().await.unwrap();
     reading.await.unwrap();
     assert_eq!(described.len(), 6);
@@ -89,7 +89,7 @@ async fn what_changes_after_it_was_read_is_scheduled_as_it_is_now() {
         Ok::<_, WriteError>(tx.delete(Key::Service("node-1".into(), "web-4".into())))
     };
     rig.store.write(gone).await.unwrap();
-    rig.agent.resume_some(described);
+    rig.agent.reconciler.resume_some(described);
     // The command to run it has not been sent yet.
     rig.heartbeat("service:web-5", "passing", "well").await;
     rig.check_table.flush().await;

@@ -14,15 +14,19 @@ const REFUSED: Outcome = Outcome::Failure(Reason::ConnectionRefused);
 
 impl Rig {
     async fn with_sources(self, sources: &[SourceId]) -> Self {
-        self.agent.expect_sources(sources.to_vec());
-        self.agent.configure(Vec::new()).await;
-        self.without_guard()
+        let store = Arc::clone(&self.store);
+        self.end().await;
+        let setup = Setup { sources: sources.to_vec(), ..Setup::default() };
+        let rig = Self::set_up(store, "node-1", Checkpoint::default(), setup).await;
+        rig.agent.resume().await;
+        rig.agent.configure(Vec::new()).await;
+        rig.without_guard()
     }
 
     async fn upsert(&self, uid: &str, grace: Option<Grace>) {
         let graces = grace.map(|grace| ("tcp".parse().unwrap(), grace)).into_iter().collect();
         let one = Discovered { graces, ..discovered(PODS, "a", uid) };
-        self.agent.apply(PODS, Change::Upsert(one)).await.unwrap();
+        self.agent.reconciler.apply(PODS, Change::Upsert(one)).await.unwrap();
     }
 
     /// The ids of the stored instances, which must be the ones that are probed.
@@ -48,16 +52,16 @@ async fn each_source_and_the_configuration_remove_only_their_own() {
     };
     let mut configured = discovered(PODS, "f", "").registration;
     configured.instance.meta = Arc::default();
-    rig.agent.apply(PODS, list(PODS, &["a", "b"])).await.unwrap();
-    rig.agent.apply(SERVICES, list(SERVICES, &["s"])).await.unwrap();
+    rig.agent.reconciler.apply(PODS, list(PODS, &["a", "b"])).await.unwrap();
+    rig.agent.reconciler.apply(SERVICES, list(SERVICES, &["s"])).await.unwrap();
     rig.agent.configure(vec![configured]).await;
     assert_eq!(rig.instances(), "abfs");
     rig.observe("a", "tcp", &[Outcome::Success]).await;
-    rig.agent.apply(PODS, list(PODS, &["a", "c"])).await.unwrap();
-    rig.agent.apply(PODS, Change::Remove("s".parse().unwrap())).await.unwrap();
+    rig.agent.reconciler.apply(PODS, list(PODS, &["a", "c"])).await.unwrap();
+    rig.agent.reconciler.apply(PODS, Change::Remove("s".parse().unwrap())).await.unwrap();
     assert_eq!(rig.instances(), "acfs");
     assert_eq!(rig.only_check().slot.read().probes, 1);
-    rig.agent.apply(PODS, Change::Remove("c".parse().unwrap())).await.unwrap();
+    rig.agent.reconciler.apply(PODS, Change::Remove("c".parse().unwrap())).await.unwrap();
     rig.agent.configure(Vec::new()).await;
     assert_eq!(rig.instances(), "as");
 }
@@ -130,6 +134,6 @@ async fn a_pod_that_was_never_reached_is_critical_only_while_kubelet_agrees() {
     assert!(
         rig.only_check().slot.read().detail.unwrap().starts_with("ready for kubelet, but never")
     );
-    rig.agent.apply(PODS, Change::Reset(Vec::new())).await.unwrap();
+    rig.agent.reconciler.apply(PODS, Change::Reset(Vec::new())).await.unwrap();
     assert_eq!(rig.check_table.graces().keys(), []);
 }

@@ -23,7 +23,7 @@ use super::{
     rule::{PUBLIC, Rule},
 };
 use crate::{
-    api::{View, drain, error::ApiError, route::Rules, serve::Peer},
+    api::{DaemonView, drain, error::ApiError, route::Rules, serve::Peer},
     store::{WriteError, with_veto},
 };
 
@@ -50,7 +50,7 @@ struct Asked {
 }
 
 impl Gate {
-    pub(in crate::api) fn new(view: &View, rules: Rules) -> Self {
+    pub(in crate::api) fn new(view: &DaemonView, rules: Rules) -> Self {
         Self { access: view.access.clone(), node: view.node_name.clone(), rules }
     }
 

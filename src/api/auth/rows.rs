@@ -6,7 +6,7 @@
 use super::{Caller, Denied, Level, Resource};
 use crate::{
     agent::{ALIVE, NODE_INSTANCE, NODE_MAINTENANCE, SERVICE_MAINTENANCE},
-    api::View,
+    api::DaemonView,
     definition::{CheckDefinition, Kind},
     store::{
         Change, CheckRef, Row, Tables,
@@ -24,7 +24,12 @@ impl Caller {
     }
 
     /// Whether it may read an instance of the check table.
-    pub(in crate::api) fn reads_observed(&self, view: &View, service: &str, id: &str) -> bool {
+    pub(in crate::api) fn reads_observed(
+        &self,
+        view: &DaemonView,
+        service: &str,
+        id: &str,
+    ) -> bool {
         let (resource, name) = observed(view, service, id);
         self.reads(resource, name)
     }
@@ -32,7 +37,7 @@ impl Caller {
     /// Requires read on an instance of the check table.
     pub(in crate::api) fn require_observed(
         &self,
-        view: &View,
+        view: &DaemonView,
         service: &str,
         id: &str,
     ) -> Result<(), Denied> {
@@ -68,7 +73,11 @@ impl Caller {
     }
 
     /// Requires write on the instance of our own node with this id, if there is one.
-    pub(in crate::api) fn require_own_instance(&self, view: &View, id: &str) -> Result<(), Denied> {
+    pub(in crate::api) fn require_own_instance(
+        &self,
+        view: &DaemonView,
+        id: &str,
+    ) -> Result<(), Denied> {
         if !self.is_checked() {
             return Ok(());
         }
@@ -76,7 +85,11 @@ impl Caller {
     }
 
     /// Requires write on the check of our own node with this id, if there is one.
-    pub(in crate::api) fn require_own_check(&self, view: &View, id: &str) -> Result<(), Denied> {
+    pub(in crate::api) fn require_own_check(
+        &self,
+        view: &DaemonView,
+        id: &str,
+    ) -> Result<(), Denied> {
         if !self.is_checked() {
             return Ok(());
         }
@@ -174,7 +187,7 @@ impl Caller {
 }
 
 /// What an instance of the check table belongs to. The node's own checks have an instance there, too.
-fn observed<'a>(view: &'a View, service: &'a str, id: &'a str) -> (Resource, &'a str) {
+fn observed<'a>(view: &'a DaemonView, service: &'a str, id: &'a str) -> (Resource, &'a str) {
     if id == NODE_INSTANCE {
         (Resource::Nodes, &view.node_name)
     } else if let Some(external) = id.strip_suffix('/').filter(|_| service == NODE_INSTANCE) {

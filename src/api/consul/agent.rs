@@ -110,7 +110,7 @@ async fn local_checks(app: &App, caller: &Caller) -> Vec<Told> {
     })
     .await;
     for told in &mut checks {
-        if let Some((status, output)) = app.view.agent.freshest(told.view()) {
+        if let Some((status, output)) = app.view.agent.publisher.freshest(told.view()) {
             told.check.set_result(status, &output);
         }
     }

@@ -33,7 +33,7 @@ mod write;
 pub(super) use write::{deregister, register};
 
 pub(super) async fn datacenters(State(app): State<Arc<App>>, asked: ReadRequest) -> Response {
-    let mut response = super::json(&asked.params, &app.view.agent.datacenters.names());
+    let mut response = super::json(&asked.params, &app.view.datacenters.names());
     mark_as_fresh(&asked.params, response.headers_mut());
     response
 }

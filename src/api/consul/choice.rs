@@ -53,7 +53,7 @@ impl Choice {
         let near = near.map(|near| if near == "_agent" { &*app.view.node_name } else { near });
         Ok(Self {
             filter: super::filter_of(params, fields)?,
-            datacenter: app.view.agent.datacenters.own.clone(),
+            datacenter: app.view.datacenters.own.clone(),
             caller: asked.caller.clone(),
             meta: params.all("node-meta").map(pair).collect(),
             tags: params.all("tag").map(str::to_lowercase).collect(),

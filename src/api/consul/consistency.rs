@@ -31,7 +31,7 @@ impl Staleness {
         known: Index,
     ) -> Result<Self, ApiError> {
         let is_behind = || known > catalog.read().index();
-        if !catalog.is_shared() || (params.is_stale() && !catalog.is_stale() && !is_behind()) {
+        if !catalog.is_mirror() || (params.is_stale() && !catalog.is_stale() && !is_behind()) {
             return Ok(Self(None));
         }
         let Err(error) = Box::pin(catalog.catch_up()).await else { return Ok(Self(None)) };

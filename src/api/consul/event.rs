@@ -28,7 +28,7 @@ use uuid::Uuid;
 use super::read::{Answer, ReadRequest, respond};
 use crate::{
     api::{
-        View,
+        DaemonView,
         auth::{Level, Resource},
         error::ApiError,
         params::Params,
@@ -137,7 +137,7 @@ impl Filters {
     }
 
     /// Whether the event is for this node.
-    fn admit(&self, view: &View) -> bool {
+    fn admit(&self, view: &DaemonView) -> bool {
         if self.node.as_ref().is_some_and(|node| !node.is_match(&view.node_name)) {
             return false;
         }

@@ -77,7 +77,7 @@ pub(in crate::api) fn or_local<'a>(
     let named = url::form_urlencoded::parse(query.as_bytes()).find(|(name, _)| name == "dc");
     let named = named.map(|(_, value)| value.into_owned()).filter(|value| !value.is_empty());
     let may_be_named = named.is_some()
-        || !app.view.agent.datacenters.others.is_empty() && NAMED_IN_BODY.contains(&route);
+        || !app.view.datacenters.others.is_empty() && NAMED_IN_BODY.contains(&route);
     let is_concerned = may_be_named
         && ROUTES.iter().any(|start| route.starts_with(start))
         && !GLOBAL.contains(&route)
@@ -129,7 +129,7 @@ async fn read(request: Request) -> Result<(Parts, Bytes), ApiError> {
 async fn forward(app: &App, name: &str, request: Request) -> Result<Response, ApiError> {
     let failed = |text| ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, text);
     let (head, body) = read(request).await?;
-    let remote = app.view.agent.datacenters.others.get(name);
+    let remote = app.view.datacenters.others.get(name);
     let remote = remote.filter(|_| !head.headers.contains_key(FORWARDED));
     let remote = remote.ok_or_else(|| failed("No path to datacenter"))?;
     let params = Params::parse(head.uri.query());

@@ -281,7 +281,7 @@ pub(super) async fn read<T: Shown>(
     let catalog = app.view.catalog();
     let mut staleness = Staleness::prepare(catalog, &asked.params, known).await?;
     // Whoever watches a lock must learn that this daemon cannot tell any more.
-    let needs_etcd = catalog.is_shared() && asked.params.has("consistent");
+    let needs_etcd = catalog.is_mirror() && asked.params.has("consistent");
     let mut listener = catalog.listen(topics);
     let mut permit = None;
     let mut was_absent = false;

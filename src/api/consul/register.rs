@@ -237,7 +237,7 @@ pub(super) async fn fail(
 async fn speak(app: &App, id: &str, asked: &ReadRequest, status: Health) -> Result<(), ApiError> {
     asked.caller.require_own_check(&app.view, id)?;
     let note = asked.params.get("note").unwrap_or_default();
-    Ok(app.view.agent.heartbeat(id, status, note).await?)
+    Ok(app.view.agent.heartbeats.record(id, status, note).await?)
 }
 
 /// A result reported for a check.
@@ -263,7 +263,7 @@ pub(super) async fn update(
         Health::Critical if output.status.is_empty() => return Err(strange("")),
         status @ (Health::Passing | Health::Warning | Health::Critical) => status,
     };
-    Ok(app.view.agent.heartbeat(&id, status, &output.output).await?)
+    Ok(app.view.agent.heartbeats.record(&id, status, &output.output).await?)
 }
 
 fn strange(status: &str) -> ApiError {

@@ -272,7 +272,7 @@ pub(super) async fn renew(
     }
     // Not 404, which would tell the client that its locks are lost.
     let stopping = |why: Stopping| ApiError::new(StatusCode::SERVICE_UNAVAILABLE, why.to_string());
-    let renewed = if catalog.is_shared() {
+    let renewed = if catalog.is_mirror() {
         catalog.renew_lease(&id).await?
     } else {
         app.view.leases.renew(&id).await.map_err(stopping)?

@@ -14,7 +14,7 @@ use serde_json::Value;
 use super::{consistency::Staleness, decode, kv::KvPair, read::ReadRequest};
 use crate::{
     api::{
-        View,
+        DaemonView,
         auth::{Caller, Denied},
         error::ApiError,
         offload::Shown,
@@ -173,7 +173,7 @@ struct ReadOutcome {
 /// Applies all operations and reports all errors, not only the first.
 fn apply(
     tx: &mut Tx<'_>,
-    view: &View,
+    view: &DaemonView,
     caller: &Caller,
     ops: &[Op],
 ) -> Result<(Vec<Given>, Index), Failure> {
@@ -182,8 +182,7 @@ fn apply(
     for (op_index, op) in ops.iter().enumerate() {
         op.require(caller, tx).map_err(|denied| Failure::Refused(denied.into()))?;
         let applied = op.apply(tx, &view.node_name, caller, &mut room);
-        let admit =
-            |given| op.check.iter().try_for_each(|op| op.admit(&view.agent, tx)).map(|()| given);
+        let admit = |given| op.check.iter().try_for_each(|op| op.admit(view, tx)).map(|()| given);
         match applied.and_then(admit) {
             Ok(given) => results.extend(given),
             Err(what) => errors.push(OpError { op_index, what }),
@@ -200,7 +199,7 @@ async fn write(
     let written = catalog.transact_fenced(&Fence::default(), run).await?;
     let committed = if let Fenced::Held { index, .. } = &written { *index } else { 0 };
     let (mut results, before) = written.unfenced();
-    if catalog.is_shared() {
+    if catalog.is_mirror() {
         let actual = |index: Index| if index > before { committed } else { index };
         for given in &mut results {
             given.restamp(actual);
@@ -228,7 +227,7 @@ pub(super) async fn commit(
     let catalog = app.view.catalog();
     let run = |tx: &mut Tx<'_>| apply(tx, &app.view, &asked.caller, &ops);
     let mut staleness = Staleness::default();
-    let applied = if is_read && catalog.is_shared() {
+    let applied = if is_read && catalog.is_mirror() {
         staleness = Staleness::prepare(catalog, params, 0).await?;
         catalog.inspect(run)
     } else {

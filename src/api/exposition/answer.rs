@@ -18,7 +18,7 @@ use http::{HeaderMap, HeaderValue, header};
 use super::Scrape;
 use crate::{
     api::{
-        View, accept,
+        DaemonView, accept,
         gzip::{INFALLIBLE, takes_gzip},
     },
     runtime::metrics::text::Format,
@@ -28,8 +28,8 @@ use crate::{
 const PACKED_CHUNK: usize = 16 * 1024;
 
 /// Responds to a scrape with these request headers.
-pub(in crate::api) fn answer(view: &View, headers: &HeaderMap) -> Response {
-    let View { registry, store, metrics, metrics_config, .. } = view;
+pub(in crate::api) fn answer(view: &DaemonView, headers: &HeaderMap) -> Response {
+    let DaemonView { check_table: registry, store, metrics, metrics_config, .. } = view;
     let scrape = Scrape::new(registry, Arc::clone(store), metrics.clone(), metrics_config);
     let format = negotiate(headers, metrics_config.native_histograms);
     let scrape = scrape.in_format(format);

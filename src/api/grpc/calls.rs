@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Request, Status};
 
 use crate::api::{
-    Limits, View,
+    DaemonView, Limits,
     auth::{Caller, Denied},
     overload::{Kind, Limiter},
     serve::Peer,
@@ -24,14 +24,18 @@ pub(super) type Messages<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Sen
 /// The state that the services of a listener share.
 #[derive(Debug)]
 pub(in crate::api) struct Calls {
-    pub(super) view: View,
+    pub(super) view: DaemonView,
     pub(super) limiter: Limiter,
     pub(super) watches: Arc<Semaphore>,
     pub(super) stop: CancellationToken,
 }
 
 impl Calls {
-    pub(in crate::api) fn new(view: View, limits: &Limits, stop: CancellationToken) -> Arc<Self> {
+    pub(in crate::api) fn new(
+        view: DaemonView,
+        limits: &Limits,
+        stop: CancellationToken,
+    ) -> Arc<Self> {
         let limiter = Limiter::new(limits, &view.metrics);
         Arc::new(Self { view, limiter, watches: Arc::new(Semaphore::new(MAX_WATCHES)), stop })
     }

@@ -60,8 +60,9 @@ impl Heartbeats {
         };
         self.heard.insert(id.clone(), None);
         let agent = Arc::clone(&self.calls.view.agent);
-        let work =
-            async move { agent.heartbeat(&heartbeat.check_id, status, &heartbeat.output).await };
+        let work = async move {
+            agent.heartbeats.record(&heartbeat.check_id, status, &heartbeat.output).await
+        };
         write(&self.calls, &self.request, Self::CALL, work).await?;
         self.heard.insert(id, Some(Instant::now()));
         Ok(())
@@ -74,7 +75,7 @@ impl Drop for Heartbeats {
             return;
         }
         for (id, heard) in &self.heard {
-            self.calls.view.agent.suspect(id, heard.unwrap_or_else(Instant::now));
+            self.calls.view.agent.heartbeats.suspect(id, heard.unwrap_or_else(Instant::now));
         }
     }
 }

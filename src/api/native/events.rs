@@ -29,7 +29,7 @@ use serde::{Deserialize, Serialize};
 use super::{Params, Probe};
 use crate::{
     api::{
-        View,
+        DaemonView,
         accept::{self, Range},
         auth::Caller,
         error::ApiError,
@@ -115,7 +115,7 @@ pub(super) async fn list(
 }
 
 /// Whether the caller may read what an event is about.
-fn is_for(caller: &Caller, view: &View, event: &events::Event) -> bool {
+fn is_for(caller: &Caller, view: &DaemonView, event: &events::Event) -> bool {
     let transition = &event.transition;
     caller.reads_observed(view, transition.service.as_str(), transition.key.instance.as_str())
 }

@@ -17,7 +17,7 @@ use super::{
     probe::{Attempt, code},
 };
 use crate::{
-    api::{View, auth::Caller, error::ApiError, state::App},
+    api::{DaemonView, auth::Caller, error::ApiError, state::App},
     judge::{Machine, Maintenance, Step},
     model::{
         Reason,
@@ -177,7 +177,7 @@ pub(super) async fn explain(
 
 /// A check with its state at one moment.
 struct Case<'a> {
-    view: &'a View,
+    view: &'a DaemonView,
     check: &'a checks::Check,
     stats: Stats,
     row: Option<row::Check>,
@@ -192,9 +192,9 @@ impl Case<'_> {
 }
 
 impl Explanation {
-    pub(in crate::api) fn of(view: &View, check: &checks::Check, now: Timestamp) -> Self {
+    pub(in crate::api) fn of(view: &DaemonView, check: &checks::Check, now: Timestamp) -> Self {
         let stats = check.slot.read();
-        let row = match view.agent.shared().filter(|_| check.slot.is_shared()) {
+        let row = match view.shared.as_deref().filter(|_| check.slot.is_shared()) {
             Some(shared) => shared.row_of(check).map(|(row, _)| row),
             None => view.store.read().check(view.agent.node(), &check.public_id()),
         };

@@ -135,7 +135,7 @@ async fn answer(app: &App, caller: &Caller, question: Question) -> Result<Respon
 
 /// Gathers the results that are to come.
 async fn watch(app: &App, question: &Question, time: Duration) -> Result<Samples, ApiError> {
-    let (service, check_table) = (&question.service, &app.view.registry);
+    let (service, check_table) = (&question.service, &app.view.check_table);
     if !check_table.has_service(service) {
         let text = format!("this daemon has no service {:?}", service.as_str());
         return Err(ApiError::new(StatusCode::NOT_FOUND, text));

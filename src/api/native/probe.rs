@@ -109,7 +109,7 @@ pub(super) async fn now(
         );
         return Err(ApiError::bad(text));
     }
-    let asked = app.view.asking.ask(&check.target, check.definition.schedule.timeout).await;
+    let asked = app.view.on_demand.ask(&check.target, check.definition.schedule.timeout).await;
     let observation = asked.map_err(|Busy| ApiError::too_many(BUSY))?;
     Ok(Json(Report::of(&check.target, &observation)))
 }

@@ -120,7 +120,7 @@ pub(super) async fn with_entries<T: Send + 'static>(
     work: impl FnOnce(Vec<Entry>) -> T + Send + 'static,
 ) -> Result<T, ApiError> {
     let turn = TURNS.acquire().await;
-    let entries = app.view.registry.recorder().entries(service).ok_or_else(|| {
+    let entries = app.view.check_table.recorder().entries(service).ok_or_else(|| {
         let name = service.as_str();
         let text = format!("{name:?} is not recorded; add it to `recording.services`");
         ApiError::new(StatusCode::NOT_FOUND, text)

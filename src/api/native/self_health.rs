@@ -57,7 +57,7 @@ struct Reached {
 }
 
 pub(super) async fn show(State(app): State<Arc<App>>) -> Json<Own> {
-    Json(Own::of(&app.view.doubt.report(Instant::now())))
+    Json(Own::of(&app.view.self_health.report(Instant::now())))
 }
 
 impl Own {

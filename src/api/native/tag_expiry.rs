@@ -43,8 +43,8 @@ pub(super) async fn list(
     caller: Caller,
     RawQuery(query): RawQuery,
 ) -> Json<Report> {
-    let (params, config) = (Params::parse(query.as_deref()), app.view.agent.tag_expiry_config());
-    let mut all = app.view.agent.expiring(&config).await;
+    let (params, config) = (Params::parse(query.as_deref()), app.view.tag_expiry.config());
+    let mut all = app.view.tag_expiry.expiring(&config).await;
     all.retain(|one| {
         params.get("service").is_none_or(|name| name == &*one.row.name)
             && caller.reads(Resource::Services, &one.row.name)

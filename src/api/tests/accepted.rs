@@ -15,7 +15,7 @@ async fn say(rig: &Rig, instance: &str, text: &str) {
     let stats = check.slot.read();
     let mut machine = Machine::restore(stats.verdict, stats.streak, Maintenance::Off);
     rig.monitor.observe(&check, &mut machine, output);
-    rig.view.agent.publish_now(rig.view.registry.dirty().take_changed()).await.unwrap();
+    rig.view.agent.publish_now(rig.view.check_table.dirty().take_changed()).await.unwrap();
 }
 
 async fn put(rig: &Rig, uri: &str, body: Value) {
@@ -54,7 +54,7 @@ async fn an_address_is_kept_as_it_is_written_and_what_has_its_own_is_asked() {
         let check = json!({"HTTP": "http://ops:sesame@10.0.0.1/#x", "Interval": "1s"});
         let body = json!({"Name": "web", "Address": address, "Port": port, "Check": check});
         put(&rig, REGISTER, body).await;
-        let held = rig.view.registry.instance("web").unwrap();
+        let held = rig.view.check_table.instance("web").unwrap();
         assert_eq!(held.checks[0].target.url(), "http://10.0.0.1/", "{address}");
         let shown = rig.get("/v1/health/service/web").await;
         assert_eq!(shown.json()[0]["Service"]["Address"], address);
@@ -113,7 +113,7 @@ async fn a_body_is_shown_after_consuls_words_and_another_one_wakes_nobody_at_onc
     assert_eq!(rig.index(), before, "no status has changed");
     let now = rig.get("/v1/agent/checks").await.json();
     assert_eq!(now["service:web"]["Output"], format!("{output} 2"));
-    let left = rig.view.registry.dirty().take_outputs();
+    let left = rig.view.check_table.dirty().take_outputs();
     rig.view.agent.publish_now(left).await.unwrap();
     let told = rig.get("/v1/health/checks/web").await.json();
     assert_eq!(told[0]["Output"], format!("{output} 2"));

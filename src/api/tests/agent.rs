@@ -149,7 +149,7 @@ async fn maintenance_is_a_row_and_is_restored_from_it() {
     rig.ask(Method::PUT, "/v1/agent/service/maintenance/web-1?enable=true").await;
     rig.register(WEB).await;
     assert_eq!(rig.index(), before, "what is out already is not taken out again");
-    assert_eq!(rig.view.registry.node_maintenance().as_deref(), Some("kernel"));
+    assert_eq!(rig.view.check_table.node_maintenance().as_deref(), Some("kernel"));
     let (sender, _orders) = mpsc::channel(1000);
     let registry = Arc::new(CheckTable::new(Checkpoint::default(), CommandSenders::probed(sender)));
     let store = Arc::clone(&rig.view.store);
@@ -176,12 +176,14 @@ async fn maintenance_is_a_row_and_is_restored_from_it() {
 
 #[tokio::test]
 async fn a_new_store_takes_over_what_the_state_file_says_is_out() {
-    let rig = Rig::bare();
+    let mut rig = Rig::bare();
     let new = |tx: &mut crate::store::Tx<'_>| {
         Ok::<_, WriteError>(tx.delete(crate::store::Row::from(node_id()).key()))
     };
     rig.view.store.write(new).await.unwrap();
-    rig.view.registry.take_out(Some("kernel".into()), [("web-2".parse().unwrap(), "disk".into())]);
+    rig.view
+        .check_table
+        .take_out(Some("kernel".into()), [("web-2".parse().unwrap(), "disk".into())]);
     rig.view.agent.start(Ipv4Addr::LOCALHOST.into()).await.unwrap();
     rig.view.agent.resume().await;
     rig.join();

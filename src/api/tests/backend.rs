@@ -13,7 +13,7 @@ use axum::middleware::{Next, from_fn};
 
 use super::*;
 use crate::{
-    agent::cluster::{self, Cluster, Parts},
+    cluster::{self, Cluster, Connection},
     outbound::etcd::{self, testing::Etcd},
     store::{CheckRef, etcd::testing::Replica},
 };
@@ -29,7 +29,7 @@ pub(super) fn quick_etcd() -> Etcd {
 }
 
 /// The part of a rig that is in a cluster.
-pub(super) struct Shared {
+pub(super) struct Member {
     pub(super) replica: Replica,
     config: cluster::Config,
     /// The index before the first write.
@@ -37,7 +37,7 @@ pub(super) struct Shared {
     tasks: Mutex<Option<Tasks>>,
 }
 
-impl Shared {
+impl Member {
     pub(super) fn new(etcd: &Etcd, replica: Replica, prefix: &str) -> Self {
         let etcd = etcd::Config { endpoints: etcd.endpoints(), ..Default::default() };
         let config = cluster::Config { etcd, prefix: prefix.to_owned(), ..Default::default() };
@@ -56,20 +56,17 @@ impl Shared {
 
 impl Rig {
     /// Makes the agent, which has started, a member of its cluster if it has one.
-    pub(super) fn join(&self) {
+    pub(super) fn join(&mut self) {
         let Some(shared) = &self.shared else { return };
         let Replica { client, store, stop, .. } = &shared.replica;
-        let parts = Parts {
-            config: shared.config.clone(),
-            agent: Arc::clone(&self.view.agent),
-            client: client.clone(),
-            catalog: Arc::clone(store),
-            http: (Ipv4Addr::LOCALHOST, 8500).into(),
-        };
-        let stop = stop.clone();
+        let config = Arc::new(shared.config.clone());
+        let connection = Connection { config, client: client.clone(), catalog: Arc::clone(store) };
+        let (view, http) = (&mut self.view, (Ipv4Addr::LOCALHOST, 8500).into());
+        let cluster = Cluster::new(connection, &view.store, &view.node_name, http, &view.metrics);
+        let (cluster, stop) = (view.cluster.insert(cluster).clone(), stop.clone());
         let tasks = shared.replica.block_on(async move {
             let mut tasks = Tasks::default();
-            let cluster = Cluster::start(parts, &mut tasks, &stop).unwrap();
+            cluster.start(&mut tasks, &stop).unwrap();
             while cluster.catalog.read().node(cluster.members.name()).is_none() {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
@@ -80,7 +77,7 @@ impl Rig {
 
     /// Blocks until the catalog shows what the agent has done.
     pub(super) fn settle(&self) {
-        if let Some((shared, cluster)) = self.shared.as_ref().zip(self.view.agent.cluster()) {
+        if let Some((shared, cluster)) = self.shared.as_ref().zip(self.view.cluster.as_ref()) {
             let cluster = cluster.clone();
             let local = Arc::clone(&self.view.store);
             shared.replica.block_on(async move {

@@ -381,12 +381,14 @@ async fn what_others_put_on_our_node_goes_with_the_next_sweep() {
     rig.catalog(foreign).await;
     let on = async |path: &str| rig.get(path).await.json();
     assert_eq!(each(&on("/v1/catalog/service/redis").await, "/Node"), ["foo", "node-1"]);
-    assert_eq!(rig.view.agent.sweep_foreign().await.unwrap(), 3);
+    let (node, catalog) = (rig.view.node_name.clone(), Arc::clone(rig.view.catalog()));
+    let sweeper = crate::agent::upkeep::Sweeper { node, catalog };
+    assert_eq!(sweeper.sweep().await.unwrap(), 3);
     assert_eq!(each(&on("/v1/catalog/service/redis").await, "/Node"), ["foo"]);
     let checks = each(&on("/v1/health/node/node-1").await, "/CheckID");
     assert_eq!(checks, ["serfHealth", "web-1:http", "web-2:http"]);
     let before = rig.index();
-    assert_eq!(rig.view.agent.sweep_foreign().await.unwrap(), 0);
+    assert_eq!(sweeper.sweep().await.unwrap(), 0);
     assert_eq!(rig.index(), before);
     assert_eq!(keys(&on("/v1/catalog/services").await), ["consul", "redis", "web"]);
 }

@@ -12,7 +12,7 @@ use crate::{
 };
 
 fn daemon(etcd: &Etcd) -> Rig {
-    Rig::on(Some(Shared::new(etcd, Replica::new(etcd, "/p/"), "/p/")))
+    Rig::on(Some(Member::new(etcd, Replica::new(etcd, "/p/"), "/p/")))
 }
 
 /// Two daemons, and the node `node-1` in their catalog.
@@ -301,7 +301,7 @@ async fn without_etcd_reads_are_marked_stale_and_writes_are_refused() {
     for uri in ["/v1/kv/k", "/v1/session/create", &format!("/v1/session/renew/{session}")] {
         a.put(uri, "").await.begins(503, "the change was not made: etcd is unavailable");
     }
-    let late = Rig::on(Some(Shared::new(&etcd, Replica::start(&etcd, "/p/"), "/p/")));
+    let late = Rig::on(Some(Member::new(&etcd, Replica::start(&etcd, "/p/"), "/p/")));
     late.get("/v1/health/service/web").await.begins(503, "this daemon has no catalog yet");
     let is_ready = |rig: &Rig| Registered(Arc::clone(rig.view.catalog())).is_ready();
     assert!(is_ready(&a) && !is_ready(&late));

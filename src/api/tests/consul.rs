@@ -280,7 +280,7 @@ async fn what_a_success_says_is_shown() {
     let output = Some("disk 7%\nwell".into());
     let output = Observation { detail: output, ..observation(Outcome::Success, Answer::None) };
     rig.monitor.observe(&rig.check("web-1"), &mut Machine::default(), output);
-    rig.view.agent.publish_now(rig.view.registry.dirty().take_changed()).await.unwrap();
+    rig.view.agent.publish_now(rig.view.check_table.dirty().take_changed()).await.unwrap();
     let checks = rig.get("/v1/health/checks/web").await.json();
     assert_eq!(checks[0]["Output"], "disk 7%\nwell");
 }

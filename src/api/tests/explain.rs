@@ -147,7 +147,7 @@ async fn a_verdict_that_is_not_published_yet_is_told() {
 async fn what_makes_the_daemon_hold_back_is_said() {
     let rig = Rig::new(&["web web-1 http http://10.0.0.1/healthz"]).await;
     rig.fail("web-1");
-    rig.view.doubt.set(crate::judge::self_health::Confidence::Doubtful);
+    rig.view.self_health.set(crate::judge::self_health::Confidence::Doubtful);
     let next = Some(Timestamp::from_seconds(1_000_000_000));
     rig.check("web-1").slot.plan(next, crate::model::Turn::BackOff);
     expect![[r"

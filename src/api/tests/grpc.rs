@@ -19,7 +19,8 @@ async fn served(rig: Rig) -> Served {
     let address = listener.local_addr().unwrap();
     let mut tasks = JoinSet::new();
     let (view, limits) = (rig.view.clone(), rig.limits.clone());
-    tasks.spawn(super::super::serve::grpc(listener, view, limits, rig.stop.clone()));
+    let listener = super::super::serve::Listener { socket: listener, tls: None };
+    tasks.spawn(super::super::serve::grpc_on(listener, view, limits, rig.stop.clone()));
     let channel = Channel::from_shared(format!("http://{address}")).unwrap();
     let client = HealthClient::new(channel.connect().await.unwrap());
     Served { rig, client, tasks }

@@ -32,7 +32,7 @@ async fn a_request_with_a_key_is_done_once() {
     let put = async |key: &str, uri: &str, body: &'static str| {
         told(&write(&router, (&Method::PUT, uri), &[("Idempotency-Key", key)], body).await)
     };
-    let registered = || rig.view.registry.instance("web-1").is_some();
+    let registered = || rig.view.check_table.instance("web-1").is_some();
     assert_eq!(put("a", REGISTER, WEB).await, "200");
     assert!(registered());
     assert_eq!(put("b", "/v1/agent/service/deregister/web-1", "").await, "200");
@@ -74,7 +74,7 @@ async fn a_key_stands_for_one_request_of_one_client() {
     assert!(other.body.starts_with("this Idempotency-Key was used for a different request"));
     let elsewhere = put("/v1/agent/service/deregister/web-1", &[key], WEB).await;
     assert_eq!(told(&elsewhere), "422");
-    assert!(rig.view.registry.instance("db").is_none());
+    assert!(rig.view.check_table.instance("db").is_none());
     let token = ("X-Consul-Token", "secret");
     assert_eq!(told(&put(REGISTER, &[key, token], WEB).await), "200");
     assert_eq!(told(&put(REGISTER, &[key, token], WEB).await), "200 again");
@@ -88,7 +88,7 @@ async fn a_key_stands_for_one_request_of_one_client() {
     assert_eq!(told(&put(REGISTER, &[key], WEB).await), "200 again");
     tokio::time::sleep(Duration::from_secs(1)).await;
     assert_eq!(told(&put(REGISTER, &[key], r#"{"Name": "db"}"#).await), "200");
-    assert!(rig.view.registry.instance("db").is_some());
+    assert!(rig.view.check_table.instance("db").is_some());
 }
 
 #[tokio::test(start_paused = true)]
@@ -104,7 +104,7 @@ async fn a_request_id_names_the_latest_write_that_had_it() {
         assert_eq!(put(register, WEB).await, "200 again");
         assert_eq!(put("/v1/agent/service/deregister/web-1", "").await, "200");
         assert_eq!(put(register, WEB).await, "200");
-        assert!(rig.view.registry.instance("web-1").is_some(), "it is registered again");
+        assert!(rig.view.check_table.instance("web-1").is_some(), "it is registered again");
     }
     let check = r#"{"Name": "c", "TTL": "1h"}"#;
     assert_eq!(put("/v1/agent/check/register", check).await, "200");

@@ -230,7 +230,7 @@ async fn a_stale_target_is_not_healthy_until_its_next_result_and_a_critical_one_
 #[tokio::test]
 async fn a_target_in_maintenance_is_neither_well_nor_ill() {
     let mut rig = busy().await;
-    rig.view.registry.maintain("web-1", Some("test".into())).await.unwrap();
+    rig.view.check_table.maintain("web-1", Some("test".into())).await.unwrap();
     rig.obey();
     let text = rig.get("/metrics").await.body;
     assert!(!lines(&text, "rollcall_target_healthy").iter().any(|line| line.contains("web-1")));
@@ -497,7 +497,10 @@ async fn what_a_source_has_found_carries_its_namespace_in_every_series() {
     };
     let rig = Rig::new(&[]).await;
     let pod = discovered(SourceId("pods"), "a", "1").registration;
-    rig.view.registry.graces().set(&pod.instance.id, &[("tcp".parse().unwrap(), Grace::PodReady)]);
+    rig.view
+        .check_table
+        .graces()
+        .set(&pod.instance.id, &[("tcp".parse().unwrap(), Grace::PodReady)]);
     rig.view.agent.configure(vec![pod]).await;
     rig.observe("a", Outcome::Failure(Reason::TimeoutConnect), Answer::None);
     let text = rig.get("/metrics").await.body;

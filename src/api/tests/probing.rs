@@ -6,7 +6,7 @@ use super::*;
 
 async fn rig() -> Rig {
     let mut rig = Rig::new(&["web web-1 http http://10.0.0.1/healthz"]).await;
-    rig.view.asking = OnDemand::new(|target, timeout| {
+    rig.view.on_demand = OnDemand::new(|target, timeout| {
         assert_eq!((target.url(), timeout.as_millis()), ("http://10.0.0.1/healthz".into(), 500));
         let failure = Outcome::Failure(Reason::Status);
         Box::pin(std::future::ready(observation(failure, Answer::Http(500))))
@@ -30,7 +30,7 @@ async fn a_probe_that_is_asked_for_is_answered_and_changes_nothing() {
         assert_eq!(rig.ask(method, "/v1/rollcall/probe/web-1:http").await.json(), found);
     }
     assert_eq!((known(&rig), rig.index(), rig.view.events.last()), (before, index, events));
-    assert_eq!(rig.view.registry.dirty().take_outputs(), []);
+    assert_eq!(rig.view.check_table.dirty().take_outputs(), []);
 }
 
 #[tokio::test]
@@ -38,7 +38,7 @@ async fn what_cannot_be_asked_is_told_why() {
     let rig = rig().await;
     let body = r#"{"ID": "beat", "Name": "beat", "ServiceID": "web-1", "TTL": "10s"}"#;
     assert_eq!(rig.put("/v1/agent/check/register", body).await.status, 200);
-    let beat = rig.view.registry.instance("web-1").unwrap().checks;
+    let beat = rig.view.check_table.instance("web-1").unwrap().checks;
     let beat = beat.iter().find(|check| check.consul_id().is_some()).unwrap().key().to_string();
     for (id, status, output) in [
         (
@@ -61,8 +61,8 @@ async fn what_cannot_be_asked_is_told_why() {
 #[tokio::test]
 async fn a_fifth_probe_at_once_is_refused_and_told_when_to_come_again() {
     let mut rig = Rig::new(&["web web-1 http http://10.0.0.1/healthz"]).await;
-    rig.view.asking = OnDemand::new(|_, _| Box::pin(std::future::pending()));
-    let (asking, check) = (rig.view.asking.clone(), rig.check("web-1"));
+    rig.view.on_demand = OnDemand::new(|_, _| Box::pin(std::future::pending()));
+    let (asking, check) = (rig.view.on_demand.clone(), rig.check("web-1"));
     let mut waiting: Vec<_> =
         (0..4).map(|_| Box::pin(asking.ask(&check.target, Duration::from_secs(1)))).collect();
     for asked in &mut waiting {

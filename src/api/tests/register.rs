@@ -23,7 +23,7 @@ fn conflicts(rig: &Rig) -> u64 {
 async fn another_owners_instance_is_left_alone_where_that_is_asked_for() {
     let rig = Rig::new(&[]).await;
     let ours = "/v1/rollcall/register";
-    let place = || rig.view.registry.instance("web-1").unwrap().instance.endpoint.to_string();
+    let place = || rig.view.check_table.instance("web-1").unwrap().instance.endpoint.to_string();
     assert_eq!(put(&rig, ours, "", web("10.0.0.1", 80, "")).await.status, 200);
     let refused = put(&rig, ours, "", web("10.0.0.2", 80, "")).await;
     assert_eq!(refused.status, StatusCode::CONFLICT);

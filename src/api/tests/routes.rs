@@ -216,7 +216,7 @@ async fn a_large_body_is_refused_before_it_is_read() {
         .body(Body::empty())
         .unwrap();
     assert_eq!(answered(rig.router(), request).await.status, 413);
-    assert!(rig.view.registry.node_maintenance().is_none());
+    assert!(rig.view.check_table.node_maintenance().is_none());
 }
 
 #[tokio::test]

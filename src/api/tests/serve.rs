@@ -23,7 +23,8 @@ async fn served(rig: Rig) -> Served {
     let address = listener.local_addr().unwrap();
     let mut tasks = JoinSet::new();
     let (view, limits) = (rig.view.clone(), rig.limits.clone());
-    tasks.spawn(super::super::serve::http(listener, view, limits, rig.stop.clone()));
+    let listener = super::super::serve::Listener { socket: listener, tls: None };
+    tasks.spawn(super::super::serve::http_on(listener, view, limits, rig.stop.clone()));
     Served { rig, address, tasks }
 }
 

@@ -29,7 +29,7 @@ async fn outage() -> Rig {
         rig.pass(passing);
         rig.fail(critical);
     }
-    sampler::sample(&rig.view.registry).await;
+    sampler::sample(&rig.view.check_table).await;
     rig
 }
 
@@ -161,7 +161,7 @@ async fn buttons_work_only_from_our_own_pages() {
         }
     }
     assert_eq!(rig.get("/ui/maintenance?id=api-1&enable=true").await.status, 405);
-    let reason = || rig.view.registry.maintenance(&"api-1".parse().unwrap());
+    let reason = || rig.view.check_table.maintenance(&"api-1".parse().unwrap());
     assert_eq!(reason(), None);
     let answer = post("/ui/maintenance", &[host, own]).await;
     assert_eq!(answer.header("location"), "instance?id=api-1&done=maintenance");
@@ -254,7 +254,7 @@ async fn availability_follows_the_checks_and_survives_a_restart() {
     let folder = tempfile::tempdir().unwrap();
     let pass = |seconds: u64| tokio::time::sleep(Duration::from_millis(seconds * 1000 + 1));
     let run = |rig: &Rig| {
-        sampler::run(Arc::clone(&rig.view.registry), folder.path().into(), rig.stop.clone())
+        sampler::run(Arc::clone(&rig.view.check_table), folder.path().into(), rig.stop.clone())
     };
     let api = "api".parse().unwrap();
     let rig = outage().await;
@@ -271,7 +271,7 @@ async fn availability_follows_the_checks_and_survives_a_restart() {
         pass(20).await;
         rig.stop.cancel();
     });
-    let availability = rig.view.registry.availability();
+    let availability = rig.view.check_table.availability();
     assert_eq!(availability.condition(&api), Some(Condition::Unknown));
     let last = availability.buckets(&api, Window::Day, clock::now())[23];
     assert_eq!((last.up, last.down, last.unknown), (90, 10, 520));
@@ -285,7 +285,7 @@ async fn a_critical_check_of_the_node_takes_its_services_down_and_is_not_public(
         Rig::new(&["api api-1 http http://10.0.0.1/", "_node _node http http://10.0.0.2/"]).await;
     rig.pass("api-1");
     rig.fail("_node");
-    sampler::sample(&rig.view.registry).await;
+    sampler::sample(&rig.view.check_table).await;
     show_publicly(&rig, &["*"]);
     let page = rig.get("/ui/status").await.body;
     assert!(page.contains("1 service is down") && !page.contains("_node"), "{page}");
@@ -302,7 +302,7 @@ async fn a_check_that_stays_unknown_is_nowhere_shown_as_up() {
     .await;
     show_publicly(&rig, &["api"]);
     let shows = async |condition: &str, headline: &str| {
-        sampler::sample(&rig.view.registry).await;
+        sampler::sample(&rig.view.check_table).await;
         let badge = rig.get("/ui/status.svg?service=api").await.body;
         assert!(badge.contains(&format!("<title>api: {condition}</title>")), "{badge}");
         for path in ["/ui/status", "/ui/"] {
@@ -319,7 +319,7 @@ async fn a_check_that_stays_unknown_is_nowhere_shown_as_up() {
         shows(condition, condition).await;
     }
     let starting = [("http".parse().unwrap(), Grace::Starting)];
-    rig.view.registry.graces().set(&"api-3".parse().unwrap(), &starting);
+    rig.view.check_table.graces().set(&"api-3".parse().unwrap(), &starting);
     shows("up", "up").await;
     rig.check("api-1").slot.grow_stale();
     shows("degraded", "degraded").await;

@@ -40,7 +40,7 @@ pub(super) async fn recheck(
     let mut asked = Vec::new();
     for check in &listed.checks {
         let before = check.slot.read_numbers().probes;
-        if directory.view().registry.recheck(&check.key()).await {
+        if directory.view().check_table.recheck(&check.key()).await {
             asked.push((check, before));
         }
     }
@@ -69,7 +69,7 @@ pub(in crate::api) async fn maintain(
             Problem::new(StatusCode::INTERNAL_SERVER_ERROR, ApiError::from(error).text())
         }
     })?;
-    let is_out = begins || view.registry.node_maintenance().is_some();
+    let is_out = begins || view.check_table.node_maintenance().is_some();
     let checks = &listed.checks;
     soon(|| checks.iter().all(|check| (check.slot.status() == Status::Maintenance) == is_out))
         .await;

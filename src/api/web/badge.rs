@@ -11,7 +11,7 @@ use http::header;
 
 use super::{Directory, chart::Bar, filter::Filter, format, page::Problem};
 use crate::{
-    api::{View, error::ApiError, state::App},
+    api::{DaemonView, error::ApiError, state::App},
     model::{ServiceName, clock},
     monitor::availability::Condition,
 };
@@ -48,7 +48,7 @@ impl Part {
 }
 
 /// The address of a service's badge: the public one, if there is one.
-pub(super) fn address(view: &View, service: &ServiceName) -> String {
+pub(super) fn address(view: &DaemonView, service: &ServiceName) -> String {
     let is_public = view.reload.status_page.load().shows(service.as_str());
     let name: String = url::form_urlencoded::byte_serialize(service.as_str().as_bytes()).collect();
     format!("{}.svg?service={name}", if is_public { "status" } else { "badge" })
@@ -75,8 +75,8 @@ pub(super) async fn of_public(
     render(&app.view, &service.ok_or_else(missing)?, &filter)
 }
 
-fn render(view: &View, service: &ServiceName, filter: &Filter) -> Result<Response, Problem> {
-    let condition = view.registry.availability().condition(service).unwrap_or_default();
+fn render(view: &DaemonView, service: &ServiceName, filter: &Filter) -> Result<Response, Problem> {
+    let condition = view.check_table.availability().condition(service).unwrap_or_default();
     let bar = filter.window()?.map(|window| Bar::new(view, service, window, clock::now()));
     let value = match bar.and_then(|bar| bar.percent) {
         Some(percent) => format!("{}, {percent} in {}", condition.as_str(), filter.get("window")),

@@ -14,10 +14,8 @@ use super::{
     page::{self, Frame, Problem},
 };
 use crate::{
-    agent::{
-        NODE_MAINTENANCE, SERVICE_MAINTENANCE,
-        cluster::shared::{Ownership, Shared},
-    },
+    agent::{NODE_MAINTENANCE, SERVICE_MAINTENANCE},
+    cluster::shared::{Ownership, SharedChecks},
     judge,
     model::{Status, clock},
     monitor::{availability::Counts, checks::Instance},
@@ -94,7 +92,8 @@ fn render(directory: &Directory, filter: &Filter) -> Response {
         }
         instance.own_id.take_if(|id| directory.instance(id).is_err());
         for check in &mut instance.checks {
-            check.ownership = view.agent.shared().and_then(|shared| shared.ownership(&check.row));
+            check.ownership =
+                view.shared.as_deref().and_then(|shared| shared.ownership(&check.row));
         }
     }
     let passing = format::number(counts[Status::Passing]);
@@ -161,7 +160,7 @@ impl InstanceRow {
             service: service.clone(),
             endpoint: endpoint(tables, service),
             status: of_all,
-            own_id: Shared::id(tables, &service.node, &service.id),
+            own_id: SharedChecks::id(tables, &service.node, &service.id),
             checks: checks.collect(),
         }
     }

@@ -3,7 +3,7 @@
 
 use super::{filter::WINDOWS, format};
 use crate::{
-    api::{View, native},
+    api::{DaemonView, native},
     model::{Observation, Outcome, Phase, Reason, ServiceName, clock::Timestamp},
     monitor::availability::{Bucket, Window},
     probe::Protocol,
@@ -47,8 +47,13 @@ fn times(up: u64, down: u64, unknown: u64) -> String {
 }
 
 impl Bar {
-    pub(super) fn new(view: &View, service: &ServiceName, window: Window, now: Timestamp) -> Self {
-        let buckets = view.registry.availability().buckets(service, window, now);
+    pub(super) fn new(
+        view: &DaemonView,
+        service: &ServiceName,
+        window: Window,
+        now: Timestamp,
+    ) -> Self {
+        let buckets = view.check_table.availability().buckets(service, window, now);
         let sum = |of: fn(&Bucket) -> u32| buckets.iter().map(|b| u64::from(of(b))).sum::<u64>();
         let (up, down) = (sum(|bucket| bucket.up), sum(|bucket| bucket.down));
         // A quarter of each step is the gap, and the last column ends at the edge.

@@ -8,7 +8,7 @@ use http::request::Parts;
 use super::page::Problem;
 use crate::{
     api::{
-        Readiness, View,
+        DaemonView, Readiness,
         auth::{Caller, Level, Resource},
         state::App,
     },
@@ -54,13 +54,13 @@ impl Directory {
     }
 
     /// For the details of what this directory has returned.
-    pub(super) fn view(&self) -> &View {
+    pub(super) fn view(&self) -> &DaemonView {
         &self.app.view
     }
 
     /// Does work that may look at every instance, without delaying other requests.
     pub(super) async fn offload<T>(&self, work: impl FnOnce() -> T) -> T {
-        let size = self.view().registry.count_instances() * INSTANCE_COST;
+        let size = self.view().check_table.count_instances() * INSTANCE_COST;
         self.app.offload.run(size, work).await
     }
 
@@ -78,7 +78,7 @@ impl Directory {
 
     /// Calls `look` for every instance, ordered by service and id.
     pub(super) fn each_instance(&self, mut look: impl FnMut(InstanceRef<'_>)) {
-        let mut visit = self.view().registry.visit();
+        let mut visit = self.view().check_table.visit();
         while visit.advance(|instance| {
             if self.is_visible(instance.service().as_str()) {
                 look(instance);
@@ -90,7 +90,7 @@ impl Directory {
     pub(super) fn service(&self, name: &str) -> Result<ServiceName, Problem> {
         let service = name.parse().ok();
         service
-            .filter(|service| self.is_visible(name) && self.view().registry.has_service(service))
+            .filter(|service| self.is_visible(name) && self.view().check_table.has_service(service))
             .ok_or_else(|| Problem::not_found(format!("There is no service “{name}”.")))
     }
 
@@ -101,13 +101,13 @@ impl Directory {
         look: impl FnMut(InstanceRef<'_>),
     ) {
         if self.is_visible(service.as_str()) {
-            self.view().registry.each_instance_of(service, look);
+            self.view().check_table.each_instance_of(service, look);
         }
     }
 
     /// The instance with this id.
     pub(super) fn instance(&self, id: &str) -> Result<InstanceView, Problem> {
-        let listed = self.view().registry.instance(id);
+        let listed = self.view().check_table.instance(id);
         listed
             .filter(|listed| self.is_visible(listed.instance.service.as_str()))
             .ok_or_else(|| Problem::not_found(format!("There is no instance “{id}”.")))

@@ -13,12 +13,12 @@ use super::{
     row::{self, Expiry},
 };
 use crate::{
-    agent::cluster::shared::Ownership,
     api::{
-        View,
+        DaemonView,
         auth::Resource,
         native::{Attempt, Certificate, Explanation},
     },
+    cluster::shared::Ownership,
     model::{
         Status,
         clock::{self, Timestamp},
@@ -90,7 +90,7 @@ pub(in crate::api) async fn show(
         instance,
         status: listed.current_status(),
         maintenance: listed.maintenance.as_deref(),
-        is_out: view.registry.maintenance(&instance.id).is_some(),
+        is_out: view.check_table.maintenance(&instance.id).is_some(),
         can_recheck: row::can_recheck(&directory, &listed),
         can_maintain: is_registered && directory.may_operate(Resource::Services, &instance.service),
         checks: listed.checks.iter().map(|check| CheckCard::new(view, check, now)).collect(),
@@ -100,7 +100,7 @@ pub(in crate::api) async fn show(
 }
 
 impl CheckCard {
-    fn new(view: &View, check: &Check, now: Timestamp) -> Self {
+    fn new(view: &DaemonView, check: &Check, now: Timestamp) -> Self {
         let mut explained = Explanation::of(view, check, now);
         explained.holding.retain(|holding| holding.source != "vote");
         let Explanation { observed, published, attempts, transitions, .. } = &explained;
@@ -128,7 +128,7 @@ impl CheckCard {
             name: definition.name.as_ref().map(ToString::to_string),
             notes: definition.notes.as_ref().map(ToString::to_string),
             is_probed: protocol.is_probed(),
-            ownership: view.agent.shared().and_then(|it| it.ownership(&it.row_of(check)?.0)),
+            ownership: view.shared.as_deref().and_then(|it| it.ownership(&it.row_of(check)?.0)),
             since: observed
                 .since
                 .as_deref()

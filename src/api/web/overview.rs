@@ -15,7 +15,7 @@ use super::{
     row::InstanceRow,
 };
 use crate::{
-    api::View,
+    api::DaemonView,
     judge::self_health::{Confidence, Symptom},
     model::{InstanceId, ServiceName, Status, clock},
     monitor::availability::{Condition, Counts},
@@ -190,8 +190,8 @@ fn render(directory: &Directory, filter: &Filter) -> Result<Response, Problem> {
 }
 
 /// What affects all statuses on the page.
-fn warnings(view: &View) -> Vec<String> {
-    let report = view.doubt.report(Instant::now());
+fn warnings(view: &DaemonView) -> Vec<String> {
+    let report = view.self_health.report(Instant::now());
     let symptoms: Vec<_> = report.symptoms.iter().map(Symptom::as_str).collect();
     let symptoms =
         if symptoms.is_empty() { String::new() } else { format!(" ({})", symptoms.join(", ")) };
@@ -202,7 +202,7 @@ fn warnings(view: &View) -> Vec<String> {
             .then_some("targets that do not respond are not published as critical")
     };
     let doubt = effect.map(|effect| format!("The daemon doubts itself{symptoms}: {effect}."));
-    let reason = view.registry.node_maintenance();
+    let reason = view.check_table.node_maintenance();
     let maintenance = reason.map(|reason| format!("The whole node is in maintenance: {reason}"));
     doubt.into_iter().chain(maintenance).collect()
 }

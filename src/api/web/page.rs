@@ -6,7 +6,7 @@ use http::{StatusCode, header};
 
 use super::format;
 use crate::{
-    api::{View, auth::Denied, error::ApiError},
+    api::{DaemonView, auth::Denied, error::ApiError},
     model::clock,
     runtime::build,
 };
@@ -44,13 +44,13 @@ impl Frame {
     }
 
     /// Call it before reading what the page shows.
-    pub(super) fn new(view: &View, title: &str) -> Self {
+    pub(super) fn new(view: &DaemonView, title: &str) -> Self {
         let daemon = Daemon {
             node: view.node_name.to_string(),
             version: build::VERSION,
             sequence: view.events.last(),
             has_status_page: view.reload.status_page.load().is_enabled(),
-            is_in_cluster: view.agent.cluster().is_some(),
+            is_in_cluster: view.cluster.is_some(),
         };
         Self { daemon: Some(daemon), ..Self::public(format!("{title} · rollcall")) }
     }

@@ -8,7 +8,7 @@ use super::{
     format::{self, Moment},
 };
 use crate::{
-    api::{View, auth::Resource},
+    api::{DaemonView, auth::Resource},
     model::{InstanceId, Outcome, Reason, Status, Validity, clock::Timestamp},
     monitor::checks::{Check, Instance, InstanceView},
 };
@@ -98,9 +98,9 @@ impl InstanceRow {
 }
 
 impl CheckRow {
-    fn new(view: &View, check: &Check, now: Timestamp) -> Self {
+    fn new(view: &DaemonView, check: &Check, now: Timestamp) -> Self {
         let (stats, current) = (check.slot.read(), check.slot.current_status());
-        let standing = view.agent.standing(&check.key());
+        let standing = view.agent.publisher.standing(&check.key());
         let held = standing.as_ref().filter(|standing| standing.held.is_some());
         let marks = [
             stats.stale.then(|| "stale".to_owned()),

@@ -13,7 +13,7 @@ use super::{
     row::InstanceRow,
 };
 use crate::{
-    api::{View, native::Event},
+    api::{DaemonView, native::Event},
     model::{
         ServiceName, Status,
         clock::{self, Timestamp},
@@ -85,7 +85,7 @@ fn render(directory: &Directory, name: &ServiceName, filter: &Filter) -> Respons
 }
 
 /// The last transitions of a service, newest first.
-fn transitions(view: &View, service: &ServiceName, now: Timestamp) -> Vec<Transition> {
+fn transitions(view: &DaemonView, service: &ServiceName, now: Timestamp) -> Vec<Transition> {
     let recent = view.events.after(view.events.last().saturating_sub(LOOK_BACK as u64));
     let own = recent.iter().rev().filter(|event| event.transition.service == *service);
     own.take(MAX_TRANSITIONS).map(|event| Transition::new(Event::of(event), None, now)).collect()

@@ -90,7 +90,7 @@ pub(super) async fn show(
     }
     let filter = Filter::parse(query.as_deref())?;
     let (window, now) = (filter.window()?.unwrap_or(Window::Month), clock::now());
-    let availability = view.registry.availability();
+    let availability = view.check_table.availability();
     let names = config.list(availability);
     let condition = |name: &ServiceName| availability.condition(name).unwrap_or_default();
     let (shown, pager) = filter.page(&names);

@@ -9,23 +9,22 @@ use tokio::{
     sync::watch,
     time::{Instant, sleep, sleep_until, timeout},
 };
-use tracing::{info, warn};
 
 use crate::{
     daemon::config::remote::{Origin, RemoteConfig},
-    model::clock,
     outbound::{
+        consul,
         etcd::{Follow, Update},
         http::{
             Client, Error, TIMEOUT,
             exchange::{Call, read_body},
         },
     },
-    runtime::metrics::{self, outbound::Outbound},
+    runtime::{
+        metrics::{self, outbound::Outbound},
+        refreshes::Refreshes,
+    },
 };
-
-/// The label `source` in the metrics of discovery, whose alert tells that fetching fails.
-const SOURCE: &str = "remote-config";
 
 /// The least time between two blocking queries, and between two attempts that fail.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -40,14 +39,13 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'
 #[derive(Debug)]
 pub(super) struct Fetcher {
     fetched: watch::Sender<Option<Bytes>>,
-    /// Why the last attempt has failed.
-    problem: Option<String>,
-    metrics: metrics::Daemon,
+    refreshes: Refreshes,
 }
 
 impl Fetcher {
     pub(super) fn new(metrics: metrics::Daemon) -> Self {
-        Self { fetched: watch::Sender::new(None), problem: None, metrics }
+        let refreshes = Refreshes::new("remote-config", "the remote configuration", metrics);
+        Self { fetched: watch::Sender::new(None), refreshes }
     }
 
     pub(super) fn subscribe(&self) -> watch::Receiver<Option<Bytes>> {
@@ -56,8 +54,6 @@ impl Fetcher {
 
     /// Runs for ever.
     pub(super) async fn run(mut self, settings: RemoteConfig, outbound: Outbound) {
-        // So that a remote that has never answered raises the alert too.
-        self.note_success();
         let refresh = settings.refresh.get();
         loop {
             match settings.origin() {
@@ -88,8 +84,8 @@ impl Fetcher {
         let (mut index, longest) = (0, wait + wait / 16 + TIMEOUT);
         loop {
             let start = Instant::now();
-            let path = format!("/v1/kv/{key}?raw&index={index}&wait={}ms", wait.as_millis());
-            let read = read_key(client, Call::get(path, longest));
+            let read =
+                read_key(client, consul::blocking_query(&format!("/v1/kv/{key}?raw"), index, wait));
             let (next, value) = match timeout(longest + TIMEOUT, read).await {
                 Ok(Ok(answer)) => answer,
                 Ok(Err(error)) => (0, Err(error.to_string())),
@@ -126,33 +122,10 @@ impl Fetcher {
         }
     }
 
-    /// Passes the outcome of an attempt on, counts it, and logs a problem unless it is the last one.
+    /// Passes the outcome of an attempt on. A failure wakes the reloader too, which may be waiting to start.
     fn report(&mut self, outcome: Result<Bytes, String>) {
-        let result = if outcome.is_ok() { "success" } else { "failure" };
-        self.metrics.discovery_refreshes.with_label_values(&[SOURCE, result]).inc();
-        match outcome {
-            Ok(bytes) => {
-                self.note_success();
-                if self.problem.take().is_some() {
-                    info!("The remote configuration can be fetched again");
-                }
-                self.fetched.send_replace(Some(bytes));
-            }
-            Err(error) => {
-                if self.problem.as_ref() != Some(&error) {
-                    warn!(source = SOURCE, error, "Cannot fetch the remote configuration");
-                }
-                self.problem = Some(error);
-                self.fetched.send_modify(|_| {});
-            }
-        }
-    }
-
-    fn note_success(&self) {
-        self.metrics
-            .discovery_last_success
-            .with_label_values(&[SOURCE])
-            .set(clock::now().seconds());
+        self.refreshes.report(outcome.as_ref().err().cloned());
+        self.fetched.send_modify(|last| *last = outcome.ok().or(last.take()));
     }
 }
 
@@ -160,7 +133,7 @@ impl Fetcher {
 async fn read_key(client: &Client, call: Call) -> Result<(u64, Result<Bytes, String>), Error> {
     let response = client.exchange(call).await.map_err(|unanswered| unanswered.error)?;
     let (head, body) = read_body(response).await?.into_parts();
-    let index = head.headers.get("x-consul-index").and_then(|it| it.to_str().ok()?.parse().ok());
+    let index = consul::index(&head.headers);
     Ok(match head.status {
         StatusCode::OK => (index.unwrap_or(0), Ok(body)),
         StatusCode::NOT_FOUND => (index.unwrap_or(0), Err(NO_KEY.to_owned())),

@@ -4,7 +4,13 @@
 const ALIASES: &[(&str, &str)] = &[
     ("agent::brakes", "agent::publish::holds"),
     ("agent::pushed", "agent::passive"),
+    ("agent::reap", "agent::upkeep::reap"),
     ("agent::silence", "agent::ttl_clock"),
+    ("agent::sources", "agent::reconcile::sources"),
+    ("agent::sweep", "agent::upkeep::sweep"),
+    ("agent::tag_expiry", "agent::upkeep::tag_expiry"),
+    ("agent::cluster", "cluster"),
+    ("agent::configured", "agent::reconcile::configured"),
     ("agent::datacenters", "outbound::datacenters"),
     ("api::guard", "api::middleware"),
     ("config", "daemon::config"),

@@ -18,7 +18,7 @@ use super::{
 pub(crate) type Dissent = BTreeMap<[ArcStr; 5], usize>;
 
 #[derive(Debug)]
-pub(crate) struct Shared {
+pub(crate) struct SharedMetrics {
     pub(crate) slots: IntGauge,
     pub(crate) checks: IntGauge,
     pub(crate) unwritten: IntGauge,
@@ -31,7 +31,7 @@ pub(crate) struct Shared {
     shown: Mutex<Dissent>,
 }
 
-impl Shared {
+impl SharedMetrics {
     /// Adds the families to those of a daemon, which must not have them yet.
     pub(crate) fn register(daemon: &Daemon) -> Self {
         Self::try_register(daemon).expect("the catalogue's names are valid and unique")

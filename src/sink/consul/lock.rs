@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use tracing::info;
 
 use super::transact;
-use crate::{outbound::http::Error, source::consul::Api};
+use crate::outbound::{consul::Api, http::Error};
 
 /// The shortest that Consul allows. It ends a session after up to twice as long.
 const TTL: &str = "10s";

@@ -44,7 +44,7 @@ const PINGS: Schedule = Schedule {
 
 /// The selected nodes and their checks.
 #[derive(Debug, Default, Deserialize, Serialize)]
-pub(super) struct Listing {
+pub(crate) struct Listing {
     pub(super) nodes: Vec<Node>,
     pub(super) checks: Vec<HealthCheck>,
 }

@@ -1,11 +1,11 @@
-//! Runs the watches, and turns what they know into the changes of four sources.
+//! Runs the watches, and turns what they know into the lists of four sources.
 
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
 use arcstr::ArcStr;
 use futures_util::future::OptionFuture;
 use k8s_openapi::api::{
-    core::v1::{self as core, Service},
+    core::{v1 as core, v1::Service},
     networking::v1::Ingress,
 };
 use kube::{Api, Client, runtime::watcher};
@@ -24,11 +24,12 @@ use super::{
 use crate::{
     model::clock::{self, Timestamp},
     runtime::metrics::{kubernetes::Kubernetes as Metrics, set_count},
-    source::{Change, Differ, Discovered, SourceId, sharding::Sharding},
+    source::{
+        Discovered, SourceId,
+        feed::{Reading, Source},
+        sharding::Sharding,
+    },
 };
-
-/// How long to wait before instances that could not be stored are sent again.
-const RETRY: Duration = Duration::from_secs(5);
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -54,8 +55,49 @@ pub(crate) struct Discovery {
     pub(crate) sharding: watch::Sender<Option<Sharding>>,
     /// Gets the pods that have the readiness gate, after their instances have been applied.
     pub(crate) gated: watch::Sender<Vec<Gated>>,
-    /// Turns true once the first list of every source has been applied.
-    pub(crate) listed: watch::Sender<bool>,
+    /// Gets the lists of the sources that are on.
+    pub(crate) lists: Vec<(SourceId, watch::Sender<List>)>,
+}
+
+/// The instances of one source, and for that of the pods, those with the readiness gate.
+type List = (Vec<Discovered>, Vec<Gated>);
+
+/// One of the sources of a [`Discovery`].
+#[derive(Debug)]
+pub(crate) struct Objects {
+    list: watch::Receiver<List>,
+    /// The pods with the gate among the last instances, and who gets them.
+    gated: (Vec<Gated>, Option<watch::Sender<Vec<Gated>>>),
+}
+
+impl Source for Objects {
+    /// The watches hold them, and the API server is their copy.
+    type Contents = ();
+
+    /// A node has few pods, and one that has changed is to be probed at once.
+    const MOST_CHANGES: usize = usize::MAX;
+
+    async fn changed(&mut self) {
+        if self.list.changed().await.is_err() {
+            std::future::pending::<()>().await;
+        }
+    }
+
+    async fn read(&mut self, (): &mut ()) -> Reading {
+        Reading { is_new: true, problem: None }
+    }
+
+    fn instances(&mut self, (): &()) -> Vec<Discovered> {
+        let (instances, gated) = self.list.borrow_and_update().clone();
+        self.gated.0 = gated;
+        instances
+    }
+
+    fn applied(&mut self, _is_stored: bool) {
+        if let (gated, Some(gate)) = &mut self.gated {
+            publish(gate, std::mem::take(gated));
+        }
+    }
 }
 
 struct Caches {
@@ -69,19 +111,21 @@ struct Caches {
 #[derive(Default)]
 struct Findings {
     /// The instances of each source that has listed.
-    lists: Vec<(SourceId, Vec<Discovered>)>,
+    lists: Vec<(SourceId, List)>,
     problems: Vec<Problems>,
-    gated: Vec<Gated>,
     /// When this changes by itself.
     expires: Option<Timestamp>,
 }
 
 impl Discovery {
-    /// Runs for ever. `apply` takes a change and says whether it has been stored.
-    pub(crate) async fn run<F: Future<Output = bool>>(
-        self,
-        apply: impl Fn(SourceId, Change) -> F,
-    ) -> Infallible {
+    /// Has a source's instances listed from the start of [`Discovery::run`].
+    pub(crate) fn source(&mut self, id: SourceId) -> Objects {
+        let (sender, list) = watch::channel(List::default());
+        self.lists.push((id, sender));
+        Objects { list, gated: (Vec::new(), (id == PODS).then(|| self.gated.clone())) }
+    }
+
+    pub(crate) async fn run(self) -> Infallible {
         let (config, client) = (&self.config, &self.client);
         let selected = || watcher::Config::default().labels(&config.label_selector);
         let is_on = |source| config.sources().contains(&source);
@@ -102,7 +146,7 @@ impl Discovery {
         let ingresses_run = is_on(INGRESSES)
             .then(|| Box::pin(of_ingresses.run(Api::all(client.clone()), selected())));
         let (never, ..) = tokio::join!(
-            self.reconcile(Caches { pods, services, ingresses, agents }, complaints, apply),
+            self.reconcile(Caches { pods, services, ingresses, agents }, complaints),
             OptionFuture::from(pods_run),
             OptionFuture::from(services_run),
             OptionFuture::from(ingresses_run),
@@ -121,32 +165,17 @@ impl Discovery {
         (reader, Watch { source, summarise, cache, metrics: &self.metrics })
     }
 
-    /// Applies what the caches say, whenever that may have changed.
-    async fn reconcile<F: Future<Output = bool>>(
-        &self,
-        mut caches: Caches,
-        mut complaints: Complaints,
-        apply: impl Fn(SourceId, Change) -> F,
-    ) -> Infallible {
-        let sources = self.config.sources();
-        let mut differs: Vec<_> = sources.iter().map(|id| (*id, Differ::default())).collect();
+    /// Passes on what the caches say, whenever that may have changed.
+    async fn reconcile(&self, mut caches: Caches, mut complaints: Complaints) -> Infallible {
         loop {
-            let Findings { mut lists, problems, gated, expires } = self.find(&mut caches);
-            let mut wait = expires.map(|at| at.since(clock::now()));
-            let mut listed = 0;
-            for (source, differ) in &mut differs {
-                let Some(at) = lists.iter().position(|(id, _)| id == source) else { continue };
-                listed += 1;
-                for change in differ.changes(lists.swap_remove(at).1) {
-                    if !apply(*source, change).await {
-                        differ.forget();
-                        wait = Some(wait.unwrap_or(RETRY).min(RETRY));
-                    }
+            let Findings { lists, problems, expires } = self.find(&mut caches);
+            for (source, list) in lists {
+                if let Some((_, sender)) = self.lists.iter().find(|(id, _)| *id == source) {
+                    sender.send_replace(list);
                 }
             }
             complaints.update(problems);
-            publish(&self.gated, gated);
-            publish(&self.listed, listed == sources.len());
+            let wait = expires.map(|at| at.since(clock::now()));
             tokio::select! {
                 Ok(()) = caches.pods.changed() => {}
                 Ok(()) = caches.services.changed() => {}
@@ -178,7 +207,7 @@ impl Discovery {
             let peers = agents::peers(&known, &self.node, self.config.peers.into());
             let each =
                 peers.iter().filter_map(|peer| agents::peer(peer, &self.node, self.peer_port?));
-            findings.lists.push((AGENTS, each.collect()));
+            findings.lists.push((AGENTS, (each.collect(), Vec::new())));
         }
         let sharding =
             agents::sharding(&known, &self.node, self.config.agents_per_target.get().into());
@@ -187,7 +216,7 @@ impl Discovery {
             objects.retain(|object| sharding.owns(&object.id));
             findings.problems.extend(objects.iter().filter_map(|object| object.problems.clone()));
             let instances = objects.iter().filter_map(|object| object.instance.clone());
-            findings.lists.push((source, instances.collect()));
+            findings.lists.push((source, (instances.collect(), Vec::new())));
         }
         publish(&self.sharding, Some(sharding));
         if let Some(pods) = pods {
@@ -200,12 +229,12 @@ impl Discovery {
 
     fn find_pods(&self, pods: &[Arc<Pod>], site: Site<'_>, findings: &mut Findings) {
         let now = clock::now();
-        let (mut instances, mut starting) = (Vec::new(), 0);
+        let (mut instances, mut gated, mut starting) = (Vec::new(), Vec::new(), 0);
         for pod in pods {
             let plan = pod.plan(site, now);
             starting += usize::from(plan.is_starting && plan.instance.is_none());
             instances.extend(plan.instance);
-            findings.gated.extend(plan.gate);
+            gated.extend(plan.gate);
             findings.problems.extend(pod.problems.clone());
             findings.expires = findings.expires.into_iter().chain(plan.expires).min();
         }
@@ -213,7 +242,7 @@ impl Discovery {
         for (state, count) in [("probed", probed), ("starting", starting), ("ignored", ignored)] {
             set_count(&self.metrics.pods.with_label_values(&[state]), count);
         }
-        findings.lists.push((PODS, instances));
+        findings.lists.push((PODS, (instances, gated)));
     }
 }
 

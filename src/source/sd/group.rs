@@ -17,7 +17,7 @@ use crate::{
 /// Targets with common labels. Go programs write `null` for an empty list or map.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Group {
+pub(crate) struct Group {
     pub(super) targets: Option<Vec<String>>,
     pub(super) labels: Option<BTreeMap<String, String>>,
 }

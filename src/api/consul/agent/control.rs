@@ -39,7 +39,7 @@ fn failed(text: impl Into<String>) -> ApiError {
 
 /// Stops the daemon, as a signal would. A cluster then removes its node.
 async fn leave(State(app): State<Arc<App>>) {
-    if let Some(cluster) = app.view.agent.cluster() {
+    if let Some(cluster) = &app.view.cluster {
         cluster.members.leave();
     }
     app.view.leave.cancel();
@@ -64,7 +64,7 @@ async fn force_leave(
     Path(name): Path<String>,
 ) -> Result<(), ApiError> {
     let unknown = || failed(format!("agent: No node found with name '{name}'"));
-    if let Some(cluster) = app.view.agent.cluster() {
+    if let Some(cluster) = &app.view.cluster {
         cluster.catalog.catch_up().await?;
         let node = cluster.catalog.read().node(&name).map(|node| node.name.clone());
         Box::pin(cluster.forget(&node.ok_or_else(unknown)?)).await?;

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::own::member;
 use crate::{
-    agent::cluster::{
+    cluster::{
         Cluster,
         member::{Member, State},
     },

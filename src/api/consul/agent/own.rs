@@ -64,7 +64,7 @@ async fn peers(State(app): State<Arc<App>>, asked: ReadRequest) -> Result<Respon
 
 async fn members(State(app): State<Arc<App>>, asked: ReadRequest) -> Result<Response, ApiError> {
     let filter = filter_of(&asked.params, field::MEMBER)?;
-    let mut members = match app.view.agent.cluster() {
+    let mut members = match &app.view.cluster {
         Some(cluster) => super::members::all(cluster, app.datacenter()),
         None => vec![member(&own_node(&app), app.datacenter())],
     };
@@ -124,7 +124,7 @@ async fn own(State(app): State<Arc<App>>, asked: ReadRequest) -> Response {
         },
         "DebugConfig": debug_config(&app, &node),
         "Coord": coordinate::own(&app),
-        "Member": match app.view.agent.cluster() {
+        "Member": match &app.view.cluster {
             Some(cluster) => super::members::own(cluster, app.datacenter()),
             None => member(&node, app.datacenter()),
         },
@@ -137,7 +137,7 @@ async fn own(State(app): State<Arc<App>>, asked: ReadRequest) -> Response {
 
 /// The settings that clients read: Nomad the ports and addresses, others the address to join.
 fn debug_config(app: &App, node: &Node) -> Value {
-    let listeners = app.view.agent.listeners();
+    let listeners = app.view.listeners.as_ref();
     let http = |tls| listeners.filter(|all| all.http_has_tls == tls).map(|all| all.http);
     let grpc = |tls| listeners.filter(|all| all.grpc_has_tls == tls).map(|all| all.grpc);
     let dns = listeners.and_then(|all| all.dns);
@@ -185,7 +185,7 @@ fn stats(app: &App) -> Value {
         },
         "consul": {
             "bootstrap": "true",
-            "known_datacenters": app.view.agent.datacenters.names().len().to_string(),
+            "known_datacenters": app.view.datacenters.names().len().to_string(),
             "leader": "true",
             "leader_addr": leader_address(app),
             "server": "true",

@@ -47,7 +47,7 @@ pub(in crate::api::consul) async fn register(
         require_to_register(&asked.caller, tx, &registration)?;
         put(tx, own, &registration)?;
         for check in &registration.checks {
-            app.view.agent.admit_shared(tx, &registration.node, &check.id)?;
+            app.view.admit(tx, &registration.node, &check.id)?;
         }
         Ok::<_, ApiError>(())
     });

@@ -7,8 +7,8 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use crate::{
-    agent::Agent,
     api::{
+        DaemonView,
         auth::{Caller, Denied, Level, Resource},
         consul::catalog::{body::Definition, kept},
     },
@@ -344,11 +344,11 @@ impl CheckOp {
     }
 
     /// After the operation, rejects a check that a cluster would have to probe, but cannot.
-    pub(super) fn admit(&self, agent: &Agent, tables: &Tables) -> Result<(), String> {
+    pub(super) fn admit(&self, view: &DaemonView, tables: &Tables) -> Result<(), String> {
         if self.verb == "get" {
             return Ok(());
         }
-        agent.admit_shared(tables, &self.check.node, self.id()).map_err(|why| why.to_string())
+        view.admit(tables, &self.check.node, self.id()).map_err(|why| why.to_string())
     }
 
     /// Applies the operation. Returns the resulting check, or why the operation failed.

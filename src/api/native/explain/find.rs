@@ -6,7 +6,7 @@ use http::StatusCode;
 
 use crate::{
     api::{
-        View,
+        DaemonView,
         auth::{Caller, Level, Resource},
         error::ApiError,
     },
@@ -23,11 +23,11 @@ const MAX_COMPARED: usize = 10_000;
 /// The checks that an id refers to: one for `instance:check` or a Consul check id, or all checks of
 /// an instance for an instance id.
 pub(in crate::api::native) fn checks(
-    view: &View,
+    view: &DaemonView,
     caller: &Caller,
     id: &str,
 ) -> Result<Vec<Arc<Check>>, ApiError> {
-    let registry = &view.registry;
+    let registry = &view.check_table;
     let found = match by_key(registry, id).or_else(|| by_consul_id(registry, id)) {
         Some(check) => vec![check],
         None => registry.instance(id).ok_or_else(|| unknown(view, caller, id))?.checks,
@@ -40,7 +40,7 @@ pub(in crate::api::native) fn checks(
 
 /// Like [`checks`], for a caller who wants them probed.
 pub(in crate::api::native) fn to_probe(
-    view: &View,
+    view: &DaemonView,
     caller: &Caller,
     id: &str,
 ) -> Result<Vec<Arc<Check>>, ApiError> {
@@ -71,10 +71,10 @@ fn by_consul_id(registry: &CheckTable, id: &str) -> Option<Arc<Check>> {
 }
 
 /// Suggests only what the caller may read.
-fn unknown(view: &View, caller: &Caller, id: &str) -> ApiError {
+fn unknown(view: &DaemonView, caller: &Caller, id: &str) -> ApiError {
     let (instances, what) = match id.parse::<ServiceName>() {
         Ok(name) if caller.reads(Resource::Services, id) => {
-            (view.registry.service(name.as_str()), "it is a service with the instances")
+            (view.check_table.service(name.as_str()), "it is a service with the instances")
         }
         Ok(_) | Err(_) => (Vec::new(), ""),
     };
@@ -110,10 +110,10 @@ fn near(names: Vec<String>, id: &str) -> Vec<String> {
 }
 
 /// The existing ids, up to the number that is compared.
-fn names(view: &View, caller: &Caller) -> Vec<String> {
+fn names(view: &DaemonView, caller: &Caller) -> Vec<String> {
     let mut names = Vec::new();
     let mut last = None;
-    view.registry.each_check(|check| {
+    view.check_table.each_check(|check| {
         if names.len() >= MAX_COMPARED
             || !caller.reads_observed(view, check.service.as_str(), check.instance.as_str())
         {

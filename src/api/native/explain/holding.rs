@@ -56,7 +56,7 @@ impl Holding {
 
 /// An operator has put the instance or its node into maintenance.
 fn maintenance(case: &Case<'_>) -> Option<Holding> {
-    let registry = &case.view.registry;
+    let registry = &case.view.check_table;
     let own = registry.maintenance(&case.check.instance);
     let (what, reason) =
         match (own, registry.node_maintenance().filter(|_| !case.check.slot.is_shared())) {
@@ -71,7 +71,7 @@ fn maintenance(case: &Case<'_>) -> Option<Holding> {
 
 /// The guard or damping holds the published status.
 fn brake(case: &Case<'_>) -> Option<Holding> {
-    let standing = case.view.agent.standing(&case.check.key())?;
+    let standing = case.view.agent.publisher.standing(&case.check.key())?;
     let held = standing.held?;
     let why = match (held.by, held.limit) {
         (HeldBy::Guard, Some(Limit::All)) => "too many of all instances are critical at once",
@@ -94,7 +94,7 @@ fn brake(case: &Case<'_>) -> Option<Holding> {
 
 /// The check is flapping, but nothing is being held because of it.
 fn flapping(case: &Case<'_>) -> Option<Holding> {
-    let standing = case.view.agent.standing(&case.check.key())?;
+    let standing = case.view.agent.publisher.standing(&case.check.key())?;
     if !standing.is_flapping || standing.held.is_some() {
         return None;
     }
@@ -108,7 +108,7 @@ fn flapping(case: &Case<'_>) -> Option<Holding> {
 
 /// The daemon doubts itself.
 fn doubt(case: &Case<'_>) -> Option<Holding> {
-    let report = case.view.doubt.report(Instant::now());
+    let report = case.view.self_health.report(Instant::now());
     let symptoms: Vec<_> = report.symptoms.iter().map(Symptom::as_str).collect();
     let colon = if symptoms.is_empty() { "" } else { ": " };
     let seen = format!("score {} of {MAX_SCORE}{colon}{}", report.score, symptoms.join(", "));
@@ -202,7 +202,7 @@ fn first_result(case: &Case<'_>) -> Option<Holding> {
 /// The verdict has not been published yet, and no other source says why.
 fn publishing(case: &Case<'_>) -> Option<Holding> {
     let row = case.row.as_ref()?;
-    let standing = case.view.agent.standing(&case.check.key());
+    let standing = case.view.agent.publisher.standing(&case.check.key());
     let is_held = standing.is_some_and(|standing| standing.held.is_some());
     // The votes tell why the verdict of a shared check is not its status.
     let is_outvoted =

@@ -2,8 +2,8 @@
 
 use super::{Explanation, Holding, Observed, Published, Thresholds};
 use crate::{
-    agent::cluster::shared::Ownership,
-    api::{View, auth::Caller, error::ApiError},
+    api::{DaemonView, auth::Caller, error::ApiError},
+    cluster::shared::Ownership,
     judge::quorum::Vote,
     monitor::{
         checks::{CheckSpec, Instance, Registration},
@@ -14,8 +14,8 @@ use crate::{
 };
 
 /// The rule and each vote, while the owner of a check asks for votes.
-pub(super) fn votes(view: &View, row: Option<&row::Check>) -> Vec<Holding> {
-    let ownership = view.agent.shared().zip(row).and_then(|(shared, row)| shared.ownership(row));
+pub(super) fn votes(view: &DaemonView, row: Option<&row::Check>) -> Vec<Holding> {
+    let ownership = view.shared.as_deref().zip(row).and_then(|(shared, row)| shared.ownership(row));
     let Some(Ownership { votes, agree, is_stale, .. }) =
         ownership.filter(|it| !it.votes.is_empty())
     else {
@@ -43,23 +43,23 @@ pub(super) fn votes(view: &View, row: Option<&row::Check>) -> Vec<Holding> {
 
 /// The shared checks that `instance` or `instance:check` refers to, if another daemon probes them.
 pub(super) fn elsewhere(
-    view: &View,
+    view: &DaemonView,
     caller: &Caller,
     id: &str,
 ) -> Result<Option<Vec<Explanation>>, ApiError> {
     let splits = id.match_indices(':').map(|(at, _)| (&id[..at], Some(&id[at + 1..])));
     let found = [(id, None)].into_iter().chain(splits).find_map(|(instance, wanted)| {
-        let mut found = view.agent.shared_registration(instance)?;
+        let mut found = view.shared.as_ref()?.registration(instance)?;
         found.checks.retain(|check| wanted.is_none_or(|id| check.definition.id.as_str() == id));
-        (!found.checks.is_empty() && !view.registry.has(&found.instance.id)).then_some(found)
+        (!found.checks.is_empty() && !view.check_table.has(&found.instance.id)).then_some(found)
     });
     let Some(Registration { instance, checks }) = found else { return Ok(None) };
     caller.require_observed(view, instance.service.as_str(), instance.id.as_str())?;
     Ok(Some(checks.iter().filter_map(|check| explain(view, &instance, check)).collect()))
 }
 
-fn explain(view: &View, instance: &Instance, check: &CheckSpec) -> Option<Explanation> {
-    let (shared, definition) = (view.agent.shared()?, &check.definition);
+fn explain(view: &DaemonView, instance: &Instance, check: &CheckSpec) -> Option<Explanation> {
+    let (shared, definition) = (view.shared.as_deref()?, &check.definition);
     let (row, status) = shared.row(instance.id.as_str(), check.consul_id.as_ref()?)?;
     let owner = match shared.ownership(&row)?.owner {
         Some(owner) => format!("the daemon {owner} probes it and has its results"),

@@ -1,0 +1,191 @@
+//! The task that does the I/O of the [`Owner`]: it passes on what happens, and carries out requests.
+//!
+//! It never waits for etcd, so that probing follows the board whatever becomes of a write.
+
+use std::{sync::Arc, time::Duration};
+
+use futures_util::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
+use tokio::{
+    task::yield_now,
+    time::{Instant, sleep, sleep_until},
+};
+use tracing::{debug, info};
+
+use super::{
+    SharedChecks,
+    owner::{
+        Event, Owner, Request,
+        write::{Batch, Outcome, RETRY},
+    },
+};
+use crate::{
+    agent::{LocalNode, Reconciler},
+    cluster::member::{Membership, StopGuard},
+    model::Transition,
+    outbound::etcd::{op, pb},
+    store::{
+        Compacted, Deltas, Subscription,
+        etcd::{Failure, Fence, Fenced},
+    },
+};
+
+/// How often all checks are looked at, for what only time changes.
+const REVIEW: Duration = Duration::from_secs(1);
+/// That takes at most one part in this many of the time.
+const REVIEW_SHARE: u32 = 50;
+/// The longest time between two reviews. One that the machine has stalled must not put off the next.
+const REVIEW_AT_LATEST: Duration = Duration::from_secs(5);
+/// Most writes to the catalog that are passed on at once.
+const MAX_DELTAS: usize = 500;
+
+pub(super) struct Driver {
+    owner: Owner,
+    shared: Arc<SharedChecks>,
+    members: Membership,
+    local: LocalNode,
+    /// Keeps a planned stop waiting until the slots have been handed over.
+    stop_guard: Option<StopGuard>,
+    in_flight: FuturesUnordered<BoxFuture<'static, Event<'static>>>,
+}
+
+impl Driver {
+    pub(super) fn new(shared: Arc<SharedChecks>, members: Membership, local: LocalNode) -> Self {
+        // Other daemons and earlier processes have other rounds; all fit a JSON number.
+        let first_round = rand::random_range(0..1 << 52);
+        let owner = Owner::new(Arc::clone(&shared.context), Instant::now(), first_round);
+        let stop_guard = Some(members.hold_stop());
+        Self { owner, shared, members, local, stop_guard, in_flight: FuturesUnordered::new() }
+    }
+
+    /// Never returns.
+    pub(super) async fn run(mut self, reconciler: Arc<Reconciler>) {
+        reconciler.configured().await;
+        let (shared, members) = (Arc::clone(&self.shared), self.members.clone());
+        let (mut board, mut configured) = (shared.board.subscribe(), shared.configured.subscribe());
+        let (mut incarnation, mut is_draining) = (members.incarnation(), false);
+        self.tell(Event::Configured(shared.configured()));
+        let (mut deltas, mut next_review) = (self.list_catalog(), Instant::now());
+        loop {
+            let wake = self.owner.next_wake().unwrap_or(next_review).min(next_review);
+            tokio::select! {
+                Some(answer) = self.in_flight.next() => self.tell(answer),
+                next = deltas.next() => self.follow_catalog(next, &mut deltas),
+                Ok(()) = board.changed() => self.follow_cluster(),
+                Ok(()) = incarnation.changed() => self.follow_cluster(),
+                Ok(()) = configured.changed() => self.tell(Event::Configured(shared.configured())),
+                () = shared.dirty.wait() => self.tell(Event::Results(shared.dirty.take_changed())),
+                () = members.draining(), if !is_draining => {
+                    is_draining = true;
+                    self.tell(Event::Draining);
+                    self.follow_cluster();
+                }
+                () = sleep_until(wake) => {}
+                () = yield_now(), if self.owner.is_busy() => {}
+            }
+            if next_review <= Instant::now() {
+                next_review = self.review();
+            }
+            let requests =
+                self.owner.step(Instant::now(), &shared.board.borrow(), &shared.catalog.read());
+            for request in requests {
+                self.carry_out(request).await;
+            }
+        }
+    }
+
+    fn tell(&mut self, event: Event<'_>) {
+        self.owner.handle(Instant::now(), event);
+    }
+
+    fn follow_cluster(&mut self) {
+        let incarnation = self.members.incarnation().borrow().clone();
+        let incarnation = incarnation.filter(|_| !self.shared.is_etcd_full());
+        self.owner.handle(Instant::now(), Event::Cluster(&self.shared.board.borrow(), incarnation));
+    }
+
+    /// Returns a subscription to what changes afterwards.
+    fn list_catalog(&mut self) -> Subscription {
+        let deltas = self.shared.catalog.subscribe_now();
+        self.owner.handle(Instant::now(), Event::Listed(&self.shared.catalog.read()));
+        deltas
+    }
+
+    fn follow_catalog(&mut self, next: Result<Deltas, Compacted>, more: &mut Subscription) {
+        let arrived = std::iter::from_fn(|| more.next().now_or_never()).take(MAX_DELTAS);
+        match [next].into_iter().chain(arrived).collect::<Result<Vec<_>, _>>() {
+            Ok(all) => {
+                self.owner
+                    .handle(Instant::now(), Event::Changed(&self.shared.catalog.read(), &all));
+            }
+            Err(_) => *more = self.list_catalog(),
+        }
+    }
+
+    /// Returns when the next review is due.
+    fn review(&mut self) -> Instant {
+        let began = Instant::now();
+        self.follow_cluster();
+        // Apart, so that the mirror need not wait while all checks are looked at.
+        self.owner.handle(began, Event::ReviewChecks(&self.shared.board.borrow()));
+        self.owner.handle(began, Event::ReviewHolds(&self.shared.catalog.read()));
+        Instant::now() + (began.elapsed() * REVIEW_SHARE).clamp(REVIEW, REVIEW_AT_LATEST)
+    }
+
+    async fn carry_out(&mut self, request: Request) {
+        let shared = || Arc::clone(&self.shared);
+        match request {
+            Request::Announce(key, value) => self.shared.announcer.set(key, value),
+            Request::Claims(request) => self.in_flight.push(claim(shared(), request).boxed()),
+            Request::Write(batch, fence) => {
+                self.in_flight.push(write(shared(), batch, fence).boxed());
+            }
+            Request::Report(transition) => self.report(transition),
+            Request::Touch(service) => self.shared.touch(&service),
+            Request::Flush => self.local.check_table.flush().await,
+            Request::Release => self.stop_guard = None,
+        }
+    }
+
+    /// Reports a transition as the monitor does for other checks.
+    fn report(&self, transition: Transition) {
+        self.local.metrics.transition(transition.from, transition.to);
+        let event = self.local.events.push(transition);
+        self.local.check_table.touch();
+        let Transition { service, key, from, to, cause, .. } = &event.transition;
+        info!(%service, check = %key, %from, %to, reason = cause.word(), detail = cause.detail(),
+              "Status changed");
+    }
+}
+
+async fn claim(shared: Arc<SharedChecks>, request: pb::TxnRequest) -> Event<'static> {
+    let response = shared.client.txn(request).await;
+    let response = response.inspect_err(|error| debug!(%error, "Claims not written")).ok();
+    Event::Claimed(response.filter(|it| it.succeeded).map(|it| it.revision()))
+}
+
+async fn write(shared: Arc<SharedChecks>, batch: Batch, mut fence: Fence) -> Event<'static> {
+    let key = shared.context.keys.receipt(&shared.context.name);
+    let receipt = uuid::Uuid::new_v4().to_string();
+    fence.ops.push(op::put(key.as_str(), receipt.as_str()));
+    let outcome = match shared.catalog.transact_fenced(&fence, |tx| batch.apply(tx)).await {
+        Ok(Fenced::Held { .. }) => Outcome::Committed,
+        Ok(Fenced::Lost) => Outcome::Overtaken,
+        Err(outcome) => outcome,
+    };
+    // Its transitions are this daemon's to report, even if the slots have moved by then.
+    let is_unsure = matches!(&outcome, Outcome::Failed(error) if matches!(error.failure(), Some(Failure::Unknown(_))));
+    let is_applied = is_unsure && has_receipt(&shared, &key, &receipt).await;
+    Event::Written(batch, if is_applied { Outcome::Committed } else { outcome })
+}
+
+/// Whether the write with this receipt has been applied. Waits until etcd and the mirror can tell.
+async fn has_receipt(shared: &SharedChecks, key: &str, receipt: &str) -> bool {
+    loop {
+        if let Ok((found, _)) = shared.client.get(key).await
+            && shared.catalog.catch_up().await.is_ok()
+        {
+            return found.is_some_and(|kv| kv.value == receipt.as_bytes());
+        }
+        sleep(RETRY).await;
+    }
+}

@@ -1,0 +1,329 @@
+//! Writes agreed verdicts to the catalog, as far as the guard and the damping permit, and keeps the
+//! rows of configured instances there.
+//!
+//! Every write compares the claims of its slots with the tokens under which it was decided, so that a
+//! daemon that has lost a slot cannot change it, however late its request arrives.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use arcstr::ArcStr;
+use serde::Serialize;
+use tracing::debug;
+
+use super::{
+    CHUNK, Owner, Request,
+    judge::{Case, Sources},
+};
+use crate::{
+    agent::{
+        publish::{
+            self,
+            holds::{Candidate, Report},
+        },
+        rows,
+    },
+    cluster::shared::{
+        Context,
+        board::{Board, encode},
+        slots::Slot,
+        subject::{self, NODE, Subject},
+    },
+    judge::{Verdict, policy::HeldBy},
+    model::{CheckId, Transition, clock},
+    monitor::{checks::Registration, state::Stats},
+    outbound::etcd::{compare, op},
+    store::{
+        Key, Tables, Tx, WriteError,
+        etcd::{Failure, Fence},
+        row::{Check, Health, Index, Node, Origin, Row},
+    },
+};
+
+/// Most rows and slots in one write.
+pub(super) const MAX_ROWS: usize = 250;
+const MAX_SLOTS: usize = 60;
+
+/// The pause after a write that another daemon's has overtaken, and after one that has failed.
+const OVERTAKEN: Duration = Duration::from_millis(20);
+pub(in crate::cluster::shared) const RETRY: Duration = Duration::from_millis(250);
+
+/// The change of one row, provided that it is still as it was.
+#[derive(Debug, Clone)]
+pub(super) struct Edit {
+    key: Key,
+    seen: Option<Index>,
+    /// `None` deletes it.
+    row: Option<Row>,
+}
+
+/// A verdict on its way to the catalog.
+#[derive(Debug)]
+struct Update {
+    subject: Subject,
+    check: CheckId,
+    verdict: Verdict,
+    /// What the row will tell of it.
+    stored: Verdict,
+    transition: Option<Transition>,
+    /// Whether it takes room that the guard has just given.
+    takes_room: bool,
+}
+
+/// One write.
+#[derive(Debug, Default)]
+pub(in crate::cluster::shared) struct Batch {
+    pub(super) tokens: BTreeMap<Slot, i64>,
+    subjects: Vec<Subject>,
+    pub(super) edits: Vec<Edit>,
+    updates: Vec<Update>,
+}
+
+#[derive(Debug)]
+pub(in crate::cluster::shared) enum Outcome {
+    Committed,
+    /// A claim has changed, or what the write was decided by.
+    Overtaken,
+    Failed(WriteError),
+}
+
+impl From<WriteError> for Outcome {
+    fn from(error: WriteError) -> Self {
+        Self::Failed(error)
+    }
+}
+
+impl Batch {
+    /// What lets only the owner of the slots write. `index` is that of the catalog which the guard knows.
+    fn fence(&self, context: &Context, index: Index) -> Fence {
+        #[derive(Serialize)]
+        struct Writer<'a> {
+            daemon: &'a str,
+            token: i64,
+        }
+        let (keys, mut fence) = (&context.keys, Fence::default());
+        for (&slot, &token) in &self.tokens {
+            fence.compares.push(compare::mod_revision(keys.claim(slot), token));
+            fence
+                .ops
+                .push(op::put(keys.write(slot), encode(&Writer { daemon: &context.name, token })));
+        }
+        // Otherwise each daemon could give away the same room.
+        if self.updates.iter().any(|update| update.takes_room) {
+            fence.compares.push(compare::unchanged_since(keys.guard(), index.cast_signed()));
+            fence.ops.push(op::put(keys.guard(), ""));
+        }
+        fence
+    }
+
+    pub(in crate::cluster::shared) fn apply(&self, tx: &mut Tx<'_>) -> Result<(), Outcome> {
+        let is_as_seen = |edit: &Edit| tx.row(&edit.key).map(|row| row.stamp().modify) == edit.seen;
+        if !self.edits.iter().all(is_as_seen) {
+            return Err(Outcome::Overtaken);
+        }
+        for Edit { key, row, .. } in &self.edits {
+            if matches!(row, Some(Row::Service(_))) && tx.node(NODE).is_none() {
+                tx.put(Node { name: NODE.into(), ..Node::default() });
+            }
+            match row {
+                Some(row) => tx.put(row.clone()),
+                None => tx.delete(key.clone()),
+            };
+        }
+        Ok(())
+    }
+}
+
+/// The edit that makes a row this one; `None` if it is.
+fn put(tables: &Tables, row: Row) -> Option<Edit> {
+    let key = row.key();
+    let existing = tables.row(&key);
+    let is_same = existing.as_ref().is_some_and(|it| row.clone().stamped(it.stamp()) == *it);
+    (!is_same).then(|| Edit { key, seen: existing.map(|it| it.stamp().modify), row: Some(row) })
+}
+
+fn delete(tables: &Tables, key: Key) -> Option<Edit> {
+    Some(Edit { seen: Some(tables.row(&key)?.stamp().modify), key, row: None })
+}
+
+impl Owner {
+    /// Asks for the next write, if any of the waiting instances needs one.
+    pub(super) fn request_write(&mut self, board: &Board, tables: &Tables) {
+        if !self.writing.is_free() || self.unwritten.is_empty() || self.link.incarnation.is_none() {
+            return;
+        }
+        let batch = self.plan(board, tables);
+        if !batch.edits.is_empty() {
+            self.writing.is_taken = true;
+            let fence = batch.fence(&self.context, self.index);
+            self.requests.push(Request::Write(batch, fence));
+        }
+    }
+
+    fn plan(&mut self, board: &Board, tables: &Tables) -> Batch {
+        let (mut batch, mut reports) = (Batch::default(), Vec::new());
+        self.context.holds.begin();
+        let may_delete = self.may_delete(board);
+        for _ in 0..CHUNK {
+            if batch.edits.len() >= self.batch_size || batch.tokens.len() >= MAX_SLOTS {
+                break;
+            }
+            let Some(subject) = self.unwritten.pop_first() else { break };
+            // Without the claim, the next review brings it back.
+            let Some(token) = self.token(board, subject.slot) else { continue };
+            let sources = Sources { board, tables, subject: &subject };
+            let before = batch.edits.len();
+            batch
+                .edits
+                .extend(self.other_rows(sources, may_delete).into_iter().take(self.batch_size));
+            if batch.edits.len() == before {
+                self.with_cases(&subject, |owner, cases| {
+                    for case in cases {
+                        owner.judge(case, sources);
+                        if batch.edits.len() < owner.batch_size && case.is_writable() {
+                            owner.plan_status(case, sources, &mut batch, &mut reports);
+                        }
+                    }
+                });
+            }
+            if batch.edits.len() > before {
+                batch.tokens.insert(subject.slot, token);
+                batch.subjects.push(subject);
+            }
+        }
+        self.context.holds.report(reports);
+        batch
+    }
+
+    fn plan_status(
+        &self,
+        case: &mut Case,
+        sources: Sources<'_>,
+        batch: &mut Batch,
+        reports: &mut Vec<Report>,
+    ) {
+        let Sources { tables, subject, .. } = sources;
+        let (check, verdict) = (Arc::clone(&case.check), case.agreement.agreed);
+        let Some(found) = subject.row(tables, &check.public_id()) else { return };
+        let (row, own) = (found.unpack(), check.slot.read());
+        // The row is not written again when only the age of a result changes.
+        let agreed = Stats { verdict, stale: false, ..own.clone() };
+        let candidate = Candidate { check: &check, stats: &agreed, row: &row };
+        let decision = self.context.holds.decide(tables, candidate, reports);
+        let Some(new) = publish::decided(candidate, &decision, &case.output(&own), clock::now())
+        else {
+            return;
+        };
+        // Nor when only its output does.
+        let essence = |row: &Check| (row.status, row.remarks().held, row.remarks().forecast);
+        if subject::agreed(found) != Verdict::Unknown && essence(&new) == essence(&row) {
+            return;
+        }
+        let is_taken_out = new.status == Health::Critical && new.status != row.status;
+        let from = case.agreement.begin_write();
+        batch.updates.push(Update {
+            subject: subject.clone(),
+            check: check.definition.id.clone(),
+            verdict,
+            stored: if decision.held == Some(HeldBy::Damping) { Verdict::Passing } else { verdict },
+            transition: (from != verdict).then(|| case.transition(from)),
+            takes_room: is_taken_out && !row.remarks().held,
+        });
+        let new = Check { judged: true, ..new }.run_as(check.definition.id.shared());
+        batch.edits.extend(put(tables, new.into()));
+    }
+
+    /// Whether all daemons have had the same configured instances for a while. Until then, what one of
+    /// them lacks is not deleted.
+    fn may_delete(&self, board: &Board) -> bool {
+        let digest = self.configured.as_ref().map(|configured| configured.digest);
+        board.daemons.values().all(|daemon| Some(daemon.configured) == digest)
+            && self.now - self.link.daemons_changed >= self.lease_time()
+    }
+
+    /// What makes the rows of a configured instance follow the configuration, their statuses aside.
+    pub(super) fn other_rows(&self, sources: Sources<'_>, may_delete: bool) -> Vec<Edit> {
+        let Sources { tables, subject, .. } = sources;
+        let Some(configured) = self.configured.as_ref().filter(|_| subject.is_configured()) else {
+            return Vec::new();
+        };
+        let node = ArcStr::from(NODE);
+        let Some(Registration { instance, checks }) = configured.instances.get(subject.instance())
+        else {
+            let key = may_delete.then(|| Key::Service(node, subject.instance().into()));
+            return key.and_then(|key| delete(tables, key)).into_iter().collect();
+        };
+        let files = &configured.files;
+        let mut service = files.service_row(&node, instance);
+        Arc::make_mut(&mut service.shape).origin = Origin::Catalog;
+        let mut edits = Vec::from_iter(put(tables, service.into()));
+        let mut ids = Vec::new();
+        for check in checks {
+            let mut row = files.check_row(&node, instance, check, clock::now());
+            let existing = tables.check(NODE, &row.id);
+            let shape = Arc::make_mut(&mut row.shape);
+            shape.origin = Origin::Catalog;
+            shape.run = existing.as_ref().map(|it| it.run.clone()).unwrap_or_default();
+            ids.push(row.id.clone());
+            edits.extend(put(tables, rows::going_on(row, existing.as_ref()).into()));
+        }
+        let existing =
+            tables.instance_checks(NODE, subject.instance()).map(|row| ArcStr::from(row.id()));
+        let gone = existing.filter(|id| may_delete && !ids.contains(id));
+        edits.extend(gone.filter_map(|id| delete(tables, Key::Check(node.clone(), id))));
+        edits
+    }
+
+    pub(super) fn written(&mut self, batch: Batch, outcome: &Outcome) {
+        let (result, pause, failure) = match outcome {
+            Outcome::Committed => ("committed", None, None),
+            Outcome::Overtaken => ("fenced", Some(OVERTAKEN), None),
+            Outcome::Failed(error) => {
+                debug!(error = error.cause(), "Shared statuses not written; will retry");
+                ("failed", Some(RETRY), error.failure())
+            }
+        };
+        self.context.metrics.writes.with_label_values(&[result]).inc();
+        self.writing.end(pause.map(|pause| self.now + pause));
+        self.batch_size = match failure {
+            Some(Failure::TooLarge(_)) => batch.edits.len().div_ceil(2),
+            Some(_) | None => MAX_ROWS.min(self.batch_size * 2),
+        };
+        let is_committed = matches!(outcome, Outcome::Committed);
+        let is_unsure = matches!(failure, Some(Failure::Unknown(_)));
+        for update in batch.updates {
+            self.with_cases(&update.subject, |_, cases| {
+                match cases.iter_mut().find(|case| case.check.definition.id == update.check) {
+                    Some(case) if is_committed => {
+                        case.agreement.committed(update.verdict, update.stored);
+                    }
+                    Some(case) => case.agreement.failed(is_unsure.then_some(update.stored)),
+                    None => {}
+                }
+            });
+            if is_committed {
+                self.requests.extend(update.transition.map(Request::Report));
+            } else if update.takes_room {
+                self.context.holds.discount(&update.subject.id);
+            }
+        }
+        self.unjudged.extend(batch.subjects);
+    }
+
+    /// Has what the guard and the damping hold back decided again.
+    pub(super) fn review_holds(&mut self, catalog: &Tables) {
+        let holds = &self.context.holds;
+        holds.begin();
+
+        holds.forget_instances(|id| {
+            let mut splits = id.as_str().match_indices('/').map(|(at, _)| id.as_str().split_at(at));
+            !splits.any(|(node, rest)| catalog.checks_of(node, &rest[1..]).next().is_some())
+        });
+
+        self.rechecks.extend(holds.overdue());
+        for key in holds.pending() {
+            let subject = self.known(&key.instance).map(|known| known.subject.clone());
+            self.unwritten.extend(subject);
+        }
+        holds.report(Vec::new());
+    }
+}

@@ -1,0 +1,224 @@
+//! Drives a [`Source`]: keeps a copy of what it has read, and hands the differences to the agent.
+//!
+//! What cannot be read keeps its last contents, also over a restart: an outage of a list must not end
+//! the probing of what is on it.
+
+use std::{path::PathBuf, time::Duration};
+
+use serde::{Serialize, de::DeserializeOwned};
+use tokio::{sync::watch, time::sleep};
+use tracing::warn;
+
+use super::{Change, Differ, Discovered, SourceId, sharding::Sharding};
+use crate::runtime::{files, metrics, refreshes::Refreshes};
+
+/// The wait before instances that could not be stored are applied again.
+const RETRY: Duration = Duration::from_secs(5);
+
+/// Finds instances elsewhere.
+pub(crate) trait Source: Send + 'static {
+    /// What it reads, in the form in which a copy is kept.
+    type Contents: Default + Serialize + DeserializeOwned + Send + Sync;
+
+    /// What it reads, for the log.
+    const WHAT: &str = "the list of targets";
+
+    /// Each change is a write. More than this many are applied as one, and ask for no early probe.
+    const MOST_CHANGES: usize = 64;
+
+    /// Waits until there is a reason to read. Must be cancel-safe.
+    fn changed(&mut self) -> impl Future<Output = ()> + Send;
+
+    /// Updates the contents, as far as they can be read.
+    fn read(&mut self, contents: &mut Self::Contents) -> impl Future<Output = Reading> + Send;
+
+    /// All instances in the contents.
+    fn instances(&mut self, contents: &Self::Contents) -> Vec<Discovered>;
+
+    /// The last instances are probed now. If they are not stored, the feed tries again.
+    fn applied(&mut self, _is_stored: bool) {}
+}
+
+/// How an attempt to read has gone.
+#[derive(Debug)]
+pub(crate) struct Reading {
+    /// Whether the contents are complete, and their instances may be others than before.
+    pub(crate) is_new: bool,
+    /// Why some of them may be out of date.
+    pub(crate) problem: Option<String>,
+}
+
+/// The task that follows one source.
+#[derive(Debug)]
+pub(crate) struct Feed {
+    pub(crate) id: SourceId,
+    /// The file that keeps the last contents, if any.
+    pub(crate) copy: Option<PathBuf>,
+    /// Where its readings are counted, unless it has metrics of its own.
+    pub(crate) metrics: Option<metrics::Daemon>,
+    /// This daemon's share of the instances, if it shares them with others.
+    pub(crate) sharding: Option<watch::Receiver<Option<Sharding>>>,
+    /// Turns true once there has been a list, or an attempt to get one.
+    pub(crate) listed: watch::Sender<bool>,
+}
+
+impl Feed {
+    /// A feed that keeps no copy, counts nothing, and applies all instances.
+    pub(crate) fn new(id: SourceId) -> Self {
+        Self { id, copy: None, metrics: None, sharding: None, listed: watch::Sender::default() }
+    }
+
+    /// Runs for ever. `apply` returns whether a change has been stored.
+    pub(crate) async fn run<S: Source, F: Future<Output = bool>>(
+        mut self,
+        mut source: S,
+        apply: impl Fn(Change) -> F,
+    ) {
+        let mut refreshes = self.metrics.take().map(|it| Refreshes::new(self.id.0, S::WHAT, it));
+        let copy = self.load::<S::Contents>().await;
+        let (mut is_due, mut contents) = (copy.is_some(), copy.unwrap_or_default());
+        let (mut differ, mut is_new) = (Differ::default(), false);
+        loop {
+            if is_due {
+                let own = self.share(source.instances(&contents));
+                let changes = differ.changes_or_reset(own, S::MOST_CHANGES);
+                // Contents may change all the time in what matters to no instance. Those that other
+                // daemons probe now do matter.
+                if is_new && (!changes.is_empty() || self.sharding.is_some()) {
+                    self.save(&contents).await;
+                }
+                (is_due, is_new) = (false, false);
+                for change in changes {
+                    is_due |= !apply(change).await;
+                }
+                if is_due {
+                    differ.forget();
+                }
+                source.applied(!is_due);
+                self.listed.send_replace(true);
+            }
+            tokio::select! {
+                () = source.changed() => {
+                    let reading = source.read(&mut contents).await;
+                    (is_due, is_new) = (is_due || reading.is_new, reading.is_new);
+                    if reading.problem.is_some() && !is_due {
+                        self.listed.send_replace(true);
+                    }
+                    if let Some(refreshes) = &mut refreshes {
+                        refreshes.report(reading.problem);
+                    }
+                }
+                Some(()) = resharded(self.sharding.as_mut()), if *self.listed.borrow() => is_due = true,
+                () = sleep(RETRY), if is_due => {}
+            }
+        }
+    }
+
+    fn share(&mut self, mut all: Vec<Discovered>) -> Vec<Discovered> {
+        if let Some(sharding) = &mut self.sharding {
+            let sharding = sharding.borrow_and_update();
+            all.retain(|one| super::sharding::is_own(&one.registration, sharding.as_ref()));
+        }
+        all
+    }
+
+    async fn load<T: DeserializeOwned>(&self) -> Option<T> {
+        serde_json::from_slice(&tokio::fs::read(self.copy.as_ref()?).await.ok()?).ok()
+    }
+
+    async fn save(&self, contents: &(impl Serialize + Sync)) {
+        let Some(copy) = self.copy.clone() else { return };
+        let json = serde_json::to_vec(contents).expect("what a source reads is JSON");
+        if let Err(error) = files::replace(copy, json).await {
+            warn!(source = self.id.0, %error, "Cannot save the list of targets");
+        }
+    }
+}
+
+async fn resharded(sharding: Option<&mut watch::Receiver<Option<Sharding>>>) -> Option<()> {
+    sharding?.changed().await.ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    };
+
+    use tokio::sync::mpsc;
+
+    use super::*;
+    use crate::{runtime::tasks::Tasks, source::testing::discovered};
+
+    const ID: SourceId = SourceId("test");
+
+    /// Reads the ids that it is sent.
+    struct Ids(watch::Receiver<Result<Vec<String>, String>>);
+
+    impl Source for Ids {
+        type Contents = Vec<String>;
+
+        async fn changed(&mut self) {
+            self.0.changed().await.unwrap();
+        }
+
+        async fn read(&mut self, contents: &mut Vec<String>) -> Reading {
+            let problem = self.0.borrow().clone().map(|ids| *contents = ids).err();
+            Reading { is_new: problem.is_none(), problem }
+        }
+
+        fn instances(&mut self, contents: &Vec<String>) -> Vec<Discovered> {
+            contents.iter().map(|id| discovered(ID, id, "1")).collect()
+        }
+    }
+
+    struct Rig {
+        list: watch::Sender<Result<Vec<String>, String>>,
+        changes: mpsc::Receiver<Change>,
+        listed: watch::Receiver<bool>,
+        can_store: Arc<AtomicBool>,
+        _tasks: Tasks,
+    }
+
+    fn start(feed: Feed) -> Rig {
+        let ((list, ids), (to, changes)) = (watch::channel(Ok(Vec::new())), mpsc::channel(100));
+        let (listed, can_store) = (feed.listed.subscribe(), Arc::new(AtomicBool::new(true)));
+        let (mut tasks, can) = (Tasks::default(), Arc::clone(&can_store));
+        let apply =
+            move |change| std::future::ready(to.try_send(change).is_ok() && can.load(Relaxed));
+        tasks.spawn("feed", feed.run(Ids(ids), apply));
+        Rig { list, changes, listed, can_store, _tasks: tasks }
+    }
+
+    fn only(id: &str) -> Change {
+        Change::Reset(vec![discovered(ID, id, "1")])
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn what_could_not_be_stored_is_applied_again_as_a_whole() {
+        let mut rig = start(Feed::new(ID));
+        rig.can_store.store(false, Relaxed);
+        rig.list.send(Ok(vec!["a".into()])).unwrap();
+        assert_eq!(rig.changes.recv().await, Some(only("a")));
+        rig.can_store.store(true, Relaxed);
+        sleep(RETRY * 10).await;
+        assert_eq!(rig.changes.try_recv(), Ok(only("a")));
+        assert!(rig.changes.is_empty());
+    }
+
+    #[tokio::test]
+    async fn a_source_that_cannot_be_read_goes_on_from_its_copy() {
+        let folder = tempfile::tempdir().unwrap();
+        let feed = || Feed { copy: Some(folder.path().join("test.json")), ..Feed::new(ID) };
+        let mut first = start(feed());
+        first.list.send(Err("down".into())).unwrap();
+        first.listed.wait_for(|is_listed| *is_listed).await.unwrap();
+        assert!(first.changes.is_empty(), "an attempt is no list");
+        first.list.send(Ok(vec!["a".into()])).unwrap();
+        assert_eq!(first.changes.recv().await, Some(only("a")));
+        drop(first);
+        let mut second = start(feed());
+        assert_eq!(second.changes.recv().await, Some(only("a")));
+    }
+}
