@@ -14,7 +14,7 @@ use serde::{
 use tracing::error;
 
 use super::{Availability, Condition, History, Ledger, Uptime, history::Point};
-use crate::model::{ServiceName, clock};
+use crate::{model::ServiceName, runtime::files};
 
 pub(super) const NAME: &str = "availability.json";
 
@@ -66,11 +66,8 @@ pub(super) fn save(availability: &Availability, directory: &Path) -> io::Result<
         serde_json::to_vec(&Saved { version: VERSION, uptime, hours, services: Services(&ledger) })?
     };
     let path = directory.join(NAME);
-    let new = path.with_extension("json.new");
-    let mut file = fs::File::create(&new)?;
-    file.write_all(&bytes)?;
-    file.sync_all()?;
-    fs::rename(new, path)
+    let write = |to: &mut io::BufWriter<_>| to.write_all(&bytes);
+    files::replace_via(&path, &path.with_extension("json.new"), write).map_err(|(_, error)| error)
 }
 
 /// Reads the file. One that cannot be used is set aside and reported, and the history starts anew.
@@ -80,8 +77,7 @@ pub(super) fn load(directory: &Path) -> Ledger {
         Ok(ledger) => ledger,
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ledger::default(),
         Err(error) => {
-            let aside = path.with_extension(format!("json.damaged-{}", clock::now().millis()));
-            let moved_to = fs::rename(&path, &aside).ok().map(|()| aside.display().to_string());
+            let moved_to = files::set_aside(&path).ok().map(|aside| aside.display().to_string());
             error!(path = %path.display(), %error, moved_to, "Starting without the saved availability");
             Ledger::default()
         }

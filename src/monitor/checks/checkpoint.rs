@@ -8,8 +8,6 @@
 use std::{
     collections::{BTreeMap, HashSet},
     fs, io,
-    io::Write as _,
-    os::unix::fs::OpenOptionsExt as _,
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -20,11 +18,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     judge::{Machine, Maintenance, Streak, Verdict},
-    model::{
-        Answer, CheckKey, InstanceId, Outcome,
-        clock::{self, Timestamp},
-    },
+    model::{Answer, CheckKey, InstanceId, Outcome, clock::Timestamp},
     monitor::{keeps_verdict, state::Stats},
+    runtime::files,
 };
 
 use super::{Check, checkpoint::log::Record};
@@ -242,12 +238,8 @@ impl Checkpoint {
             Ok(checkpoint) => Ok(checkpoint),
             Err(wire::Unread::Io(source)) => Err(Error::Io { doing: "read", path, source }),
             Err(wire::Unread::Damaged(source)) => {
-                let aside = path.with_extension(format!("json.damaged-{}", clock::now().millis()));
-                fs::rename(&path, &aside).map_err(|source| Error::Io {
-                    doing: "set aside",
-                    path: path.clone(),
-                    source,
-                })?;
+                let failed = |source| Error::Io { doing: "set aside", path: path.clone(), source };
+                let aside = files::set_aside(&path).map_err(failed)?;
                 Err(Error::Damaged { path, aside, source })
             }
         }
@@ -355,21 +347,8 @@ pub(super) fn save(
 ) -> Result<(), Error> {
     let path = directory.join(FILE);
     let beside = path.with_extension("json.new");
-    let failed = |doing| {
-        let path = beside.clone();
-        move |source| Error::Io { doing, path, source }
-    };
-    let mut options = fs::OpenOptions::new();
-    options.write(true).create(true).truncate(true).mode(0o600);
-    let mut file = options.open(&beside).map_err(failed("create"))?;
-    let mut buffered = io::BufWriter::with_capacity(1 << 16, &mut file);
-    wire::write(&mut buffered, checks, maintenance)
-        .and_then(|()| buffered.flush())
-        .map_err(failed("write"))?;
-    drop(buffered);
-    file.sync_all().map_err(failed("sync"))?;
-    fs::rename(&beside, &path).map_err(failed("rename"))?;
-    fs::File::open(directory).and_then(|dir| dir.sync_all()).map_err(failed("sync"))
+    files::replace_via(&path, &beside, |to| wire::write(to, checks, maintenance))
+        .map_err(|(doing, source)| Error::Io { doing, path: beside, source })
 }
 
 #[cfg(test)]

@@ -2,8 +2,7 @@
 
 use std::{
     collections::{BTreeMap, HashMap},
-    fs,
-    io::{self, BufWriter},
+    fs, io,
     num::NonZeroU32,
     path::{Path, PathBuf},
     sync::Arc,
@@ -19,13 +18,10 @@ use tracing::error;
 use super::{Entry, Input, Recorder, Subject};
 use crate::{
     judge::{Machine, Maintenance, Streak, Thresholds, Verdict},
-    model::{
-        CheckKey, Outcome, Reason, Status,
-        clock::{self, Timestamp},
-        compact::Pairs,
-    },
+    model::{CheckKey, Outcome, Reason, Status, clock::Timestamp, compact::Pairs},
     monitor::checks::CheckTable,
     probe::Protocol,
+    runtime::files,
 };
 
 pub(super) const NAME: &str = "recording.json";
@@ -107,11 +103,10 @@ pub(super) fn save(recorder: &Recorder, directory: &Path) -> io::Result<()> {
     if services.is_empty() {
         return if path.exists() { fs::remove_file(path) } else { Ok(()) };
     }
-    let new = path.with_extension("json.new");
-    let mut file = BufWriter::new(fs::File::create(&new)?);
-    serde_json::to_writer(&mut file, &Saved { version: VERSION, services })?;
-    file.into_inner()?.sync_all()?;
-    fs::rename(new, path)
+    let write = |to: &mut io::BufWriter<_>| {
+        Ok(serde_json::to_writer(to, &Saved { version: VERSION, services })?)
+    };
+    files::replace_via(&path, &path.with_extension("json.new"), write).map_err(|(_, error)| error)
 }
 
 /// Fills the recordings, which must still be empty. A file that cannot be used is set aside.
@@ -119,8 +114,7 @@ pub(crate) fn load(recorder: &Recorder, directory: &Path) {
     let path = directory.join(NAME);
     match read(recorder, &path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            let aside = path.with_extension(format!("json.damaged-{}", clock::now().millis()));
-            let moved_to = fs::rename(&path, &aside).ok().map(|()| aside.display().to_string());
+            let moved_to = files::set_aside(&path).ok().map(|aside| aside.display().to_string());
             error!(%error, moved_to, "Starting without the recorded results");
         }
         Ok(()) | Err(_) => {}

@@ -12,10 +12,14 @@ use std::{
 
 use super::{
     Arc, BTreeMap, Checkpoint, Deserialize, Duration, Maintained, Saved, Serialize, Stats, Streak,
-    VERSION, Verdict, boot, clock,
+    VERSION, Verdict, boot,
 };
 use crate::{
-    model::{self, Reason, Serving, clock::Timestamp, hash},
+    model::{
+        self, Reason, Serving,
+        clock::{self, Timestamp},
+        hash,
+    },
     monitor::checks,
 };
 
