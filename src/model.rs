@@ -10,6 +10,7 @@ mod certificate;
 pub mod clock;
 pub mod compact;
 pub mod duration;
+pub(crate) mod error;
 pub mod hash;
 pub(crate) mod limits;
 pub(crate) mod pattern;

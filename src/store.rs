@@ -63,7 +63,7 @@ pub use self::{
     topic::{Listener, Topic},
     tx::Tx,
 };
-use crate::model::clock::Anchor;
+use crate::model::{clock::Anchor, error::with_causes};
 
 #[doc(hidden)]
 pub use self::{Compacted as Gone, WriteError as Unwritten, Writer as Keeper};
@@ -100,12 +100,6 @@ impl WriteError {
     pub fn cause(&self) -> String {
         with_causes(&*self.0)
     }
-}
-
-/// An error with its whole chain of causes, for humans.
-fn with_causes(error: &(dyn Error + 'static)) -> String {
-    let errors = std::iter::successors(Some(error), |error| (*error).source());
-    errors.map(ToString::to_string).collect::<Vec<_>>().join(": ")
 }
 
 /// The store is closed.

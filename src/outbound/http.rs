@@ -32,7 +32,7 @@ mod tests;
 
 use self::{breaker::Breaker, connector::Connector};
 use crate::{
-    model::clock::Timestamp,
+    model::{clock::Timestamp, error::with_causes},
     probe::{
         http::{Auth, User},
         tls,
@@ -92,9 +92,9 @@ impl Destination {
         let own = User::take(&mut url).map(|user| Auth { user: Some(user), ..Auth::default() });
         let auth = own.or_else(|| auth.cloned());
         if let Some(auth) = &auth {
-            auth.header().map_err(|error| causes(&error))?;
+            auth.header().map_err(|error| with_causes(&error))?;
         }
-        tls.client_config().map_err(|error| causes(&error))?;
+        tls.client_config().map_err(|error| with_causes(&error))?;
         Ok(Self { url, auth, tls: tls.clone(), timeout: TIMEOUT })
     }
 
@@ -286,7 +286,7 @@ impl Client {
     async fn attempt(&self, request: Request<Full<Bytes>>) -> Result<Response<Incoming>, Error> {
         self.pool().request(request).await.map_err(|error| {
             // The outermost error only says that it is the client's.
-            let text = causes(error.source().unwrap_or(&error));
+            let text = with_causes(error.source().unwrap_or(&error));
             if error.is_connect() { Error::Connect(text) } else { Error::Transport(text) }
         })
     }
@@ -294,7 +294,7 @@ impl Client {
 
 impl Error {
     fn transport(error: &dyn StdError) -> Self {
-        Self::Transport(causes(error))
+        Self::Transport(with_causes(error))
     }
 
     fn refusal(status: StatusCode, headers: &HeaderMap, reason: String) -> Self {
@@ -342,10 +342,4 @@ pub(crate) fn date(headers: &HeaderMap) -> Option<Timestamp> {
 fn parse_date(text: &str) -> Option<Timestamp> {
     let since_epoch = httpdate::parse_http_date(text).ok()?.duration_since(UNIX_EPOCH).ok()?;
     Some(Timestamp::default().after(since_epoch))
-}
-
-/// An error with its causes, on one line.
-fn causes(error: &dyn StdError) -> String {
-    let chain = std::iter::successors(Some(error), |&error| error.source());
-    chain.map(ToString::to_string).collect::<Vec<_>>().join(": ")
 }

@@ -1,6 +1,7 @@
 //! Why a check cannot be prepared.
 
 use super::{http, tls};
+use crate::model::error::with_causes;
 
 /// A check that cannot be prepared.
 #[derive(Debug, thiserror::Error)]
@@ -22,9 +23,6 @@ pub enum PrepareError {
 impl PrepareError {
     /// The error and its causes, on one line.
     pub fn with_causes(&self) -> String {
-        std::iter::successors(Some(self as &dyn std::error::Error), |error| error.source())
-            .map(ToString::to_string)
-            .collect::<Vec<_>>()
-            .join(": ")
+        with_causes(self)
     }
 }

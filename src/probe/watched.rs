@@ -15,7 +15,7 @@ use std::{
 use arc_swap::ArcSwap;
 use tokio::time::Instant;
 
-use super::fault::chain;
+use crate::model::error::with_distinct_causes;
 
 /// Minimum time between two looks at the files.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -67,7 +67,7 @@ impl<T> Watched<T> {
         // Before loading, so that a change in between is seen.
         let seen = Mutex::new(Seen { at: Instant::now(), stamps: stamps(&paths), problem: None });
         let value = ArcSwap::from_pointee(load()?);
-        let load = Box::new(move || load().map_err(|error| chain(&error)));
+        let load = Box::new(move || load().map_err(|error| with_distinct_causes(&error)));
         Ok(Self { paths, load, value, seen })
     }
 

@@ -35,7 +35,7 @@ use super::{
     watch::{Stream, Watch},
 };
 use crate::{
-    model::{Outcome, Phase, Reason},
+    model::{Outcome, Phase, Reason, error::with_distinct_causes},
     probe::{
         endpoint::Endpoint,
         fault::{self, Fault},
@@ -307,7 +307,7 @@ fn connection_fault(error: &(dyn std::error::Error + 'static)) -> Fault {
         error.is_canceled() || error.is_closed() || error.is_incomplete_message()
     });
     let reason = if is_cut { Reason::ConnectionReset } else { Reason::Protocol };
-    Fault::new(reason, fault::chain(error))
+    Fault::new(reason, with_distinct_causes(error))
 }
 
 async fn handshake<S>(stream: S, trace: &mut Trace) -> Result<(Caller, Driver), Fault>
