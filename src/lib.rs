@@ -32,6 +32,8 @@
 
 pub mod model;
 
+mod net;
+
 pub mod judge;
 pub mod probe;
 

@@ -46,7 +46,6 @@ pub mod tls;
 mod trace;
 pub mod udp;
 mod url;
-pub(crate) mod watched;
 mod words;
 
 #[cfg(test)]

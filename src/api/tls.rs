@@ -17,13 +17,12 @@ use tokio_rustls::{TlsAcceptor, server::TlsStream};
 
 use self::loaded::Loaded;
 use crate::{
-    probe::watched::Watched,
+    net::watched::Watched,
     runtime::metrics::{self, tls::Tls as Metrics},
 };
 
 mod loaded;
 mod names;
-pub(crate) mod pem;
 
 pub(crate) use self::{loaded::LoadError, names::ClientNames};
 

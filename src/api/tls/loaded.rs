@@ -10,10 +10,8 @@ use rustls::{
 };
 use x509_parser::parse_x509_certificate;
 
-use super::{
-    Config,
-    pem::{self, FileError},
-};
+use super::Config;
+use crate::net::pem::{self, FileError};
 
 const CERT: &str = "cert_file";
 const KEY: &str = "key_file";

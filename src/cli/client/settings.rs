@@ -7,7 +7,7 @@ use anyhow::{Context as _, anyhow, bail};
 use http::{HeaderValue, uri::Authority};
 use rustls::{ClientConfig, RootCertStore, crypto::ring, pki_types::ServerName};
 
-use crate::api::tls::pem;
+use crate::net::pem;
 
 const DEFAULT_ADDRESS: &str = "127.0.0.1:8500";
 

@@ -22,13 +22,13 @@ use super::{
 };
 use crate::{
     model::{Phase, Reason},
+    net::watched::Watched,
     probe::{
         Close, Dialect, HttpUrl,
         fault::{Fault, printable},
         http::{self, Auth, Authority, Download, Headers, Proxy, Response, Summary, User, Version},
         secrets,
         trace::Trace,
-        watched::Watched,
     },
 };
 

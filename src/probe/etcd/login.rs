@@ -23,13 +23,13 @@ use super::{
 };
 use crate::{
     model::{Answer, Reason},
+    net::watched::Watched,
     probe::{
         PrepareError,
         endpoint::Endpoint,
         fault::Fault,
         http::{self, AuthError},
         trace::Trace,
-        watched::Watched,
     },
 };
 

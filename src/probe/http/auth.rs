@@ -16,7 +16,7 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use percent_encoding::percent_decode_str;
 use url::Url;
 
-use crate::probe::{secrets::Secrets, watched::Watched};
+use crate::{net::watched::Watched, probe::secrets::Secrets};
 
 /// Maximum size of a file, in bytes; servers accept heads of at least 8 KiB.
 const MAX_FILE: u64 = 8 * 1024;

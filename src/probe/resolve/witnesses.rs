@@ -19,7 +19,7 @@ use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use tokio::time::Instant;
 
 use super::names::{Found, Miss, Question};
-use crate::probe::watched::Watched;
+use crate::net::watched::Watched;
 
 /// Maximum number of witnesses that are asked at once.
 const PANEL: usize = 3;

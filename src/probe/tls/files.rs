@@ -8,7 +8,7 @@ use std::{
 };
 
 use super::PrepareError;
-use crate::probe::watched::Watched;
+use crate::net::watched::Watched;
 
 /// The contents of some files.
 #[derive(Debug)]

@@ -8,7 +8,7 @@ use super::{
     identity::{self, Identity},
     roots::Roots,
 };
-use crate::probe::watched::Watched;
+use crate::net::watched::Watched;
 
 impl Client {
     /// Trusts the authorities in this PEM text instead.

@@ -21,7 +21,7 @@ use super::{
 };
 use crate::{
     model::{Validity, clock::Timestamp},
-    probe::watched::Watched,
+    net::watched::Watched,
 };
 
 /// Where Linux distributions keep their authorities; `rustls_native_certs` does not tell which of

@@ -20,6 +20,7 @@ const ALIASES: &[(&str, &str)] = &[
     ("event", "monitor::events"),
     ("leases", "store::expiry"),
     ("metrics", "runtime::metrics"),
+    ("probe::watched", "net::watched"),
     ("publish", "judge::policy"),
     ("registry", "monitor::checks"),
     ("runtime::etcd", "outbound::etcd"),

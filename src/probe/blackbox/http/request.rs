@@ -4,16 +4,18 @@ use std::{collections::BTreeMap, path::PathBuf};
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 
-use crate::probe::{
-    blackbox::{
-        Unusable, at_most_one,
-        file::{Http, given, path},
-        invalid, refuse,
-        value::Secret,
+use crate::{
+    net::watched::Watched,
+    probe::{
+        blackbox::{
+            Unusable, at_most_one,
+            file::{Http, given, path},
+            invalid, refuse,
+            value::Secret,
+        },
+        http::{HeaderName, HeaderValue, Headers},
+        secrets::Secrets,
     },
-    http::{HeaderName, HeaderValue, Headers},
-    secrets::Secrets,
-    watched::Watched,
 };
 
 /// Firewalls and logs know the exporter's requests by this prefix.

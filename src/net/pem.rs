@@ -16,7 +16,7 @@ pub(crate) struct FileError {
 }
 
 impl FileError {
-    pub(super) fn new(path: &Path, reason: impl std::fmt::Display) -> Self {
+    pub(crate) fn new(path: &Path, reason: impl std::fmt::Display) -> Self {
         Self { path: path.display().to_string(), reason: reason.to_string() }
     }
 }

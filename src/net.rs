@@ -1,0 +1,4 @@
+//! What clients and listeners read from files: certificates, keys and authorities.
+
+pub(crate) mod pem;
+pub(crate) mod watched;
