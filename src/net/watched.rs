@@ -37,24 +37,30 @@ struct Seen {
 }
 
 /// What differs once a file is written or replaced, or a directory's entries are.
-#[derive(PartialEq)]
-struct Stamp {
-    file: (u64, u64),
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Version {
+    inode: u64,
     len: u64,
     changed: (i64, i64),
 }
 
-impl Stamp {
-    /// `None` if there is no such file, or if it is a pipe or device, which cannot be read twice.
-    fn of(path: &Path) -> Option<Self> {
-        let meta = fs::metadata(path).ok().filter(|meta| meta.is_file() || meta.is_dir())?;
-        let changed = (meta.ctime(), meta.ctime_nsec());
-        Some(Self { file: (meta.dev(), meta.ino()), len: meta.len(), changed })
+impl Version {
+    pub(crate) fn of(meta: &fs::Metadata) -> Self {
+        Self { inode: meta.ino(), len: meta.len(), changed: (meta.ctime(), meta.ctime_nsec()) }
     }
 }
 
+/// The device of a file, and its version.
+type Stamp = (u64, Version);
+
+/// `None` if there is no such file, or if it is a pipe or device, which cannot be read twice.
+fn stamp(path: &Path) -> Option<Stamp> {
+    let meta = fs::metadata(path).ok().filter(|meta| meta.is_file() || meta.is_dir())?;
+    Some((meta.dev(), Version::of(&meta)))
+}
+
 fn stamps(paths: &[PathBuf]) -> Vec<Option<Stamp>> {
-    paths.iter().map(|path| Stamp::of(path)).collect()
+    paths.iter().map(|path| stamp(path)).collect()
 }
 
 impl<T> Watched<T> {

@@ -11,7 +11,10 @@ use rustls::{
 use x509_parser::parse_x509_certificate;
 
 use super::Config;
-use crate::net::pem::{self, FileError};
+use crate::net::{
+    pem::{self, FileError},
+    roots,
+};
 
 const CERT: &str = "cert_file";
 const KEY: &str = "key_file";
@@ -104,7 +107,7 @@ fn verifier(
     is_required: bool,
     provider: &Arc<CryptoProvider>,
 ) -> Result<Arc<dyn ClientCertVerifier>, FileError> {
-    let roots = Arc::new(pem::authorities(path, authorities)?);
+    let roots = Arc::new(roots::of_file(path, authorities)?);
     let builder = WebPkiClientVerifier::builder_with_provider(roots, Arc::clone(provider));
     let builder = if is_required { builder } else { builder.allow_unauthenticated() };
     builder.build().map_err(|error| FileError::new(path, error))

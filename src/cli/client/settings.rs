@@ -5,9 +5,9 @@ use std::{ffi::OsString, fmt, fs, path::PathBuf, str::FromStr, sync::Arc};
 
 use anyhow::{Context as _, anyhow, bail};
 use http::{HeaderValue, uri::Authority};
-use rustls::{ClientConfig, RootCertStore, crypto::ring, pki_types::ServerName};
+use rustls::{ClientConfig, crypto::ring, pki_types::ServerName};
 
-use crate::net::pem;
+use crate::net::{pem, roots};
 
 const DEFAULT_ADDRESS: &str = "127.0.0.1:8500";
 
@@ -155,8 +155,8 @@ impl Options {
 
     fn tls(&self, env: Environment<'_>) -> anyhow::Result<Arc<ClientConfig>> {
         let roots = match path(self.ca_file.as_ref(), env("CONSUL_CACERT")) {
-            Some(path) => pem::authorities(&path, pem::certificates(&path)?)?,
-            None => system_authorities(),
+            Some(path) => roots::of_file(&path, pem::certificates(&path)?)?,
+            None => roots::of_system(),
         };
         let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_safe_default_protocol_versions()?
@@ -190,17 +190,6 @@ impl Options {
 
 fn path(option: Option<&PathBuf>, variable: Option<OsString>) -> Option<PathBuf> {
     option.cloned().or(variable.map(PathBuf::from))
-}
-
-/// Mozilla's if the system has none, as in the container image.
-fn system_authorities() -> RootCertStore {
-    let system = rustls_native_certs::load_native_certs().certs;
-    if system.is_empty() {
-        return webpki_roots::TLS_SERVER_ROOTS.iter().cloned().collect();
-    }
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(system);
-    roots
 }
 
 #[cfg(test)]

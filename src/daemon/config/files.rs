@@ -5,11 +5,11 @@
 
 use std::{
     fs,
-    os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
 };
 
 use super::{Inputs, consul::paths, text, tree};
+use crate::net::watched::Version;
 
 /// The files of a configuration, as they were at one moment.
 #[derive(Debug, PartialEq, Eq)]
@@ -21,9 +21,6 @@ pub(crate) struct Files {
     named: Vec<PathBuf>,
     versions: Vec<Option<Version>>,
 }
-
-/// Inode, size, and time of the last change.
-type Version = (u64, u64, i64, i64);
 
 impl Files {
     /// Finds the files of a configuration, even of an invalid one. Blocks.
@@ -69,8 +66,7 @@ impl Files {
 }
 
 fn version(path: &Path) -> Option<Version> {
-    let file = fs::metadata(path).ok().filter(fs::Metadata::is_file)?;
-    Some((file.ino(), file.size(), file.ctime(), file.ctime_nsec()))
+    fs::metadata(path).ok().filter(fs::Metadata::is_file).as_ref().map(Version::of)
 }
 
 fn collect_named(node: &tree::Node, paths: &mut Vec<PathBuf>) {

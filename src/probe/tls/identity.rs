@@ -14,6 +14,7 @@ use super::{
     facts,
     files::{Files, Shared},
 };
+use crate::net::pem::parse_certificates;
 
 /// A certificate and its key.
 pub(super) struct Identity {
@@ -78,8 +79,7 @@ pub(super) fn certificates(
     path: &Path,
     pem: &[u8],
 ) -> Result<Vec<CertificateDer<'static>>, PrepareError> {
-    let read: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
-    let certificates = read
+    let certificates = parse_certificates(pem)
         .map_err(|error| PrepareError::Pem { path: path.to_owned(), problem: error.to_string() })?;
     if certificates.is_empty() {
         return Err(PrepareError::Empty { path: path.to_owned() });

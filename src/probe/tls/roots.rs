@@ -1,7 +1,7 @@
 //! The authorities that are trusted: those in a file, or the system's.
 
 use std::{
-    env, io,
+    io,
     path::{Path, PathBuf},
     sync::{
         Arc, LazyLock,
@@ -21,20 +21,11 @@ use super::{
 };
 use crate::{
     model::{Validity, clock::Timestamp},
-    net::watched::Watched,
+    net::{
+        roots::{of_mozilla, system_certificates, system_paths},
+        watched::Watched,
+    },
 };
-
-/// Where Linux distributions keep their authorities; `rustls_native_certs` does not tell which of
-/// them it reads.
-const SYSTEM: &[&str] = &[
-    "/etc/ssl/certs",
-    "/etc/ssl/certs/ca-certificates.crt",
-    "/etc/ssl/ca-bundle.pem",
-    "/etc/ssl/cert.pem",
-    "/etc/pki/tls/certs",
-    "/etc/pki/tls/certs/ca-bundle.crt",
-    "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
-];
 
 /// Trusted authorities, and when each of them is valid. That is not known of Mozilla's.
 #[derive(Debug)]
@@ -90,18 +81,10 @@ impl Roots {
 
     /// The system's, or Mozilla's if the system has none.
     pub(super) fn of_system() -> Files<Self> {
-        static FILES: LazyLock<Files<Roots>> = LazyLock::new(|| {
-            let load = || rustls_native_certs::load_native_certs().certs;
-            Files::from(watch_system(system_paths(), load))
-        });
+        static FILES: LazyLock<Files<Roots>> =
+            LazyLock::new(|| Files::from(watch_system(system_paths(), system_certificates)));
         FILES.clone()
     }
-}
-
-fn system_paths() -> Vec<PathBuf> {
-    let mut paths = Vec::from_iter(env::var_os("SSL_CERT_FILE").map(PathBuf::from));
-    paths.extend(env::var_os("SSL_CERT_DIR").iter().flat_map(env::split_paths));
-    if paths.is_empty() { SYSTEM.iter().map(PathBuf::from).collect() } else { paths }
 }
 
 fn watch_system(
@@ -121,7 +104,7 @@ fn watch_system(
             // A bundle that is being rewritten must not make us trust others.
             return Err(io::Error::other("the system has no authorities any more"));
         } else {
-            roots.0.extend(webpki_roots::TLS_SERVER_ROOTS.iter().cloned());
+            roots.0 = of_mozilla();
         }
         Ok(roots)
     });
