@@ -10,6 +10,7 @@
 //! recorded in a `trace::Trace`, which outlives the future that the deadline may cancel.
 
 pub mod blackbox;
+mod bytes;
 pub mod certificate;
 pub mod dial;
 mod dialect;
@@ -34,6 +35,7 @@ mod malformed;
 mod network;
 mod passive;
 mod pattern;
+mod permits;
 mod poller;
 mod prepare;
 mod protocol;

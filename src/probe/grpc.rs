@@ -43,7 +43,7 @@ use self::{
 };
 pub(super) use self::{
     call::{Connection, OneShot},
-    kept::{Kept, Permit, Permits},
+    kept::Kept,
 };
 use super::{
     PrepareError,
@@ -51,6 +51,7 @@ use super::{
     endpoint::Endpoint,
     fault::Fault,
     http::{Auth, Authority, CredentialSource, HeaderValue},
+    permits::{Permit, Permits},
     resolve::Close,
     secrets::Secrets,
     tls,

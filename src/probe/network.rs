@@ -9,8 +9,8 @@ use super::{
     egress::{self, Origin},
     exec,
     fault::Fault,
-    grpc,
     hold::Trial,
+    permits::Permits,
     poller::{Heir, MOST_SPARES, ReuseSockets},
     resolve::Gate,
     trace::Trace,
@@ -28,13 +28,13 @@ const MAX_SESSIONS: usize = 20_000;
 /// limits on kept connections, TLS sessions and programs.
 #[derive(Debug, Clone)]
 pub struct Network {
-    pub(super) permits: grpc::Permits,
+    pub(super) permits: Permits,
     /// Who gets the socket of a plain probe that has ended.
     pub(super) heir: Heir,
     /// Slots for such sockets to wait in.
-    pub(super) spares: grpc::Permits,
+    pub(super) spares: Permits,
     /// Slots for TLS sessions.
-    sessions: grpc::Permits,
+    sessions: Permits,
     pub(super) programs: exec::Permits,
     /// For checks from the configuration, those registered through the API, and those whose host a
     /// Kubernetes object has chosen.
@@ -55,10 +55,10 @@ impl Network {
         let gate = Gate { egress, ..Gate::default() };
         let api = Arc::new(gate.for_api(gate.egress.clone()));
         Self {
-            permits: grpc::Permits::new(max_kept),
+            permits: Permits::new(max_kept),
             heir: Heir::Nobody,
-            spares: grpc::Permits::new(0),
-            sessions: grpc::Permits::new(MAX_SESSIONS),
+            spares: Permits::new(0),
+            sessions: Permits::new(MAX_SESSIONS),
             programs: exec::Permits::default(),
             gates: [Arc::new(gate), Arc::clone(&api), api],
         }
@@ -67,14 +67,14 @@ impl Network {
     /// A prober that keeps at most `max_sessions` TLS sessions.
     #[cfg(test)]
     pub(super) fn keeping_sessions(max_sessions: usize, egress: egress::Policy) -> Self {
-        Self { sessions: grpc::Permits::new(max_sessions), ..Self::new(egress) }
+        Self { sessions: Permits::new(max_sessions), ..Self::new(egress) }
     }
 
     /// Sets whether plain probes use their sockets again. These borrow the file descriptors of probes
     /// in flight ([`Poller::limit_spares`]), and at most a quarter of all.
     #[must_use]
     pub fn reusing_sockets(self, reuse: ReuseSockets) -> Self {
-        let spares = grpc::Permits::new(quarter_of_files().min(MOST_SPARES));
+        let spares = Permits::new(quarter_of_files().min(MOST_SPARES));
         Self { heir: Heir::of(reuse), spares, ..self }
     }
 

@@ -8,7 +8,7 @@ use std::{fmt, str::FromStr};
 use regex::bytes::{Regex, RegexBuilder};
 
 pub(crate) use self::budget::PatternBudget;
-use super::tcp::Bytes;
+use super::bytes::Bytes;
 
 /// Maximum memory for one compiled expression, and again for its cache, in bytes.
 const SIZE_LIMIT: usize = 1 << 20;

@@ -42,6 +42,7 @@ use super::{
     Kind, Network, Target,
     fault::Fault,
     grpc, http, network,
+    permits::Permit,
     poller::pool::{Pool, Pooled},
     resolve::{self, Acknowledge, Options},
     trace::Trace,
@@ -438,7 +439,7 @@ impl<T: Ticket> Poller<T> {
     fn put_away(
         &mut self,
         target: &Target,
-        (line, permit): (Box<Pooled>, Option<grpc::Permit>),
+        (line, permit): (Box<Pooled>, Option<Permit>),
         is_reusable: bool,
     ) {
         let Some(kept) = target.kept() else { return };

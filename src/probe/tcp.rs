@@ -7,7 +7,6 @@
 //! fell silent is `timeout_response`, because it might have continued; the detail shows what it
 //! sent.
 
-mod bytes;
 mod dialogue;
 
 #[cfg(test)]
@@ -17,10 +16,8 @@ use ::url::Url;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use self::dialogue::Dialogue;
-pub use self::{
-    bytes::{Bytes, BytesError},
-    dialogue::Step,
-};
+pub use self::dialogue::Step;
+pub use super::bytes::{Bytes, BytesError};
 use super::{
     PrepareError,
     endpoint::Endpoint,

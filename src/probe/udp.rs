@@ -28,11 +28,11 @@ use tokio::{
 
 use super::{
     PrepareError,
+    bytes::Bytes,
     endpoint::Endpoint,
     fault::{Fault, printable},
     pattern::{Expectation, Pattern},
     resolve,
-    tcp::Bytes,
     trace::Trace,
     url::{self, UrlError},
 };

@@ -10,10 +10,7 @@
 
 use std::{
     future::poll_fn,
-    sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicUsize, Ordering},
-    },
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     task::{Context, Poll, Waker},
     time::Duration,
 };
@@ -21,17 +18,7 @@ use std::{
 use tokio::{task::AbortHandle, time::Instant};
 
 use super::{call::Connection, channel::Channel, watch::Watch};
-
-/// Slots for kept connections, shared by all clones.
-#[derive(Debug, Clone)]
-pub(in crate::probe) struct Permits {
-    taken: Arc<AtomicUsize>,
-    most: usize,
-}
-
-/// One of the [`Permits`]; free again when dropped.
-#[derive(Debug)]
-pub(in crate::probe) struct Permit(Arc<AtomicUsize>);
+use crate::probe::permits::Permit;
 
 /// A connection with its slot.
 #[derive(Debug)]
@@ -60,26 +47,6 @@ struct Slot {
     watcher: Option<Waker>,
     /// The task that drives idle connections, and its waker once it has run.
     driver: Option<(AbortHandle, Option<Waker>)>,
-}
-
-impl Permits {
-    pub(in crate::probe) fn new(most: usize) -> Self {
-        Self { taken: Arc::default(), most }
-    }
-
-    /// Takes a slot, unless all are taken.
-    pub(in crate::probe) fn take(&self) -> Option<Permit> {
-        let one_more = |taken| (taken < self.most).then_some(taken + 1);
-        // Relaxed, because no other memory depends on the count.
-        let taken = self.taken.fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_more);
-        taken.is_ok().then(|| Permit(Arc::clone(&self.taken)))
-    }
-}
-
-impl Drop for Permit {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
-    }
 }
 
 impl Kept {

@@ -14,7 +14,7 @@ use std::{
 use tokio::time::Instant;
 
 use super::session::Connection;
-use crate::probe::{Held, grpc::Permit, poller::pool::Pooled};
+use crate::probe::{Held, permits::Permit, poller::pool::Pooled};
 
 /// The kept connection of one target. It has one of the slots that all targets share.
 #[derive(Debug, Default)]

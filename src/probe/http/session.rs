@@ -41,7 +41,7 @@ use crate::{
     probe::{
         endpoint::{Endpoint, Host},
         fault::Fault,
-        grpc::Permits,
+        permits::Permits,
         resolve::{self, Acknowledge, Close},
         tls::Chain,
         trace::Trace,

@@ -14,8 +14,8 @@ use super::{Ticket, spare::Own};
 use crate::{
     model::{Phase, clock::Timestamp},
     probe::{
-        Host, Kind, Target, fault::Fault, grpc, http, poller::pool::Pooled, resolve, tls,
-        trace::Trace,
+        Host, Kind, Target, fault::Fault, grpc, http, permits::Permit, poller::pool::Pooled,
+        resolve, tls, trace::Trace,
     },
 };
 
@@ -41,7 +41,7 @@ pub(super) enum Wire {
     /// Used for this probe only.
     Own(Own),
     /// To be kept if possible; has a slot if it was already kept.
-    Kept(Box<Pooled>, Option<grpc::Permit>),
+    Kept(Box<Pooled>, Option<Permit>),
 }
 
 #[derive(Debug)]

@@ -9,7 +9,7 @@ use foldhash::fast::RandomState;
 use hashbrown::HashTable;
 use tokio::time::Instant;
 
-use super::grpc::Permit;
+use crate::probe::permits::Permit;
 
 /// A waiting socket takes some 4 KiB of the kernel's memory, and saves some 10 µs. At this interval
 /// that is 6 GiB for a core, about the ratio in which servers have them.
@@ -87,7 +87,8 @@ impl<S> Reserved<S> {
 mod tests {
     use tokio::time::advance;
 
-    use super::{super::grpc::Permits, *};
+    use super::*;
+    use crate::probe::permits::Permits;
 
     #[tokio::test(start_paused = true)]
     async fn those_that_wait_in_vain_are_swept_a_few_at_a_time_and_free_their_slots() {

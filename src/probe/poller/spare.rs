@@ -15,11 +15,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    acknowledge,
-    grpc::{Permit, Permits},
-    renumber,
+    acknowledge, renumber,
     reserved::{self, Reserved},
 };
+use crate::probe::permits::{Permit, Permits};
 
 /// Maximum number of sockets of a thread and an address family that wait for any probe. More
 /// probes than this rarely start at once, even if the thread is behind.

@@ -36,7 +36,7 @@ use super::{
 };
 use crate::{
     model::clock,
-    probe::grpc::{Permit, Permits},
+    probe::permits::{Permit, Permits},
 };
 
 /// Maximum time between two full handshakes, however few probes there were. A certificate that has

@@ -3,6 +3,7 @@
 use std::os::fd::AsRawFd as _;
 
 use super::*;
+use crate::probe::permits::Permits;
 
 #[tokio::test]
 async fn a_socket_is_used_again_if_that_is_wanted() {
@@ -104,7 +105,7 @@ async fn a_socket_serves_one_address_family() {
 async fn after_a_burst_no_more_sockets_stay_open_than_there_are_slots() {
     let server = Server::answering(OK).await;
     let mut network = Network::default().reusing_sockets(ReuseSockets::Always);
-    network.spares = grpc::Permits::new(3);
+    network.spares = Permits::new(3);
     let mut poller = network.plain().unwrap().unwrap();
     for _ in 0..10 {
         assert!(poller.start(Named("burst", http(json!({}), server.endpoint())), PATIENCE).is_ok());
@@ -131,7 +132,7 @@ impl Ticket for Every {
 /// As without `CAP_NET_ADMIN`, with slots for so many sockets.
 fn unprivileged(slots: usize) -> Poller<Every> {
     let mut network = Network::default();
-    (network.heir, network.spares) = (Heir::SameTarget, grpc::Permits::new(slots));
+    (network.heir, network.spares) = (Heir::SameTarget, Permits::new(slots));
     network.plain().unwrap().unwrap()
 }
 
