@@ -136,13 +136,13 @@ pub enum Change {
 /// A handle to the daemon's trust in itself; clones share the same state.
 #[derive(Debug, Clone, Default)]
 pub struct SelfHealth {
-    shared: Arc<Shared>,
+    shared: Arc<Assessment>,
 }
 
 /// State shared by all handles. Prober threads read atomics at every probe; the rest is behind a
 /// lock.
 #[derive(Debug)]
-struct Shared {
+struct Assessment {
     confidence: AtomicU8,
     abstains: AtomicBool,
     /// The factor by which timeouts are multiplied.
@@ -162,7 +162,7 @@ struct State {
     partly_cut_off: Option<Instant>,
 }
 
-impl Default for Shared {
+impl Default for Assessment {
     fn default() -> Self {
         Self {
             confidence: AtomicU8::new(Confidence::Clear as u8),

@@ -43,7 +43,7 @@ use command::Outbox;
 pub use command::{Command, CommandSenders, Intake, Start};
 pub use dirty::DirtySet;
 use grace::Graces;
-use instances::Held;
+use instances::InstanceChecks;
 use merge::State;
 pub(crate) use visit::InstanceRef;
 pub use walk::Walk;
@@ -417,7 +417,7 @@ impl CheckTable {
 
     /// All checks, ordered by service name, instance and id.
     pub fn checks(&self) -> Vec<Arc<Check>> {
-        self.read().instances.after(None).flat_map(Held::checks).cloned().collect()
+        self.read().instances.after(None).flat_map(InstanceChecks::checks).cloned().collect()
     }
 
     /// The names of all services.
@@ -452,7 +452,7 @@ impl CheckTable {
     /// Calls `look` for every check. It must be quick, since nothing can be registered meanwhile.
     pub fn each_check(&self, mut look: impl FnMut(&Check)) {
         let state = self.read();
-        let checks = state.instances.values().flat_map(Held::checks);
+        let checks = state.instances.values().flat_map(InstanceChecks::checks);
         checks.for_each(|check| look(check));
     }
 

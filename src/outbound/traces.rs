@@ -39,10 +39,10 @@ use crate::{
 
 /// Decides what is traced, and queues spans for export. Clones share the limits and the queue.
 #[derive(Debug, Clone)]
-pub struct Tracer(Arc<Shared>);
+pub struct Tracer(Arc<SpanQueue>);
 
 #[derive(Debug)]
-struct Shared {
+struct SpanQueue {
     share: Share,
     ordinary: DefaultDirectRateLimiter,
     failures: DefaultDirectRateLimiter,
@@ -84,7 +84,7 @@ impl Parent {
 impl Tracer {
     fn new(settings: &Settings, queue: mpsc::Sender<Vec<SpanData>>, dropped: IntCounter) -> Self {
         let limiter = |rate: NonZeroU32| RateLimiter::direct(Quota::per_second(rate));
-        Self(Arc::new(Shared {
+        Self(Arc::new(SpanQueue {
             share: settings.sample,
             ordinary: limiter(settings.max_per_second),
             failures: limiter(settings.max_failures_per_second),

@@ -81,7 +81,7 @@ struct Findings {
 
 /// The parameters of one probe.
 #[derive(Debug, Clone, Copy)]
-struct Aim<'a> {
+struct ModuleTarget<'a> {
     target: &'a str,
     /// The name for `Host` and SNI, if not that of the target.
     hostname: Option<&'a str>,
@@ -205,7 +205,7 @@ impl Module {
     /// Probes a target. The caller enforces the deadline.
     async fn probe(
         &self,
-        aim: Aim<'_>,
+        params: ModuleTarget<'_>,
         found: &mut Findings,
         trace: &mut Trace,
     ) -> Result<(), Fault> {
@@ -213,11 +213,15 @@ impl Module {
         loop {
             // Boxed, so that each probe has only the size of its own type.
             let (result, may_fall_back) = match prepared {
-                Prepared::Http(it) => (Box::pin(it.probe(aim, found, trace)).await, it.has_tls12),
-                Prepared::Tcp(it) => (Box::pin(it.probe(aim, found, trace)).await, it.has_tls12),
-                Prepared::Dns(it) => (Box::pin(it.probe(aim, found, trace)).await, it.has_tls12),
-                Prepared::Icmp(it) => (Box::pin(it.probe(aim, found, trace)).await, false),
-                Prepared::Grpc(it) => (Box::pin(it.probe(aim, found, trace)).await, it.has_tls12),
+                Prepared::Http(it) => {
+                    (Box::pin(it.probe(params, found, trace)).await, it.has_tls12)
+                }
+                Prepared::Tcp(it) => (Box::pin(it.probe(params, found, trace)).await, it.has_tls12),
+                Prepared::Dns(it) => (Box::pin(it.probe(params, found, trace)).await, it.has_tls12),
+                Prepared::Icmp(it) => (Box::pin(it.probe(params, found, trace)).await, false),
+                Prepared::Grpc(it) => {
+                    (Box::pin(it.probe(params, found, trace)).await, it.has_tls12)
+                }
             };
             if result.is_ok() || !may_fall_back || !trace.falls_back() {
                 return result;

@@ -63,17 +63,17 @@ impl Fault {
 
     /// An I/O error before the connection was established.
     pub(super) fn connect(error: &io::Error) -> Self {
-        Self::told(error, Reason::TimeoutConnect)
+        Self::after_sending(error, Reason::TimeoutConnect)
     }
 
     /// An I/O error on an established connection.
     pub(super) fn exchange(error: &io::Error) -> Self {
-        Self::told(error, Reason::TimeoutResponse)
+        Self::after_sending(error, Reason::TimeoutResponse)
     }
 
     /// An error of a socket that has already sent something. Some errors that would be local while
     /// creating a socket were then reported by the network, through ICMP.
-    fn told(error: &io::Error, timeout: Reason) -> Self {
+    fn after_sending(error: &io::Error, timeout: Reason) -> Self {
         if is_told_by_icmp(error) {
             return Self::new(Reason::Unreachable, error.to_string());
         }

@@ -38,12 +38,12 @@ use tonic_health::pb::{HealthCheckRequest, health_check_response::ServingStatus}
 use self::{
     answer::{Contents, Reply},
     channel::Channel,
-    kept::Held,
+    kept::Transport,
     request::Request,
 };
 pub(super) use self::{
     call::{Connection, OneShot},
-    kept::Kept,
+    kept::IdleConnection,
 };
 use super::{
     PrepareError,
@@ -274,7 +274,7 @@ impl PartialEq for Probe {
 pub(super) async fn probe(
     probe: &Probe,
     endpoint: &Endpoint,
-    kept: Option<(&Kept, &Permits)>,
+    kept: Option<(&IdleConnection, &Permits)>,
     trace: &mut Trace,
 ) -> Result<(), Fault> {
     match kept {
@@ -333,17 +333,17 @@ pub(super) async fn open_idle(
 async fn probe_kept(
     probe: &Probe,
     endpoint: &Endpoint,
-    (kept, permits): (&Kept, &Permits),
+    (kept, permits): (&IdleConnection, &Permits),
     trace: &mut Trace,
 ) -> Result<(), Fault> {
-    if let Some(Held::Connection(mut held)) = kept.take()
+    if let Some(Transport::Connection(mut held)) = kept.take()
         && held.0.is_fit(probe)
         && trace.relies_on(held.0.certificate())
     {
         // A failure of the connection does not count against the target.
         if let Ok(reply) = held.0.call(probe, endpoint, trace).await {
             if is_whole(&reply) && held.0.settle() {
-                kept.put(Held::Connection(held));
+                kept.put(Transport::Connection(held));
             }
             return judge(reply, trace);
         }
@@ -358,7 +358,7 @@ async fn probe_kept(
         && is_whole(&reply)
         && connection.settle()
     {
-        kept.put(Held::Connection(Box::new((connection, permit))));
+        kept.put(Transport::Connection(Box::new((connection, permit))));
     }
     judge(reply, trace)
 }
@@ -367,10 +367,10 @@ async fn probe_kept(
 async fn probe_watched(
     probe: &Probe,
     endpoint: &Endpoint,
-    (kept, permits): (&Kept, &Permits),
+    (kept, permits): (&IdleConnection, &Permits),
     trace: &mut Trace,
 ) -> Result<(), Fault> {
-    if let Some(Held::Channel(mut held)) = kept.take()
+    if let Some(Transport::Channel(mut held)) = kept.take()
         && held.0.is_fit()
         && trace.relies_on(held.0.certificate())
     {
@@ -394,11 +394,11 @@ async fn probe_watched(
 }
 
 /// Keeps a connection, and watches the target on it.
-fn keep(probe: &Probe, kept: &Kept, mut held: Box<(Channel, Permit)>, reply: &Reply) {
+fn keep(probe: &Probe, kept: &IdleConnection, mut held: Box<(Channel, Permit)>, reply: &Reply) {
     if let Some(watch) = kept.watch() {
         held.0.watch(watch, probe.request(), watch::seen(reply));
     }
-    kept.put(Held::Channel(held));
+    kept.put(Transport::Channel(held));
 }
 
 /// Whether the call is complete, so that nothing more will arrive for it.

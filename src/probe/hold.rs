@@ -85,7 +85,7 @@ impl Target {
     /// Whether the target reports changes by itself, over a stream that its probes keep open. False
     /// as long as it offers no such stream.
     pub fn is_listened_to(&self) -> bool {
-        self.grpc().is_some_and(grpc::Kept::tells)
+        self.grpc().is_some_and(grpc::IdleConnection::tells)
     }
 
     /// Which connection can be held now, if any.

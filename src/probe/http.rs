@@ -50,7 +50,7 @@ pub(super) use self::{
     auth::CredentialSource,
     exchange::{Reader, Received},
     guard::{Allowance, Guarded},
-    kept::{Idle, Kept},
+    kept::{Idle, IdleConnection},
     request::Headers,
     session::{Connection, open_idle},
     unix::connect as connect_unix,
@@ -479,7 +479,7 @@ impl fmt::Debug for Probe {
 pub(super) async fn probe(
     probe: &Probe,
     instance: &Endpoint,
-    kept: Option<(&Kept, &Permits)>,
+    kept: Option<(&IdleConnection, &Permits)>,
     trace: &mut Trace,
 ) -> Result<(), Fault> {
     let spec = &probe.spec;
@@ -553,7 +553,7 @@ pub(super) async fn fetch(
 async fn request(
     probe: &Probe,
     endpoint: &Endpoint,
-    kept: Option<(&Kept, &Permits)>,
+    kept: Option<(&IdleConnection, &Permits)>,
     trace: &mut Trace,
 ) -> Result<Received, Fault> {
     let spec = &probe.spec;

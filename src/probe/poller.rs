@@ -15,11 +15,11 @@
 mod acknowledge;
 mod detour;
 mod flight;
+mod plan;
 pub(super) mod pool;
 mod renumber;
 mod reserved;
 mod spare;
-mod way;
 
 use std::{
     fmt,
@@ -35,8 +35,8 @@ pub(super) use self::spare::{Heir, MOST_SPARES};
 pub use self::{detour::Detour, spare::ReuseSockets};
 use self::{
     flight::{Flight, Progress, Readiness, Stage, Wire},
+    plan::ConnectPlan,
     spare::{Own, Spares},
-    way::Way,
 };
 use super::{
     Kind, Network, Target,
@@ -143,22 +143,22 @@ impl<T: Ticket> Poller<T> {
 
     /// Starts a probe of the ticket's target; returns the ticket if the probe is not a plain one.
     pub fn start(&mut self, ticket: T, timeout: Duration) -> Result<(), T> {
-        let Some(way) = ticket.target().plain_way() else { return Err(ticket) };
+        let Some(plan) = ticket.target().connect_plan() else { return Err(ticket) };
         let started = clock::now();
         let mut trace = self.network.trace(ticket.target(), timeout);
         if let Some(buffer) = self.pool.pop() {
             trace.buffer = buffer;
         }
-        let spare = if way.is_usual(&trace) { self.spares.take(way.address) } else { None };
+        let spare = if plan.is_usual(&trace) { self.spares.take(plan.address) } else { None };
         let (index, own) = match spare {
             Some((index, own)) => (index, Some(own)),
             None => (self.room(), None),
         };
-        match contained(|| self.admit((index, own), ticket.target(), way, &mut trace)) {
+        match contained(|| self.admit((index, own), ticket.target(), plan, &mut trace)) {
             Some(Ok((wire, call))) => {
                 let deadline = trace.deadline();
                 self.earliest = Some(self.earliest.map_or(deadline, |then| then.min(deadline)));
-                let flight = Flight::new((ticket, started), (trace, call), way.address, wire);
+                let flight = Flight::new((ticket, started), (trace, call), plan.address, wire);
                 self.flights[index] = Some(flight);
                 self.depart(index);
             }
@@ -199,7 +199,7 @@ impl<T: Ticket> Poller<T> {
         &mut self,
         (index, own): (usize, Option<Own>),
         target: &Target,
-        way: Way,
+        plan: ConnectPlan,
         trace: &mut Trace,
     ) -> Result<(Wire, Option<Box<grpc::OneShot>>), Fault> {
         if let Some(probe) = target.over_http() {
@@ -207,7 +207,7 @@ impl<T: Ticket> Poller<T> {
         }
         if let Kind::Grpc(probe) = &target.probe.0 {
             let call = grpc::OneShot::begin(probe, target.endpoint(), trace);
-            return Ok((self.dial((index, own), way, trace)?, Some(Box::new(call))));
+            return Ok((self.dial((index, own), plan, trace)?, Some(Box::new(call))));
         }
         if let Some(kept) = target.kept()
             && let Some((http::Idle::Plain(line), permit)) = kept.take()
@@ -218,26 +218,26 @@ impl<T: Ticket> Poller<T> {
             trace.enter_directly(Phase::Exchange);
             return Ok((Wire::Kept(line, Some(permit)), None));
         }
-        Ok((self.dial((index, own), way, trace)?, None))
+        Ok((self.dial((index, own), plan, trace)?, None))
     }
 
     /// Starts opening a new connection, over an unconnected socket if there is one.
     fn dial(
         &mut self,
         (index, own): (usize, Option<Own>),
-        way: Way,
+        plan: ConnectPlan,
         trace: &mut Trace,
     ) -> Result<Wire, Fault> {
         trace.enter_directly(Phase::Connect);
         if let Some(own) = own {
-            resolve::send_over(&own.socket, way.address, trace)?;
+            resolve::send_over(&own.socket, plan.address, trace)?;
             return Ok(Wire::Own(own));
         }
-        let options = Options { close: way.close, acknowledge: Acknowledge::Late };
-        let socket = resolve::send_for(way.address, options, trace)?;
-        if !way.is_kept {
+        let options = Options { close: plan.close, acknowledge: Acknowledge::Late };
+        let socket = resolve::send_for(plan.address, options, trace)?;
+        if !plan.is_kept {
             let (socket, token) = (TcpStream::from_std(socket.into()), self.token(index));
-            let reuses = way.is_usual(trace).then_some(0);
+            let reuses = plan.is_usual(trace).then_some(0);
             return Ok(Wire::Own(Own { socket, token, is_known: false, reuses }));
         }
         // Otherwise the kernel delays later writes until the first is acknowledged.
@@ -246,7 +246,7 @@ impl<T: Ticket> Poller<T> {
         let row = self.lines.room();
         let name = (row, self.token(KEPT | row));
         let fit_until = Instant::now() + resolve::MAX_AGE;
-        let line = self.lines.open(name, (socket, way.address), fit_until, index);
+        let line = self.lines.open(name, (socket, plan.address), fit_until, index);
         Ok(Wire::Kept(Box::new(line), None))
     }
 
@@ -376,12 +376,12 @@ impl<T: Ticket> Poller<T> {
 
     fn dial_again(&mut self, index: usize, flight: &mut Flight<T>) -> Result<(), Fault> {
         let target = flight.ticket.target();
-        let (Some(probe), Some(way)) = (target.over_http(), target.plain_way()) else {
+        let (Some(probe), Some(plan)) = (target.over_http(), target.connect_plan()) else {
             return Err(Fault::ours("a plain probe lost its target"));
         };
         flight.trace.begin_again();
         http::write(probe, target.endpoint(), &mut flight.trace);
-        let wire = self.dial((index, None), way, &mut flight.trace)?;
+        let wire = self.dial((index, None), plan, &mut flight.trace)?;
         flight.change_to(wire);
         Ok(())
     }

@@ -7,8 +7,8 @@ use super::{Close, Kind, Probe, Target, grpc, http, tls};
 /// State kept for a target from one probe to the next.
 #[derive(Debug)]
 pub(super) enum TargetCache {
-    Grpc(grpc::Kept, Option<Arc<tls::Session>>),
-    Http(http::Kept, Option<Arc<tls::Session>>),
+    Grpc(grpc::IdleConnection, Option<Arc<tls::Session>>),
+    Http(http::IdleConnection, Option<Arc<tls::Session>>),
     Tls(Arc<tls::Session>),
 }
 
@@ -19,24 +19,24 @@ impl TargetCache {
         if let Kind::Grpc(probe) = &probe.0
             && (probe.spec().watch || probe.spec().keep_alive)
         {
-            return Some(Self::Grpc(grpc::Kept::of(probe.spec().watch), session));
+            return Some(Self::Grpc(grpc::IdleConnection::of(probe.spec().watch), session));
         }
         if let Kind::Http(probe) = &probe.0
             && probe.spec().keep_alive
         {
-            return Some(Self::Http(http::Kept::default(), session));
+            return Some(Self::Http(http::IdleConnection::default(), session));
         }
         session.map(Self::Tls)
     }
 
-    pub(super) fn grpc(&self) -> Option<&grpc::Kept> {
+    pub(super) fn grpc(&self) -> Option<&grpc::IdleConnection> {
         match self {
             Self::Grpc(kept, _) => Some(kept),
             Self::Http(..) | Self::Tls(_) => None,
         }
     }
 
-    pub(super) fn http(&self) -> Option<&http::Kept> {
+    pub(super) fn http(&self) -> Option<&http::IdleConnection> {
         match self {
             Self::Http(kept, _) => Some(kept),
             Self::Grpc(..) | Self::Tls(_) => None,
@@ -64,12 +64,12 @@ impl Target {
     }
 
     /// What an HTTP check keeps.
-    pub(super) fn kept(&self) -> Option<&http::Kept> {
+    pub(super) fn kept(&self) -> Option<&http::IdleConnection> {
         self.memory.as_ref().and_then(|memory| memory.http())
     }
 
     /// What a gRPC check keeps.
-    pub(super) fn grpc(&self) -> Option<&grpc::Kept> {
+    pub(super) fn grpc(&self) -> Option<&grpc::IdleConnection> {
         self.memory.as_ref().and_then(|memory| memory.grpc())
     }
 }

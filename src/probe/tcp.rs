@@ -118,7 +118,7 @@ impl Probe {
     /// How to end the connection. A reset could overtake what was sent, and data that is not
     /// answered must at least arrive.
     pub(super) fn close(&self) -> Close {
-        if self.dialogue.ends_heard() { self.spec.close } else { Close::Fin }
+        if self.dialogue.ends_with_answer() { self.spec.close } else { Close::Fin }
     }
 
     /// Adds to a fault what was expected and what was received.

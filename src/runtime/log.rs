@@ -141,9 +141,9 @@ pub fn init(config: &Config) -> Result<(Handle, Flush), Error> {
     panic::set_hook(Box::new(|panic| {
         let place = panic.location().map(ToString::to_string);
         let payload = panic.payload();
-        let said = payload.downcast_ref::<String>().map(String::as_str);
-        let said = said.or_else(|| payload.downcast_ref::<&str>().copied());
-        error!(name: FATAL, place, said, "Panic");
+        let message = payload.downcast_ref::<String>().map(String::as_str);
+        let message = message.or_else(|| payload.downcast_ref::<&str>().copied());
+        error!(name: FATAL, place, said = message, "Panic");
     }));
     Ok((Handle { filter: handle, streams }, Flush { _worker: worker }))
 }

@@ -10,14 +10,14 @@ use crate::model::{
 
 /// An instance with its source and its checks, in two words. Each check knows its instance.
 #[derive(Debug, Clone)]
-pub(super) enum Held {
+pub(super) enum InstanceChecks {
     Unchecked(Source, Box<Instance>),
     One(Source, Arc<Check>),
     /// Boxed twice to take up only one word.
     Many(Source, Box<Box<[Arc<Check>]>>),
 }
 
-impl Held {
+impl InstanceChecks {
     /// `checks` must be those of `instance`, ordered by id.
     pub(super) fn new(source: Source, instance: Instance, checks: Vec<Arc<Check>>) -> Self {
         match <[_; 1]>::try_from(checks) {
@@ -86,7 +86,7 @@ impl Held {
 /// All instances.
 #[derive(Debug, Default)]
 pub(super) struct Instances {
-    all: Slab<Held>,
+    all: Slab<InstanceChecks>,
     by_id: Lookup,
     /// Each ordered by id.
     services: BTreeMap<ServiceName, Sorted>,
@@ -94,12 +94,12 @@ pub(super) struct Instances {
 
 impl Instances {
     /// The instance with this id.
-    pub(super) fn get(&self, id: &str) -> Option<&Held> {
+    pub(super) fn get(&self, id: &str) -> Option<&InstanceChecks> {
         Some(&self.all[self.position(id)?])
     }
 
     /// Adds an instance, in place of any with its id.
-    pub(super) fn put(&mut self, existing: Held) {
+    pub(super) fn put(&mut self, existing: InstanceChecks) {
         match self.position(existing.id().as_str()) {
             Some(at) if self.all[at].service() == existing.service() => {
                 return self.all[at] = existing;
@@ -121,7 +121,7 @@ impl Instances {
     }
 
     /// Removes and returns the instance with this id.
-    pub(super) fn remove(&mut self, id: &InstanceId) -> Option<Held> {
+    pub(super) fn remove(&mut self, id: &InstanceId) -> Option<InstanceChecks> {
         let at = self.by_id.remove(&id.as_str(), ids(&self.all))?;
         let name = self.all[at].service();
         if let Some(service) = self.services.get_mut(name) {
@@ -134,7 +134,7 @@ impl Instances {
     }
 
     /// All instances, in no particular order.
-    pub(super) fn values(&self) -> impl Iterator<Item = &Held> {
+    pub(super) fn values(&self) -> impl Iterator<Item = &InstanceChecks> {
         self.all.values()
     }
 
@@ -144,12 +144,15 @@ impl Instances {
     }
 
     /// The instances of a service, ordered by id.
-    pub(super) fn of(&self, service: &ServiceName) -> impl Iterator<Item = &Held> {
+    pub(super) fn of(&self, service: &ServiceName) -> impl Iterator<Item = &InstanceChecks> {
         self.services.get(service).into_iter().flat_map(Sorted::positions).map(|at| &self.all[at])
     }
 
     /// The instances after `last`, or all of them, ordered by service name and id.
-    pub(super) fn after<'a>(&'a self, last: Option<&'a Held>) -> impl Iterator<Item = &'a Held> {
+    pub(super) fn after<'a>(
+        &'a self,
+        last: Option<&'a InstanceChecks>,
+    ) -> impl Iterator<Item = &'a InstanceChecks> {
         let rest = last.and_then(|last| {
             Some(self.services.get(last.service())?.after(&last.id().as_str(), ids(&self.all)))
         });
@@ -164,6 +167,6 @@ impl Instances {
     }
 }
 
-fn ids<'a>(all: &'a Slab<Held>) -> impl Fn(u32) -> &'a str {
+fn ids<'a>(all: &'a Slab<InstanceChecks>) -> impl Fn(u32) -> &'a str {
     |at| all[at].id().as_str()
 }

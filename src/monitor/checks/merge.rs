@@ -13,7 +13,7 @@ use super::{
     Shape, Source, Start,
     checkpoint::{Checkpoint, Maintained},
     discovered,
-    instances::{Held, Instances},
+    instances::{InstanceChecks, Instances},
 };
 use crate::{
     judge::{Machine, Streak},
@@ -61,7 +61,7 @@ impl State {
     }
 
     /// An instance as readers see it.
-    pub(super) fn view(&self, existing: &Held) -> InstanceView {
+    pub(super) fn view(&self, existing: &InstanceChecks) -> InstanceView {
         InstanceView {
             source: existing.source(),
             instance: existing.to_instance(),
@@ -188,7 +188,7 @@ impl State {
         let instance = registration.instance;
         let old = self.instances.get(instance.id.as_str());
         let is_other = old.map(|old| old.to_instance() != instance);
-        let before = old.into_iter().flat_map(Held::checks);
+        let before = old.into_iter().flat_map(InstanceChecks::checks);
         let mut before: BTreeMap<_, _> =
             before.map(|check| (check.definition.id.clone(), Arc::clone(check))).collect();
         let commands_before = merge.commands.len();
@@ -204,7 +204,7 @@ impl State {
         merge.commands.extend(before.values().map(|gone| Command::Stop(gone.key())));
         merge.gone.extend(before.into_values());
         checks.sort_unstable_by(|a, b| a.definition.id.cmp(&b.definition.id));
-        self.instances.put(Held::new(source, instance, checks));
+        self.instances.put(InstanceChecks::new(source, instance, checks));
         is_other.map(|is_other| is_other || merge.commands.len() > commands_before)
     }
 
@@ -292,11 +292,11 @@ impl State {
     /// Commands that announce the current maintenance state of these instances.
     pub(super) fn maintenance_commands<'a>(
         &self,
-        instances: impl IntoIterator<Item = &'a Held>,
+        instances: impl IntoIterator<Item = &'a InstanceChecks>,
         reason: Option<ArcStr>,
     ) -> Vec<Command> {
         let reason = reason.unwrap_or_else(|| "maintenance ended".into());
-        let checks = instances.into_iter().flat_map(Held::checks);
+        let checks = instances.into_iter().flat_map(InstanceChecks::checks);
         checks
             .map(|check| Command::Maintain {
                 key: check.key(),

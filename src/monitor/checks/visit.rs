@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Check, CheckTable, Graces, Held, Instance, InstanceView, State};
+use super::{Check, CheckTable, Graces, Instance, InstanceChecks, InstanceView, State};
 use crate::{
     judge,
     model::{InstanceId, ServiceName, Status},
@@ -14,7 +14,7 @@ const SLICE: usize = 512;
 /// An instance in the check table.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct InstanceRef<'a> {
-    held: &'a Held,
+    held: &'a InstanceChecks,
     state: &'a State,
     graces: &'a Graces,
 }
@@ -25,7 +25,9 @@ impl<'a> InstanceRef<'a> {
     }
 
     pub(crate) fn service(self) -> &'a ServiceName {
-        let Held::Unchecked(_, instance) = self.held else { return &self.held.checks()[0].service };
+        let InstanceChecks::Unchecked(_, instance) = self.held else {
+            return &self.held.checks()[0].service;
+        };
         &instance.service
     }
 
@@ -77,7 +79,7 @@ fn current_status(checks: &[Arc<Check>], is_in_maintenance: bool) -> Status {
 #[derive(Debug)]
 pub(crate) struct Visit<'a> {
     check_table: &'a CheckTable,
-    last: Option<Held>,
+    last: Option<InstanceChecks>,
 }
 
 impl Visit<'_> {

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use super::{Check, CheckTable, Held};
+use super::{Check, CheckTable, InstanceChecks};
 
 /// Instances per slice; looking them up takes a few tenths of a millisecond.
 const PART: usize = 512;
@@ -16,7 +16,7 @@ const PART: usize = 512;
 #[derive(Debug)]
 pub struct Walk<'a> {
     check_table: &'a CheckTable,
-    last: Option<Held>,
+    last: Option<InstanceChecks>,
 }
 
 impl<'a> Walk<'a> {

@@ -114,7 +114,7 @@ mod tests {
     #[test]
     fn what_cannot_work_is_refused() {
         let alone = Config { username: Some("me".into()), ..config("etcd:2379", false) };
-        for (config, said) in [
+        for (config, message) in [
             (Config::default(), "at least one"),
             (config("unix://etcd", false), "begins with"),
             (config("http://etcd:2379/v3", false), "nothing after the port"),
@@ -123,7 +123,7 @@ mod tests {
             (alone, "need each other"),
         ] {
             let problem = config.check().unwrap_err();
-            assert!(problem.contains(said) && !problem.contains("secret"), "{problem}");
+            assert!(problem.contains(message) && !problem.contains("secret"), "{problem}");
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Aim, Findings, Module, http};
+use super::{Findings, Module, ModuleTarget, http};
 use crate::probe::{
     Endpoint, Host, Kind, Manner, Probe, Protocol, Spec, dns, fault::Fault, grpc, icmp, tcp,
     trace::Trace,
@@ -77,7 +77,7 @@ impl Check {
         trace: &mut Trace,
     ) -> Result<(), Fault> {
         let target = self.target(instance);
-        let aim = Aim { target: &target, hostname: None };
-        self.module.probe(aim, &mut Findings::default(), trace).await
+        let params = ModuleTarget { target: &target, hostname: None };
+        self.module.probe(params, &mut Findings::default(), trace).await
     }
 }

@@ -6,7 +6,7 @@ use hickory_proto::{
 };
 
 use super::{
-    Aim, Unusable,
+    ModuleTarget, Unusable,
     address::{self, Choice},
     client,
     file::{self, Records, given},
@@ -90,11 +90,11 @@ impl Module {
 
     pub(super) async fn probe(
         &self,
-        aim: Aim<'_>,
+        params: ModuleTarget<'_>,
         found: &mut super::Findings,
         trace: &mut Trace,
     ) -> Result<(), Fault> {
-        let server = endpoint(aim.target, self.tls.is_some())?;
+        let server = endpoint(params.target, self.tls.is_some())?;
         self.choice.pin(&server, found, trace).await?;
         let question = Question::of(self.query.clone(), self.written.recursion_desired.0);
         let response = match &self.tls {

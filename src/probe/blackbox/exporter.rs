@@ -6,7 +6,7 @@ use bytes::Bytes;
 use tokio::time::timeout_at;
 
 use super::{
-    Aim, Findings, Module, Prepared, http,
+    Findings, Module, ModuleTarget, Prepared, http,
     series::{Series, gauge},
 };
 use crate::{
@@ -72,8 +72,8 @@ impl Exporter {
         let result = if timeout.is_zero() {
             None
         } else {
-            let (deadline, aim) = (trace.deadline(), Aim { target, hostname });
-            timeout_at(deadline, module.probe(aim, &mut found, &mut trace)).await.ok()
+            let (deadline, params) = (trace.deadline(), ModuleTarget { target, hostname });
+            timeout_at(deadline, module.probe(params, &mut found, &mut trace)).await.ok()
         };
         let result = result.unwrap_or_else(|| Err(trace.expired()));
         let (phases, duration) = trace.finish();

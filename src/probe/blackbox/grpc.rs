@@ -3,7 +3,7 @@
 use tonic::Code;
 
 use super::{
-    Aim, Findings, Unusable,
+    Findings, ModuleTarget, Unusable,
     address::{self, Choice},
     client, file, invalid,
     series::{Series, gauge},
@@ -56,11 +56,11 @@ impl Module {
 
     pub(super) async fn probe(
         &self,
-        aim: Aim<'_>,
+        params: ModuleTarget<'_>,
         found: &mut Findings,
         trace: &mut Trace,
     ) -> Result<(), Fault> {
-        let endpoint = endpoint(aim.target, self.probe.tls().is_some())?;
+        let endpoint = endpoint(params.target, self.probe.tls().is_some())?;
         self.choice.pin(&endpoint, found, trace).await?;
         let result = grpc::examine(&self.probe, &endpoint, &mut found.grpc, trace).await;
         result.map_err(|fault| Fault { detail: self.probe.secrets().hide(&fault.detail), ..fault })

@@ -12,7 +12,7 @@ use flate2::bufread::{DeflateDecoder, MultiGzDecoder};
 
 use self::request::Contents;
 use super::{
-    Aim, Unusable,
+    ModuleTarget, Unusable,
     address::{Choice, malformed},
     client,
     file::{self, HeaderMatch, given},
@@ -165,13 +165,13 @@ impl Module {
 
     pub(super) async fn probe(
         &self,
-        aim: Aim<'_>,
+        params: ModuleTarget<'_>,
         found: &mut super::Findings,
         trace: &mut Trace,
     ) -> Result<(), Fault> {
-        let (url, user) = url(aim.target)?;
-        let named = aim.hostname.map(str::parse::<Authority>).transpose().map_err(malformed)?;
-        if let Some(name) = aim.hostname.filter(|name| trace.gate.egress.denies_name(name)) {
+        let (url, user) = url(params.target)?;
+        let named = params.hostname.map(str::parse::<Authority>).transpose().map_err(malformed)?;
+        if let Some(name) = params.hostname.filter(|name| trace.gate.egress.denies_name(name)) {
             return Err(Fault::new(Reason::Denied, format!("`egress` does not allow `{name}`")));
         }
         if let Some(choice) = &self.choice {
@@ -203,7 +203,7 @@ impl Module {
         let result = result.and(self.judge(found));
         result.map_err(|fault| {
             let mut secrets = Contents::secrets(&headers);
-            secrets.add_query(aim.target);
+            secrets.add_query(params.target);
             Fault { detail: secrets.hide(&fault.detail), ..fault }
         })
     }

@@ -3,7 +3,7 @@
 use std::num::NonZeroU8;
 
 use super::{
-    Aim, Findings, Unusable,
+    Findings, ModuleTarget, Unusable,
     address::{Choice, malformed},
     file,
     series::{Series, gauge},
@@ -43,11 +43,11 @@ impl Module {
 
     pub(super) async fn probe(
         &self,
-        aim: Aim<'_>,
+        params: ModuleTarget<'_>,
         found: &mut Findings,
         trace: &mut Trace,
     ) -> Result<(), Fault> {
-        let ip = self.choice.pin(&endpoint(aim.target)?, found, trace).await?;
+        let ip = self.choice.pin(&endpoint(params.target)?, found, trace).await?;
         found.hop_limit = icmp::echo(&self.probe, ip, trace).await?;
         Ok(())
     }

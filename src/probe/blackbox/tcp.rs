@@ -6,7 +6,7 @@ use tokio::{io::AsyncWriteExt as _, net::TcpStream};
 use tokio_util::either::Either;
 
 use super::{
-    Aim, Unusable,
+    ModuleTarget, Unusable,
     address::{self, Choice, malformed},
     at_most_one, client,
     file::{self, Step},
@@ -87,12 +87,12 @@ impl Module {
 
     pub(super) async fn probe(
         &self,
-        aim: Aim<'_>,
+        params: ModuleTarget<'_>,
         found: &mut super::Findings,
         trace: &mut Trace,
     ) -> Result<(), Fault> {
         let (stream, host) = if let Some(choice) = &self.choice {
-            let endpoint = address::endpoint(aim.target, None)?;
+            let endpoint = address::endpoint(params.target, None)?;
             choice.pin(&endpoint, found, trace).await?;
             let options = resolve::Options { close: Close::Fin, acknowledge: Acknowledge::AtOnce };
             let stream = resolve::connect(&endpoint, options, trace).await?;
@@ -103,11 +103,11 @@ impl Module {
         } else {
             // No name is sent for an address.
             (
-                connect_unix(Path::new(aim.target), trace).await?,
+                connect_unix(Path::new(params.target), trace).await?,
                 Host::Ip(Ipv4Addr::LOCALHOST.into()),
             )
         };
-        let host = aim.hostname.map_or(Ok(host), str::parse::<Host>).map_err(malformed)?;
+        let host = params.hostname.map_or(Ok(host), str::parse::<Host>).map_err(malformed)?;
         let mut stream = Either::Left(stream);
         if self.starts_with_tls {
             stream = Box::pin(self.secure(stream, &host, &mut found.tcp, trace)).await?;

@@ -12,7 +12,7 @@ use crate::{
         Endpoint, Prober as _, Spec, grpc as grpc_probe, http, tcp,
         testing::{
             self, PATIENCE, SLACK, Server,
-            dns::{Resolver, Way},
+            dns::{Arrival, Resolver},
             hold, read_request, say_and_close, spawn, spec, target_dialing, verdict,
         },
         udp,
@@ -157,7 +157,7 @@ async fn ask_many(count: usize) -> (Observation, usize) {
     let ips: Vec<_> = (0..count).map(address).collect();
     let resolver = Resolver::start(move |question, way, _| {
         let mut answer = testing::dns::addresses(question, ips.iter().map(String::as_str));
-        if way == Way::Udp {
+        if way == Arrival::Udp {
             answer.answers.clear();
             answer.metadata.truncation = true;
         }

@@ -77,7 +77,7 @@ pub(super) fn judge(spec: &Spec, reports: &[Report]) -> Judged {
         }
     }
     complaints.sort_by_key(|complaint| Reverse(complaint.weight));
-    let text = told(&complaints);
+    let text = message(&complaints);
     let result = match (judge.majority(), complaints.first()) {
         (Majority::Well, None) => Ok(()),
         (Majority::Well, Some(worst)) => Err(worst.fault(text)),
@@ -104,7 +104,7 @@ impl Complaint {
 }
 
 /// All problems on one line; members with the same problem are listed together.
-fn told(complaints: &[Complaint]) -> String {
+fn message(complaints: &[Complaint]) -> String {
     let mut groups: Vec<(String, &str)> = Vec::new();
     for complaint in complaints {
         match groups.iter_mut().find(|(_, text)| *text == complaint.message) {

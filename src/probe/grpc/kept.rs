@@ -22,7 +22,7 @@ use crate::probe::permits::Permit;
 
 /// A connection with its slot.
 #[derive(Debug)]
-pub(super) enum Held {
+pub(super) enum Transport {
     Connection(Box<(Connection, Permit)>),
     /// For a target that is watched.
     Channel(Box<(Channel, Permit)>),
@@ -30,7 +30,7 @@ pub(super) enum Held {
 
 /// The kept connection of one target.
 #[derive(Debug)]
-pub(in crate::probe) struct Kept {
+pub(in crate::probe) struct IdleConnection {
     slot: Arc<Mutex<Slot>>,
     /// What the target reports by itself, if it is watched.
     watch: Option<Arc<Watch>>,
@@ -39,7 +39,7 @@ pub(in crate::probe) struct Kept {
 #[derive(Debug, Default)]
 struct Slot {
     /// The idle connection, and since when it is idle.
-    held: Option<(Held, Instant)>,
+    held: Option<(Transport, Instant)>,
     /// After how much idle time the target ended the last connection, until that is reported or
     /// there is a new one.
     cut: Option<Duration>,
@@ -49,7 +49,7 @@ struct Slot {
     driver: Option<(AbortHandle, Option<Waker>)>,
 }
 
-impl Kept {
+impl IdleConnection {
     /// No connection yet, for a target that may be watched between probes.
     pub(in crate::probe) fn of(watches: bool) -> Self {
         Self { slot: Arc::default(), watch: watches.then(Arc::default) }
@@ -102,13 +102,13 @@ impl Kept {
         .await
     }
 
-    pub(super) fn take(&self) -> Option<Held> {
+    pub(super) fn take(&self) -> Option<Transport> {
         lock(&self.slot).held.take().map(|(held, _)| held)
     }
 
-    pub(super) fn put(&self, held: Held) {
+    pub(super) fn put(&self, held: Transport) {
         let mut slot = lock(&self.slot);
-        let needs_driver = matches!(held, Held::Connection(_));
+        let needs_driver = matches!(held, Transport::Connection(_));
         slot.held = Some((held, Instant::now()));
         slot.cut = None;
         match &slot.driver {
@@ -123,7 +123,7 @@ impl Kept {
     }
 }
 
-impl Drop for Kept {
+impl Drop for IdleConnection {
     fn drop(&mut self) {
         let Slot { driver, .. } = std::mem::take(&mut *lock(&self.slot));
         if let Some((task, _)) = driver {
@@ -135,7 +135,7 @@ impl Drop for Kept {
 impl Slot {
     /// Lets the idle connection process what has arrived, and closes it if it has ended.
     fn drive(&mut self, context: &mut Context<'_>) {
-        if let Some((Held::Connection(held), since)) = &mut self.held
+        if let Some((Transport::Connection(held), since)) = &mut self.held
             && held.0.poll_end(context).is_ready()
         {
             self.cut = Some(since.elapsed());

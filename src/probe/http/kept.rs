@@ -18,7 +18,7 @@ use crate::probe::{Held, permits::Permit, poller::pool::Pooled};
 
 /// The kept connection of one target. It has one of the slots that all targets share.
 #[derive(Debug, Default)]
-pub(in crate::probe) struct Kept(Mutex<Slot>);
+pub(in crate::probe) struct IdleConnection(Mutex<Slot>);
 
 #[derive(Debug, Default)]
 struct Slot {
@@ -47,7 +47,7 @@ enum State {
     Idle(Idle, Permit, Instant),
 }
 
-impl Kept {
+impl IdleConnection {
     pub(in crate::probe) fn take(&self) -> Option<(Idle, Permit)> {
         let mut slot = self.lock();
         match std::mem::take(&mut slot.state) {

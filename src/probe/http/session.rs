@@ -31,7 +31,7 @@ use super::{
     body::After,
     exchange::{self, Origin, Received, Route},
     h2,
-    kept::{Idle, Kept},
+    kept::{Idle, IdleConnection},
     proxy,
     request::{Destination, Request},
     unix, verdict,
@@ -97,14 +97,14 @@ pub(super) enum Rendering {
 /// An open connection.
 #[derive(Debug)]
 pub(in crate::probe) struct Connection {
-    speech: Speech,
+    http: HttpConnection,
     peer: Option<SocketAddr>,
     certificate: Option<Arc<Chain>>,
     fit_until: Instant,
 }
 
 #[derive(Debug)]
-pub(super) enum Speech {
+pub(super) enum HttpConnection {
     Http1(Stream),
     Http2(Box<h2::Session>),
 }
@@ -126,7 +126,7 @@ pub(super) async fn ask(
 pub(super) async fn ask_kept(
     probe: &Probe,
     outgoing: Outgoing<'_>,
-    (kept, permits): (&Kept, &Permits),
+    (kept, permits): (&IdleConnection, &Permits),
     trace: &mut Trace,
 ) -> Result<Received, Fault> {
     if let Some((Idle::Session(mut connection), permit)) = kept.take()
@@ -206,10 +206,10 @@ impl Connection {
             }
             (Scheme::Https, None, _) => return Err(Fault::ours("TLS is not set up")),
         };
-        let speech = speak(&probe.spec, stream, trace).await?;
+        let http = speak(&probe.spec, stream, trace).await?;
         let fit_until = trace.fit_until();
         let certificate = trace.certificate();
-        Ok(Self { speech, peer: trace.peer, certificate, fit_until })
+        Ok(Self { http, peer: trace.peer, certificate, fit_until })
     }
 
     async fn exchange(
@@ -223,12 +223,12 @@ impl Connection {
         let ids = trace.ids.as_deref().copied().filter(|_| route.origin == Origin::Own);
         let place =
             Destination { scheme: route.scheme, endpoint: route.endpoint, ids: ids.as_ref() };
-        match &mut self.speech {
-            Speech::Http1(stream) => {
+        match &mut self.http {
+            HttpConnection::Http1(stream) => {
                 outgoing.write(probe, place, &mut trace.buffer);
                 exchange::exchange(stream, |stream| Some(socket(stream)), terms, trace).await
             }
-            Speech::Http2(session) => {
+            HttpConnection::Http2(session) => {
                 let fields = request.fields(place).map_err(|error| {
                     Fault::ours(format!("the request cannot be sent over HTTP/2: {error}"))
                 })?;
@@ -240,10 +240,10 @@ impl Connection {
 
     /// Whether another request can be made on it: it is open, silent and not too old.
     fn is_fit(&mut self) -> bool {
-        let is_open = match &mut self.speech {
+        let is_open = match &mut self.http {
             // Anything to read is unexpected; usually it is the end of the stream.
-            Speech::Http1(stream) => stream.read(&mut [0]).now_or_never().is_none(),
-            Speech::Http2(session) => session.is_fit(),
+            HttpConnection::Http1(stream) => stream.read(&mut [0]).now_or_never().is_none(),
+            HttpConnection::Http2(session) => session.is_fit(),
         };
         is_open && Instant::now() < self.fit_until
     }
@@ -251,19 +251,19 @@ impl Connection {
     /// Ready once the idle connection can no longer be used, usually because it has ended;
     /// registers the waker otherwise.
     pub(in crate::probe) fn poll_end(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        match &mut self.speech {
-            Speech::Http1(stream) => {
+        match &mut self.http {
+            HttpConnection::Http1(stream) => {
                 let mut byte = [0];
                 Pin::new(stream).poll_read(context, &mut ReadBuf::new(&mut byte)).map(drop)
             }
-            Speech::Http2(session) => session.poll_end(context),
+            HttpConnection::Http2(session) => session.poll_end(context),
         }
     }
 
     fn close(self) {
-        match self.speech {
-            Speech::Http1(_) => {}
-            Speech::Http2(session) => session.close(),
+        match self.http {
+            HttpConnection::Http1(_) => {}
+            HttpConnection::Http2(session) => session.close(),
         }
     }
 }
@@ -295,16 +295,22 @@ pub(super) async fn connect(
 }
 
 /// Starts the HTTP version that is configured, or that the target has chosen.
-pub(super) async fn speak(spec: &Spec, stream: Stream, trace: &mut Trace) -> Result<Speech, Fault> {
+pub(super) async fn speak(
+    spec: &Spec,
+    stream: Stream,
+    trace: &mut Trace,
+) -> Result<HttpConnection, Fault> {
     let is_agreed = match &stream {
         Either::Left(_) => None,
         Either::Right(tls) => Some(tls.get_ref().1.alpn_protocol() == Some(b"h2")),
     };
     match (spec.version, is_agreed) {
-        (Version::Http1, _) | (Version::Auto, None | Some(false)) => Ok(Speech::Http1(stream)),
+        (Version::Http1, _) | (Version::Auto, None | Some(false)) => {
+            Ok(HttpConnection::Http1(stream))
+        }
         (Version::Http2, None | Some(true)) | (Version::Auto, Some(true)) => {
             trace.enter(Phase::Exchange);
-            Ok(Speech::Http2(Box::new(h2::Session::open(stream, spec.strict).await?)))
+            Ok(HttpConnection::Http2(Box::new(h2::Session::open(stream, spec.strict).await?)))
         }
         (Version::Http2, Some(false)) => {
             let detail = "the target does not speak HTTP/2: its TLS does not offer it (ALPN h2)";

@@ -15,7 +15,7 @@ use super::{
     head::{self, Body, Framing, Head, Scan, Terms},
     redirect::Walk,
     request::{Destination, Headers, Request},
-    session::{self, Outgoing, Speech, Stream},
+    session::{self, HttpConnection, Outgoing, Stream},
 };
 use crate::{
     model::{Answer, Phase, Reason},
@@ -149,11 +149,11 @@ async fn exchange(
     let terms = probe.spec.terms(route.body, After::Close);
     let place = Destination { scheme: route.scheme, endpoint: route.endpoint, ids: None };
     match Box::pin(session::speak(&probe.spec, stream, trace)).await? {
-        Speech::Http1(mut stream) => {
+        HttpConnection::Http1(mut stream) => {
             outgoing.write(probe, place, &mut trace.buffer);
             over_http1(&mut stream, terms, sink, trace).await
         }
-        Speech::Http2(mut session) => {
+        HttpConnection::Http2(mut session) => {
             let fields = request.fields(place).map_err(|error| {
                 Fault::ours(format!("the request cannot be sent over HTTP/2: {error}"))
             })?;

@@ -120,13 +120,13 @@ pub(in crate::probe) struct Names {
 /// The last known addresses of names.
 #[derive(Debug, Default)]
 struct Good {
-    kept: HashMap<Question, Kept>,
+    kept: HashMap<Question, LastAnswer>,
     swept: Option<Instant>,
 }
 
 /// The last answer to a question.
 #[derive(Debug)]
-struct Kept {
+struct LastAnswer {
     /// The addresses, or why there certainly are none.
     answer: Result<Vec<IpAddr>, Miss>,
     since: Instant,
@@ -249,7 +249,7 @@ impl Names {
     }
 }
 
-impl Kept {
+impl LastAnswer {
     fn is_usable(&self) -> bool {
         self.since.elapsed() <= if self.is_unused { UNUSED_FOR } else { GOOD_FOR }
     }
@@ -258,7 +258,7 @@ impl Kept {
 impl Good {
     fn remember(&mut self, question: &Question, found: &Found, is_unused: bool) {
         // An incomplete answer does not replace known addresses that are still usable.
-        let is_recent = |kept: &Kept| kept.answer.is_ok() && kept.since.elapsed() <= GOOD_FOR;
+        let is_recent = |kept: &LastAnswer| kept.answer.is_ok() && kept.since.elapsed() <= GOOD_FOR;
         if !found.is_whole && self.kept.get(question).is_some_and(is_recent) {
             return;
         }
@@ -285,7 +285,7 @@ impl Good {
 
     fn keep(&mut self, question: &Question, answer: Result<Vec<IpAddr>, Miss>, is_unused: bool) {
         let now = Instant::now();
-        let new = Kept { answer, since: now, is_unused };
+        let new = LastAnswer { answer, since: now, is_unused };
         if let Some(kept) = self.kept.get_mut(question) {
             *kept = new;
             return;

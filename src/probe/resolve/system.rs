@@ -52,7 +52,7 @@ pub(super) struct System {
 struct Leader {
     under_way: Arc<UnderWay>,
     name: ArcStr,
-    told: watch::Sender<Option<Found>>,
+    published: watch::Sender<Option<Found>>,
 }
 
 impl Drop for Leader {
@@ -86,13 +86,14 @@ impl System {
     /// The addresses of a name, according to the system.
     pub(super) async fn find(&self, name: &ArcStr) -> Found {
         loop {
-            let (leader, mut told) = self.join(name);
+            let (leader, mut published) = self.join(name);
             let is_leader = leader.is_some();
             if let Some(leader) = leader {
                 self.begin(leader).await?;
             }
-            let told = told.wait_for(Option::is_some).await.ok().and_then(|found| found.clone());
-            match told {
+            let published =
+                published.wait_for(Option::is_some).await.ok().and_then(|found| found.clone());
+            match published {
                 Some(found) => return found,
                 None if is_leader => return Err(ours(name, "the lookup was aborted")),
                 // Whoever was to start the lookup has given up, so try again.
@@ -105,13 +106,13 @@ impl System {
     /// start it.
     fn join(&self, name: &ArcStr) -> (Option<Leader>, watch::Receiver<Option<Found>>) {
         let mut under_way = lock(&self.under_way);
-        if let Some(told) = under_way.get(name) {
-            return (None, told.clone());
+        if let Some(published) = under_way.get(name) {
+            return (None, published.clone());
         }
-        let (told, waits) = watch::channel(None);
+        let (published, waits) = watch::channel(None);
         under_way.insert(name.clone(), waits.clone());
         let (under_way, name) = (Arc::clone(&self.under_way), name.clone());
-        (Some(Leader { under_way, name, told }), waits)
+        (Some(Leader { under_way, name, published }), waits)
     }
 
     /// Like [`Self::find`], but fails if addresses may be missing.
@@ -135,7 +136,7 @@ impl System {
         let asking = self.asking;
         drop(task::spawn_blocking(move || {
             let found = judge(&leader.name, asking(&leader.name));
-            leader.told.send_replace(Some(found));
+            leader.published.send_replace(Some(found));
             drop((leader, place, share));
         }));
         Ok(())

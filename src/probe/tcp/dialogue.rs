@@ -86,7 +86,7 @@ impl Dialogue {
     }
 
     /// Whether the last step expects a response, which shows that everything sent has arrived.
-    pub(super) fn ends_heard(&self) -> bool {
+    pub(super) fn ends_with_answer(&self) -> bool {
         self.0.last().is_none_or(Step::listens)
     }
 
@@ -110,10 +110,10 @@ impl Dialogue {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let mut heard = 0;
+        let mut received = 0;
         for (number, step) in (0..).zip(&self.0) {
             trace.step = number;
-            trace.buffer.drain(..heard);
+            trace.buffer.drain(..received);
             if let Some(bytes) = &step.send {
                 stream
                     .write_all(bytes.as_slice())
@@ -121,7 +121,7 @@ impl Dialogue {
                     .map_err(|error| Fault::exchange(&error))?;
                 stream.flush().await.map_err(|error| Fault::exchange(&error))?;
             }
-            heard = if step.listens() { hear(step, stream, trace).await? } else { 0 };
+            received = if step.listens() { hear(step, stream, trace).await? } else { 0 };
         }
         Ok(())
     }

@@ -25,7 +25,7 @@ use super::spawn;
 
 /// How a query arrived.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::probe) enum Way {
+pub(in crate::probe) enum Arrival {
     Udp,
     Tcp,
 }
@@ -48,19 +48,19 @@ impl Resolver {
     /// queries from zero.
     pub(in crate::probe) async fn start<S>(script: S) -> Self
     where
-        S: Fn(&Message, Way, usize) -> Vec<Vec<u8>> + Send + Sync + 'static,
+        S: Fn(&Message, Arrival, usize) -> Vec<Vec<u8>> + Send + Sync + 'static,
     {
         let (script, asked) = (Arc::new(script), Arc::new(AtomicUsize::new(0)));
         let (udp, tcp) = bind().await;
         let address = udp.local_addr().unwrap();
-        let counted = |way: Way| {
+        let counted = |way: Arrival| {
             let (script, asked) = (Arc::clone(&script), Arc::clone(&asked));
             move |bytes: &[u8]| {
                 let question = Message::from_vec(bytes).unwrap();
                 script(&question, way, asked.fetch_add(1, Relaxed))
             }
         };
-        let (by_udp, by_tcp) = (counted(Way::Udp), counted(Way::Tcp));
+        let (by_udp, by_tcp) = (counted(Arrival::Udp), counted(Arrival::Tcp));
         let udp = spawn(async move {
             let mut buffer = [0; 1500];
             while let Ok((read, from)) = udp.recv_from(&mut buffer).await {

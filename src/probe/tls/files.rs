@@ -45,9 +45,9 @@ impl<T: PartialEq> PartialEq for Files<T> {
 }
 
 /// The files that are in use, by their paths.
-pub(super) struct Shared<T>(Mutex<BTreeMap<Vec<PathBuf>, Weak<Watched<T>>>>);
+pub(super) struct FilesInUse<T>(Mutex<BTreeMap<Vec<PathBuf>, Weak<Watched<T>>>>);
 
-impl<T: PartialEq> Shared<T> {
+impl<T: PartialEq> FilesInUse<T> {
     pub(super) const fn new() -> Self {
         Self(Mutex::new(BTreeMap::new()))
     }

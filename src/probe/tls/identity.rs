@@ -12,7 +12,7 @@ use super::{
     PrepareError, Spec,
     defaults::default_provider,
     facts,
-    files::{Files, Shared},
+    files::{Files, FilesInUse},
 };
 use crate::net::pem::parse_certificates;
 
@@ -39,13 +39,13 @@ impl PartialEq for Identity {
 impl Identity {
     /// Reads the files, if they are configured.
     pub(super) fn of(spec: &Spec) -> Result<Option<Files<Self>>, PrepareError> {
-        static SHARED: Shared<Identity> = Shared::new();
+        static IN_USE: FilesInUse<Identity> = FilesInUse::new();
         let (cert, key) = match (&spec.cert_file, &spec.key_file) {
             (Some(cert), Some(key)) => (cert.clone(), key.clone()),
             (None, None) => return Ok(None),
             (Some(_), None) | (None, Some(_)) => return Err(PrepareError::Pair),
         };
-        SHARED.read(vec![cert.clone(), key.clone()], move || Self::read(&cert, &key)).map(Some)
+        IN_USE.read(vec![cert.clone(), key.clone()], move || Self::read(&cert, &key)).map(Some)
     }
 
     fn read(path: &Path, key_path: &Path) -> Result<Self, PrepareError> {

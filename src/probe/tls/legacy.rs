@@ -75,9 +75,9 @@ struct Findings {
 }
 
 #[derive(Clone, Default)]
-struct Shared(Arc<Mutex<Findings>>);
+struct SharedFindings(Arc<Mutex<Findings>>);
 
-impl Shared {
+impl SharedFindings {
     fn lock(&self) -> MutexGuard<'_, Findings> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -88,7 +88,7 @@ pub(super) async fn connect(terms: Terms, opening: Opening) -> io::Result<Stream
     let Opening { stream: socket, request } = opening;
     // The library writes each message by itself.
     drop(socket.set_nodelay(true));
-    let shared = Shared::default();
+    let shared = SharedFindings::default();
     let config = terms.config()?.build()?;
     let connector = TlsConnector::new(Start { config, shared: shared.clone() });
     // No name is sent for an address.
@@ -207,7 +207,7 @@ impl WallClock for At {
 #[derive(Clone)]
 struct Start {
     config: Config,
-    shared: Shared,
+    shared: SharedFindings,
 }
 
 impl Builder for Start {
@@ -223,7 +223,7 @@ impl Builder for Start {
 pub(super) struct Steered {
     connection: Connection,
     /// `None` once it has.
-    shared: Option<Shared>,
+    shared: Option<SharedFindings>,
 }
 
 impl AsRef<Connection> for Steered {
@@ -250,7 +250,7 @@ pub(super) struct Tap {
     socket: TcpStream,
     held: BytesMut,
     /// `None` once the flight is complete.
-    waiting: Option<Box<(Flight, Terms, Shared)>>,
+    waiting: Option<Box<(Flight, Terms, SharedFindings)>>,
 }
 
 impl Tap {

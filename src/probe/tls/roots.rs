@@ -16,7 +16,7 @@ use rustls::{
 
 use super::{
     PrepareError, facts,
-    files::{Files, Shared},
+    files::{Files, FilesInUse},
     identity,
 };
 use crate::{
@@ -40,9 +40,9 @@ impl PartialEq for Roots {
 impl Roots {
     /// Those in a PEM file.
     pub(super) fn of_file(path: &Path) -> Result<Files<Self>, PrepareError> {
-        static SHARED: Shared<Roots> = Shared::new();
+        static IN_USE: FilesInUse<Roots> = FilesInUse::new();
         let path = path.to_owned();
-        SHARED.read(vec![path.clone()], move || Self::of_pem(&path, &super::read_file(&path)?))
+        IN_USE.read(vec![path.clone()], move || Self::of_pem(&path, &super::read_file(&path)?))
     }
 
     /// Those in a PEM text, which errors call `path`.

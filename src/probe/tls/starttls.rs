@@ -77,7 +77,7 @@ impl Starttls {
         trace.enter(Phase::Exchange);
         // Otherwise a handshake right after our last message waits for its acknowledgement.
         stream.set_nodelay(true).map_err(|error| Fault::connect(&error))?;
-        let mut dialogue = Dialogue { stream, trace, heard: Vec::new(), used: 0 };
+        let mut dialogue = Dialogue { stream, trace, received: Vec::new(), used: 0 };
         match self {
             Self::Smtp => text::smtp(&mut dialogue).await,
             Self::Imap => text::imap(&mut dialogue).await,
@@ -96,7 +96,7 @@ struct Dialogue<'a> {
     stream: &'a mut TcpStream,
     trace: &'a mut Trace,
     /// Everything that the target has sent.
-    heard: Vec<u8>,
+    received: Vec<u8>,
     /// How much of it has been consumed.
     used: usize,
 }
@@ -110,14 +110,14 @@ impl Dialogue<'_> {
     async fn line(&mut self) -> Result<String, Fault> {
         let mut seen = self.used;
         loop {
-            if let Some(at) = self.heard[seen..].iter().position(|byte| *byte == b'\n') {
-                let line = &self.heard[self.used..seen + at];
+            if let Some(at) = self.received[seen..].iter().position(|byte| *byte == b'\n') {
+                let line = &self.received[self.used..seen + at];
                 let line = line.strip_suffix(b"\r").unwrap_or(line);
                 let line = String::from_utf8_lossy(line).into_owned();
                 self.used = seen + at + 1;
                 return Ok(line);
             }
-            seen = self.heard.len();
+            seen = self.received.len();
             self.hear().await?;
         }
     }
@@ -128,21 +128,21 @@ impl Dialogue<'_> {
         if end > MAX_BYTES {
             return Err(too_long());
         }
-        while self.heard.len() < end {
+        while self.received.len() < end {
             self.hear().await?;
         }
-        let bytes = self.heard[self.used..end].to_vec();
+        let bytes = self.received[self.used..end].to_vec();
         self.used = end;
         Ok(bytes)
     }
 
     async fn hear(&mut self) -> Result<(), Fault> {
-        if self.heard.len() >= MAX_BYTES {
+        if self.received.len() >= MAX_BYTES {
             return Err(too_long());
         }
         let read = self.trace.fill(self.stream).await?;
         // The trace's buffer is for the response, which is still to come.
-        self.heard.append(&mut self.trace.buffer);
+        self.received.append(&mut self.trace.buffer);
         if read == 0 {
             let detail = "the target closed the connection before the TLS handshake";
             return Err(Fault::new(Reason::ConnectionReset, detail));
@@ -152,10 +152,10 @@ impl Dialogue<'_> {
 
     /// Checks that nothing came after the consent.
     fn end(&self) -> Result<(), Fault> {
-        if self.used == self.heard.len() {
+        if self.used == self.received.len() {
             return Ok(());
         }
-        let rest = printable(&self.heard[self.used..], SHOWN);
+        let rest = printable(&self.received[self.used..], SHOWN);
         Err(protocol(format!("unexpected plain text after TLS was accepted: \"{rest}\"")))
     }
 }

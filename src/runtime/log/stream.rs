@@ -212,21 +212,21 @@ struct Sink(broadcast::Sender<Line>);
 
 /// Writes a single line of this level.
 #[derive(Debug)]
-struct Way<'a>(&'a broadcast::Sender<Line>, Level);
+struct LineWriter<'a>(&'a broadcast::Sender<Line>, Level);
 
 impl<'a> MakeWriter<'a> for Sink {
-    type Writer = Way<'a>;
+    type Writer = LineWriter<'a>;
 
-    fn make_writer(&'a self) -> Way<'a> {
-        Way(&self.0, Level::ERROR)
+    fn make_writer(&'a self) -> LineWriter<'a> {
+        LineWriter(&self.0, Level::ERROR)
     }
 
-    fn make_writer_for(&'a self, event: &Metadata<'_>) -> Way<'a> {
-        Way(&self.0, *event.level())
+    fn make_writer_for(&'a self, event: &Metadata<'_>) -> LineWriter<'a> {
+        LineWriter(&self.0, *event.level())
     }
 }
 
-impl io::Write for Way<'_> {
+impl io::Write for LineWriter<'_> {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         // There may be no listeners any more.
         drop(self.0.send((self.1, Bytes::copy_from_slice(line))));

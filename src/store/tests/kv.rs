@@ -40,7 +40,7 @@ enum Op {
 type Answer = Option<bool>;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Held {
+struct StoredPair {
     value: u8,
     session: &'static str,
     lock_index: u64,
@@ -50,7 +50,7 @@ struct Held {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Model {
-    pairs: BTreeMap<&'static str, Held>,
+    pairs: BTreeMap<&'static str, StoredPair>,
     /// With what becomes of their locks, and whether these are delayed.
     sessions: BTreeMap<&'static str, (Behavior, bool)>,
     delayed: BTreeSet<&'static str>,
@@ -63,7 +63,7 @@ impl Model {
 
     /// Puts a value, with the lock as it is to be.
     fn put(&mut self, next: u64, key: &'static str, value: u8, lock: Option<(&'static str, u64)>) {
-        let new = Held { value, session: "", lock_index: 0, create: next, modify: next };
+        let new = StoredPair { value, session: "", lock_index: 0, create: next, modify: next };
         let before = self.pairs.get(key).cloned();
         let mut held = before.clone().unwrap_or_else(|| new.clone());
         held.value = value;
@@ -179,7 +179,7 @@ fn apply(tx: &mut Tx<'_>, op: &Op) -> Answer {
 fn shown(tables: &Tables) -> Model {
     let known = |names: &[&'static str], name: &str| *names.iter().find(|n| **n == name).unwrap();
     let pairs = tables.pairs("").map(|pair| {
-        let held = Held {
+        let held = StoredPair {
             value: pair.value[0],
             session: known(SESSIONS, &pair.session),
             lock_index: pair.lock_index,
@@ -233,7 +233,7 @@ proptest! {
             prop_assert_eq!(&shown(&tables), &model, "{:?}", op);
             for id in SESSIONS.iter().filter(|id| !id.is_empty()) {
                 let held = tables.held_by(id).map(|pair| &*pair.key).collect::<Vec<_>>();
-                let holds = |held: &Held| held.session == *id;
+                let holds = |held: &StoredPair| held.session == *id;
                 let holding = model.pairs.iter().filter(|(_, held)| holds(held));
                 prop_assert_eq!(held, holding.map(|(key, _)| *key).collect::<Vec<_>>());
             }

@@ -21,7 +21,7 @@ pub(super) struct Suffered {
 /// Probes as the network does, and looks at what the probe has kept.
 pub(super) async fn suffer(spec: Value, server: &Server, timeout: Duration) -> Suffered {
     let probe = Probe::prepare(&testing::spec(spec)).unwrap();
-    let kept = Kept::default();
+    let kept = IdleConnection::default();
     let permits = Permits::new(1);
     let kept = probe.spec.keep_alive.then_some((&kept, &permits));
     let mut trace = Trace::new(timeout, Arc::default());

@@ -20,7 +20,7 @@ use crate::{
         http,
         testing::{
             PATIENCE, SLACK, Server,
-            dns::{Resolver, Way, addresses, alias, code, data, name, with},
+            dns::{Arrival, Resolver, addresses, alias, code, data, name, with},
             spec, target_dialing, verdict,
         },
     },
@@ -105,7 +105,7 @@ async fn of_many_addresses_those_that_are_denied_are_left_out() {
 /// Asks about `shop.example` by a resolver that follows this script.
 async fn asked<S>(script: S) -> Observation
 where
-    S: Fn(&Message, Way, usize) -> Vec<Vec<u8>> + Send + Sync + 'static,
+    S: Fn(&Message, Arrival, usize) -> Vec<Vec<u8>> + Send + Sync + 'static,
 {
     let server = Server::answering("HTTP/1.1 200 OK\r\n\r\n").await;
     let resolver = Resolver::start(script).await;
@@ -151,7 +151,7 @@ async fn an_answer_that_was_cut_off_is_asked_for_by_tcp() {
             (0..1000).map(|n| format!("127.9.{}.{}", n / 256, n % 256)).collect();
         ips[15] = "127.0.0.1".to_owned();
         let mut answer = addresses(question, ips.iter().map(String::as_str));
-        if way == Way::Udp {
+        if way == Arrival::Udp {
             answer.metadata.truncation = true;
             answer.answers.clear();
         }
@@ -176,7 +176,7 @@ async fn an_answer_that_ends_inside_a_record_is_asked_for_by_tcp() {
     for (is_flagged, length) in [(true, 512), (false, 4000), (true, 12)] {
         let seen = asked(move |question, way, _| {
             let mut answer = addresses(question, std::iter::repeat_n("127.0.0.1", 200));
-            if way == Way::Tcp {
+            if way == Arrival::Tcp {
                 return vec![answer.to_vec().unwrap()];
             }
             if length == 12 {

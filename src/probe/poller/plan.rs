@@ -6,7 +6,7 @@ use crate::probe::{Close, Host, Kind, Target, http, trace::Trace};
 
 /// Where and how a probe connects.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Way {
+pub(super) struct ConnectPlan {
     pub(super) address: SocketAddr,
     pub(super) close: Close,
     pub(super) is_kept: bool,
@@ -14,7 +14,7 @@ pub(super) struct Way {
 
 impl Target {
     /// How to connect, if probes of this target are plain.
-    pub(super) fn plain_way(&self) -> Option<Way> {
+    pub(super) fn connect_plan(&self) -> Option<ConnectPlan> {
         let (close, is_kept) = if let Kind::Http(probe) = &self.probe.0 {
             let http::Spec { close, keep_alive, .. } = *probe.spec();
             // A reset of a kept connection would show up as an error in the target's log.
@@ -33,14 +33,14 @@ impl Target {
                 let address = SocketAddr::new(ip, endpoint.port);
                 let tls = self.over_http().and_then(http::Probe::tls);
                 let is_legacy = tls.is_some_and(|tls| tls.is_legacy(address));
-                (!is_legacy).then_some(Way { address, close, is_kept })
+                (!is_legacy).then_some(ConnectPlan { address, close, is_kept })
             }
             Host::Name(_) => None,
         }
     }
 }
 
-impl Way {
+impl ConnectPlan {
     /// Whether its socket can be used again. The kernel does not forget that an IPv6 socket was
     /// connected to an IPv4 address.
     pub(super) fn is_usual(&self, trace: &Trace) -> bool {
