@@ -118,13 +118,12 @@ impl Monitor {
             }
             return;
         }
-        check.slot.judged(machine);
+        check.judged(machine);
         // The status of a shared check changes when the daemons agree, and is reported then.
         let at = (change.is_some() && !check.slot.is_shared()).then(clock::now);
         if let Some(at) = at {
             check.slot.changed(at);
         }
-        check.count_time();
         if verdict == Verdict::Critical && agrees && machine.streak().successes() > 0 {
             self.check_table.dirty().recovered(&check.key());
         }
@@ -172,8 +171,7 @@ impl Monitor {
         let mut recording = self.check_table.recent().begin();
         let copied = check.slot.read();
         check.continue_from(before);
-        check.slot.judged(machine);
-        check.count_time();
+        check.judged(machine);
         let was_wavering =
             Machine::restore(copied.verdict, copied.streak, Maintenance::Off).is_wavering();
         let now = check.slot.read();
@@ -205,8 +203,7 @@ impl Monitor {
         self.offer(check, || Entry::new(check, clock::now(), Duration::ZERO, input));
         let change =
             if keeps_verdict { machine.maintain(maintenance) } else { machine.reinstate() };
-        check.slot.judged(machine);
-        check.count_time();
+        check.judged(machine);
         if machine.verdict() != verdict {
             // An outage that is found now is not detected late.
             check.slot.hinted(clock::now());

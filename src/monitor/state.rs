@@ -200,6 +200,14 @@ impl State {
         }
     }
 
+    fn judged(&mut self, machine: &Machine) {
+        if is_flip(self.verdict, machine.verdict()) {
+            self.flips = self.flips.saturating_add(1);
+        }
+        (self.status, self.verdict) = (machine.status(), machine.verdict());
+        (self.streak, self.gap) = (machine.streak().signed(), machine.streak().gap());
+    }
+
     /// Returns whether the detail was another before.
     fn tell(&mut self, detail: Option<&str>) -> bool {
         let is_other = self.detail.as_deref() != detail;
@@ -363,12 +371,7 @@ impl CheckState {
 
     /// Records the judge's state after a result.
     pub fn judged(&self, machine: &Machine) {
-        let mut state = self.state();
-        if is_flip(state.verdict, machine.verdict()) {
-            state.flips = state.flips.saturating_add(1);
-        }
-        (state.status, state.verdict) = (machine.status(), machine.verdict());
-        (state.streak, state.gap) = (machine.streak().signed(), machine.streak().gap());
+        self.state().judged(machine);
     }
 
     /// Returns how often the check has turned critical or recovered since the last call.

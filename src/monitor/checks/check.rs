@@ -12,6 +12,7 @@ use arcstr::ArcStr;
 
 use super::{CheckSpec, Class, Definition, Instance};
 use crate::{
+    judge::Machine,
     model::{
         CheckKey, InstanceId, ServiceName,
         compact::{Blanks, Interner, Pairs, Template},
@@ -159,10 +160,18 @@ impl Check {
     /// Has the class count the time from now on according to the state. Call it after each change of
     /// the last result, of maintenance and of staleness.
     pub(crate) fn count_time(&self) {
+        self.slot.count_time(&self.class.slot.time, self.sampled_time());
+    }
+
+    /// Records the judge's state, and counts the time accordingly.
+    pub(in crate::monitor) fn judged(&self, machine: &Machine) {
+        self.slot.judged_and_count_time(machine, &self.class.slot.time, || self.sampled_time());
+    }
+
+    /// The time that one result stands for.
+    fn sampled_time(&self) -> Duration {
         // A pushed result is no sample: it holds exactly until the next.
-        let interval =
-            if self.is_pushed() { Duration::ZERO } else { self.definition.schedule.interval };
-        self.slot.count_time(&self.class.slot.time, interval);
+        if self.is_pushed() { Duration::ZERO } else { self.definition.schedule.interval }
     }
 
     /// Whether this check's results also count for the other, which replaces it. Those that are

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use super::{CheckState, Rare, State};
 use crate::{
-    judge::Streak,
+    judge::{Machine, Streak},
     model::{Outcome, Status, clock::Timestamp},
 };
 
@@ -102,6 +102,31 @@ impl TimeCounter {
 }
 
 impl State {
+    #[inline]
+    fn count_time(&mut self, counter: &TimeCounter, interval: impl FnOnce() -> Duration) {
+        let to = self.counts_as();
+        if self.counted != to && self.counted != Counted::Removed {
+            self.count_as(to, counter, interval());
+        }
+    }
+
+    fn count_as(&mut self, to: Counted, counter: &TimeCounter, interval: Duration) {
+        let from = self.counted;
+        let (rare, started) = (self.rare(), self.last_started.get());
+        let ended = started.after(Duration::from_nanos(self.last_nanos));
+        let most = interval.min(MOST_EXTENSION);
+        let (failing_until, extension) = if (from, to) == (Counted::Well, Counted::Failing) {
+            (ended.after(started.since(rare.last_sign).min(most)), Duration::ZERO)
+        } else if (from, to) == (Counted::Failing, Counted::Well) {
+            (Timestamp::default(), rare.failing_until.since(ended).min(most))
+        } else {
+            (Timestamp::default(), Duration::ZERO)
+        };
+        self.set_rare(Rare { failing_until, ..rare });
+        self.counted = to;
+        counter.shift(from, to, extension);
+    }
+
     fn counts_as(&self) -> Counted {
         let is_inconclusive = matches!(self.outcome, Some(Outcome::Inconclusive(_)));
         // Results from before a gap, such as maintenance, say nothing about the time after it.
@@ -124,24 +149,19 @@ impl CheckState {
     /// short, a target that fails every third request would read 1 %. So a failure counts at least as
     /// long as the target had not been heard from before it, up to `interval`.
     pub(in crate::monitor) fn count_time(&self, counter: &TimeCounter, interval: Duration) {
-        let state = &mut *self.state();
-        let (from, to) = (state.counted, state.counts_as());
-        if from == to || from == Counted::Removed {
-            return;
-        }
-        let (rare, started) = (state.rare(), state.last_started.get());
-        let ended = started.after(Duration::from_nanos(state.last_nanos));
-        let most = interval.min(MOST_EXTENSION);
-        let (failing_until, extension) = if (from, to) == (Counted::Well, Counted::Failing) {
-            (ended.after(started.since(rare.last_sign).min(most)), Duration::ZERO)
-        } else if (from, to) == (Counted::Failing, Counted::Well) {
-            (Timestamp::default(), rare.failing_until.since(ended).min(most))
-        } else {
-            (Timestamp::default(), Duration::ZERO)
-        };
-        state.set_rare(Rare { failing_until, ..rare });
-        state.counted = to;
-        counter.shift(from, to, extension);
+        self.state().count_time(counter, || interval);
+    }
+
+    /// [`Self::judged`] and [`Self::count_time`] under one lock, since every probe needs both.
+    pub(in crate::monitor) fn judged_and_count_time(
+        &self,
+        machine: &Machine,
+        counter: &TimeCounter,
+        interval: impl FnOnce() -> Duration,
+    ) {
+        let mut state = self.state();
+        state.judged(machine);
+        state.count_time(counter, interval);
     }
 
     /// Ends the counting for good.
