@@ -17,6 +17,7 @@ pub(crate) mod kubernetes;
 pub(crate) mod outbound;
 pub(crate) mod process;
 mod protobuf;
+mod registry;
 mod self_health;
 pub(crate) mod shared;
 pub mod text;

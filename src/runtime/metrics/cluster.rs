@@ -2,10 +2,7 @@
 
 use prometheus::{IntCounter, IntGauge, IntGaugeVec};
 
-use super::{
-    Daemon, catalogue,
-    daemon::{add, opts},
-};
+use super::{Daemon, catalogue, set_count};
 
 /// Clones share the same values.
 #[derive(Debug, Clone)]
@@ -22,28 +19,21 @@ pub(crate) struct Cluster {
 impl Cluster {
     /// Adds the families to those of a daemon, which must not have them yet.
     pub(crate) fn register(daemon: &Daemon) -> Self {
-        Self::try_register(daemon).expect("the catalogue's names are valid and unique")
-    }
-
-    fn try_register(daemon: &Daemon) -> prometheus::Result<Self> {
-        let registry = &daemon.registry;
-        let gauge = |family| add(registry, IntGauge::with_opts(opts(family)));
-        let counter = |family| add(registry, IntCounter::with_opts(opts(family)));
-        let members = &catalogue::CLUSTER_MEMBERS;
-        Ok(Self {
-            joined: gauge(&catalogue::CLUSTER_JOINED)?,
-            joins: counter(&catalogue::CLUSTER_JOINS)?,
-            stale: gauge(&catalogue::CLUSTER_CATALOG_STALE)?,
-            etcd_full: gauge(&catalogue::CLUSTER_ETCD_FULL)?,
-            pending: gauge(&catalogue::CLUSTER_SYNC_PENDING)?,
-            sync_errors: counter(&catalogue::CLUSTER_SYNC_ERRORS)?,
-            members: add(registry, IntGaugeVec::new(opts(members), members.labels))?,
-        })
+        let r = &daemon.registry;
+        Self {
+            joined: r.gauge(&catalogue::CLUSTER_JOINED),
+            joins: r.counter(&catalogue::CLUSTER_JOINS),
+            stale: r.gauge(&catalogue::CLUSTER_CATALOG_STALE),
+            etcd_full: r.gauge(&catalogue::CLUSTER_ETCD_FULL),
+            pending: r.gauge(&catalogue::CLUSTER_SYNC_PENDING),
+            sync_errors: r.counter(&catalogue::CLUSTER_SYNC_ERRORS),
+            members: r.gauges(&catalogue::CLUSTER_MEMBERS),
+        }
     }
 
     pub(crate) fn set_members(&self, alive: usize, failed: usize) {
         for (state, count) in [("alive", alive), ("failed", failed)] {
-            self.members.with_label_values(&[state]).set(count.try_into().unwrap_or(i64::MAX));
+            set_count(&self.members.with_label_values(&[state]), count);
         }
     }
 }

@@ -7,8 +7,7 @@
 use std::time::Duration;
 
 use prometheus::{
-    Gauge, GaugeVec, Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge,
-    IntGaugeVec, Opts, Registry, core::Collector,
+    Gauge, GaugeVec, Histogram, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec,
 };
 
 use crate::{
@@ -19,12 +18,7 @@ use crate::{
     probe::Protocol,
 };
 
-use super::{
-    catalogue::{self, Family},
-    process,
-    self_health::SelfHealthMetrics,
-    text::Writer,
-};
+use super::{catalogue, process, registry::Registry, self_health::SelfHealthMetrics, text::Writer};
 
 /// Fine-grained around the usual ticks, to show delays beyond those that the tick itself causes.
 const LAG_BUCKETS: [f64; 18] = [
@@ -146,28 +140,6 @@ pub struct Daemon {
     pub series_dropped: IntCounterVec,
 }
 
-pub(super) fn opts(family: &Family) -> Opts {
-    Opts::new(family.name, family.help)
-}
-
-pub(super) fn buckets(family: &Family, bounds: &[f64]) -> HistogramOpts {
-    HistogramOpts::new(family.name, family.help).buckets(bounds.to_vec())
-}
-
-/// Registers a collector that was created from the catalogue.
-pub(super) fn add<C: Collector + Clone + 'static>(
-    registry: &Registry,
-    made: prometheus::Result<C>,
-) -> prometheus::Result<C> {
-    let collector = made?;
-    registry.register(Box::new(collector.clone()))?;
-    Ok(collector)
-}
-
-pub(super) fn counters(registry: &Registry, family: &Family) -> prometheus::Result<IntCounterVec> {
-    add(registry, IntCounterVec::new(opts(family), family.labels))
-}
-
 impl Daemon {
     /// Creates all families with a value of zero.
     ///
@@ -175,80 +147,62 @@ impl Daemon {
     /// If the catalogue contains a duplicate or invalid name, which its tests rule out.
     #[expect(clippy::new_without_default, reason = "this is a registration, not a neutral value")]
     pub fn new() -> Self {
-        Self::try_new(Registry::new()).expect("the catalogue's names are valid and unique")
-    }
-
-    fn try_new(registry: Registry) -> prometheus::Result<Self> {
+        let registry = Registry::default();
         let r = &registry;
-        let gauge = |family| add(r, IntGauge::with_opts(opts(family)));
-        let counter = |family| add(r, IntCounter::with_opts(opts(family)));
-        let skipped = counters(r, &catalogue::SCHEDULER_SKIPPED)?;
-        let extra = counters(r, &catalogue::EXTRA_PROBES)?;
-        let detection = &catalogue::DETECTION;
-        let flying = &catalogue::PROBES_IN_FLIGHT;
-        let flying = add(r, IntGaugeVec::new(opts(flying), flying.labels))?;
+        let skipped = r.counters(&catalogue::SCHEDULER_SKIPPED);
+        let extra = r.counters(&catalogue::EXTRA_PROBES);
+        let flying = r.gauges(&catalogue::PROBES_IN_FLIGHT);
         let in_flight =
             std::array::from_fn(|index| flying.with_label_values(&[Protocol::ALL[index].as_str()]));
         for pushed in Protocol::ALL.iter().filter(|protocol| !protocol.is_probed()) {
-            flying.remove_label_values(&[pushed.as_str()])?;
+            flying.remove_label_values(&[pushed.as_str()]).expect("every protocol has a series");
         }
-        let limit = &catalogue::PROBES_IN_FLIGHT_LIMIT;
-        let limit = add(r, IntGaugeVec::new(opts(limit), limit.labels))?;
-        let last = &catalogue::DISCOVERY_LAST_SUCCESS;
-        let http = &catalogue::HTTP_DURATION;
-        let dns = &catalogue::DNS_DURATION;
-        let held = &catalogue::PUBLISHED_HELD;
-        let build = &catalogue::BUILD_INFO;
-        add(r, IntGaugeVec::new(opts(build), build.labels))?
-            .with_label_values(&crate::runtime::build::LABELS)
-            .set(1);
+        let limit = r.gauges(&catalogue::PROBES_IN_FLIGHT_LIMIT);
+        r.gauges(&catalogue::BUILD_INFO).with_label_values(&crate::runtime::build::LABELS).set(1);
         let made = Self {
-            lag: add(r, Histogram::with_opts(buckets(&catalogue::SCHEDULER_LAG, &LAG_BUCKETS)))?,
+            lag: r.histogram(&catalogue::SCHEDULER_LAG, &LAG_BUCKETS),
             skipped: Skip::ALL.map(|skip| skipped.with_label_values(&[skip.as_str()])),
             extra: std::array::from_fn(|i| extra.with_label_values(&[Extra::ALL[i].as_str()])),
-            detection: add(
-                r,
-                HistogramVec::new(buckets(detection, &DETECTION_BUCKETS), detection.labels),
-            )?,
-            tripwires: gauge(&catalogue::TRIPWIRES)?,
-            tripwire_cuts: counters(r, &catalogue::TRIPWIRE_CUTS)?,
+            detection: r.histograms(&catalogue::DETECTION, &DETECTION_BUCKETS),
+            tripwires: r.gauge(&catalogue::TRIPWIRES),
+            tripwire_cuts: r.counters(&catalogue::TRIPWIRE_CUTS),
             in_flight,
-            transitions: counters(r, &catalogue::EVENTS)?,
-            queue_length: gauge(&catalogue::SCHEDULER_QUEUE)?,
+            transitions: r.counters(&catalogue::EVENTS),
+            queue_length: r.gauge(&catalogue::SCHEDULER_QUEUE),
             in_flight_limit: limit.with_label_values(&["any"]),
-            panics: counter(&catalogue::PROBE_PANICS)?,
-            deregistrations_held: gauge(&catalogue::DEREGISTRATIONS_HELD)?,
-            published_held: add(r, IntGaugeVec::new(opts(held), held.labels))?,
-            guard_active: gauge(&catalogue::GUARD_ACTIVE)?,
-            guard_holds: counters(r, &catalogue::GUARD_HOLDS)?,
-            checks_flapping: gauge(&catalogue::CHECKS_FLAPPING)?,
-            checks_stale: gauge(&catalogue::CHECKS_STALE)?,
-            registration_conflicts: counter(&catalogue::REGISTRATION_CONFLICTS)?,
-            sessions_expired: counter(&catalogue::SESSIONS_EXPIRED)?,
-            heartbeats: counter(&catalogue::HEARTBEATS)?,
-            heartbeats_missed: counter(&catalogue::HEARTBEATS_MISSED)?,
-            blocking_queries: gauge(&catalogue::BLOCKING_QUERIES)?,
-            blocking_queries_limit: gauge(&catalogue::BLOCKING_QUERIES_LIMIT)?,
-            blocking_queries_refused: counters(r, &catalogue::BLOCKING_QUERIES_REFUSED)?,
-            connections_refused: counter(&catalogue::CONNECTIONS_REFUSED)?,
-            requests_refused: counters(r, &catalogue::REQUESTS_REFUSED)?,
-            discovery_refreshes: counters(r, &catalogue::DISCOVERY_REFRESHES)?,
-            discovery_last_success: add(r, GaugeVec::new(opts(last), last.labels))?,
-            registrations: counters(r, &catalogue::REGISTRATIONS)?,
-            reload_successful: gauge(&catalogue::CONFIG_RELOAD_SUCCESSFUL)?,
-            reload_time: add(r, Gauge::with_opts(opts(&catalogue::CONFIG_RELOAD_TIME)))?,
-            state_saves: counters(r, &catalogue::STATE_SAVES)?,
-            http_requests: counters(r, &catalogue::HTTP_REQUESTS)?,
-            http_duration: add(r, HistogramVec::new(buckets(http, &HTTP_BUCKETS), http.labels))?,
-            dns_requests: counters(r, &catalogue::DNS_REQUESTS)?,
-            dns_duration: add(r, HistogramVec::new(buckets(dns, &DNS_BUCKETS), dns.labels))?,
-            doubt: SelfHealthMetrics::try_new(r)?,
-            series_dropped: counters(r, &catalogue::SERIES_DROPPED)?,
+            panics: r.counter(&catalogue::PROBE_PANICS),
+            deregistrations_held: r.gauge(&catalogue::DEREGISTRATIONS_HELD),
+            published_held: r.gauges(&catalogue::PUBLISHED_HELD),
+            guard_active: r.gauge(&catalogue::GUARD_ACTIVE),
+            guard_holds: r.counters(&catalogue::GUARD_HOLDS),
+            checks_flapping: r.gauge(&catalogue::CHECKS_FLAPPING),
+            checks_stale: r.gauge(&catalogue::CHECKS_STALE),
+            registration_conflicts: r.counter(&catalogue::REGISTRATION_CONFLICTS),
+            sessions_expired: r.counter(&catalogue::SESSIONS_EXPIRED),
+            heartbeats: r.counter(&catalogue::HEARTBEATS),
+            heartbeats_missed: r.counter(&catalogue::HEARTBEATS_MISSED),
+            blocking_queries: r.gauge(&catalogue::BLOCKING_QUERIES),
+            blocking_queries_limit: r.gauge(&catalogue::BLOCKING_QUERIES_LIMIT),
+            blocking_queries_refused: r.counters(&catalogue::BLOCKING_QUERIES_REFUSED),
+            connections_refused: r.counter(&catalogue::CONNECTIONS_REFUSED),
+            requests_refused: r.counters(&catalogue::REQUESTS_REFUSED),
+            discovery_refreshes: r.counters(&catalogue::DISCOVERY_REFRESHES),
+            discovery_last_success: r.float_gauges(&catalogue::DISCOVERY_LAST_SUCCESS),
+            registrations: r.counters(&catalogue::REGISTRATIONS),
+            reload_successful: r.gauge(&catalogue::CONFIG_RELOAD_SUCCESSFUL),
+            reload_time: r.float_gauge(&catalogue::CONFIG_RELOAD_TIME),
+            state_saves: r.counters(&catalogue::STATE_SAVES),
+            http_requests: r.counters(&catalogue::HTTP_REQUESTS),
+            http_duration: r.histograms(&catalogue::HTTP_DURATION, &HTTP_BUCKETS),
+            dns_requests: r.counters(&catalogue::DNS_REQUESTS),
+            dns_duration: r.histograms(&catalogue::DNS_DURATION, &DNS_BUCKETS),
+            doubt: SelfHealthMetrics::register(r),
+            series_dropped: r.counters(&catalogue::SERIES_DROPPED),
             registry,
             started: clock::now(),
         };
         made.initialise();
-        Ok(made)
+        made
     }
 
     /// Creates the series for all label values that are known in advance.
@@ -337,7 +291,7 @@ impl Daemon {
 
     /// Writes all families, and those about the process.
     pub fn write(&self, writer: &mut Writer) {
-        writer.gathered(&self.registry.gather());
+        writer.gathered(&self.registry.0.gather());
         process::write(writer, self.started);
     }
 }

@@ -2,11 +2,7 @@
 
 use prometheus::{IntCounterVec, IntGauge, IntGaugeVec};
 
-use super::{
-    Daemon,
-    catalogue::{self, Family},
-    daemon::{add, counters, opts},
-};
+use super::{Daemon, catalogue};
 
 /// Clones share the same values.
 #[derive(Debug, Clone)]
@@ -23,20 +19,15 @@ pub(crate) struct Kubernetes {
 impl Kubernetes {
     /// Adds the families to those of a daemon, which must not have them yet.
     pub(crate) fn register(daemon: &Daemon) -> Self {
-        Self::try_register(daemon).expect("the catalogue's names are valid and unique")
-    }
-
-    fn try_register(daemon: &Daemon) -> prometheus::Result<Self> {
-        let registry = &daemon.registry;
-        let gauges = |family: &Family| add(registry, IntGaugeVec::new(opts(family), family.labels));
-        Ok(Self {
+        let r = &daemon.registry;
+        Self {
             daemon: daemon.clone(),
-            discovery_up: gauges(&catalogue::DISCOVERY_UP)?,
-            pods: gauges(&catalogue::KUBERNETES_PODS)?,
-            agents: add(registry, IntGauge::with_opts(opts(&catalogue::KUBERNETES_AGENTS)))?,
-            invalid_annotations: gauges(&catalogue::KUBERNETES_INVALID_ANNOTATIONS)?,
-            gate_pods: gauges(&catalogue::READINESS_GATE_PODS)?,
-            gate_updates: counters(registry, &catalogue::READINESS_GATE_UPDATES)?,
-        })
+            discovery_up: r.gauges(&catalogue::DISCOVERY_UP),
+            pods: r.gauges(&catalogue::KUBERNETES_PODS),
+            agents: r.gauge(&catalogue::KUBERNETES_AGENTS),
+            invalid_annotations: r.gauges(&catalogue::KUBERNETES_INVALID_ANNOTATIONS),
+            gate_pods: r.gauges(&catalogue::READINESS_GATE_PODS),
+            gate_updates: r.counters(&catalogue::READINESS_GATE_UPDATES),
+        }
     }
 }

@@ -7,11 +7,7 @@ use std::{
 
 use prometheus::{Histogram, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
 
-use super::{
-    Daemon,
-    catalogue::{self, Family},
-    daemon::{add, buckets, counters, opts},
-};
+use super::{Daemon, catalogue};
 
 const LATENCY_BUCKETS: [f64; 7] = [0.01, 0.05, 0.25, 1.0, 2.5, 10.0, 30.0];
 
@@ -55,29 +51,22 @@ pub(crate) struct Notifications {
 impl Outbound {
     /// Adds the families to those of a daemon, which must not have them yet.
     pub(crate) fn register(daemon: &Daemon) -> Self {
-        Self::try_register(daemon).expect("the catalogue's names are valid and unique")
-    }
-
-    fn try_register(daemon: &Daemon) -> prometheus::Result<Self> {
-        let registry = &daemon.registry;
-        let gauges = |family: &Family| add(registry, IntGaugeVec::new(opts(family), family.labels));
-        let latency = &catalogue::NOTIFICATIONS_LATENCY;
-        let latency = HistogramVec::new(buckets(latency, &LATENCY_BUCKETS), latency.labels);
-        Ok(Self {
+        let r = &daemon.registry;
+        Self {
             names: Arc::default(),
-            requests: counters(registry, &catalogue::OUTBOUND_REQUESTS)?,
-            circuit_open: gauges(&catalogue::OUTBOUND_CIRCUIT_OPEN)?,
-            sent: counters(registry, &catalogue::NOTIFICATIONS_SENT)?,
-            errors: counters(registry, &catalogue::NOTIFICATIONS_ERRORS)?,
-            dropped: counters(registry, &catalogue::NOTIFICATIONS_DROPPED)?,
-            latency: add(registry, latency)?,
-            queue_length: gauges(&catalogue::NOTIFICATIONS_QUEUE_LENGTH)?,
-            queue_capacity: gauges(&catalogue::NOTIFICATIONS_QUEUE_CAPACITY)?,
-            spans: counters(registry, &catalogue::TRACE_SPANS)?,
-            alerts: gauges(&catalogue::ALERTS)?,
-            alerts_direct: gauges(&catalogue::ALERTS_DIRECT)?,
-            alert_delivered: gauges(&catalogue::ALERT_DELIVERED)?,
-        })
+            requests: r.counters(&catalogue::OUTBOUND_REQUESTS),
+            circuit_open: r.gauges(&catalogue::OUTBOUND_CIRCUIT_OPEN),
+            sent: r.counters(&catalogue::NOTIFICATIONS_SENT),
+            errors: r.counters(&catalogue::NOTIFICATIONS_ERRORS),
+            dropped: r.counters(&catalogue::NOTIFICATIONS_DROPPED),
+            latency: r.histograms(&catalogue::NOTIFICATIONS_LATENCY, &LATENCY_BUCKETS),
+            queue_length: r.gauges(&catalogue::NOTIFICATIONS_QUEUE_LENGTH),
+            queue_capacity: r.gauges(&catalogue::NOTIFICATIONS_QUEUE_CAPACITY),
+            spans: r.counters(&catalogue::TRACE_SPANS),
+            alerts: r.gauges(&catalogue::ALERTS),
+            alerts_direct: r.gauges(&catalogue::ALERTS_DIRECT),
+            alert_delivered: r.gauges(&catalogue::ALERT_DELIVERED),
+        }
     }
 
     /// The name itself the first time, then with `#2`, `#3` and so on.

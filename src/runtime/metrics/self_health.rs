@@ -2,14 +2,11 @@
 
 use std::time::Duration;
 
-use prometheus::{Histogram, IntCounter, IntGauge, IntGaugeVec, Registry};
+use prometheus::{Histogram, IntCounter, IntGauge};
 
 use crate::judge::self_health::{Reachability, Report, Symptom};
 
-use super::{
-    catalogue,
-    daemon::{add, buckets, counters, opts},
-};
+use super::{catalogue, registry::Registry, set_count};
 
 const CANARY_BUCKETS: [f64; 8] = [0.000_1, 0.000_5, 0.001, 0.005, 0.01, 0.05, 0.1, 0.5];
 
@@ -55,28 +52,23 @@ pub struct SelfHealthMetrics {
 }
 
 impl SelfHealthMetrics {
-    pub(super) fn try_new(r: &Registry) -> prometheus::Result<Self> {
-        let gauge = |family| add(r, IntGauge::with_opts(opts(family)));
-        let gauges =
-            |family: &catalogue::Family| add(r, IntGaugeVec::new(opts(family), family.labels));
-        let symptoms = gauges(&catalogue::SELF_SYMPTOMS)?;
-        let anchors = gauges(&catalogue::ANCHORS)?;
-        let voids = counters(r, &catalogue::PROBE_FAILURES_VOID)?;
-        let canary = buckets(&catalogue::CANARY_DURATION, &CANARY_BUCKETS);
-        let failures = opts(&catalogue::CANARY_FAILURES);
-        Ok(Self {
-            score: gauge(&catalogue::LOCAL_HEALTH_SCORE)?,
-            abstaining: gauge(&catalogue::ABSTAINING)?,
+    pub(super) fn register(r: &Registry) -> Self {
+        let symptoms = r.gauges(&catalogue::SELF_SYMPTOMS);
+        let anchors = r.gauges(&catalogue::ANCHORS);
+        let voids = r.counters(&catalogue::PROBE_FAILURES_VOID);
+        Self {
+            score: r.gauge(&catalogue::LOCAL_HEALTH_SCORE),
+            abstaining: r.gauge(&catalogue::ABSTAINING),
             symptoms: std::array::from_fn(|index| {
                 symptoms.with_label_values(&[Symptom::ALL[index].as_str()])
             }),
             anchors: std::array::from_fn(|index| {
                 anchors.with_label_values(&[Reachability::ALL[index].as_str()])
             }),
-            canary: add(r, Histogram::with_opts(canary))?,
-            canary_failures: add(r, IntCounter::with_opts(failures))?,
+            canary: r.histogram(&catalogue::CANARY_DURATION, &CANARY_BUCKETS),
+            canary_failures: r.counter(&catalogue::CANARY_FAILURES),
             voids: Void::ALL.map(|void| voids.with_label_values(&[void.as_str()])),
-        })
+        }
     }
 
     /// Counts a failure that was declared void.
@@ -107,7 +99,7 @@ impl SelfHealthMetrics {
         }
         for sight in Reachability::ALL {
             let count = report.anchors.iter().filter(|seen| seen.sight == *sight).count();
-            self.anchors[sight.index()].set(i64::try_from(count).unwrap_or(i64::MAX));
+            set_count(&self.anchors[sight.index()], count);
         }
     }
 }

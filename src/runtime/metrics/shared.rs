@@ -8,11 +8,7 @@ use std::{
 use arcstr::ArcStr;
 use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
 
-use super::{
-    Daemon, catalogue,
-    daemon::{add, counters, opts},
-    set_count,
-};
+use super::{Daemon, catalogue, set_count};
 
 /// Numbers of checks by the labels of [`catalogue::QUORUM_DISSENTING`].
 pub(crate) type Dissent = BTreeMap<[ArcStr; 5], usize>;
@@ -34,30 +30,23 @@ pub(crate) struct SharedMetrics {
 impl SharedMetrics {
     /// Adds the families to those of a daemon, which must not have them yet.
     pub(crate) fn register(daemon: &Daemon) -> Self {
-        Self::try_register(daemon).expect("the catalogue's names are valid and unique")
-    }
-
-    fn try_register(daemon: &Daemon) -> prometheus::Result<Self> {
-        let registry = &daemon.registry;
-        let gauge = |family| add(registry, IntGauge::with_opts(opts(family)));
-        let counter = |family| add(registry, IntCounter::with_opts(opts(family)));
-        let writes = counters(registry, &catalogue::SHARED_WRITES)?;
+        let r = &daemon.registry;
+        let writes = r.counters(&catalogue::SHARED_WRITES);
         for result in ["committed", "fenced", "failed"] {
             writes.with_label_values(&[result]);
         }
-        let dissenting = &catalogue::QUORUM_DISSENTING;
-        Ok(Self {
-            slots: gauge(&catalogue::SHARED_SLOTS)?,
-            checks: gauge(&catalogue::SHARED_CHECKS)?,
-            unwritten: gauge(&catalogue::SHARED_UNWRITTEN)?,
-            unprobed: gauge(&catalogue::SHARED_UNPROBED)?,
-            configurations: gauge(&catalogue::SHARED_CONFIGURATIONS)?,
-            adopted: counter(&catalogue::SHARED_ADOPTED)?,
+        Self {
+            slots: r.gauge(&catalogue::SHARED_SLOTS),
+            checks: r.gauge(&catalogue::SHARED_CHECKS),
+            unwritten: r.gauge(&catalogue::SHARED_UNWRITTEN),
+            unprobed: r.gauge(&catalogue::SHARED_UNPROBED),
+            configurations: r.gauge(&catalogue::SHARED_CONFIGURATIONS),
+            adopted: r.counter(&catalogue::SHARED_ADOPTED),
             writes,
-            probes: counter(&catalogue::QUORUM_PROBES)?,
-            dissenting: add(registry, IntGaugeVec::new(opts(dissenting), dissenting.labels))?,
+            probes: r.counter(&catalogue::QUORUM_PROBES),
+            dissenting: r.gauges(&catalogue::QUORUM_DISSENTING),
             shown: Mutex::default(),
-        })
+        }
     }
 
     /// Replaces all series. Those that stay are never missing from a scrape.
