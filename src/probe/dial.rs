@@ -5,18 +5,19 @@
 //! at their defaults, and then carry no `Spec` at all.
 
 use std::{
-    borrow::Cow,
     collections::HashSet,
     fmt,
     net::{IpAddr, SocketAddr},
     num::NonZeroU16,
 };
 
-use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use schemars::{JsonSchema, json_schema};
 use serde::{
     Deserialize, Deserializer,
     de::{Error, Visitor},
 };
+
+use crate::model::schema::inline_schema;
 
 /// Maximum number of addresses of a name to race.
 const MAX_TRIED: usize = 16;
@@ -213,24 +214,14 @@ impl<'de> Deserialize<'de> for Require {
     }
 }
 
-impl JsonSchema for Require {
-    fn inline_schema() -> bool {
-        true
-    }
-
-    fn schema_name() -> Cow<'static, str> {
-        "Require".into()
-    }
-
-    fn json_schema(_: &mut SchemaGenerator) -> Schema {
-        json_schema!({
-            "anyOf": [
-                { "enum": ["all", "any"] },
-                { "type": "integer", "minimum": 1, "maximum": 256 },
-            ]
-        })
-    }
-}
+inline_schema!(Require, "Require", |_| {
+    json_schema!({
+        "anyOf": [
+            { "enum": ["all", "any"] },
+            { "type": "integer", "minimum": 1, "maximum": 256 },
+        ]
+    })
+});
 
 #[cfg(test)]
 mod tests {

@@ -5,12 +5,12 @@
 //! requested delay before the next probe) are stored separately and shared by consecutive attempts
 //! if they are equal.
 
-use std::{borrow::Cow, collections::VecDeque, mem, sync::Arc, time::Duration};
+use std::{collections::VecDeque, mem, sync::Arc, time::Duration};
 
-use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use schemars::json_schema;
 use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
 
-use crate::model::{Certificate, Observation, Outcome};
+use crate::model::{Certificate, Observation, Outcome, schema::inline_schema};
 
 mod bytes;
 
@@ -52,19 +52,9 @@ impl<'de> Deserialize<'de> for Kept {
     }
 }
 
-impl JsonSchema for Kept {
-    fn inline_schema() -> bool {
-        true
-    }
-
-    fn schema_name() -> Cow<'static, str> {
-        "Kept".into()
-    }
-
-    fn json_schema(_: &mut SchemaGenerator) -> Schema {
-        json_schema!({ "type": "integer", "minimum": 0, "maximum": Self::MOST })
-    }
-}
+inline_schema!(Kept, "Kept", |_| {
+    json_schema!({ "type": "integer", "minimum": 0, "maximum": Self::MOST })
+});
 
 /// The last attempts; [`Attempts::push`] limits their number.
 #[derive(Debug, Clone)]

@@ -5,9 +5,12 @@ use std::{collections::BTreeMap, fmt, str::FromStr};
 use serde::de;
 
 use super::FieldError;
-use crate::probe::{
-    fault::printable,
-    pattern::{Pattern, contains},
+use crate::{
+    model::schema::inline_schema,
+    probe::{
+        fault::printable,
+        pattern::{Pattern, contains},
+    },
 };
 
 /// Maximum number of bytes to show of a header's value, or of what was expected.
@@ -161,17 +164,7 @@ impl<'de> de::Visitor<'de> for TextOrMapping {
     }
 }
 
-impl schemars::JsonSchema for HeaderExpectation {
-    fn schema_name() -> std::borrow::Cow<'static, str> {
-        "TextOrHeaderExpectation".into()
-    }
-
-    fn inline_schema() -> bool {
-        true
-    }
-
-    fn json_schema(generator: &mut schemars::SchemaGenerator) -> schemars::Schema {
-        let written = generator.subschema_for::<Written>();
-        schemars::json_schema!({ "anyOf": [{ "type": "string" }, written] })
-    }
-}
+inline_schema!(HeaderExpectation, "TextOrHeaderExpectation", |generator| {
+    let written = generator.subschema_for::<Written>();
+    schemars::json_schema!({ "anyOf": [{ "type": "string" }, written] })
+});

@@ -5,7 +5,7 @@ use std::{fmt, str::FromStr};
 
 use serde::de;
 
-use crate::probe::Host;
+use crate::{model::schema::inline_schema, probe::Host};
 
 /// Headers that `rollcall` sets itself, or that would change how a connection is read.
 const RESERVED: &[&str] = &[
@@ -292,24 +292,14 @@ impl<'de> de::Visitor<'de> for OneOrMany {
     }
 }
 
-impl schemars::JsonSchema for HeaderValues {
-    fn schema_name() -> std::borrow::Cow<'static, str> {
-        "HeaderValues".into()
-    }
-
-    fn inline_schema() -> bool {
-        true
-    }
-
-    fn json_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
-        schemars::json_schema!({
-            "anyOf": [
-                { "type": "string" },
-                { "type": "array", "items": { "type": "string" } },
-            ]
-        })
-    }
-}
+inline_schema!(HeaderValues, "HeaderValues", |_| {
+    schemars::json_schema!({
+        "anyOf": [
+            { "type": "string" },
+            { "type": "array", "items": { "type": "string" } },
+        ]
+    })
+});
 
 #[cfg(test)]
 mod tests {

@@ -23,7 +23,7 @@ use super::{
     verdict,
 };
 use crate::{
-    model::{Phase, Reason},
+    model::{Phase, Reason, schema::inline_schema},
     probe::{
         PrepareError,
         endpoint::{Endpoint, Host},
@@ -258,17 +258,7 @@ impl<'de> de::Visitor<'de> for UrlOrMapping {
     }
 }
 
-impl schemars::JsonSchema for Proxy {
-    fn schema_name() -> Cow<'static, str> {
-        "UrlOrProxy".into()
-    }
-
-    fn inline_schema() -> bool {
-        true
-    }
-
-    fn json_schema(generator: &mut schemars::SchemaGenerator) -> schemars::Schema {
-        let settings = generator.subschema_for::<Settings>();
-        schemars::json_schema!({ "anyOf": [{ "type": "string" }, settings] })
-    }
-}
+inline_schema!(Proxy, "UrlOrProxy", |generator| {
+    let settings = generator.subschema_for::<Settings>();
+    schemars::json_schema!({ "anyOf": [{ "type": "string" }, settings] })
+});

@@ -4,6 +4,8 @@ use std::{fmt, str::FromStr};
 
 use serde::de;
 
+use crate::model::schema::inline_schema;
+
 /// A set of HTTP status codes: `200`, `200-299`, `2xx`, several separated by commas, or a list of
 /// these.
 #[derive(Clone, PartialEq, Eq)]
@@ -162,31 +164,21 @@ impl<'de> de::DeserializeSeed<'de> for Element<'_> {
     }
 }
 
-impl schemars::JsonSchema for StatusSet {
-    fn schema_name() -> std::borrow::Cow<'static, str> {
-        "StatusSet".into()
+inline_schema!(StatusSet, "StatusSet", |_| {
+    let one = || {
+        serde_json::json!([
+            { "type": "integer", "minimum": 200, "maximum": 999 },
+            { "type": "string", "examples": ["200-299", "2xx", "200,204,300-399"] },
+        ])
+    };
+    let mut any = one();
+    if let Some(list) = any.as_array_mut() {
+        list.push(serde_json::json!({
+            "type": "array", "minItems": 1, "items": { "anyOf": one() }
+        }));
     }
-
-    fn inline_schema() -> bool {
-        true
-    }
-
-    fn json_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
-        let one = || {
-            serde_json::json!([
-                { "type": "integer", "minimum": 200, "maximum": 999 },
-                { "type": "string", "examples": ["200-299", "2xx", "200,204,300-399"] },
-            ])
-        };
-        let mut any = one();
-        if let Some(list) = any.as_array_mut() {
-            list.push(serde_json::json!({
-                "type": "array", "minItems": 1, "items": { "anyOf": one() }
-            }));
-        }
-        schemars::json_schema!({ "anyOf": any })
-    }
-}
+    schemars::json_schema!({ "anyOf": any })
+});
 
 #[cfg(test)]
 mod tests {

@@ -1,10 +1,12 @@
 //! A trace for each probe, so that it can be found in the target's logs
 //! (<https://www.w3.org/TR/trace-context/>, version 00).
 
-use std::{borrow::Cow, fmt};
+use std::fmt;
 
 use serde::de;
 use uuid::Uuid;
+
+use crate::model::schema::inline_schema;
 
 /// Whether a probe sends a `traceparent` header: `false`, `true` or `sampled`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -113,19 +115,9 @@ impl de::Visitor<'_> for SwitchOrWord {
     }
 }
 
-impl schemars::JsonSchema for Traceparent {
-    fn schema_name() -> Cow<'static, str> {
-        "Traceparent".into()
-    }
-
-    fn inline_schema() -> bool {
-        true
-    }
-
-    fn json_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
-        schemars::json_schema!({ "enum": [false, true, "sampled"] })
-    }
-}
+inline_schema!(Traceparent, "Traceparent", |_| {
+    schemars::json_schema!({ "enum": [false, true, "sampled"] })
+});
 
 #[cfg(test)]
 mod tests {

@@ -1,8 +1,10 @@
 //! The HTTP version of a check.
 
-use std::{borrow::Cow, fmt, str::FromStr};
+use std::{fmt, str::FromStr};
 
 use serde::de;
+
+use crate::model::schema::inline_schema;
 
 /// The HTTP version of a check: `1.1`, `2` or `auto`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -79,19 +81,7 @@ impl de::Visitor<'_> for NumberOrText {
     }
 }
 
-impl schemars::JsonSchema for Version {
-    fn schema_name() -> Cow<'static, str> {
-        "Version".into()
-    }
-
-    fn inline_schema() -> bool {
-        true
-    }
-
-    fn json_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
-        schemars::json_schema!({ "enum": [1.1, 2, "auto"] })
-    }
-}
+inline_schema!(Version, "Version", |_| schemars::json_schema!({ "enum": [1.1, 2, "auto"] }));
 
 #[cfg(test)]
 mod tests {
