@@ -17,6 +17,7 @@ pub(crate) mod pattern;
 pub(crate) mod schema;
 pub mod share;
 pub mod spelling;
+pub(crate) mod sync;
 
 use std::{fmt, net::SocketAddr, str::FromStr, sync::Arc, time::Duration};
 

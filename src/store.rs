@@ -18,7 +18,7 @@ use std::{
     future::Future,
     io, mem,
     path::Path,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard},
+    sync::{Arc, RwLockReadGuard},
     thread,
 };
 
@@ -63,7 +63,11 @@ pub use self::{
     topic::{Listener, Topic},
     tx::Tx,
 };
-use crate::model::{clock::Anchor, error::with_causes};
+use crate::model::{
+    clock::Anchor,
+    error::with_causes,
+    sync::{Mutex, RwLock},
+};
 
 #[doc(hidden)]
 pub use self::{Compacted as Gone, WriteError as Unwritten, Writer as Keeper};
@@ -295,7 +299,7 @@ impl Store {
     /// Locks the tables for reading. Writers wait meanwhile, so be quick. The contents may not be
     /// on disk yet: wait for [`Store::settled`] before showing them to clients.
     pub fn read(&self) -> RwLockReadGuard<'_, Tables> {
-        self.tables.read().unwrap_or_else(PoisonError::into_inner)
+        self.tables.read()
     }
 
     /// Runs a transaction: keeps everything that `change` writes and deletes, or nothing if it
@@ -325,7 +329,7 @@ impl Store {
         &self,
         change: impl FnOnce(&mut Tx<'_>) -> Result<T, E>,
     ) -> Result<(T, Outcome), (E, Seen)> {
-        let mut tables = self.tables.write().unwrap_or_else(PoisonError::into_inner);
+        let mut tables = self.tables.write();
         let mut tx = Tx::new(&mut tables, Anchor::read());
         match change(&mut tx).and_then(|value| Ok(veto::ask(&tx).map(|()| value)?)) {
             #[cfg(test)]
@@ -376,7 +380,7 @@ impl Store {
 
     /// Rolls back changes that could not be written, and all later ones.
     fn take_back(&self, entries: &mut Vec<journal::Entry>, write_error: &WriteError) {
-        let mut tables = self.tables.write().unwrap_or_else(PoisonError::into_inner);
+        let mut tables = self.tables.write();
         self.queue.take(entries);
         // Nobody outside has seen the indexes of these changes.
         tables.index = self.settled.borrow().index;
@@ -413,7 +417,7 @@ impl Store {
 
     /// Subscribes to the deltas after an index. Fails if some of them are no longer available.
     pub fn subscribe(&self, after: Index) -> Result<Subscription, Compacted> {
-        let history = self.history();
+        let history = self.history.lock();
         let last = self.settled.borrow().index;
         let past =
             Some(history.after(after, last).ok_or(Compacted)?).filter(|past| !past.is_empty());
@@ -430,7 +434,7 @@ impl Store {
         let Some(last) = batch.last().map(|done| done.delta.index) else { return Vec::new() };
         let deltas: Deltas = batch.iter().map(|done| Arc::clone(&done.delta)).collect();
         let leftovers: Vec<_> = {
-            let mut history = self.history();
+            let mut history = self.history.lock();
             // Sent under the lock, so that nobody can subscribe between the two steps. It is fine if
             // there are no subscribers.
             drop(self.deltas.send(deltas));
@@ -446,9 +450,5 @@ impl Store {
     /// What the store has done since it was opened.
     pub fn totals(&self) -> Totals {
         self.counts.totals()
-    }
-
-    fn history(&self) -> MutexGuard<'_, History> {
-        self.history.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

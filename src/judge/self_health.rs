@@ -22,7 +22,7 @@ mod tests;
 use std::{
     fmt,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicBool, AtomicU8, Ordering::Relaxed},
     },
     time::Duration,
@@ -31,7 +31,7 @@ use std::{
 use arcstr::ArcStr;
 use tokio::time::Instant;
 
-use crate::model::{Outcome, closed_set};
+use crate::model::{Outcome, closed_set, sync::Mutex};
 use evidence::Evidence;
 pub use headroom::{Headroom, Taken};
 pub use score::{DEFAULT_ABSTAIN_AT, MAX_SCORE, Symptoms};
@@ -185,7 +185,7 @@ impl SelfHealth {
     /// Creates a handle that abstains at this score, 1 to [`MAX_SCORE`].
     pub fn new(abstain_at: u8) -> Self {
         let health = Self::default();
-        health.state().score = Score::new(abstain_at);
+        health.shared.state.lock().score = Score::new(abstain_at);
         health
     }
 
@@ -231,14 +231,14 @@ impl SelfHealth {
 
     /// Records the remaining resources for the next review.
     pub fn has(&self, room: Headroom) {
-        self.state().room = room;
+        self.shared.state.lock().room = room;
     }
 
     /// Updates the score; must be called every second. The flag in `anchors` says whether they have
     /// been probed since the last review.
     pub fn review(&self, now: Instant, canary: Seen, anchors: (Vec<Seen>, bool)) -> Option<Change> {
         let evidence = self.shared.evidence.take();
-        let mut state = self.state();
+        let mut state = self.shared.state.lock();
         let (anchors, asked) = anchors;
         let mut surroundings = Surroundings::new(&canary, &anchors, asked, state.room);
         let since = surroundings.most_fail().then(|| state.partly_cut_off.unwrap_or(now));
@@ -267,7 +267,7 @@ impl SelfHealth {
 
     /// The assessment of the last review.
     pub fn report(&self, now: Instant) -> Report {
-        let state = self.state();
+        let state = self.shared.state.lock();
         Report {
             score: state.score.get(),
             abstain_at: state.score.abstain_at(),
@@ -278,9 +278,5 @@ impl SelfHealth {
             canary: state.canary.clone(),
             anchors: state.anchors.clone(),
         }
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.shared.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

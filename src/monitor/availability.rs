@@ -4,14 +4,10 @@
 //! seconds for which the daemon has been running ([`uptime`]), so that time without a daemon is
 //! neither up nor down, and a restart adds nothing to the [`history`] of any service.
 
-use std::{
-    collections::BTreeMap,
-    ops::Index,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::BTreeMap, ops::Index, sync::MutexGuard};
 
 use crate::{
-    model::{ServiceName, Status, clock::Timestamp},
+    model::{ServiceName, Status, clock::Timestamp, sync::Mutex},
     monitor::checks::InstanceRef,
 };
 
@@ -256,6 +252,6 @@ impl Availability {
     }
 
     fn ledger(&self) -> MutexGuard<'_, Ledger> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

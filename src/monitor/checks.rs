@@ -7,7 +7,7 @@
 
 use std::{
     path::Path,
-    sync::{Arc, PoisonError, RwLock, RwLockReadGuard},
+    sync::{Arc, RwLockReadGuard},
 };
 
 mod changes;
@@ -27,7 +27,11 @@ mod walk;
 
 use crate::{
     judge::{self, Thresholds, Verdict},
-    model::{CheckId, CheckKey, InstanceId, Schedule, ServiceName, Status, compact::Pairs},
+    model::{
+        CheckId, CheckKey, InstanceId, Schedule, ServiceName, Status,
+        compact::Pairs,
+        sync::{Mutex, RwLock},
+    },
     monitor::{
         availability::Availability, checks::checkpoint::log::Recent, recording::Recorder,
         state::ClassState,
@@ -180,7 +184,7 @@ impl InstanceView {
 #[derive(Debug)]
 pub struct CheckTable {
     state: RwLock<State>,
-    remembered: std::sync::Mutex<Checkpoint>,
+    remembered: Mutex<Checkpoint>,
     changed: Notifier,
     dirty: DirtySet,
     recent: Recent,
@@ -197,7 +201,7 @@ impl CheckTable {
         let state = State::new(remembered.maintenance().clone());
         Self {
             state: RwLock::new(state),
-            remembered: std::sync::Mutex::new(remembered),
+            remembered: Mutex::new(remembered),
             changed: Notifier::default(),
             dirty: DirtySet::default(),
             recent: Recent::default(),
@@ -211,19 +215,19 @@ impl CheckTable {
     /// Replaces the saved state from which checks registered from now on continue. What is in
     /// maintenance remains so.
     pub fn continue_from(&self, saved: Checkpoint) {
-        *self.remembered.lock().unwrap_or_else(PoisonError::into_inner) = saved;
+        *self.remembered.lock() = saved;
     }
 
     /// Corrects the state from which checks registered from now on continue. A check with `None`
     /// starts afresh.
     pub fn remember(&self, checks: impl IntoIterator<Item = (CheckKey, Option<Known>)>) {
-        let mut remembered = self.remembered.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut remembered = self.remembered.lock();
         remembered.correct(checks);
     }
 
     /// Ends all maintenance. Call it before anything is registered.
     pub fn forget_maintenance(&self) {
-        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.write();
         state.maintenance = Maintained::default();
     }
 
@@ -234,7 +238,7 @@ impl CheckTable {
         node: Option<ArcStr>,
         instances: impl IntoIterator<Item = (InstanceId, ArcStr)>,
     ) {
-        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.write();
         if node.is_some() {
             state.maintenance.node = node;
         }
@@ -271,8 +275,8 @@ impl CheckTable {
         registrations: impl IntoIterator<Item = Registration>,
     ) -> Difference {
         let difference = {
-            let mut remembered = self.remembered.lock().unwrap_or_else(PoisonError::into_inner);
-            let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+            let mut remembered = self.remembered.lock();
+            let mut state = self.state.write();
             let (difference, commands) =
                 state.replace(only, contains, registrations, &mut remembered);
             self.recent.begin_afresh(&commands);
@@ -289,8 +293,8 @@ impl CheckTable {
     ///
     /// Call [`CheckTable::flush`] afterwards to send the resulting commands.
     pub fn put(&self, registration: Registration, source: Source) {
-        let mut remembered = self.remembered.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+        let mut remembered = self.remembered.lock();
+        let mut state = self.state.write();
         let commands = state.put(registration, source, &mut remembered);
         self.recent.begin_afresh(&commands);
         self.outbox.leave(commands);
@@ -298,8 +302,8 @@ impl CheckTable {
 
     /// Like [`CheckTable::put`], for one check of an instance that is registered.
     pub(crate) fn put_check(&self, instance: &InstanceId, check_spec: CheckSpec) {
-        let mut remembered = self.remembered.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+        let mut remembered = self.remembered.lock();
+        let mut state = self.state.write();
         let commands = state.put_check(instance, check_spec, &mut remembered);
         self.recent.begin_afresh(&commands);
         self.outbox.leave(commands);
@@ -307,13 +311,13 @@ impl CheckTable {
 
     /// Like [`CheckTable::remove`], for one check.
     pub(crate) fn remove_check(&self, key: &CheckKey) {
-        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.write();
         self.outbox.leave(state.remove_check(key));
     }
 
     /// Deregisters an instance. Call [`CheckTable::flush`] afterwards to send the resulting commands.
     pub fn remove(&self, id: &InstanceId) {
-        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.write();
         self.outbox.leave(state.remove(id));
     }
 
@@ -363,7 +367,7 @@ impl CheckTable {
         let unknown = || UnknownInstance(instance.to_owned());
         let id: InstanceId = instance.parse().map_err(|_| unknown())?;
         {
-            let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+            let mut state = self.state.write();
             let existing = state.instances.get(id.as_str()).cloned().ok_or_else(unknown)?;
             state.maintenance.set(&id, reason.clone());
             self.outbox.leave(state.maintenance_commands([&existing], reason));
@@ -375,7 +379,7 @@ impl CheckTable {
     /// Puts the whole node into maintenance with a reason, or ends it with `None`.
     pub async fn maintain_node(&self, reason: Option<ArcStr>) {
         {
-            let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+            let mut state = self.state.write();
             state.maintenance.node.clone_from(&reason);
             self.outbox.leave(state.maintenance_commands(state.instances.values(), reason));
         }
@@ -491,6 +495,6 @@ impl CheckTable {
     }
 
     fn read(&self) -> RwLockReadGuard<'_, State> {
-        self.state.read().unwrap_or_else(PoisonError::into_inner)
+        self.state.read()
     }
 }

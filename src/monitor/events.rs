@@ -3,14 +3,11 @@
 //! When the ring buffer is full, the oldest event is dropped. A subscriber that is too slow learns
 //! how many events it has missed ([`Missed`]), and continues with the oldest one available.
 
-use std::{
-    collections::VecDeque,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{collections::VecDeque, sync::Arc};
 
 use tokio::sync::broadcast;
 
-use crate::model::{CheckKey, Transition};
+use crate::model::{CheckKey, Transition, sync::Mutex};
 
 /// How many events a subscriber may lag behind before it misses some.
 const SUBSCRIBER_DEPTH: usize = 1024;
@@ -117,7 +114,7 @@ impl Log {
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, Ring> {
-        self.ring.lock().unwrap_or_else(PoisonError::into_inner)
+        self.ring.lock()
     }
 }
 

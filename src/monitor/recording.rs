@@ -5,7 +5,7 @@
 
 use std::{
     collections::{HashMap, VecDeque},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
     time::Duration,
 };
 
@@ -20,7 +20,10 @@ use super::{
 };
 use crate::{
     judge::{Machine, Maintenance, Thresholds},
-    model::{CheckKey, Outcome, ServiceName, Status, clock::Timestamp, compact::Pairs, pattern},
+    model::{
+        CheckKey, Outcome, ServiceName, Status, clock::Timestamp, compact::Pairs, pattern,
+        sync::Mutex,
+    },
     probe::Protocol,
 };
 
@@ -240,7 +243,7 @@ impl Recorder {
     }
 
     fn taps(&self) -> MutexGuard<'_, Taps> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

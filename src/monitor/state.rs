@@ -4,12 +4,7 @@
 //! readers. Each has a lock of its own, which is only held to copy from or into it, and contended
 //! only when somebody looks at this very check. A check that is healthy needs no memory beside it.
 
-use std::{
-    cell::RefCell,
-    mem,
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{cell::RefCell, mem, sync::MutexGuard, time::Duration};
 
 use arcstr::ArcStr;
 
@@ -19,6 +14,7 @@ use crate::{
         Answer, Observation, Outcome, Reason, Serving, Status, Turn,
         clock::{ShortTimestamp, Timestamp},
         compact::RecentTexts,
+        sync::Mutex,
     },
 };
 
@@ -422,7 +418,7 @@ impl CheckState {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -6,7 +6,7 @@
 
 use std::{
     error::Error as StdError,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::{Duration, UNIX_EPOCH},
 };
 
@@ -32,7 +32,7 @@ mod tests;
 
 use self::{breaker::Breaker, connector::Connector};
 use crate::{
-    model::{clock::Timestamp, error::with_causes},
+    model::{clock::Timestamp, error::with_causes, sync::Mutex},
     probe::{
         http::{Auth, User},
         tls,
@@ -168,7 +168,7 @@ impl Client {
 
     /// The connections to use now. Requests that are under way keep the older ones.
     fn pool(&self) -> Pool {
-        let mut pool = self.pool.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pool = self.pool.lock();
         if pool.1.elapsed() >= MAX_CONNECTION_AGE {
             *pool = (self.destination.pool(), Instant::now());
         }

@@ -6,10 +6,8 @@
 //! The log can also be streamed ([`Streams`]).
 
 use std::{
-    io,
-    io::IsTerminal as _,
+    io::{self, IsTerminal as _},
     panic,
-    sync::{Mutex, PoisonError},
 };
 
 use schemars::JsonSchema;
@@ -24,6 +22,8 @@ use tracing_subscriber::{
     reload,
     util::{SubscriberInitExt as _, TryInitError},
 };
+
+use crate::model::sync::Mutex;
 
 mod aliases;
 mod escape;
@@ -164,7 +164,7 @@ impl Handle {
 /// with concurrent changes the later one could set an outdated level.
 fn reload<L>(filter: &reload::Handle<L, Registry>, new: L) -> Result<(), reload::Error> {
     static TURN: Mutex<()> = Mutex::new(());
-    let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
+    let _turn = TURN.lock();
     filter.reload(new)
 }
 

@@ -14,13 +14,7 @@ mod headroom;
 #[cfg(test)]
 mod tests;
 
-use std::{
-    convert::Infallible,
-    io,
-    net::Ipv4Addr,
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::{convert::Infallible, io, net::Ipv4Addr, time::Duration};
 
 use arcstr::ArcStr;
 use futures_util::future::join_all;
@@ -38,7 +32,7 @@ use crate::{
     judge::self_health::{
         Change, DEFAULT_ABSTAIN_AT, Reachability, Report, Seen, SelfHealth, Symptom,
     },
-    model::{Outcome, duration::Period},
+    model::{Outcome, duration::Period, sync::Mutex},
     probe::{Prober, Target},
     runtime::metrics,
 };
@@ -136,7 +130,7 @@ impl<P: Prober> Canary<P> {
             let timeout = config.timeout.get();
             let all = targets.iter().map(|target| see(&self.prober, target, timeout));
             let seen = join_all(all).await;
-            *lock(round) = Round { seen, fresh: true };
+            *round.lock() = Round { seen, fresh: true };
         }
     }
 
@@ -157,7 +151,7 @@ impl<P: Prober> Canary<P> {
             };
             self.metrics.doubt.canary(canary.sight, canary.took);
             let anchors = {
-                let mut round = lock(round);
+                let mut round = round.lock();
                 (round.seen.clone(), std::mem::take(&mut round.fresh))
             };
             self.doubt.has(headroom::look());
@@ -168,10 +162,6 @@ impl<P: Prober> Canary<P> {
             log_change(change, &report);
         }
     }
-}
-
-fn lock(round: &Mutex<Round>) -> std::sync::MutexGuard<'_, Round> {
-    round.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn log_change(change: Option<Change>, report: &Report) {

@@ -7,7 +7,7 @@
 
 use std::{
     error::Error,
-    sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak},
+    sync::{Arc, Condvar, MutexGuard, PoisonError, Weak},
     thread,
     time::Duration,
 };
@@ -23,6 +23,7 @@ use super::{
     tx::Done,
     wire, with_causes,
 };
+use crate::model::sync::Mutex;
 
 /// Minimum size of the log, in bytes, that justifies a new snapshot.
 pub(super) const SNAPSHOT_AFTER: u64 = 64 << 20;
@@ -91,7 +92,7 @@ impl Queue {
     /// Queues a change. Call it while holding the tables, so that changes stay in order. After
     /// [`Queue::end`] the change is dropped, which notifies its writer.
     pub(super) fn push(&self, entry: Entry) {
-        let mut waiting = self.lock();
+        let mut waiting = self.waiting.lock();
         if !waiting.is_over {
             waiting.entries.push(entry);
             self.wake(waiting);
@@ -100,12 +101,12 @@ impl Queue {
 
     /// Puts changes back at the front of the queue.
     fn put_back(&self, entries: &mut Vec<Entry>) {
-        self.lock().entries.splice(..0, entries.drain(..));
+        self.waiting.lock().entries.splice(..0, entries.drain(..));
     }
 
     /// Lets the thread end once it has written everything in the queue.
     pub(super) fn end(&self) {
-        let mut waiting = self.lock();
+        let mut waiting = self.waiting.lock();
         waiting.is_over = true;
         self.wake(waiting);
     }
@@ -120,18 +121,18 @@ impl Queue {
 
     /// Takes all waiting changes.
     pub(super) fn take(&self, into: &mut Vec<Entry>) {
-        into.append(&mut self.lock().entries);
+        into.append(&mut self.waiting.lock().entries);
     }
 
     /// Fills up a batch with waiting changes.
     fn fill(&self, batch: &mut Vec<Entry>) {
-        self.lock().fill(batch);
+        self.waiting.lock().fill(batch);
     }
 
     /// Waits for changes and takes them; none if [`IDLE`] passes first. Returns `false` if there will
     /// be no more.
     fn wait(&self, into: &mut Vec<Entry>) -> bool {
-        let mut waiting = self.lock();
+        let mut waiting = self.waiting.lock();
         loop {
             if !waiting.entries.is_empty() {
                 waiting.fill(into);
@@ -150,10 +151,6 @@ impl Queue {
                 return true;
             }
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Waiting> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

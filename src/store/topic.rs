@@ -7,12 +7,13 @@
 use std::{
     collections::{BTreeMap, HashMap},
     ops::Bound::{Included, Unbounded},
-    sync::{Mutex, MutexGuard, PoisonError},
 };
 
 use arcstr::ArcStr;
 use futures_util::future::select_all;
 use tokio::sync::watch;
+
+use crate::model::sync::Mutex;
 
 /// A part of the store with its own index.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -63,14 +64,14 @@ pub struct Listener(Vec<watch::Receiver<()>>);
 impl Topics {
     /// Listens to these topics, from now on.
     pub(super) fn listen(&self, topics: &[Topic]) -> Listener {
-        let mut waiting = self.lock();
+        let mut waiting = self.0.lock();
         waiting.sweep();
         Listener(topics.iter().map(|topic| waiting.receiver(topic)).collect())
     }
 
     /// Wakes everyone listening to any of these topics.
     pub(super) fn wake<'a>(&self, touched: impl IntoIterator<Item = &'a Topic>) {
-        let waiting = self.lock();
+        let waiting = self.0.lock();
         if waiting.len() == 0 {
             return;
         }
@@ -86,14 +87,10 @@ impl Topics {
 
     /// Wakes every listener.
     pub(super) fn wake_all(&self) {
-        let waiting = self.lock();
+        let waiting = self.0.lock();
         for sender in waiting.topics.values().chain(waiting.prefixes.values()) {
             sender.send_replace(());
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Waiting> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,10 +1,6 @@
 //! Commands: how the check table tells the scheduler and the receiver of pushed results what to run.
 
-use std::{
-    mem,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{mem, sync::Arc, time::Duration};
 
 use arcstr::ArcStr;
 use tokio::{
@@ -15,7 +11,7 @@ use tokio::{
 use super::Check;
 use crate::{
     judge::{Machine, Maintenance},
-    model::CheckKey,
+    model::{CheckKey, sync::Mutex},
 };
 
 /// An instruction to whoever runs the checks.
@@ -117,7 +113,7 @@ impl Outbox {
         if commands.is_empty() {
             return;
         }
-        let mut left = self.left();
+        let mut left = self.left.lock();
         for command in commands {
             match &command {
                 Command::Run(check, _) if check.definition.probe.pushed().is_some() => {
@@ -136,7 +132,7 @@ impl Outbox {
     /// stay queued for the next call.
     pub(super) async fn send(&self) {
         let is_empty = {
-            let left = self.left();
+            let left = self.left.lock();
             left.probed.is_empty() && left.pushed.is_empty()
         };
         if is_empty {
@@ -151,11 +147,11 @@ impl Outbox {
         to: &mpsc::Sender<Vec<Command>>,
         some: impl Fn(&mut Left) -> &mut Vec<Command>,
     ) {
-        if some(&mut self.left()).is_empty() {
+        if some(&mut self.left.lock()).is_empty() {
             return;
         }
         let permit = to.reserve().await;
-        let mut left = self.left();
+        let mut left = self.left.lock();
         let commands = mem::take(some(&mut left));
         // The channel closes only when the daemon stops, and then nobody needs the commands. The
         // queue is empty if another caller has sent it meanwhile.
@@ -166,10 +162,6 @@ impl Outbox {
             permit.send(commands);
         }
         drop(left);
-    }
-
-    fn left(&self) -> MutexGuard<'_, Left> {
-        self.left.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -9,12 +9,14 @@
 use std::{
     collections::{HashMap, HashSet},
     mem,
-    sync::{Mutex, MutexGuard, PoisonError},
 };
 
 use tokio::sync::Notify;
 
-use crate::{model::CheckKey, runtime::tasks::Progress};
+use crate::{
+    model::{CheckKey, sync::Mutex},
+    runtime::tasks::Progress,
+};
 
 /// The keys of checks with something to publish.
 #[derive(Debug, Default)]
@@ -49,30 +51,30 @@ impl Left {
 impl DirtySet {
     /// Records that a check's status, or its progress towards another one, has changed.
     pub fn changed(&self, key: &CheckKey) {
-        self.lock().change(key);
+        self.left.lock().change(key);
         self.urgent.notify_one();
     }
 
     /// Records that a critical check has recovered. Call it before [`DirtySet::changed`].
     pub(crate) fn recovered(&self, key: &CheckKey) {
-        self.lock().recovered.insert(key.clone());
+        self.left.lock().recovered.insert(key.clone());
     }
 
     /// Takes the checks recorded by [`DirtySet::recovered`].
     pub(crate) fn take_recovered(&self) -> impl Iterator<Item = CheckKey> + use<> {
-        mem::take(&mut self.lock().recovered).into_iter()
+        mem::take(&mut self.left.lock().recovered).into_iter()
     }
 
     /// Records that a check's output has changed while its status has not.
     pub fn output_changed(&self, key: &CheckKey) {
-        self.lock().outputs.insert(key.clone());
+        self.left.lock().outputs.insert(key.clone());
     }
 
     /// Records that a check's latest result is not in favour of its status. Its output is not shown, so
     /// that of the last one before, which consumers may not have seen, is kept until outputs have been
     /// published.
     pub fn keep(&self, key: &CheckKey, output: String) {
-        let mut left = self.lock();
+        let mut left = self.left.lock();
         left.pending.insert(key.clone(), output);
         left.change(key);
         drop(left);
@@ -81,7 +83,7 @@ impl DirtySet {
 
     /// The output that is kept of a check.
     pub fn kept(&self, key: &CheckKey) -> Option<String> {
-        self.lock().pending.get(key).cloned()
+        self.left.lock().pending.get(key).cloned()
     }
 
     /// Waits until a status, or the progress towards one, has changed.
@@ -93,7 +95,7 @@ impl DirtySet {
     pub fn take_changed(&self) -> Vec<CheckKey> {
         // Takes the allocation too: it may be large after a rare moment when all checks changed at
         // once.
-        let mut left = self.lock();
+        let mut left = self.left.lock();
         left.taken = left.recorded;
         let changed = mem::take(&mut left.changed);
         // Prober threads wait for the lock.
@@ -103,7 +105,7 @@ impl DirtySet {
 
     /// Records that the changes taken last have been published.
     pub fn done(&self) {
-        let taken = self.lock().taken;
+        let taken = self.left.lock().taken;
         self.published.reach(taken);
     }
 
@@ -115,21 +117,17 @@ impl DirtySet {
     /// Waits until all changes recorded so far have been published, or until this has failed or
     /// takes longer than a second.
     pub async fn published(&self) {
-        let recorded = self.lock().recorded;
+        let recorded = self.left.lock().recorded;
         self.published.wait_for(recorded).await;
     }
 
     /// Takes the checks recorded by [`DirtySet::output_changed`].
     pub fn take_outputs(&self) -> Vec<CheckKey> {
-        let mut left = self.lock();
+        let mut left = self.left.lock();
         let Left { changed, outputs, pending, .. } = &mut *left;
         pending.retain(|key, _| changed.contains(key) || outputs.contains(key));
         let outputs = mem::take(outputs);
         drop(left);
         outputs.into_iter().collect()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Left> {
-        self.left.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -3,13 +3,10 @@
 //! A source may know that a target is still starting, or that it works for somebody else. The first
 //! success ends the grace, so it cannot hide the outage of a target that was seen to work.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::collections::BTreeMap;
 
 use super::Check;
-use crate::model::{CheckId, CheckKey, InstanceId, Observation, Outcome, Reason};
+use crate::model::{CheckId, CheckKey, InstanceId, Observation, Outcome, Reason, sync::Mutex};
 
 /// Why failures of a check that has never succeeded do not count.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,7 +57,7 @@ struct Granted {
 impl Graces {
     /// Makes these the only graces of an instance's checks.
     pub(crate) fn set(&self, instance: &InstanceId, graces: &[(CheckId, Grace)]) {
-        let mut all = self.lock();
+        let mut all = self.0.lock();
         let before = all.remove(instance).unwrap_or_default();
         let granted = graces.iter().map(|(check, grace)| {
             let is_used = before.get(check).is_some_and(|old| old.grace == *grace && old.is_used);
@@ -78,7 +75,7 @@ impl Graces {
         if has_succeeded(check) {
             return false;
         }
-        let mut all = self.lock();
+        let mut all = self.0.lock();
         let granted = all.get_mut(&check.instance).and_then(|of| of.get_mut(&check.definition.id));
         let granted = granted.filter(|granted| granted.grace.covers(reason));
         let Some(granted) = granted else { return false };
@@ -92,7 +89,7 @@ impl Graces {
     /// Whether the target works for kubelet, but no probe of this check has reached it.
     pub(crate) fn is_unreachable(&self, check: &Check) -> bool {
         let granted =
-            self.lock().get(&check.instance).and_then(|of| of.get(&check.definition.id).copied());
+            self.0.lock().get(&check.instance).and_then(|of| of.get(&check.definition.id).copied());
         granted.is_some_and(|granted| granted.is_used && granted.grace != Grace::Starting)
             && !check.slot.read_numbers().is_judged()
     }
@@ -100,6 +97,7 @@ impl Graces {
     /// Whether failures of this check may still be excused.
     pub(crate) fn has(&self, check: &Check) -> bool {
         let is_granted = self
+            .0
             .lock()
             .get(&check.instance)
             .is_some_and(|of| of.contains_key(&check.definition.id));
@@ -109,15 +107,11 @@ impl Graces {
     /// The checks that have a grace.
     pub(crate) fn keys(&self) -> Vec<CheckKey> {
         let mut keys = Vec::new();
-        for (instance, graces) in &*self.lock() {
+        for (instance, graces) in &*self.0.lock() {
             let key = |check| CheckKey { instance: instance.clone(), check };
             keys.extend(graces.keys().cloned().map(key));
         }
         keys
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<InstanceId, OfInstance>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::{
     sync::{
-        Mutex, MutexGuard, OnceLock, PoisonError,
+        MutexGuard, OnceLock,
         atomic::{AtomicU8, AtomicU16, AtomicU64, Ordering::Relaxed},
     },
     time::Duration,
@@ -10,7 +10,7 @@ use std::{
 
 use super::{nanos, time::TimeCounter};
 use crate::{
-    model::{Answer, Observation, Outcome, Phase, Reason, Serving},
+    model::{Answer, Observation, Outcome, Phase, Reason, Serving, sync::Mutex},
     runtime::metrics::histogram::{Exemplar, Exponential},
 };
 
@@ -161,7 +161,7 @@ impl ClassState {
     }
 
     fn details_mut(&self) -> MutexGuard<'_, Details> {
-        self.details.get_or_init(Box::default).lock().unwrap_or_else(PoisonError::into_inner)
+        self.details.get_or_init(Box::default).lock()
     }
 
     fn count_code(&self, code: u16) {

@@ -4,18 +4,14 @@
 //! class knows how many of its targets are well and failing, and multiplies when that changes or
 //! somebody reads. A probe that finds the same as the one before does not touch it.
 
-use std::{
-    mem,
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{mem, sync::MutexGuard, time::Duration};
 
 use tokio::time::Instant;
 
 use super::{CheckState, Rare, State};
 use crate::{
     judge::{Machine, Streak},
-    model::{Outcome, Status, clock::Timestamp},
+    model::{Outcome, Status, clock::Timestamp, sync::Mutex},
 };
 
 /// The most that a failure counts beyond the next success; see [`CheckState::count_time`]. One lost
@@ -95,7 +91,7 @@ impl TimeCounter {
 
     /// The tally, counted up to this moment.
     fn tally(&self) -> MutexGuard<'_, Tally> {
-        let mut tally = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tally = self.0.lock();
         tally.advance(Instant::now());
         tally
     }

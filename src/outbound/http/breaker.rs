@@ -1,15 +1,12 @@
 //! A circuit breaker: after several failures in a row nothing is sent for a while, then one request
 //! finds out whether the server is back.
 
-use std::{
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until};
 
 use super::Error;
-use crate::runtime::metrics::outbound::Series;
+use crate::{model::sync::Mutex, runtime::metrics::outbound::Series};
 
 /// Consecutive failed attempts that open the circuit.
 const FAILURES: u32 = 5;
@@ -41,7 +38,7 @@ impl Breaker {
 
     /// Whether an attempt may be made now. An open circuit admits one per period.
     pub(super) fn admit(&self) -> Result<(), Error> {
-        let (mut state, now) = (self.state(), Instant::now());
+        let (mut state, now) = (self.state.lock(), Instant::now());
         match &mut state.open_until {
             Some(until) if now < *until => return Err(Error::CircuitOpen),
             Some(until) => *until = now + OPEN_FOR,
@@ -52,7 +49,7 @@ impl Breaker {
 
     /// Counts the result of an attempt. A refusal such as 404 shows that the server is there.
     pub(super) fn record(&self, error: Option<&Error>) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         match error {
             None => self.series.successes.inc(),
             Some(_) => self.series.failures.inc(),
@@ -77,18 +74,14 @@ impl Breaker {
 
     /// How long until the next attempt is admitted.
     pub(super) fn pause(&self) -> Duration {
-        let until = self.state().open_until;
+        let until = self.state.lock().open_until;
         until.map_or(Duration::ZERO, |until| until.duration_since(Instant::now()))
     }
 
     pub(super) async fn ready(&self) {
-        let until = self.state().open_until;
+        let until = self.state.lock().open_until;
         if let Some(until) = until {
             sleep_until(until).await;
         }
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

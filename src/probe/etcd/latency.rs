@@ -5,13 +5,11 @@
 //! check may query the same cluster. Each is compared with one that is half a minute to a minute
 //! old, or with the last but one if they are further apart.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, time::Duration};
 
 use tokio::time::Instant;
+
+use crate::model::sync::Mutex;
 
 /// A reading is used for comparisons until it is twice this old.
 const STEP: Duration = Duration::from_secs(30);
@@ -142,12 +140,12 @@ impl Histogram {
 impl Histories {
     /// An independent copy.
     pub(super) fn copy(&self) -> Self {
-        Self(Mutex::new(self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()))
+        Self(Mutex::new(self.0.lock().clone()))
     }
 
     /// Adds a reading, and returns the latency since an earlier one.
     pub(super) fn observe(&self, whose: (u64, u64), now: Instant, disk: Disk) -> Latency {
-        let mut histories = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut histories = self.0.lock();
         if histories.len() >= MAX_MEMBERS && !histories.contains_key(&whose) {
             histories.clear();
         }
@@ -237,13 +235,13 @@ mod tests {
         assert!(histories.observe((1, 2), now, disk(120, 0)).commit.is_some());
         let aside = histories.copy();
         assert_eq!(aside.observe((1, 4), now, disk(1, 0)), Latency::default());
-        assert!(!histories.0.lock().unwrap().contains_key(&(1, 4)), "a copy goes its own way");
-        assert!(aside.0.lock().unwrap().contains_key(&(1, 2)));
+        assert!(!histories.0.lock().contains_key(&(1, 4)), "a copy goes its own way");
+        assert!(aside.0.lock().contains_key(&(1, 2)));
         assert_eq!(histories.observe((1, 3), now, disk(120, 0)), Latency::default(), "another");
         for member in 0..3000 {
             histories.observe((2, member), now, disk(1, 0));
         }
-        assert!(histories.0.lock().unwrap().len() <= MAX_MEMBERS);
+        assert!(histories.0.lock().len() <= MAX_MEMBERS);
     }
 
     #[test]

@@ -4,14 +4,7 @@
 //! write. So a member is sent the password only when it refuses a request for lack of a valid token,
 //! and the token is kept for all members of its cluster.
 
-use std::{
-    collections::HashMap,
-    fmt,
-    fs::File,
-    io::Read as _,
-    path::Path,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::HashMap, fmt, fs::File, io::Read as _, path::Path, sync::Arc};
 
 use serde::Deserialize;
 use serde_json::json;
@@ -22,7 +15,7 @@ use super::{
     roster::MAX_CLUSTERS,
 };
 use crate::{
-    model::{Answer, Reason},
+    model::{Answer, Reason, sync::Mutex},
     net::watched::Watched,
     probe::{
         PrepareError,
@@ -58,10 +51,6 @@ impl Login {
         let path = user.password_file.clone();
         let password = Watched::new(vec![path.clone()], move || password(&path))?;
         Ok(Self { username: user.username.clone(), password, tokens: Mutex::default() })
-    }
-
-    fn tokens(&self) -> MutexGuard<'_, HashMap<Endpoint, Arc<Requests>>> {
-        self.tokens.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -129,7 +118,7 @@ impl Cluster<'_> {
     /// The requests, with the cluster's token if it has issued one.
     pub(super) fn requests(self) -> Arc<Requests> {
         let login = self.probe.login.as_ref();
-        let with_token = login.and_then(|login| login.tokens().get(self.instance).cloned());
+        let with_token = login.and_then(|login| login.tokens.lock().get(self.instance).cloned());
         with_token.unwrap_or_else(|| Arc::clone(&self.probe.requests))
     }
 
@@ -182,7 +171,7 @@ impl Cluster<'_> {
         let token = read(trace).ok().and_then(|Issued { token }| token.parse().ok());
         let token = token.ok_or_else(|| Fault::new(Reason::Protocol, "etcd issued no token"))?;
         let requests = Arc::new(spec.requests(Some(&token)).map_err(ours)?);
-        let mut tokens = login.tokens();
+        let mut tokens = login.tokens.lock();
         if tokens.len() >= MAX_CLUSTERS {
             tokens.clear();
         }

@@ -1,9 +1,6 @@
 //! The members of a cluster, as the member that a check names lists them.
 
-use std::{
-    collections::HashMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::collections::HashMap;
 
 use serde::Deserialize;
 
@@ -13,7 +10,7 @@ use super::{
     member::{Member, Number, Role, read},
 };
 use crate::{
-    model::{Outcome, Reason},
+    model::{Outcome, Reason, sync::Mutex},
     probe::{
         endpoint::{Endpoint, Host},
         fault::Fault,
@@ -61,11 +58,11 @@ struct Listed {
 impl Rosters {
     /// An independent copy.
     pub(super) fn copy(&self) -> Self {
-        Self(Mutex::new(self.lock().clone()))
+        Self(Mutex::new(self.0.lock().clone()))
     }
 
     fn remember(&self, asked: &Endpoint, members: &[Member]) {
-        let mut known = self.lock();
+        let mut known = self.0.lock();
         if known.get(asked).is_some_and(|held| held == members) {
             return;
         }
@@ -73,10 +70,6 @@ impl Rosters {
             known.clear();
         }
         known.insert(asked.clone(), members.to_owned());
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<Endpoint, Vec<Member>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -90,7 +83,7 @@ pub(super) async fn members(cluster: Cluster<'_>, trace: &mut Trace) -> Result<V
         }
         // It does answer, if not as a member should.
         Err(fault) if is_answer(fault.outcome) => Err(fault),
-        Err(fault) => probe.rosters.lock().get(asked).cloned().ok_or(fault),
+        Err(fault) => probe.rosters.0.lock().get(asked).cloned().ok_or(fault),
     }
 }
 

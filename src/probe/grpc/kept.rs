@@ -10,7 +10,7 @@
 
 use std::{
     future::poll_fn,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     task::{Context, Poll, Waker},
     time::Duration,
 };
@@ -18,7 +18,7 @@ use std::{
 use tokio::{task::AbortHandle, time::Instant};
 
 use super::{call::Connection, channel::Channel, watch::Watch};
-use crate::probe::permits::Permit;
+use crate::{model::sync::Mutex, probe::permits::Permit};
 
 /// A connection with its slot.
 #[derive(Debug)]
@@ -88,14 +88,14 @@ impl IdleConnection {
 
     /// Whether there is an idle connection.
     pub(in crate::probe) fn is_there(&self) -> bool {
-        lock(&self.slot).held.is_some()
+        self.slot.lock().held.is_some()
     }
 
     /// Waits until the target ends an idle connection; returns for how long that was idle. Not for
     /// targets that are watched. Cancel safe.
     pub(in crate::probe) async fn until_its_end(&self) -> Duration {
         poll_fn(|context| {
-            let mut slot = lock(&self.slot);
+            let mut slot = self.slot.lock();
             slot.watcher = Some(context.waker().clone());
             slot.cut.take().map_or(Poll::Pending, Poll::Ready)
         })
@@ -103,11 +103,11 @@ impl IdleConnection {
     }
 
     pub(super) fn take(&self) -> Option<Transport> {
-        lock(&self.slot).held.take().map(|(held, _)| held)
+        self.slot.lock().held.take().map(|(held, _)| held)
     }
 
     pub(super) fn put(&self, held: Transport) {
-        let mut slot = lock(&self.slot);
+        let mut slot = self.slot.lock();
         let needs_driver = matches!(held, Transport::Connection(_));
         slot.held = Some((held, Instant::now()));
         slot.cut = None;
@@ -125,7 +125,7 @@ impl IdleConnection {
 
 impl Drop for IdleConnection {
     fn drop(&mut self) {
-        let Slot { driver, .. } = std::mem::take(&mut *lock(&self.slot));
+        let Slot { driver, .. } = std::mem::take(&mut *self.slot.lock());
         if let Some((task, _)) = driver {
             task.abort();
         }
@@ -147,17 +147,13 @@ impl Slot {
     }
 }
 
-fn lock(slot: &Mutex<Slot>) -> MutexGuard<'_, Slot> {
-    slot.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 #[expect(
     clippy::disallowed_methods,
     reason = "the task belongs to its target, which aborts it; it has no result"
 )]
 fn drive(slot: Arc<Mutex<Slot>>) -> AbortHandle {
     let task = tokio::spawn(poll_fn(move |context| {
-        let mut slot = lock(&slot);
+        let mut slot = slot.lock();
         if let Some((_, waker)) = &mut slot.driver {
             *waker = Some(context.waker().clone());
         }

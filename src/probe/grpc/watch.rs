@@ -15,11 +15,7 @@
 //!    └───────── UNIMPLEMENTED: not before 10 min ◀───────┘
 //! ```
 
-use std::{
-    panic::AssertUnwindSafe,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
 use futures_util::FutureExt;
 use tokio::{
@@ -36,7 +32,7 @@ use super::{
     answer::{Contents, Reply},
     channel::Client,
 };
-use crate::probe::http::Allowance;
+use crate::{model::sync::Mutex, probe::http::Allowance};
 
 /// Minimum time between opening two streams. Servers end streams gracefully after minutes, to
 /// spread their clients; one that ends them at once must not make us reopen them without pause.
@@ -105,7 +101,7 @@ impl Watch {
     ) -> Option<Stream> {
         let now = Instant::now();
         {
-            let mut not_before = self.not_before.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut not_before = self.not_before.lock();
             if not_before.is_some_and(|moment| now < moment) {
                 return None;
             }
@@ -123,7 +119,7 @@ impl Watch {
         // A panic would come from the library, caused by something that the target sent.
         match AssertUnwindSafe(listening).catch_unwind().await {
             Ok(Err(status)) if status.code() == Code::Unimplemented => {
-                let mut not_before = self.not_before.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut not_before = self.not_before.lock();
                 *not_before = Some(Instant::now() + ABSENT);
                 self.tells.send_replace(false);
             }

@@ -7,14 +7,16 @@
 
 use std::{
     future::poll_fn,
-    sync::{Mutex, MutexGuard, PoisonError},
     task::{Context, Poll, Waker},
 };
 
 use tokio::time::Instant;
 
 use super::session::Connection;
-use crate::probe::{Held, permits::Permit, poller::pool::Pooled};
+use crate::{
+    model::sync::Mutex,
+    probe::{Held, permits::Permit, poller::pool::Pooled},
+};
 
 /// The kept connection of one target. It has one of the slots that all targets share.
 #[derive(Debug, Default)]
@@ -49,7 +51,7 @@ enum State {
 
 impl IdleConnection {
     pub(in crate::probe) fn take(&self) -> Option<(Idle, Permit)> {
-        let mut slot = self.lock();
+        let mut slot = self.0.lock();
         match std::mem::take(&mut slot.state) {
             State::Idle(idle, permit, _) => {
                 slot.state = State::Taken;
@@ -63,27 +65,23 @@ impl IdleConnection {
     }
 
     pub(in crate::probe) fn put(&self, idle: Idle, permit: Permit) {
-        self.lock().turn(State::Idle(idle, permit, Instant::now()));
+        self.0.lock().turn(State::Idle(idle, permit, Instant::now()));
     }
 
     /// Records that no connection is kept until the next one is put here.
     pub(in crate::probe) fn let_go(&self) {
-        self.lock().turn(State::None);
+        self.0.lock().turn(State::None);
     }
 
     /// Whether there is a connection, including one that a probe is using.
     pub(in crate::probe) fn is_there(&self) -> bool {
-        !matches!(self.lock().state, State::None)
+        !matches!(self.0.lock().state, State::None)
     }
 
     /// Waits until the target closes the idle connection, or until none is kept any more. Cancel
     /// safe.
     pub(in crate::probe) async fn until_its_end(&self) -> Held {
-        poll_fn(|context| self.lock().poll_end(context)).await
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Slot> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        poll_fn(|context| self.0.lock().poll_end(context)).await
     }
 }
 

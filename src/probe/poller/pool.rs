@@ -5,7 +5,7 @@
 use std::{
     net::SocketAddr,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
     task::{Context, Poll},
@@ -14,6 +14,8 @@ use std::{
 use futures_util::task::AtomicWaker;
 use mio::{Token, net::TcpStream};
 use tokio::time::Instant;
+
+use crate::model::sync::Mutex;
 
 /// An open connection to one target. Closed when dropped, on any thread.
 #[derive(Debug)]
@@ -72,7 +74,7 @@ impl Pooled {
 
 impl Drop for Pooled {
     fn drop(&mut self) {
-        self.home.0.lock().unwrap_or_else(PoisonError::into_inner).push(self.row);
+        self.home.0.lock().push(self.row);
     }
 }
 
@@ -85,10 +87,7 @@ impl Pool {
     /// A free row for another connection.
     pub(in crate::probe) fn room(&mut self) -> usize {
         if self.free.is_empty() {
-            std::mem::swap(
-                &mut self.free,
-                &mut self.home.0.lock().unwrap_or_else(PoisonError::into_inner),
-            );
+            std::mem::swap(&mut self.free, &mut self.home.0.lock());
         }
         self.free.pop().unwrap_or_else(|| {
             self.rows.push(None);

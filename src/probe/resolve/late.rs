@@ -3,13 +3,11 @@
 //! If the first name server is down, the system's resolver asks the second after five seconds, which
 //! is longer than most timeouts. Without this, such a name would never be resolved.
 
-use std::{
-    collections::HashSet,
-    hash::Hash,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::HashSet, hash::Hash, sync::Arc};
 
 use tokio::runtime::Handle;
+
+use crate::model::sync::Mutex;
 
 /// Maximum number of lookups that continue without a probe. Further ones are dropped.
 const MAX_LATE: usize = 128;
@@ -29,13 +27,8 @@ impl<K> Default for Late<K> {
 
 impl<K: Hash + Eq> Drop for Permit<K> {
     fn drop(&mut self) {
-        self.0.lock().remove(&self.1);
-    }
-}
-
-impl<K> Late<K> {
-    fn lock(&self) -> MutexGuard<'_, HashSet<K>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        let Self(Late(running), key) = self;
+        running.lock().remove(key);
     }
 }
 
@@ -44,7 +37,7 @@ impl<K: Hash + Eq + Clone + Send + 'static> Late<K> {
     pub(super) fn finish(&self, key: &K, rest: impl Future<Output = ()> + Send + 'static) {
         let Ok(runtime) = Handle::try_current() else { return };
         let has_place = {
-            let mut running = self.lock();
+            let mut running = self.0.lock();
             running.len() < MAX_LATE && running.insert(key.clone())
         };
         if has_place {
@@ -72,14 +65,14 @@ mod tests {
             let done = Arc::clone(&done);
             late.finish(&key, async move {
                 sleep(Duration::from_secs(5)).await;
-                done.lock().unwrap().push(key);
+                done.lock().push(key);
             });
         };
         [0, 0].into_iter().chain(1..200).for_each(finish);
         sleep(Duration::from_secs(6)).await;
         finish(199);
         sleep(Duration::from_secs(6)).await;
-        let mut done = done.lock().unwrap().clone();
+        let mut done = done.lock().clone();
         done.sort_unstable();
         assert_eq!(done, (0..128).chain([199]).collect::<Vec<_>>());
     }

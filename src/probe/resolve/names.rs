@@ -18,7 +18,7 @@
 use std::{
     collections::HashMap,
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
     time::Duration,
 };
 
@@ -28,7 +28,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::{late::Late, stub, system::System, witnesses::Witnesses};
 use crate::{
-    model::Reason,
+    model::{Reason, sync::Mutex},
     probe::{
         dial::{self, Addresses, Family},
         fault::Fault,
@@ -157,7 +157,7 @@ impl Drop for Lookup<'_> {
         let (good, question) = (Arc::clone(&self.names.good), self.question.clone());
         self.names.late.finish(self.question, async move {
             let answer = rest.await;
-            lock(&good).remember_late(&question, answer);
+            good.lock().remember_late(&question, answer);
         });
     }
 }
@@ -245,7 +245,7 @@ impl Names {
     }
 
     fn good(&self) -> MutexGuard<'_, Good> {
-        lock(&self.good)
+        self.good.lock()
     }
 }
 
@@ -298,10 +298,6 @@ impl Good {
             self.kept.insert(question.clone(), new);
         }
     }
-}
-
-fn lock(good: &Mutex<Good>) -> MutexGuard<'_, Good> {
-    good.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 async fn look_up(system: System, question: Question) -> Result<Found, Miss> {

@@ -12,7 +12,7 @@ use std::{
     collections::HashMap,
     io,
     net::{IpAddr, ToSocketAddrs as _},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
 };
 
 use arcstr::ArcStr;
@@ -22,7 +22,7 @@ use tokio::{
 };
 
 use super::names::Miss;
-use crate::probe::fault;
+use crate::{model::sync::Mutex, probe::fault};
 
 /// Maximum number of concurrent lookups, over all probes. Lower than the number of blocking threads
 /// of a prober thread, so that a dead resolver leaves some for other work.
@@ -57,7 +57,7 @@ struct Leader {
 
 impl Drop for Leader {
     fn drop(&mut self) {
-        lock(&self.under_way).remove(&self.name);
+        self.under_way.lock().remove(&self.name);
     }
 }
 
@@ -105,7 +105,7 @@ impl System {
     /// Joins the lookup of a name. If none is in progress, the caller becomes its leader and must
     /// start it.
     fn join(&self, name: &ArcStr) -> (Option<Leader>, watch::Receiver<Option<Found>>) {
-        let mut under_way = lock(&self.under_way);
+        let mut under_way = self.under_way.lock();
         if let Some(published) = under_way.get(name) {
             return (None, published.clone());
         }
@@ -145,10 +145,6 @@ impl System {
 
 async fn place(of: &Arc<Semaphore>) -> Result<OwnedSemaphorePermit, tokio::sync::AcquireError> {
     Arc::clone(of).acquire_owned().await
-}
-
-fn lock(under_way: &UnderWay) -> MutexGuard<'_, HashMap<ArcStr, watch::Receiver<Option<Found>>>> {
-    under_way.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn getaddrinfo(name: &str) -> io::Result<Vec<IpAddr>> {

@@ -11,7 +11,7 @@ use std::{
     convert::Infallible,
     fs,
     net::SocketAddr,
-    sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, LazyLock},
     time::Duration,
 };
 
@@ -19,7 +19,7 @@ use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use tokio::time::Instant;
 
 use super::names::{Found, Miss, Question};
-use crate::net::watched::Watched;
+use crate::{model::sync::Mutex, net::watched::Watched};
 
 /// Maximum number of witnesses that are asked at once.
 const PANEL: usize = 3;
@@ -98,7 +98,7 @@ impl Witnesses {
     /// The witnesses for a name: one of each of some other domains, and some of its own domain. They
     /// are heard apart, because the names of a domain tend to fail together.
     fn panels(&self, question: &Question) -> (Vec<Witness>, Vec<Witness>) {
-        let all = self.lock();
+        let all = self.0.lock();
         let known = all.get(&question.resolver).into_iter().flatten().rev();
         let (mut strangers, mut siblings) = (Vec::<Witness>::new(), Vec::new());
         for witness in known.filter(|it| !it.is_named_as(question)) {
@@ -130,7 +130,7 @@ impl Witnesses {
     }
 
     fn note(&self, question: &Question, answer: &Result<Found, Miss>) {
-        let mut all = self.lock();
+        let mut all = self.0.lock();
         if all.len() >= MAX_RESOLVERS && !all.contains_key(&question.resolver) {
             all.clear();
         }
@@ -142,10 +142,6 @@ impl Witnesses {
             (Err(Miss::Absent(_)), Some(at)) => drop(known.remove(at)),
             (Err(Miss::Ours(_)), Some(_)) | (Err(_), None) => {}
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, ByResolver> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -4,7 +4,7 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicU8, Ordering::Relaxed},
     },
 };
@@ -12,6 +12,7 @@ use std::{
 use crate::model::{
     Certificate, Validity,
     clock::{self, Timestamp},
+    sync::Mutex,
 };
 
 /// How many further probes may rely on a handshake, by resuming its session or by using its
@@ -88,7 +89,7 @@ impl Chain {
     pub(in crate::probe) fn report(&self) -> Arc<Certificate> {
         let Certificate { issuer, expiry, .. } = &*self.certificate;
         if self.first.expiry < *expiry {
-            let mut starts = AUTHORITY_STARTS.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut starts = AUTHORITY_STARTS.lock();
             if starts.len() >= MAX_AUTHORITIES {
                 starts.pop_first();
             }
@@ -104,7 +105,7 @@ pub(crate) fn chain_validity(certificate: &Certificate) -> Option<Validity> {
     if expiry >= certificate.expiry {
         return Some(certificate.validity());
     }
-    let starts = AUTHORITY_STARTS.lock().unwrap_or_else(PoisonError::into_inner);
+    let starts = AUTHORITY_STARTS.lock();
     let start = *starts.get(&(certificate.issuer.clone(), expiry))?;
     Some(Validity { start, expiry })
 }

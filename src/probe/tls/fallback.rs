@@ -8,7 +8,7 @@ use std::{
     collections::HashMap,
     io,
     net::SocketAddr,
-    sync::{Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::{MutexGuard, OnceLock},
 };
 
 use rustls::{AlertDescription, Error};
@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 use super::{FULL_EVERY, explain, legacy::NotNeeded};
 use crate::{
-    model::Outcome,
+    model::{Outcome, sync::Mutex},
     probe::{endpoint::Host, fault::Fault, trace::Trace},
 };
 
@@ -101,7 +101,7 @@ impl Libraries {
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<Peer, Instant>> {
-        self.0.get_or_init(Box::default).lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.get_or_init(Box::default).lock()
     }
 }
 

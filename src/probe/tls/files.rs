@@ -4,11 +4,11 @@
 use std::{
     collections::BTreeMap,
     path::PathBuf,
-    sync::{Arc, Mutex, PoisonError, Weak},
+    sync::{Arc, Weak},
 };
 
 use super::PrepareError;
-use crate::net::watched::Watched;
+use crate::{model::sync::Mutex, net::watched::Watched};
 
 /// The contents of some files.
 #[derive(Debug)]
@@ -59,7 +59,7 @@ impl<T: PartialEq> FilesInUse<T> {
         load: impl Fn() -> Result<T, PrepareError> + Send + Sync + 'static,
     ) -> Result<Files<T>, PrepareError> {
         let fresh = Files::from(Arc::new(Watched::new(paths.clone(), load)?));
-        let mut shared = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut shared = self.0.lock();
         let known = shared.get(&paths).and_then(Weak::upgrade).map(Files::from);
         if let Some(known) = known.filter(|known| *known == fresh) {
             return Ok(known);

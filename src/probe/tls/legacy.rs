@@ -12,7 +12,7 @@ pub(in crate::probe) mod flight;
 use std::{
     io,
     pin::Pin,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     task::{Context, Poll, ready},
     time::Duration,
 };
@@ -39,6 +39,7 @@ use tokio::{
 
 use self::flight::Flight;
 use super::{Opening, explain, facts, identity::Identity, verify::Verifier};
+use crate::model::sync::Mutex;
 
 /// The library's names for two sets of algorithms. Both have only ECDHE and AES, in TLS 1.2 or
 /// later. The second also allows signatures with SHA-1.
@@ -74,14 +75,7 @@ struct Findings {
     error: Option<io::Error>,
 }
 
-#[derive(Clone, Default)]
-struct SharedFindings(Arc<Mutex<Findings>>);
-
-impl SharedFindings {
-    fn lock(&self) -> MutexGuard<'_, Findings> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
+type SharedFindings = Arc<Mutex<Findings>>;
 
 /// Performs the handshake and sends the request.
 pub(super) async fn connect(terms: Terms, opening: Opening) -> io::Result<Stream> {
@@ -90,11 +84,11 @@ pub(super) async fn connect(terms: Terms, opening: Opening) -> io::Result<Stream
     drop(socket.set_nodelay(true));
     let shared = SharedFindings::default();
     let config = terms.config()?.build()?;
-    let connector = TlsConnector::new(Start { config, shared: shared.clone() });
+    let connector = TlsConnector::new(Start { config, shared: Arc::clone(&shared) });
     // No name is sent for an address.
     let name = if let ServerName::DnsName(name) = &terms.name { name.as_ref() } else { "" };
     let (name, verifier) = (name.to_owned(), Arc::clone(&terms.verifier));
-    let waiting = Some(Box::new((Flight::default(), terms, shared.clone())));
+    let waiting = Some(Box::new((Flight::default(), terms, Arc::clone(&shared))));
     let result = connector.connect(&name, Tap { socket, held: BytesMut::new(), waiting }).await;
     let Findings { accepted, error, .. } = std::mem::take(&mut *shared.lock());
     if let Some(error) = error {
@@ -215,7 +209,7 @@ impl Builder for Start {
 
     fn build_connection(&self, mode: Mode) -> Result<Steered, Error> {
         let connection = self.config.build_connection(mode)?;
-        Ok(Steered { connection, shared: Some(self.shared.clone()) })
+        Ok(Steered { connection, shared: Some(Arc::clone(&self.shared)) })
     }
 }
 

@@ -17,11 +17,7 @@
 //! One ticket is kept per target, if the target issues any, and for no more targets than there are
 //! slots.
 
-use std::{
-    net::SocketAddr,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use rustls::{
     HandshakeKind, NamedGroup,
@@ -35,7 +31,7 @@ use super::{
     verify::{Material, Presented, Verifier},
 };
 use crate::{
-    model::clock,
+    model::{clock, sync::Mutex},
     probe::permits::{Permit, Permits},
 };
 
@@ -89,7 +85,7 @@ impl Full {
 impl Session {
     /// Whether there is a slot for it; takes one if necessary.
     pub(in crate::probe) fn has_place(&self, permits: &Permits) -> bool {
-        let state = &mut *self.state();
+        let state = &mut *self.state.lock();
         if state.place.is_none() {
             state.place = permits.take();
         }
@@ -104,7 +100,7 @@ impl Session {
         presented: Presented,
     ) -> Arc<Verifier> {
         let now = Instant::now();
-        let state = &mut *self.state();
+        let state = &mut *self.state.lock();
         let is_barred = state.barred_until.is_some_and(|until| now < until);
         let is_good =
             state.full.as_ref().is_some_and(|full| full.is_good(now, peer) && full.chain.reuse());
@@ -127,7 +123,7 @@ impl Session {
         peer: Option<SocketAddr>,
         presented: Option<Arc<Chain>>,
     ) -> Option<Arc<Chain>> {
-        let state = &mut *self.state();
+        let state = &mut *self.state.lock();
         state.has_offered = false;
         if kind == Some(HandshakeKind::Resumed) {
             return state.full.as_ref().map(|full| Arc::clone(&full.chain));
@@ -139,7 +135,7 @@ impl Session {
 
     /// Forces the next handshake to be a full one, because something failed.
     pub(in crate::probe) fn distrust(&self) {
-        let state = &mut *self.state();
+        let state = &mut *self.state.lock();
         (state.ticket, state.full) = (None, None);
         if state.has_offered {
             state.has_offered = false;
@@ -150,49 +146,45 @@ impl Session {
     /// When the certificate was last checked; `None` if it was not, or if something has failed
     /// since.
     pub(in crate::probe) fn checked(&self) -> Option<Instant> {
-        self.state().full.as_ref().map(|full| full.at)
+        self.state.lock().full.as_ref().map(|full| full.at)
     }
 
     /// Whether the last full handshake, which succeeded, was with this address.
     pub(super) fn is_checked_at(&self, peer: Option<SocketAddr>) -> bool {
-        self.state().full.as_ref().is_some_and(|full| full.peer == peer)
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().full.as_ref().is_some_and(|full| full.peer == peer)
     }
 }
 
 impl ClientSessionStore for Session {
     fn set_kx_hint(&self, _: ServerName<'static>, group: NamedGroup) {
-        self.state().group = Some(group);
+        self.state.lock().group = Some(group);
     }
 
     fn kx_hint(&self, _: &ServerName<'_>) -> Option<NamedGroup> {
-        self.state().group
+        self.state.lock().group
     }
 
     fn set_tls12_session(&self, _: ServerName<'static>, value: Tls12ClientSessionValue) {
-        self.state().ticket = Some(Ticket::Tls12(Box::new(value)));
+        self.state.lock().ticket = Some(Ticket::Tls12(Box::new(value)));
     }
 
     fn tls12_session(&self, _: &ServerName<'_>) -> Option<Tls12ClientSessionValue> {
-        let state = &mut *self.state();
+        let state = &mut *self.state.lock();
         let Some(Ticket::Tls12(value)) = &state.ticket else { return None };
         state.has_offered = true;
         Some((**value).clone())
     }
 
     fn remove_tls12_session(&self, _: &ServerName<'static>) {
-        self.state().ticket.take_if(|ticket| matches!(ticket, Ticket::Tls12(_)));
+        self.state.lock().ticket.take_if(|ticket| matches!(ticket, Ticket::Tls12(_)));
     }
 
     fn insert_tls13_ticket(&self, _: ServerName<'static>, value: Tls13ClientSessionValue) {
-        self.state().ticket = Some(Ticket::Tls13(Box::new(value)));
+        self.state.lock().ticket = Some(Ticket::Tls13(Box::new(value)));
     }
 
     fn take_tls13_ticket(&self, _: &ServerName<'static>) -> Option<Tls13ClientSessionValue> {
-        let state = &mut *self.state();
+        let state = &mut *self.state.lock();
         match state.ticket.take() {
             Some(Ticket::Tls13(value)) => {
                 state.has_offered = true;

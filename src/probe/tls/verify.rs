@@ -3,7 +3,7 @@
 use std::{
     cell::Cell,
     sync::{
-        Arc, Mutex, OnceLock, PoisonError,
+        Arc, OnceLock,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
 };
@@ -23,7 +23,7 @@ use rustls::{
 use webpki::{EndEntityCert, KeyUsage, RawPublicKeyEntity, VerifiedPath};
 
 use super::{algorithms::SIGNATURES, chain::Chain, facts, identity::Identity, roots::Roots};
-use crate::model::{Certificate, Validity, clock::Timestamp};
+use crate::model::{Certificate, Validity, clock::Timestamp, sync::Mutex};
 
 /// Where the certificate presented in a handshake is stored.
 pub(super) type Presented = Arc<OnceLock<Arc<Chain>>>;
@@ -58,7 +58,7 @@ impl Verifier {
 
     /// Begins another handshake, whose certificate is stored in `presented`.
     pub(super) fn record(&self, presented: Presented) {
-        *self.presented.lock().unwrap_or_else(PoisonError::into_inner) = presented;
+        *self.presented.lock() = presented;
         self.was_asked.store(false, Relaxed);
         self.has_proof.store(false, Relaxed);
     }
@@ -91,7 +91,7 @@ impl Verifier {
 
     /// What the target has presented in the current handshake.
     pub(super) fn chain(&self) -> Option<Arc<Chain>> {
-        self.presented.lock().unwrap_or_else(PoisonError::into_inner).get().cloned()
+        self.presented.lock().get().cloned()
     }
 
     pub(super) fn note_proof(&self) {
@@ -218,7 +218,7 @@ impl ServerCertVerifier for Verifier {
         let path = roots.and_then(|roots| verified_path(end_entity, intermediates, roots, now));
         let facts = facts::of(end_entity, intermediates, server_name, path).map(Arc::new);
         if let Some(facts) = &facts {
-            let presented = self.presented.lock().unwrap_or_else(PoisonError::into_inner);
+            let presented = self.presented.lock();
             presented.get_or_init(|| Arc::clone(facts));
         }
         let Some(Roots(roots, _)) = roots else {

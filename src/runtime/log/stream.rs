@@ -6,7 +6,7 @@
 
 use std::{
     fmt, io,
-    sync::{Arc, Mutex, OnceLock, PoisonError},
+    sync::{Arc, OnceLock},
 };
 
 use bytes::Bytes;
@@ -24,6 +24,8 @@ use tracing_subscriber::{
     registry::LookupSpan,
     reload,
 };
+
+use crate::model::sync::Mutex;
 
 /// Number of lines that a listener may lag behind.
 const DEPTH: usize = 1024;
@@ -74,7 +76,7 @@ impl Default for Channel {
 impl Channel {
     /// Changes the set of listeners, and the filter to match.
     fn change<T>(&self, change: impl FnOnce(&mut Vec<Level>) -> T) -> T {
-        let mut levels = self.levels.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut levels = self.levels.lock();
         let before = levels.iter().max().copied();
         let changed = change(&mut levels);
         let most = levels.iter().max().copied();

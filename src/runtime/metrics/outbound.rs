@@ -1,13 +1,11 @@
 //! Metrics of the daemon's own calls and notifications. A family is exported once it has a series.
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{collections::HashMap, sync::Arc};
 
 use prometheus::{Histogram, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
 
 use super::{Daemon, catalogue};
+use crate::model::sync::Mutex;
 
 const LATENCY_BUCKETS: [f64; 7] = [0.01, 0.05, 0.25, 1.0, 2.5, 10.0, 30.0];
 
@@ -71,7 +69,7 @@ impl Outbound {
 
     /// The name itself the first time, then with `#2`, `#3` and so on.
     pub(crate) fn unique_name(&self, name: &str) -> String {
-        let mut names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut names = self.names.lock();
         match *names.entry(name.to_owned()).and_modify(|uses| *uses += 1).or_insert(1) {
             1 => name.to_owned(),
             uses => format!("{name}#{uses}"),

@@ -1,14 +1,12 @@
 //! Metrics of shared checks and their quorum.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, PoisonError},
-};
+use std::collections::BTreeMap;
 
 use arcstr::ArcStr;
 use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
 
 use super::{Daemon, catalogue, set_count};
+use crate::model::sync::Mutex;
 
 /// Numbers of checks by the labels of [`catalogue::QUORUM_DISSENTING`].
 pub(crate) type Dissent = BTreeMap<[ArcStr; 5], usize>;
@@ -51,7 +49,7 @@ impl SharedMetrics {
 
     /// Replaces all series. Those that stay are never missing from a scrape.
     pub(crate) fn set_dissent(&self, dissent: Dissent) {
-        let mut shown = self.shown.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut shown = self.shown.lock();
         for labels in shown.keys().filter(|labels| !dissent.contains_key(*labels)) {
             self.dissenting.remove_label_values(&labels.each_ref().map(ArcStr::as_str)).ok();
         }

@@ -1,6 +1,6 @@
 //! Writes that work on both kinds of store. On a mirror they are repeated until etcd commits them.
 
-use std::{collections::BTreeMap, sync::PoisonError, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
 use arcstr::ArcStr;
 use tokio::{
@@ -49,7 +49,7 @@ impl Store {
 
     /// Runs a transaction that only reads on the rows as they are here, and rolls it back.
     pub(crate) fn inspect<T>(&self, read: impl FnOnce(&mut Tx<'_>) -> T) -> T {
-        let mut tables = self.tables.write().unwrap_or_else(PoisonError::into_inner);
+        let mut tables = self.tables.write();
         let mut tx = Tx::new(&mut tables, Anchor::read());
         let value = read(&mut tx);
         tx.abandon();
@@ -156,7 +156,7 @@ impl<'a> Writer<'a> {
         &self,
         change: &mut impl FnMut(&mut Tx<'_>) -> Result<T, E>,
     ) -> Result<(T, Draft), E> {
-        let mut tables = self.store.tables.write().unwrap_or_else(PoisonError::into_inner);
+        let mut tables = self.store.tables.write();
         tables.start_recording();
         let mut tx = Tx::new(&mut tables, Anchor::read());
         let result = change(&mut tx).and_then(|value| Ok(veto::ask(&tx).map(|()| value)?));

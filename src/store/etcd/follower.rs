@@ -1,9 +1,6 @@
 //! Keeps a mirror equal to etcd: lists the rows, then applies the changes of each revision.
 
-use std::{
-    mem,
-    sync::{Arc, PoisonError},
-};
+use std::{mem, sync::Arc};
 
 use tokio::{sync::mpsc, task::spawn_blocking, time::Instant};
 use tokio_util::sync::CancellationToken;
@@ -158,14 +155,14 @@ impl Revision {
 impl Store {
     /// Replaces all rows. Subscribers have to read everything again.
     fn replace(&self, mut new: Tables) {
-        let mut tables = self.tables.write().unwrap_or_else(PoisonError::into_inner);
+        let mut tables = self.tables.write();
         // An etcd that was restored from a backup has rolled changes back.
         new.reverts = tables.reverts + u64::from(new.index < tables.index);
         let settled = Settled { index: new.index, reverts: new.reverts };
         let old = mem::replace(&mut *tables, new);
         drop(tables);
         {
-            let mut history = self.history();
+            let mut history = self.history.lock();
             *history = History::beginning_after(settled.index);
             drop(self.deltas.send(Arc::new([])));
         }
@@ -175,7 +172,7 @@ impl Store {
 
     /// Applies and publishes a revision.
     fn advance(&self, revision: Revision) {
-        let mut tables = self.tables.write().unwrap_or_else(PoisonError::into_inner);
+        let mut tables = self.tables.write();
         let index = if revision.is_quiet { tables.index } else { revision.index };
         let (mut changes, mut trace) = (Vec::new(), Trace::default());
         for (key, after) in revision.rows {

@@ -3,11 +3,7 @@
 //! Such a session has a lease in etcd, which any daemon can renew, and a note that goes with the
 //! lease. Every daemon watches for sessions without their note and ends them; the first one wins.
 
-use std::{
-    collections::BTreeSet,
-    sync::{Arc, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use arcstr::ArcStr;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
@@ -172,7 +168,7 @@ fn end(tx: &mut Tx<'_>, ids: &[ArcStr]) -> Vec<ArcStr> {
 
 async fn sweep_delays(store: &Store) -> Result<(), WriteError> {
     let passed: Vec<_> = {
-        let mut tables = store.tables.write().unwrap_or_else(PoisonError::into_inner);
+        let mut tables = store.tables.write();
         let now = Instant::now();
         tables.forget_delays(now);
         tables.passed_delays(now).cloned().collect()

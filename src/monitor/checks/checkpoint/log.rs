@@ -15,7 +15,7 @@ use std::{
     io::{self, BufRead as _, BufReader, Read as _},
     mem,
     path::Path,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::MutexGuard,
     time::Duration,
 };
 
@@ -24,7 +24,7 @@ use tokio::sync::Notify;
 use super::Error;
 use crate::{
     judge::Streak,
-    model::{CheckKey, Observation, Outcome, clock::Timestamp},
+    model::{CheckKey, Observation, Outcome, clock::Timestamp, sync::Mutex},
     monitor::{
         checks::{Check, CheckTable, Command, Start},
         state::Stats,
@@ -147,7 +147,7 @@ impl Recording<'_> {
 impl Recent {
     /// Starts recording a result. Call it before the check's state changes.
     pub fn begin(&self) -> Recording<'_> {
-        Recording { waiting: self.lock(), any: &self.any, notable: &self.notable }
+        Recording { waiting: self.waiting.lock(), any: &self.any, notable: &self.notable }
     }
 
     /// Records that checks got another target, whose results are still to come.
@@ -182,7 +182,7 @@ impl Recent {
 
     /// Takes everything that is to be written. Once that is done, call [`Recent::done`].
     pub fn take(&self) -> Batch {
-        let mut waiting = self.lock();
+        let mut waiting = self.waiting.lock();
         waiting.taken = waiting.recorded;
         let room = Vec::with_capacity(waiting.batch.streaks.len());
         mem::replace(&mut waiting.batch, Batch { streaks: room, ..Batch::default() })
@@ -191,7 +191,7 @@ impl Recent {
     /// Records that what was taken last has been written, or that this has failed. From the first
     /// call on, there is somebody to wait for.
     pub fn done(&self) {
-        let taken = self.lock().taken;
+        let taken = self.waiting.lock().taken;
         self.written.reach(taken);
     }
 
@@ -207,7 +207,7 @@ impl Recent {
 
     /// How much has been recorded so far.
     pub fn recorded(&self) -> u64 {
-        self.lock().recorded
+        self.waiting.lock().recorded
     }
 
     /// Waits until this much has been written, or until that has failed or takes longer than a
@@ -217,10 +217,6 @@ impl Recent {
             self.hurry.notify_one();
             self.written.wait_for(recorded).await;
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Waiting> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -56,7 +56,7 @@ async fn look_ups_wait_for_one_another_when_too_many_are_under_way() {
     while system.permits.available_permits() < MAX_RUNNING {
         task::yield_now().await;
     }
-    assert!(lock(&system.under_way).is_empty());
+    assert!(system.under_way.lock().is_empty());
 }
 
 #[tokio::test]
@@ -91,14 +91,14 @@ async fn a_slow_look_up_takes_one_place_however_often_its_name_is_asked_for() {
     static ASKED: AtomicUsize = AtomicUsize::new(0);
     static BLOCKED: Mutex<()> = Mutex::new(());
     let system = system(|_| {
-        drop(BLOCKED.lock().unwrap());
+        drop(BLOCKED.lock());
         ASKED.fetch_add(1, Relaxed);
         Ok(vec![HOME])
     });
     let name = ArcStr::from("slow.example");
     let mut last = Box::pin(system.find(&name));
     {
-        let _blocked = BLOCKED.lock().unwrap();
+        let _blocked = BLOCKED.lock();
         for _ in 0..3 {
             // Their probes run out of time.
             assert!(system.find(&name).now_or_never().is_none());
@@ -115,13 +115,13 @@ async fn names_of_the_api_leave_half_the_places() {
     static BLOCKED: Mutex<()> = Mutex::new(());
     let system = system(|name| {
         if name.starts_with("slow") {
-            drop(BLOCKED.lock().unwrap());
+            drop(BLOCKED.lock());
         }
         Ok(vec![HOME])
     });
     let api = system.for_api();
     {
-        let _blocked = BLOCKED.lock().unwrap();
+        let _blocked = BLOCKED.lock();
         for n in 0..MAX_RUNNING {
             let name = ArcStr::from(format!("slow{n}.example"));
             assert!(api.find(&name).now_or_never().is_none());

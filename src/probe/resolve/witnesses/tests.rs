@@ -94,9 +94,9 @@ async fn few_names_are_remembered_and_no_domain_crowds_out_the_others() {
     for n in 0..100 {
         blame(&witnesses, &format!("{n}.shop.test"), |_| false).await;
     }
-    assert_eq!(witnesses.lock()[&None].len(), 5);
+    assert_eq!(witnesses.0.lock()[&None].len(), 5);
     for n in 0..100 {
         blame(&witnesses, &format!("{n}.test"), |_| false).await;
     }
-    assert_eq!(witnesses.lock()[&None].len(), 32);
+    assert_eq!(witnesses.0.lock()[&None].len(), 32);
 }
