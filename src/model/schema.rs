@@ -1,4 +1,4 @@
-//! JSON schemas of the settings that are parsed by hand.
+//! What settings that are parsed by hand need for serde and for their JSON schemas.
 
 /// Implements `JsonSchema` for a type whose schema is written out wherever it is used.
 macro_rules! inline_schema {
@@ -19,4 +19,17 @@ macro_rules! inline_schema {
     };
 }
 
-pub(crate) use inline_schema;
+/// Implements `TryFrom<String>` through `FromStr`, for `#[serde(try_from = "String")]`.
+macro_rules! try_from_string {
+    ($($type:ty),+) => { $(
+        impl TryFrom<String> for $type {
+            type Error = <Self as std::str::FromStr>::Err;
+
+            fn try_from(text: String) -> Result<Self, Self::Error> {
+                text.parse()
+            }
+        }
+    )+ };
+}
+
+pub(crate) use {inline_schema, try_from_string};

@@ -2,6 +2,8 @@
 
 use std::{fmt, str::FromStr};
 
+use crate::model::schema::try_from_string;
+
 /// Bytes, written as text with the escapes `\r` `\n` `\t` `\0` `\\` `\"` and `\x1f`.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Deserialize, schemars::JsonSchema)]
 #[serde(try_from = "String")]
@@ -78,13 +80,7 @@ impl FromStr for Bytes {
     }
 }
 
-impl TryFrom<String> for Bytes {
-    type Error = BytesError;
-
-    fn try_from(text: String) -> Result<Self, BytesError> {
-        text.parse()
-    }
-}
+try_from_string!(Bytes);
 
 fn hex(digit: Option<char>) -> Result<u8, BytesError> {
     let value = digit.and_then(|digit| digit.to_digit(16)).ok_or(BytesError::Hex)?;

@@ -94,9 +94,7 @@ pub(super) struct Probe {
 impl Spec {
     /// The check described by `certificate://host:port`.
     pub(super) fn of_url(url: &Url) -> Result<(Self, Endpoint), UrlError> {
-        if !matches!(url.path(), "" | "/") {
-            return Err(UrlError::Path);
-        }
+        url::require_no_path(url)?;
         Ok((Self::default(), url::endpoint(url)?))
     }
 

@@ -15,6 +15,7 @@ use std::{
 };
 
 use super::http::Method;
+use crate::model::schema::try_from_string;
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 pub use request::{Improper, RequestParts};
 
@@ -382,13 +383,7 @@ impl FromStr for Cidr {
     }
 }
 
-impl TryFrom<String> for Cidr {
-    type Error = CidrError;
-
-    fn try_from(text: String) -> Result<Self, CidrError> {
-        text.parse()
-    }
-}
+try_from_string!(Cidr);
 
 impl fmt::Display for Cidr {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

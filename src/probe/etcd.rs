@@ -116,9 +116,7 @@ impl TryFrom<String> for Address {
 
     fn try_from(text: String) -> Result<Self, UrlError> {
         let url = url::parse(&format!("etcd://{text}"))?;
-        if !matches!(url.path(), "" | "/") {
-            return Err(UrlError::Path);
-        }
+        url::require_no_path(&url)?;
         Ok(Self(url::endpoint_or(&url, PORT)?))
     }
 }
@@ -170,9 +168,7 @@ impl PartialEq for Probe {
 impl Spec {
     /// The check described by `etcd://host:port` or `etcds://host:port`.
     pub(super) fn of_url(url: &Url) -> Result<(Self, Endpoint), UrlError> {
-        if !matches!(url.path(), "" | "/") {
-            return Err(UrlError::Path);
-        }
+        url::require_no_path(url)?;
         let tls = (url.scheme() == "etcds").then(tls::Spec::default);
         Ok((Self { tls, ..Self::default() }, url::endpoint_or(url, PORT)?))
     }

@@ -58,7 +58,7 @@ use super::{
     trace::Trace,
     url::{self, UrlError},
 };
-use crate::model::{Answer, Outcome, Phase, Reason, Serving};
+use crate::model::{Answer, Outcome, Phase, Reason, Serving, schema::try_from_string};
 
 /// A gRPC check: calls the health service of the target (`grpc.health.v1`).
 #[derive(Debug, Clone, PartialEq, serde::Deserialize, schemars::JsonSchema)]
@@ -182,13 +182,7 @@ impl FromStr for MetadataName {
     }
 }
 
-impl TryFrom<String> for MetadataName {
-    type Error = MetadataNameError;
-
-    fn try_from(text: String) -> Result<Self, MetadataNameError> {
-        text.parse()
-    }
-}
+try_from_string!(MetadataName);
 
 impl Probe {
     pub(super) fn prepare(spec: &Spec) -> Result<Self, PrepareError> {

@@ -56,9 +56,7 @@ pub(super) struct Probe {
 impl Spec {
     /// The check described by `h2://host:port` or `h2c://host:port`.
     pub(super) fn of_url(url: &Url) -> Result<(Self, Endpoint), UrlError> {
-        if !matches!(url.path(), "" | "/") {
-            return Err(UrlError::Path);
-        }
+        url::require_no_path(url)?;
         let plaintext = url.scheme() == "h2c";
         Ok((Self { plaintext, ..Self::default() }, url::endpoint(url)?))
     }

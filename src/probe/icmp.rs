@@ -113,9 +113,7 @@ impl Default for Spec {
 impl Spec {
     /// The check described by `icmp://host`.
     pub(super) fn of_url(url: &Url) -> Result<(Self, Endpoint), UrlError> {
-        if !matches!(url.path(), "" | "/") {
-            return Err(UrlError::Path);
-        }
+        url::require_no_path(url)?;
         if url.port().is_some() {
             let rule = "ICMP has no ports; use for example icmp://10.0.0.1";
             return Err(UrlError::Part(rule.to_owned()));

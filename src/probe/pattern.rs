@@ -9,6 +9,7 @@ use regex::bytes::{Regex, RegexBuilder};
 
 pub(crate) use self::budget::PatternBudget;
 use super::bytes::Bytes;
+use crate::model::schema::try_from_string;
 
 /// Maximum memory for one compiled expression, and again for its cache, in bytes.
 const SIZE_LIMIT: usize = 1 << 20;
@@ -77,13 +78,7 @@ impl<'de> serde::Deserialize<'de> for Pattern {
     }
 }
 
-impl TryFrom<String> for Pattern {
-    type Error = PatternError;
-
-    fn try_from(text: String) -> Result<Self, PatternError> {
-        text.parse()
-    }
-}
+try_from_string!(Pattern);
 
 impl PartialEq for Pattern {
     fn eq(&self, other: &Self) -> bool {

@@ -70,9 +70,7 @@ pub(super) struct Probe {
 impl Spec {
     /// The check described by `tcp://host:port` or `tls://host:port`.
     pub(super) fn of_url(url: &Url) -> Result<(Self, Endpoint), UrlError> {
-        if !matches!(url.path(), "" | "/") {
-            return Err(UrlError::Path);
-        }
+        url::require_no_path(url)?;
         let tls = (url.scheme() == "tls").then(tls::Spec::default);
         Ok((Self { tls, ..Self::default() }, url::endpoint(url)?))
     }

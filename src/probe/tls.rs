@@ -77,7 +77,7 @@ use super::{
     fault::{Fault, NO_HTTP2},
     trace::Trace,
 };
-use crate::model::{Phase, Reason};
+use crate::model::{Phase, Reason, schema::try_from_string};
 
 /// How the target's certificate is checked, and which certificate is presented to the target.
 #[derive(Debug, Clone, PartialEq, serde::Deserialize, schemars::JsonSchema)]
@@ -166,13 +166,7 @@ impl FromStr for Name {
     }
 }
 
-impl TryFrom<String> for Name {
-    type Error = NameError;
-
-    fn try_from(text: String) -> Result<Self, NameError> {
-        text.parse()
-    }
-}
+try_from_string!(Name);
 
 /// A certificate or key file that cannot be used.
 #[derive(Debug, thiserror::Error)]

@@ -9,6 +9,7 @@ use super::{
     endpoint::{Endpoint, Host, HostError},
     http,
 };
+use crate::model::schema::try_from_string;
 
 /// Whether HTTP goes over TLS.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -140,12 +141,11 @@ impl FromStr for HttpUrl {
     }
 }
 
-impl TryFrom<String> for HttpUrl {
-    type Error = UrlError;
+try_from_string!(HttpUrl);
 
-    fn try_from(text: String) -> Result<Self, UrlError> {
-        text.parse()
-    }
+/// For the schemes that have no use for a path.
+pub(super) fn require_no_path(url: &Url) -> Result<(), UrlError> {
+    if matches!(url.path(), "" | "/") { Ok(()) } else { Err(UrlError::Path) }
 }
 
 /// The endpoint in a URL. Fails if the URL contains credentials or a fragment.

@@ -5,7 +5,10 @@ use std::{fmt, str::FromStr};
 
 use serde::de;
 
-use crate::{model::schema::inline_schema, probe::Host};
+use crate::{
+    model::schema::{inline_schema, try_from_string},
+    probe::Host,
+};
 
 /// Headers that `rollcall` sets itself, or that would change how a connection is read.
 const RESERVED: &[&str] = &[
@@ -250,19 +253,7 @@ impl From<Vec<HeaderValue>> for HeaderValues {
     }
 }
 
-macro_rules! try_from_string {
-    ($($name:ident)+) => { $(
-        impl TryFrom<String> for $name {
-            type Error = FieldError;
-
-            fn try_from(text: String) -> Result<Self, FieldError> {
-                text.parse()
-            }
-        }
-    )+ };
-}
-
-try_from_string! { Method Path HeaderName HeaderValue Authority }
+try_from_string!(Method, Path, HeaderName, HeaderValue, Authority);
 
 impl<'de> de::Deserialize<'de> for HeaderValues {
     fn deserialize<D: de::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {

@@ -10,6 +10,7 @@ use std::{cell::Cell, fmt, str::FromStr};
 use serde_json::Value;
 
 use super::regexp;
+use crate::model::schema::try_from_string;
 
 /// Maximum length of a path.
 const MAX_PATH: usize = 256;
@@ -295,13 +296,7 @@ impl FromStr for JsonPath {
     }
 }
 
-impl TryFrom<String> for JsonPath {
-    type Error = JsonPathError;
-
-    fn try_from(text: String) -> Result<Self, JsonPathError> {
-        text.parse()
-    }
-}
+try_from_string!(JsonPath);
 
 impl fmt::Debug for JsonPath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
