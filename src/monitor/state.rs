@@ -290,6 +290,7 @@ impl CheckState {
         };
         let mut state = self.state();
         let flips = state.flips.saturating_add(copy.flips);
+        // `counted` stays, because it records what this check has added to its own class.
         *state = State { flips, counted: state.counted, ..copy };
     }
 
@@ -329,6 +330,7 @@ impl CheckState {
         let Observation { started, outcome, .. } = *observation;
         let state = &mut *self.state();
         let mut rare = state.rare();
+        // `|` and not `||`, because each of these calls also stores its value.
         let mut says_otherwise = differs(&mut state.outcome, Some(outcome))
             | differs(&mut state.answer, observation.answer)
             | state.tell(observation.detail.as_deref());

@@ -108,6 +108,7 @@ impl<T> Watched<T> {
                 (seen.stamps, seen.problem) = (stamps, None);
                 tracing::info!(files = ?self.paths, "read changed files again");
             }
+            // The old stamps stay, so the next look tries again.
             Err(problem) => self.report(seen, problem),
         }
     }

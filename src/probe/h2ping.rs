@@ -142,6 +142,7 @@ where
         let end = payload_start + head.length;
         read_to(stream, start, end, trace).await?;
         let meaning = head.meaning(&trace.buffer[payload_start..end])?;
+        // A server's preface is a SETTINGS frame (RFC 9113, section 3.4).
         if number == 0 && !matches!(meaning, Meaning::Settings(_)) {
             return Err(protocol(format!("{NO_HTTP2}: its first frame is not SETTINGS")));
         }

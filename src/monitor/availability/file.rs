@@ -86,6 +86,7 @@ pub(super) fn load(directory: &Path) -> Ledger {
 
 fn read(path: &Path) -> io::Result<Ledger> {
     let open = || fs::File::open(path).map(io::BufReader::new);
+    // The version is read alone first, because another version may have another shape.
     let Head { version } = serde_json::from_reader(open()?)?;
     if version != VERSION {
         let text = format!("it has version {version}; this release reads version {VERSION}");

@@ -101,6 +101,7 @@ pub(super) fn save(recorder: &Recorder, directory: &Path) -> io::Result<()> {
         .filter_map(|name| Some((name.to_string(), Service::of(&recorder.entries(&name)?))))
         .collect();
     if services.is_empty() {
+        // An old file would bring its results back at the next start.
         return if path.exists() { fs::remove_file(path) } else { Ok(()) };
     }
     let write = |to: &mut io::BufWriter<_>| {

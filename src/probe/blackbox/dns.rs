@@ -107,6 +107,7 @@ impl Module {
         found.dns = Some(Findings {
             answers: response.answers.len(),
             authorities: response.authorities.len(),
+            // The OPT record is in this section, but the library keeps it apart.
             additionals: response.additionals.len() + usize::from(response.edns.is_some()),
             serial: (self.query.query_type() == RecordType::SOA).then(|| serial.unwrap_or(0)),
         });

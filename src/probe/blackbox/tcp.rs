@@ -200,6 +200,7 @@ async fn matching_line(
     let mut has_ended = false;
     loop {
         let end = memchr::memchr(b'\n', &trace.buffer).map(|at| at + 1);
+        // The last line need not end in a line break.
         let last = (has_ended && !trace.buffer.is_empty()).then_some(trace.buffer.len());
         if let Some(end) = end.or(last) {
             let line = &trace.buffer[..end];

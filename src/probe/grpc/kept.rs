@@ -108,6 +108,7 @@ impl IdleConnection {
 
     pub(super) fn put(&self, held: Transport) {
         let mut slot = self.slot.lock();
+        // A channel is driven by a task of its own.
         let needs_driver = matches!(held, Transport::Connection(_));
         slot.held = Some((held, Instant::now()));
         slot.cut = None;
@@ -125,6 +126,7 @@ impl IdleConnection {
 
 impl Drop for IdleConnection {
     fn drop(&mut self) {
+        // The task shares the slot. Emptying it closes the connection before the task has ended.
         let Slot { driver, .. } = std::mem::take(&mut *self.slot.lock());
         if let Some((task, _)) = driver {
             task.abort();

@@ -74,6 +74,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Guarded<S> {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        // A target that sends without a pause would otherwise keep the thread to itself.
         if self.run >= TURN {
             self.run = 0;
             context.waker().wake_by_ref();

@@ -186,6 +186,7 @@ async fn over_http1(
     let (minor, fields) = head::fields(&trace.buffer[..end]);
     trace.buffer.drain(..end);
     let length = match head.framing {
+        // A response to HEAD announces the length of the body that it leaves out.
         _ if terms.body == Body::Forbidden => Summary::announced(&fields),
         Framing::Length(length) => Some(length),
         Framing::Chunked | Framing::Close => None,
@@ -213,6 +214,7 @@ async fn read_head(
             if head.status >= 200 {
                 return Ok((head, end));
             }
+            // After 101 the connection speaks another protocol, so no final response follows.
             if head.status == 101 || interim == MAX_INTERIM {
                 let detail = format!("unexpected interim response {}", head.status);
                 return Err(Fault::new(Reason::Protocol, detail));

@@ -61,9 +61,11 @@ impl<T: PartialEq> FilesInUse<T> {
         let fresh = Files::from(Arc::new(Watched::new(paths.clone(), load)?));
         let mut shared = self.0.lock();
         let known = shared.get(&paths).and_then(Weak::upgrade).map(Files::from);
+        // A copy that differs has not seen the latest change yet, so the fresh one replaces it.
         if let Some(known) = known.filter(|known| *known == fresh) {
             return Ok(known);
         }
+        // Only at some sizes, so that preparing many checks does not walk the map for each.
         if shared.len().is_power_of_two() {
             shared.retain(|_, watched| watched.strong_count() > 0);
         }

@@ -154,6 +154,7 @@ impl Daemon {
         let flying = r.gauges(&catalogue::PROBES_IN_FLIGHT);
         let in_flight =
             std::array::from_fn(|index| flying.with_label_values(&[Protocol::ALL[index].as_str()]));
+        // The array needs a gauge for every protocol, but those without probes export none.
         for pushed in Protocol::ALL.iter().filter(|protocol| !protocol.is_probed()) {
             flying.remove_label_values(&[pushed.as_str()]).expect("every protocol has a series");
         }

@@ -137,6 +137,8 @@ impl<'a> Writer<'a> {
                 Ok(Verdict::FenceLost) => return Ok(Ok(Fenced::Lost)),
                 Ok(Verdict::Conflict) if is_late => return Err(Failure::Contended),
                 Ok(Verdict::Conflict) => {
+                    // The first retry is immediate. Later ones wait for a random time, so that the
+                    // same writers do not collide again.
                     if !pause.is_zero() {
                         sleep(pause.mul_f64(rand::random())).await;
                     }

@@ -167,6 +167,7 @@ impl Store {
             drop(self.deltas.send(Arc::new([])));
         }
         self.settled.send_replace(settled);
+        // Freed last, so that neither readers nor subscribers wait for it.
         drop(old);
     }
 
