@@ -1,11 +1,16 @@
-//! The paths and method names of version 0.1.0, for code outside this crate. An old path is never
-//! reused for something else. Old names in a module that kept its path are hidden re-exports there.
+//! What programs outside this crate were written against, and the daemon does not use any more.
+//!
+//! Here are old paths and method names, and the released shapes of types that have gone on to grow
+//! under other names. Each is re-exported where it was. An old path is never reused for something else.
 
 #![allow(missing_docs, reason = "the items are documented where they are defined")]
 
+pub(crate) mod file;
 mod forwarders;
+mod front;
 mod methods;
 pub(crate) mod moved;
+pub(crate) mod probe;
 pub(crate) mod view;
 
 pub use crate::{

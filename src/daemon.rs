@@ -1,6 +1,6 @@
 //! The composition root: creates the parts, runs them, and stops them in order.
 //!
-//! [`Daemon::bind`] opens everything that can fail (data directory, listeners) before anything
+//! [`Daemon::open`] opens everything that can fail (data directory, listeners) before anything
 //! runs; [`Daemon::run`] runs until a signal or a fault. Shutdown follows the flow of data:
 //! readiness turns false, no new probes start and those in flight finish or are cancelled at the
 //! end of the grace period, and the state is saved. The listeners close last, so that readiness
@@ -42,7 +42,7 @@ mod systemd;
 use self::core::{Core, Receivers};
 use crate::{
     api::{self, Binding, Readiness, tls::Port},
-    daemon::config::Config,
+    daemon::config::Settings,
     monitor::{
         availability::sampler,
         checks::checkpoint::{self, Checkpoint, Saver},
@@ -144,7 +144,7 @@ pub enum Stopped {
 /// A daemon with all its resources open, but nothing running yet.
 #[derive(Debug)]
 pub struct Daemon {
-    config: Config,
+    config: Settings,
     reloader: Reloader,
     http: TcpListener,
     grpc: TcpListener,
@@ -157,7 +157,7 @@ pub struct Daemon {
 
 impl Daemon {
     /// Opens the data directory and the listeners, and installs signal handlers.
-    pub async fn bind(config: Config, reloader: Reloader) -> Result<Self, BindError> {
+    pub(crate) async fn open(config: Settings, reloader: Reloader) -> Result<Self, BindError> {
         Ok(Self {
             data: cluster::admit(&config, DataDir::open(&config.data_dir)?)?,
             stop: Stop::listen().map_err(BindError::Signals)?,

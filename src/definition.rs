@@ -28,18 +28,18 @@ mod unique;
 
 use std::borrow::Cow;
 
-pub(crate) use self::ask::Context;
 pub(crate) use self::unique::UniqueIds;
 pub use self::{
     ask::CheckTls,
     assign::{Naming, Programs, add, numbered},
-    check::{CheckDefinition, InvalidCheck, Kind, Status, type_word},
+    check::{CheckDefinition, InvalidCheck, Kind, Status},
     json::{DecodeError, decode_json, same_key},
     meta::validate as validate_meta,
     scalar::Time,
     service::{ServiceAddress, ServiceDefinition, Weights},
     sidecar::sidecar_id,
 };
+pub(crate) use self::{ask::Context, check::consul_type};
 
 /// A definition that cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -15,6 +15,7 @@ pub mod hash;
 pub(crate) mod limits;
 pub(crate) mod pattern;
 pub(crate) mod schema;
+pub(crate) mod section;
 pub mod share;
 pub mod spelling;
 pub(crate) mod sync;
@@ -139,34 +140,38 @@ impl fmt::Display for CheckKey {
 
 /// Defines a fieldless enum in which each variant has a name.
 macro_rules! closed_set {
-    ($(#[$doc:meta])* $name:ident { $($(#[$vdoc:meta])* $variant:ident = $text:literal,)+ }) => {
+    ($(#[$doc:meta])* $name:ident { $($variants:tt)+ }) => {
+        $crate::model::closed_set! { $(#[$doc])* pub $name { $($variants)+ } }
+    };
+    ($(#[$doc:meta])* $vis:vis $name:ident { $($(#[$vdoc:meta])* $variant:ident = $text:literal,)+ }) => {
         $(#[$doc])*
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-        pub enum $name {
+        $vis enum $name {
             $($(#[$vdoc])* $variant,)+
         }
 
         impl $name {
             /// All variants in declaration order; `ALL[x.index()] == x`.
-            pub const ALL: &[Self] = &[$(Self::$variant),+];
+            $vis const ALL: &[Self] = &[$(Self::$variant),+];
 
             /// The number of variants.
-            pub const COUNT: usize = Self::ALL.len();
+            $vis const COUNT: usize = Self::ALL.len();
 
             /// The name used in metrics, events, the API and logs.
-            pub const fn as_str(self) -> &'static str {
+            $vis const fn as_str(self) -> &'static str {
                 match self {
                     $(Self::$variant => $text,)+
                 }
             }
 
             /// The position in [`Self::ALL`].
-            pub const fn index(self) -> usize {
+            $vis const fn index(self) -> usize {
                 self as usize
             }
 
             /// The variant at a position in [`Self::ALL`], if it exists.
-            pub fn from_index(index: usize) -> Option<Self> {
+            #[allow(dead_code, reason = "not every set is stored by index")]
+            $vis fn from_index(index: usize) -> Option<Self> {
                 Self::ALL.get(index).copied()
             }
         }

@@ -26,7 +26,7 @@ use crate::{
         state::{Extras, Kept},
     },
     outbound::traces::Tracer,
-    probe::Protocol,
+    probe::ProbeType,
     runtime::metrics::Daemon,
 };
 
@@ -240,7 +240,7 @@ impl Monitor {
 /// live says how long it is valid.
 fn keeps_verdict(check: &Check, verdict: Verdict, to: Maintenance) -> bool {
     to == Maintenance::On
-        || (check.target.protocol() == Protocol::Ttl && verdict == Verdict::Passing)
+        || (check.target.probe_type() == ProbeType::Ttl && verdict == Verdict::Passing)
 }
 
 fn transition(check: &Check, change: Change, at: Timestamp, cause: Cause) -> Transition {

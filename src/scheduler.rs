@@ -5,7 +5,11 @@
 //! the API nor a scrape delays probes, and probes do not delay the API. When a run is due is pure
 //! arithmetic (`plan`).
 
-use std::num::{NonZeroU32, NonZeroUsize};
+use std::{
+    num::{NonZeroU32, NonZeroUsize},
+    ops::RangeInclusive,
+    time::Duration,
+};
 
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -15,7 +19,12 @@ use tracing::debug;
 
 use crate::{
     judge::self_health::SelfHealth,
-    model::{CheckKey, Schedule, clock::Anchor, duration::Period},
+    model::{
+        CheckKey, Schedule,
+        clock::Anchor,
+        duration::Period,
+        section::{Flaw, Section, flaws},
+    },
     monitor::{
         Monitor,
         checks::{Command, Intake},
@@ -93,6 +102,10 @@ impl Default for Config {
 }
 
 impl Config {
+    /// The allowed range of the scheduler's tick.
+    pub(crate) const TICKS: RangeInclusive<Duration> =
+        Duration::from_millis(1)..=Duration::from_millis(100);
+
     /// The limit on probes in flight: as configured, or half of the open-files limit, since each
     /// probe takes a file descriptor and the API needs some too.
     pub fn in_flight_limit(&self) -> usize {
@@ -238,4 +251,18 @@ fn key_of(command: &Command) -> CheckKey {
 fn shard_of(key: &CheckKey, shards: usize) -> usize {
     // Use the upper half of the hash, since the phase depends on the lower half.
     usize::try_from(key.stable_hash() >> 32).unwrap_or(0) % shards
+}
+
+impl Section for Config {
+    fn problems(&self) -> Vec<Flaw> {
+        flaws([
+            Flaw::unless(
+                Self::TICKS.contains(&self.tick.get()),
+                "tick",
+                self.tick,
+                "be between 1ms and 100ms",
+            ),
+            Flaw::unless(self.threads.get() <= 256, "threads", self.threads, "be at most 256"),
+        ])
+    }
 }

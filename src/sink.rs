@@ -15,4 +15,6 @@ pub(crate) mod readiness_gate;
 mod testing;
 pub(crate) mod webhook;
 
-pub use config::{Alerting, Webhook};
+pub(crate) use config::{AlertingConfig, WebhookConfig};
+
+pub use crate::compat::file::{Alerting, Webhook};

@@ -7,11 +7,11 @@ use ecow::{EcoString, eco_format};
 
 use super::{ALIVE, CONSUL, CONSUL_VERSION, SERVER_PORT};
 use crate::{
-    definition::{CheckDefinition, Naming, ServiceDefinition, Status, Time, mesh, type_word},
+    definition::{CheckDefinition, Naming, ServiceDefinition, Status, Time, consul_type, mesh},
     judge::Verdict,
     model::{CheckKey, clock::Timestamp},
     monitor::checks::{self, CheckSpec},
-    probe::{Endpoint, Host, Protocol},
+    probe::{Endpoint, Host, ProbeType},
     store::{
         CheckRef,
         row::{
@@ -114,7 +114,7 @@ pub(super) fn check(
         },
         run: definition.id.shared(),
         notes: definition.notes.clone().unwrap_or_default(),
-        kind: type_word(definition.probe.protocol()).into(),
+        kind: consul_type(definition.probe.probe_type()).into(),
         interval: shown(definition.schedule.interval),
         timeout: shown(definition.schedule.timeout),
         origin: Origin::Config,
@@ -316,7 +316,7 @@ pub(crate) fn going_on(row: Check, existing: Option<&Check>) -> Check {
 
 /// Whether the results of a check are pushed.
 pub(super) fn is_passive(check: CheckRef<'_>) -> bool {
-    [Protocol::Ttl, Protocol::Alias].iter().any(|pushed| *check.kind == *pushed.as_str())
+    [ProbeType::Ttl, ProbeType::Alias].iter().any(|pushed| *check.kind == *pushed.as_str())
 }
 
 /// The published verdict, if the check has been judged.

@@ -17,7 +17,11 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, de::Error as _};
 
 use crate::{
-    model::{compact::Pairs, duration::Period},
+    model::{
+        compact::Pairs,
+        duration::Period,
+        section::{Flaw, Section, flaws},
+    },
     probe::Host,
 };
 
@@ -202,5 +206,12 @@ pub trait Directory: Send + Sync + 'static {
     /// Whether it knows what exists. If not, queries fail instead of finding nothing.
     fn is_ready(&self) -> bool {
         true
+    }
+}
+
+impl Section for Config {
+    fn problems(&self) -> Vec<Flaw> {
+        let (limit, must) = (self.udp_answer_limit, "be at most 8; 0 means no limit");
+        flaws([Flaw::unless(limit <= 8, "udp_answer_limit", limit, must)])
     }
 }

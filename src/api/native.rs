@@ -262,7 +262,7 @@ impl Check {
         let standing = standings.get(&check.key());
         Self {
             id: check.definition.id.to_string(),
-            protocol: check.definition.probe.protocol().to_string(),
+            protocol: check.definition.probe.probe_type().to_string(),
             target: check.target.url(),
             status: stats.status.to_string(),
             since: stats.changed.map(|at| at.to_string()),

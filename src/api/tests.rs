@@ -291,13 +291,13 @@ async fn answered(router: Router, request: Request<Body>) -> Answered {
 fn registration(text: &str) -> Registration {
     let words: Vec<_> = text.split(' ').collect();
     let [service, id, check, url] = words[..] else { panic!("{text}") };
-    let (spec, endpoint) = probe::parse_url(url).unwrap();
+    let (spec, endpoint) = probe::parse_short(url).unwrap();
     let one = NonZeroU32::MIN;
     let definition = Definition {
         id: check.parse().unwrap(),
         name: None,
         notes: Some("a note".into()),
-        probe: Arc::new(Probe::prepare(&spec).unwrap()),
+        probe: Arc::new(Probe::new(&spec).unwrap()),
         schedule: Schedule {
             interval: Duration::from_secs(90),
             timeout: Duration::from_millis(500),

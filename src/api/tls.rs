@@ -17,6 +17,7 @@ use tokio_rustls::{TlsAcceptor, server::TlsStream};
 
 use self::loaded::Loaded;
 use crate::{
+    model::section::{Flaw, Section, flaws},
     net::watched::Watched,
     runtime::metrics::{self, tls::Tls as Metrics},
 };
@@ -183,6 +184,24 @@ impl Acceptor {
 async fn linger(mut stream: impl AsyncRead + AsyncWrite + Unpin) -> io::Result<u64> {
     stream.shutdown().await?;
     tokio::io::copy(&mut stream, &mut tokio::io::sink()).await
+}
+
+impl Section for Config {
+    fn problems(&self) -> Vec<Flaw> {
+        let lacks_ca = self.require_client_cert == Some(true) && self.client_ca_file.is_none();
+        let no_ca =
+            Flaw::error("require_client_cert", "`require_client_cert` needs `client_ca_file`");
+        let unused = Flaw::error("listeners", "`tls.listeners` is empty")
+            .label("no listener would use TLS")
+            .help("name some of `http`, `grpc` and `metrics`, or leave it out for all three");
+        flaws([
+            lacks_ca.then_some(no_ca),
+            self.listeners.as_ref().is_some_and(Vec::is_empty).then_some(unused),
+            self.check()
+                .err()
+                .map(|error| Flaw::error(error.setting, error.to_string()).label("named here")),
+        ])
+    }
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::io::Write;
 
 use super::{Exit, many, run, show};
-use crate::{daemon::config::Loaded, runtime::printable};
+use crate::{daemon::config::Accepted, runtime::printable};
 
 mod host;
 mod network;
@@ -64,7 +64,7 @@ impl Finding {
 
 /// Prints a line for each finding. Fails if one of them would stop the daemon.
 pub(super) async fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit> {
-    let Loaded { config, warnings } = match args.run.into_inputs().load() {
+    let Accepted { config, warnings } = match args.run.into_inputs().load() {
         Ok(loaded) => loaded,
         Err(rejected) => {
             show(&rejected.problems)?;

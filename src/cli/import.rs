@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 
 use super::{Exit, file, many};
 use crate::{
-    daemon::config::{self, Overrides, diagnostic::Severity},
+    daemon::config::{self, diagnostic::Severity},
     runtime::printable,
 };
 
@@ -139,7 +139,7 @@ impl Import {
         loop {
             let (text, spans) = self.render(|yaml| !yaml.contains("${"))?;
             file::write(&path, text.as_bytes(), file::PRIVATE, false)?;
-            let loaded = config::load(Some(&path), &Overrides::default());
+            let loaded = config::Inputs { path: Some(path.clone()), ..Default::default() }.load();
             fs::remove_file(&path)?;
             let Err(rejected) = loaded else { return Ok(()) };
             let errors = rejected.problems.problems().iter();

@@ -7,7 +7,9 @@ use anyhow::{Context as _, bail};
 use crate::{
     api::native::{self, Report},
     model::{clock, duration::Period},
-    probe::{self, Network, Probe, Prober as _, Protocol, Spec, Target, egress::Policy, http},
+    probe::{
+        self, Network, Probe, ProbeSpec, ProbeType, Prober as _, Target, egress::Policy, http,
+    },
     runtime::printable,
 };
 
@@ -121,16 +123,16 @@ impl Args {
     fn target(&self) -> anyhow::Result<Target> {
         let url = self.url.as_deref().context("missing URL")?;
         let (spec, endpoint) =
-            probe::parse_url(url).with_context(|| format!("cannot probe {url:?}"))?;
+            probe::parse_short(url).with_context(|| format!("cannot probe {url:?}"))?;
         if self.timeout.get() == Duration::ZERO {
             bail!("--timeout must be greater than zero");
         }
-        let prepared = Probe::prepare(&self.refine(spec)?).context("cannot set up the probe")?;
+        let prepared = Probe::new(&self.refine(spec)?).context("cannot set up the probe")?;
         Ok(Target::new(Arc::new(prepared), endpoint))
     }
 
     /// Adds the options to what the URL specifies.
-    fn refine(&self, mut spec: Spec) -> anyhow::Result<Spec> {
+    fn refine(&self, mut spec: ProbeSpec) -> anyhow::Result<ProbeSpec> {
         let http_only = [
             ("--header", !self.header.is_empty()),
             ("--expect", self.expect.is_some()),
@@ -149,7 +151,7 @@ impl Args {
             }
             None => {}
         }
-        if let Spec::Http(spec) = &mut spec {
+        if let ProbeSpec::Http(spec) = &mut spec {
             self.refine_http(spec)?;
         } else if let Some((option, _)) = given {
             bail!("{option} is for http:// and https:// only");
@@ -157,7 +159,7 @@ impl Args {
         Ok(spec)
     }
 
-    fn refine_http(&self, spec: &mut http::Spec) -> anyhow::Result<()> {
+    fn refine_http(&self, spec: &mut http::HttpSpec) -> anyhow::Result<()> {
         for header in &self.header {
             let (name, value) = header
                 .split_once(':')
@@ -185,7 +187,7 @@ fn show(report: &Report, now: clock::Timestamp) -> String {
     let peer = probe.peer.as_deref().unwrap_or("not resolved");
     let mut lines = vec![format!("{} ({peer})", report.target), String::new()];
     let longest = probe.duration_seconds.max(f64::MIN_POSITIVE);
-    for (phase, name) in Protocol::named(&report.protocol).map_or(&[][..], Protocol::phases) {
+    for (phase, name) in ProbeType::named(&report.protocol).map_or(&[][..], ProbeType::phases) {
         if let Some(time) = probe.phases.get(phase.as_str()) {
             lines.push(format!("  {name:<12}{:>9}  {}", millis(*time), bar(time / longest)));
         }
@@ -377,16 +379,16 @@ mod tests {
             ),
             (&["http://h/", "-H", "x"], "--header \"x\" is not of the form 'Name: value'"),
         ] {
-            let (spec, _) = probe::parse_url(words[0]).unwrap();
+            let (spec, _) = probe::parse_short(words[0]).unwrap();
             assert_eq!(args(words).refine(spec).unwrap_err().to_string(), text);
         }
     }
 
     #[test]
     fn headers_of_one_name_are_all_sent() {
-        let (spec, _) = probe::parse_url("https://h/").unwrap();
+        let (spec, _) = probe::parse_short("https://h/").unwrap();
         let args = args(&["https://h/", "-k", "-H", "A: 1", "-H", "a: 2"]);
-        let Spec::Http(spec) = args.refine(spec).unwrap() else { panic!() };
+        let ProbeSpec::Http(spec) = args.refine(spec).unwrap() else { panic!() };
         let values: Vec<_> =
             spec.headers.values().flat_map(|v| v.iter().map(http::HeaderValue::as_str)).collect();
         assert_eq!(values, ["1", "2"]);
@@ -395,8 +397,8 @@ mod tests {
 
     #[test]
     fn the_report_shows_where_the_time_went() {
-        let (spec, endpoint) = probe::parse_url("https://h/x").unwrap();
-        let target = Target::new(Arc::new(Probe::prepare(&spec).unwrap()), endpoint);
+        let (spec, endpoint) = probe::parse_short("https://h/x").unwrap();
+        let target = Target::new(Arc::new(Probe::new(&spec).unwrap()), endpoint);
         let mut phases = Phases::default();
         phases.add(Phase::Connect, Duration::from_micros(1500));
         phases.add(Phase::Tls, Duration::from_millis(6));

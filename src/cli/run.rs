@@ -12,7 +12,7 @@ use crate::{
     api::Binding,
     daemon::{
         self, BindError, Daemon, Reloader, Stopped,
-        config::{Config, Inputs, Loaded, Overrides, scalar::numeric_localhost},
+        config::{Accepted, Inputs, Overrides, Settings, scalar::numeric_localhost},
     },
     runtime::log,
 };
@@ -118,7 +118,7 @@ pub(super) fn run(args: Args) -> anyhow::Result<Exit> {
     // Before the configuration and the registry are read, which can take seconds.
     let hang_up = runtime.block_on(async { daemon::hang_up() }).map_err(BindError::Signals)?;
     let inputs = args.into_inputs();
-    let Loaded { config, warnings } = match inputs.load() {
+    let Accepted { config, warnings } = match inputs.load() {
         Ok(loaded) => loaded,
         Err(rejected) => {
             show(&rejected.problems)?;
@@ -168,7 +168,7 @@ pub(super) fn raise_open_files_limit() {
     }
 }
 
-async fn serve(config: Config, reloader: Reloader, hang_up: Signal) -> anyhow::Result<Stopped> {
-    let daemon = Box::pin(Daemon::bind(config, reloader)).await?;
+async fn serve(config: Settings, reloader: Reloader, hang_up: Signal) -> anyhow::Result<Stopped> {
+    let daemon = Box::pin(Daemon::open(config, reloader)).await?;
     Ok(Box::pin(daemon.reloading_on(hang_up).run()).await?)
 }

@@ -9,7 +9,7 @@ use serde::Serialize;
 use super::{Exit, many, run::FileArgs, show};
 use crate::{
     daemon::config::{
-        Config, Inputs, Loaded,
+        Accepted, Inputs, Settings,
         budget::{Budget, Busiest, Means},
         detection_time::{self, Manner, Overlap},
         diagnostic::{Location, Problem, Report, Severity},
@@ -60,7 +60,7 @@ pub(super) fn run(args: &Args, out: &mut impl Write) -> anyhow::Result<Exit> {
     // There are more warnings here than at a start.
     let strict = std::mem::take(&mut inputs.strict);
     let (config, problems) = match inputs.load() {
-        Ok(Loaded { config, warnings }) => {
+        Ok(Accepted { config, warnings }) => {
             let lacking = lacking(&config, |definition| definition.probe.obstacle());
             let problems = Report::new([warnings.problems(), lacking.as_slice()].concat());
             (Some(config), problems)
@@ -90,7 +90,7 @@ struct Plan<'a> {
 }
 
 /// A problem for the first check that cannot run on this host with the current permissions.
-fn lacking(config: &Config, obstacle: impl Fn(&Definition) -> Option<String>) -> Option<Problem> {
+fn lacking(config: &Settings, obstacle: impl Fn(&Definition) -> Option<String>) -> Option<Problem> {
     let rows = rows(config);
     let (row, obstacle) = rows.iter().find_map(|row| Some((row, obstacle(row.definition)?)))?;
     let (check, service) = (&row.definition.id, row.service);
@@ -108,7 +108,7 @@ struct Row<'a> {
 }
 
 impl<'a> Plan<'a> {
-    fn of(config: &'a Config) -> Self {
+    fn of(config: &'a Settings) -> Self {
         let services: std::collections::HashSet<_> =
             config.registrations.iter().map(|r| &r.instance.service).collect();
         Self {
@@ -191,7 +191,7 @@ impl<'a> Plan<'a> {
     }
 }
 
-fn rows(config: &Config) -> Vec<Row<'_>> {
+fn rows(config: &Settings) -> Vec<Row<'_>> {
     let mut rows: Vec<Row<'_>> = Vec::new();
     let mut known = std::collections::HashMap::new();
     for registration in &config.registrations {
@@ -228,7 +228,7 @@ impl Row<'_> {
         [
             self.service.to_owned(),
             id.to_string(),
-            probe.protocol().to_string(),
+            probe.probe_type().to_string(),
             self.instances.to_string(),
             shown(schedule.interval),
             shown(schedule.timeout),
@@ -241,7 +241,7 @@ impl Row<'_> {
     fn noticed(&self, manner: Manner, percent: u8) -> Duration {
         let Definition { probe, schedule, thresholds, .. } = &**self.definition;
         let overlap =
-            if probe.protocol().runs_program() { Overlap::Never } else { Overlap::Allowed };
+            if probe.probe_type().runs_program() { Overlap::Never } else { Overlap::Allowed };
         detection_time::noticed_by(schedule, thresholds, (manner, overlap), percent)
     }
 
@@ -347,7 +347,7 @@ impl<'a> Shown<'a> {
         Self {
             service: row.service,
             check: id.as_str(),
-            protocol: probe.protocol().as_str(),
+            protocol: probe.probe_type().as_str(),
             instances: row.instances,
             interval_seconds: schedule.interval.as_secs_f64(),
             timeout_seconds: schedule.timeout.as_secs_f64(),
@@ -372,7 +372,7 @@ mod tests {
         let yaml = "services:\n- name: web\n  checks:\n  - { id: a, icmp: {} }\n  \
                     - { id: b, icmp: {} }\n  instances: [{ address: 10.0.0.1, port: 80 }]\n";
         std::fs::write(&file, yaml).unwrap();
-        let Loaded { config, .. } =
+        let Accepted { config, .. } =
             Inputs { path: Some(file), ..Inputs::default() }.load().unwrap();
         let refused = |_: &Definition| Some("no right".to_owned());
         let told = Report::new(lacking(&config, refused).into_iter().collect()).to_string();

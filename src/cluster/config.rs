@@ -5,7 +5,13 @@ use std::{net::IpAddr, time::Duration};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use crate::{model::duration::Period, outbound::etcd};
+use crate::{
+    model::{
+        duration::Period,
+        section::{Flaw, Section},
+    },
+    outbound::etcd,
+};
 
 /// Several daemons that form one registry in etcd.
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
@@ -69,9 +75,10 @@ impl Config {
     pub(crate) fn prefix(&self) -> String {
         format!("{}/", self.prefix.strip_suffix('/').unwrap_or(&self.prefix))
     }
+}
 
-    /// What is wrong with the settings, each with its key.
-    pub(crate) fn problems(&self) -> Vec<(&'static str, String)> {
+impl Section for Config {
+    fn problems(&self) -> Vec<Flaw> {
         let (lease, Quorum { agree, of }) = (self.lease.get(), self.quorum);
         let rules = [
             ("prefix", self.prefix() != "/", "must be a path such as `/rollcall/v1/`"),
@@ -94,10 +101,13 @@ impl Config {
             ("quorum", (1..=of).contains(&agree) && of <= 9, "needs 1 <= `agree` <= `of` <= 9"),
         ];
         let broken = rules.into_iter().filter(|(_, holds, _)| !holds);
-        let etcd =
-            self.etcd.check().err().map(|error| ("etcd", format!("cannot use etcd: {error}")));
+        let etcd = self
+            .etcd
+            .check()
+            .err()
+            .map(|error| Flaw::error("etcd", format!("cannot use etcd: {error}")));
         etcd.into_iter()
-            .chain(broken.map(|(key, _, rule)| (key, format!("`{key}` {rule}"))))
+            .chain(broken.map(|(key, _, rule)| Flaw::error(key, format!("`{key}` {rule}"))))
             .collect()
     }
 }
@@ -122,7 +132,7 @@ mod tests {
     #[test]
     fn each_bad_setting_is_named() {
         assert_eq!(config(json!({})).problems(), []);
-        assert_eq!(Config::default().problems()[0].0, "etcd");
+        assert_eq!(Config::default().problems()[0].key, "etcd");
         for (key, value) in [
             ("prefix", json!("")),
             ("prefix", json!("/")),
@@ -136,7 +146,7 @@ mod tests {
             ("quorum", json!({ "of": 10 })),
         ] {
             let problems = config(json!({ key: value })).problems();
-            assert_eq!(problems.iter().map(|(key, _)| *key).collect::<Vec<_>>(), [key], "{value}");
+            assert_eq!(problems.iter().map(|flaw| &flaw.key).collect::<Vec<_>>(), [key], "{value}");
         }
     }
 }

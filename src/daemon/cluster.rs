@@ -5,7 +5,7 @@ use std::{io, net::SocketAddr, time::Duration};
 use anyhow::{Context as _, bail};
 use tokio::time::Instant;
 
-use super::{BindError, DataDir, Fault, config::Config, core::Core, restore, stops::Stops};
+use super::{BindError, DataDir, Fault, config::Settings, core::Core, restore, stops::Stops};
 use crate::{
     cluster::{
         Cluster,
@@ -51,7 +51,7 @@ pub(super) async fn drain(core: &Core, grace: Duration) -> Duration {
 }
 
 /// Refuses data that a member of a cluster would not show.
-pub(super) fn admit(config: &Config, data: DataDir) -> Result<DataDir, BindError> {
+pub(super) fn admit(config: &Settings, data: DataDir) -> Result<DataDir, BindError> {
     if config.cluster.is_none() || join::unshared(&data.store.read()).is_empty() {
         return Ok(data);
     }
@@ -66,7 +66,7 @@ pub(super) fn admit(config: &Config, data: DataDir) -> Result<DataDir, BindError
 /// Moves the data of a stopped daemon to its cluster, after handing a snapshot of it to `save`.
 /// Returns what was moved and the former index; `None` if there is nothing to move.
 pub(crate) async fn join_data(
-    config: &Config,
+    config: &Settings,
     keep: Option<Keep>,
     save: impl FnOnce(&[u8], Index) -> anyhow::Result<()>,
 ) -> anyhow::Result<Option<(Moved, Index)>> {

@@ -14,7 +14,7 @@ use crate::{
     },
     api::{DaemonView, Listeners, OnDemand, Readiness, ReloadHandle, auth::Access},
     cluster::{Cluster, Connection, shared::SharedChecks},
-    daemon::config::Config,
+    daemon::config::Settings,
     judge::self_health::SelfHealth,
     model::clock,
     monitor::{
@@ -78,7 +78,7 @@ pub(super) struct Core {
 
 impl Core {
     pub(super) async fn new(
-        config: &Config,
+        config: &Settings,
         store: Arc<Store>,
     ) -> Result<(Self, Receivers), Fault> {
         let remembered = state::needed_at_once(&store, &config.data_dir).await?;
@@ -142,7 +142,7 @@ impl Core {
 
     pub(super) fn start_scheduler(
         &self,
-        config: &Config,
+        config: &Settings,
         commands: mpsc::Receiver<Vec<Command>>,
         stops: &Stops,
         tasks: &mut Tasks,
@@ -157,7 +157,7 @@ impl Core {
     /// Starts the daemon's self-monitoring on its own thread.
     pub(super) fn start_canary(
         &self,
-        config: &Config,
+        config: &Settings,
         stop: CancellationToken,
         tasks: &mut Tasks,
     ) -> Result<(), Fault> {
@@ -174,7 +174,7 @@ impl Core {
     /// Starts the agent: the registry can be read.
     pub(super) async fn start_agent(
         &self,
-        config: &Config,
+        config: &Settings,
         (pushed, heartbeats): (mpsc::Receiver<Vec<Command>>, mpsc::Receiver<Heartbeat>),
         store_writer: &mut Writer,
         (stops, tasks): (&Stops, &mut Tasks),
@@ -233,7 +233,7 @@ impl Core {
 
     pub(super) fn view(
         &self,
-        config: &Config,
+        config: &Settings,
         log: Streams,
         reload: ReloadHandle,
         listeners: Option<Listeners>,
@@ -269,7 +269,7 @@ impl Core {
     }
 }
 
-fn agent_setup(config: &Config) -> Setup {
+fn agent_setup(config: &Settings) -> Setup {
     let (programs, tls) = (config.checks.exec.allows_api(), config.consul_check_tls.clone());
     Setup {
         admission: Arc::new(Admission::new(programs, tls, config.api_egress())),

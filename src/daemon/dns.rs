@@ -16,7 +16,7 @@ use crate::{
             serve::{self, Responder},
         },
     },
-    daemon::config::Config,
+    daemon::config::Settings,
     runtime::tasks::Tasks,
 };
 
@@ -72,7 +72,7 @@ impl Sockets {
 /// Answers on these sockets, unless DNS is off.
 pub(super) fn start(
     sockets: Option<Sockets>,
-    config: &Config,
+    config: &Settings,
     core: &Core,
     tasks: &mut Tasks,
     stop: &CancellationToken,
@@ -83,7 +83,7 @@ pub(super) fn start(
 }
 
 /// Creates the responder, which answers from the store.
-fn responder(config: &Config, core: &Core) -> Responder {
+fn responder(config: &Settings, core: &Core) -> Responder {
     let zone = Zone::new(config.dns.clone(), &config.datacenter, config.node_name.as_str().into());
     let directory = Registered(Arc::clone(&core.catalog));
     let directory = Permitted { directory, access: core.access.clone() };

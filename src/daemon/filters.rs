@@ -7,7 +7,7 @@ use std::{sync::Arc, time::Duration};
 use tokio::{sync::watch, time::sleep};
 use tracing::warn;
 
-use super::config::Config;
+use super::config::Settings;
 use crate::{
     api::Readiness,
     model::{ServiceName, pattern},
@@ -21,7 +21,7 @@ const WAIT: Duration = Duration::from_secs(3);
 /// Patterns, each with the name of its setting.
 pub(super) type Filters = Vec<(&'static str, String)>;
 
-pub(super) fn of(config: &Config) -> Filters {
+pub(super) fn of(config: &Settings) -> Filters {
     let webhooks = config.webhooks.iter().map(|it| ("webhooks[].services", &it.services));
     let shared = config.cluster.iter().map(|it| ("cluster.shared_services", &it.shared_services));
     let others = [

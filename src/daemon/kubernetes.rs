@@ -7,7 +7,7 @@ use tracing::warn;
 
 use super::{Fault, sources::Sources};
 use crate::{
-    daemon::config::Config,
+    daemon::config::Settings,
     runtime::{metrics::kubernetes::Kubernetes as Metrics, tasks::Tasks},
     sink::readiness_gate::ReadinessGate,
     source::{
@@ -19,7 +19,7 @@ use crate::{
 /// Starts discovery once the configuration has been applied, and the readiness gate if it is on.
 pub(super) async fn start(
     sources: &mut Sources<'_>,
-    config: &Config,
+    config: &Settings,
     peer_port: Option<u16>,
     tasks: &mut Tasks,
 ) -> Result<(), Fault> {

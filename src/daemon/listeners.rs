@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-use super::{Fault, config::Config};
+use super::{Fault, config::Settings};
 use crate::{
     api::{
         Binding, Listeners,
@@ -22,7 +22,7 @@ pub(super) struct Tls(Option<Certificates>);
 impl Tls {
     /// Reads the certificates, and follows their files until `stop`.
     pub(super) fn start(
-        config: &Config,
+        config: &Settings,
         metrics: &metrics::Daemon,
         stop: &CancellationToken,
         tasks: &mut Tasks,
@@ -41,7 +41,7 @@ impl Tls {
 
 /// The listeners at these addresses, as the agent tells of them.
 pub(super) fn described(
-    config: &Config,
+    config: &Settings,
     (http, grpc, dns): (SocketAddr, SocketAddr, Binding),
 ) -> Listeners {
     let has_tls = |port| config.tls.as_ref().is_some_and(|tls| tls.covers(port));

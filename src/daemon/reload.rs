@@ -1,10 +1,9 @@
 //! Applies a configuration, at startup and on reload.
 //!
 //! An invalid configuration changes nothing: the previous one stays in force, the problems are
-//! logged and returned to the client, and a gauge reports the failure. Of a valid one, instances,
-//! checks, the guard, damping and the log filter take effect immediately; unchanged checks continue
-//! undisturbed. Settings that are only read at startup (listeners, DNS, data directory, node name,
-//! threads, limits, egress) are logged with the advice to restart. An agent in Kubernetes that
+//! logged and returned to the client, and a gauge reports the failure. Of a valid one, some keys take
+//! effect immediately, and unchanged checks continue undisturbed; `config/settings.rs` says which.
+//! Changes of the others are logged with the advice to restart. An agent in Kubernetes that
 //! finds such a change by itself stops in order instead, and kubelet starts it again.
 //!
 //! A new version of the remote configuration is a reload too. While the version on offer is refused,
@@ -26,7 +25,7 @@ use super::{core::Core, remote::Remote};
 use crate::{
     agent::{Agent, Reconciler, upkeep::TagExpiry},
     api::{ReloadHandle, ReloadRequests, StatusPage, auth::Access},
-    daemon::config::{Config, Inputs, Loaded, Overrides, Rejected, files::Files},
+    daemon::config::{Accepted, Inputs, Overrides, Rejected, Settings, files::Files},
     model::clock,
     monitor::checks::{Difference, Registration},
     runtime::{log, metrics, tasks::Tasks},
@@ -51,7 +50,7 @@ pub struct Reloader {
     inputs: Inputs,
     log: Option<log::Handle>,
     /// The active configuration, without its registrations.
-    current: Option<Config>,
+    current: Option<Settings>,
     /// The files as they were when they were last read, if they are watched.
     files: Option<Arc<Files>>,
     remote: Option<Remote>,
@@ -143,7 +142,7 @@ impl Reloader {
     }
 
     /// Takes those instances out of a configuration that this daemon probes.
-    fn own(&mut self, config: &mut Config) -> Vec<Registration> {
+    fn own(&mut self, config: &mut Settings) -> Vec<Registration> {
         let all = std::mem::take(&mut config.registrations);
         let Some(sharded) = &mut self.sharded else { return all };
         sharded.all = all;
@@ -171,7 +170,7 @@ impl Reloader {
     }
 
     /// Gives the API the settings of the status page and of `/probe`, now and with every reload.
-    pub(super) fn supply_status_page(&mut self, api: &ReloadHandle, config: &Config) {
+    pub(super) fn supply_status_page(&mut self, api: &ReloadHandle, config: &Settings) {
         self.blackbox = Arc::clone(&api.blackbox);
         self.blackbox.store(Arc::new(config.blackbox.clone()));
         self.status_page = Arc::clone(&api.status_page);
@@ -179,7 +178,7 @@ impl Reloader {
     }
 
     /// The configuration with the last good copy of the remote one, if there is one.
-    pub(super) async fn resume_remote(&mut self, config: Config) -> Config {
+    pub(super) async fn resume_remote(&mut self, config: Settings) -> Settings {
         let Some(settings) = config.remote_config.clone() else { return config };
         self.remote = Some(Remote::open(settings, &config.data_dir).await);
         match self.load_offered().await {
@@ -213,7 +212,7 @@ impl Reloader {
 
     /// Reads the configuration with the remote version on offer, unless that is in force. A valid
     /// one is kept for all further reloads.
-    async fn load_offered(&mut self) -> Option<Result<Loaded, String>> {
+    async fn load_offered(&mut self) -> Option<Result<Accepted, String>> {
         let remote = self.remote.as_mut().filter(|remote| remote.is_refused)?;
         let inputs = &mut self.inputs;
         let result = async {
@@ -240,7 +239,7 @@ impl Reloader {
     }
 
     /// Applies the configuration that the daemon was started with.
-    pub(super) async fn begin(&mut self, parts: &Reloaded, mut config: Config) {
+    pub(super) async fn begin(&mut self, parts: &Reloaded, mut config: Settings) {
         if config.watch_files {
             self.note_files().await;
         }
@@ -329,7 +328,7 @@ impl Reloader {
     async fn take_over(
         &mut self,
         parts: &Reloaded,
-        Loaded { mut config, warnings }: Loaded,
+        Accepted { mut config, warnings }: Accepted,
     ) -> String {
         // First, since a revocation must not wait for the disk.
         self.access.reload(config.auth.as_ref(), &config.allowed_hosts);
@@ -349,7 +348,7 @@ impl Reloader {
         {
             warn!(%error, "Cannot change log filter");
         }
-        let needs_restart = self.current.as_ref().map(|old| fixed_settings(old, &config));
+        let needs_restart = self.current.as_ref().map(|old| old.needing_restart(&config));
         let needs_restart = needs_restart.unwrap_or_default();
         if let Some(sharded) = &mut self.sharded {
             sharded.needs_restart = !needs_restart.is_empty();
@@ -377,7 +376,7 @@ impl Reloader {
     }
 }
 
-async fn load(inputs: Inputs) -> Result<Loaded, Rejected> {
+async fn load(inputs: Inputs) -> Result<Accepted, Rejected> {
     match spawn_blocking(move || inputs.load()).await {
         Ok(loaded) => loaded,
         Err(panicked) => std::panic::resume_unwind(panicked.into_panic()),
@@ -393,41 +392,6 @@ async fn next_share(sharded: Option<&mut ShardedConfig>) -> Option<Vec<Registrat
     let sharded = sharded?;
     sharded.sharding.changed().await.ok()?;
     Some(sharded.own())
-}
-
-/// The settings that have changed but are only read at startup.
-fn fixed_settings(old: &Config, new: &Config) -> Vec<&'static str> {
-    let differ = [
-        ("node_name", old.node_name != new.node_name),
-        ("datacenter", old.datacenter != new.datacenter),
-        ("datacenters", old.datacenters != new.datacenters),
-        ("consul", old.consul != new.consul),
-        ("data_dir", old.data_dir != new.data_dir),
-        ("listen", old.listen != new.listen),
-        ("auth", old.auth.is_some() != new.auth.is_some()),
-        ("tls", old.tls != new.tls),
-        ("dns", old.dns != new.dns),
-        ("cluster", old.cluster != new.cluster),
-        ("limits", old.limits != new.limits),
-        ("log.format", old.log.format != new.log.format),
-        ("scheduler", old.scheduler != new.scheduler),
-        ("self_health", old.self_health != new.self_health),
-        ("egress", old.egress != new.egress),
-        ("consul_check_tls", old.consul_check_tls != new.consul_check_tls),
-        ("metrics", old.metrics != new.metrics),
-        ("grace_period", old.grace_period != new.grace_period),
-        ("event_history", old.event_history != new.event_history),
-        ("explain_attempts", old.explain_attempts != new.explain_attempts),
-        ("kubernetes", old.kubernetes != new.kubernetes),
-        ("discovery", old.discovery != new.discovery),
-        ("alertmanagers", old.alertmanagers != new.alertmanagers),
-        ("alerting", old.alerting != new.alerting),
-        ("traces", old.traces != new.traces),
-        ("webhooks", old.webhooks != new.webhooks),
-        ("remote_config", old.remote_config != new.remote_config),
-        ("watch_files", old.watch_files != new.watch_files),
-    ];
-    differ.into_iter().filter(|(_, differs)| *differs).map(|(name, _)| name).collect()
 }
 
 /// Retries writing the instances that could not be stored earlier; tells whether it has worked.
@@ -484,7 +448,7 @@ mod tests {
         let old = Inputs::default().load().unwrap().config;
         let mut new = old.clone();
         new.egress.deny.push("10.0.0.0/8".parse().unwrap());
-        assert_eq!(fixed_settings(&old, &new), ["egress"]);
-        assert_eq!(fixed_settings(&old, &old), [""; 0]);
+        assert_eq!(old.needing_restart(&new), ["egress"]);
+        assert_eq!(old.needing_restart(&old), [""; 0]);
     }
 }

@@ -8,7 +8,7 @@ use tracing::warn;
 use super::{Fault, Reloader, core::Core, filters};
 use crate::{
     api::{Readiness, native},
-    daemon::config::Config,
+    daemon::config::Settings,
     monitor::{cluster::ClusterChecks, events::Event, recording},
     outbound::{
         http::{Client, Destination},
@@ -26,7 +26,7 @@ use crate::{
 /// Call it before the first probe, so that no transition is missed.
 pub(super) async fn start(
     core: &mut Core,
-    config: &Config,
+    config: &Settings,
     reloader: &Reloader,
     stop: &CancellationToken,
     tasks: &mut Tasks,
@@ -56,7 +56,7 @@ pub(super) async fn start(
 
 async fn notify(
     core: &Core,
-    config: &Config,
+    config: &Settings,
     stop: &CancellationToken,
     tasks: &mut Tasks,
 ) -> Result<(), Fault> {

@@ -6,7 +6,7 @@ use futures_util::future::try_join_all;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::{Fault, config::Config, core::Core};
+use super::{Fault, config::Settings, core::Core};
 use crate::{
     api::Readiness,
     outbound::consul::Api,
@@ -22,7 +22,7 @@ use crate::{
 };
 
 /// The ids of the configured sources, whose instances the configuration leaves alone.
-pub(super) fn ids(config: &Config) -> Vec<SourceId> {
+pub(super) fn ids(config: &Settings) -> Vec<SourceId> {
     let lists = config.discovery.iter().map(sd::List::source);
     let consul = config.consul.iter().map(|_| consul::SOURCE);
     config.kubernetes.sources().into_iter().chain(lists).chain(consul).collect()
@@ -47,7 +47,7 @@ impl<'a> Sources<'a> {
     )]
     pub(super) async fn start(
         core: &'a Core,
-        config: &Config,
+        config: &Settings,
         metrics_port: Option<u16>,
         stop: CancellationToken,
         tasks: &mut Tasks,
@@ -92,7 +92,7 @@ impl<'a> Sources<'a> {
     fn consul(
         &self,
         consul: &consul::Config,
-        config: &Config,
+        config: &Settings,
         tasks: &mut Tasks,
     ) -> Result<Catalog, Fault> {
         let (core, destination) = (self.core, consul.destination());

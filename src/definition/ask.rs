@@ -6,8 +6,8 @@ use url::Url;
 
 use super::{CheckDefinition, Invalid, Kind, Programs};
 use crate::probe::{
-    Endpoint, Malformed, PrepareError, Probe, Protocol, Spec, UrlError, egress::Origin, exec, http,
-    parse_url, tls,
+    Endpoint, Malformed, PrepareError, Probe, ProbeSpec, ProbeType, UrlError, egress::Origin, exec,
+    http, parse_short, tls,
 };
 
 /// The files that checks in Consul's form use for TLS, which their definitions cannot name: what
@@ -38,8 +38,8 @@ impl CheckTls {
         if self == Self::NONE {
             return Ok(());
         }
-        let spec = http::Spec { tls: Some(self.spec()), ..http::Spec::default() };
-        Probe::prepare(&Spec::Http(spec)).map(drop)
+        let spec = http::HttpSpec { tls: Some(self.spec()), ..http::HttpSpec::default() };
+        Probe::new(&ProbeSpec::Http(spec)).map(drop)
     }
 
     fn spec(&self) -> tls::Spec {
@@ -69,7 +69,7 @@ pub(super) fn asked(
     check: &CheckDefinition,
     kind: Kind,
     Context { origin, programs, tls }: Context<'_>,
-) -> Result<Option<(Spec, Option<Endpoint>)>, Invalid> {
+) -> Result<Option<(ProbeSpec, Option<Endpoint>)>, Invalid> {
     let (address, scheme) = match kind {
         Kind::Script => {
             let is_stopped = programs == Programs::Stopped;
@@ -87,11 +87,11 @@ pub(super) fn asked(
         Kind::Ttl | Kind::Docker | Kind::OsService | Kind::Alias => return Ok(None),
     };
     let Some(address) = address else { return Ok(None) };
-    match (exchange(check, (kind, scheme, address), tls), Protocol::named(kind.as_str())) {
+    match (exchange(check, (kind, scheme, address), tls), ProbeType::named(kind.as_str())) {
         (Ok((spec, endpoint)), _) => Ok(Some((spec, Some(endpoint)))),
         (Err(invalid), Some(protocol)) if origin == Origin::Api => {
-            let malformed = Malformed::new(protocol, address, &invalid.message);
-            Ok(Some((Spec::Malformed(malformed), None)))
+            let malformed = Malformed::of(protocol, address, &invalid.message);
+            Ok(Some((ProbeSpec::Malformed(malformed), None)))
         }
         (Err(invalid), _) => Err(invalid),
     }
@@ -102,20 +102,21 @@ fn exchange(
     check: &CheckDefinition,
     (kind, scheme, address): (Kind, &str, &str),
     files: &CheckTls,
-) -> Result<(Spec, Endpoint), Invalid> {
+) -> Result<(ProbeSpec, Endpoint), Invalid> {
     let Address { url, user } = Address::read(scheme, address);
-    let parsed = match parse_url(&url) {
+    let parsed = match parse_short(&url) {
         // Not named, because in `user:password@host` it would be the user.
         Err(UrlError::Scheme(_)) => Err(UrlError::NotHttp),
         parsed => parsed,
     };
     let (mut spec, endpoint) = named(kind.as_str(), parsed)?;
     spec.speak_as(check.form());
-    if let Spec::Http(spec) = &mut spec {
+    if let ProbeSpec::Http(spec) = &mut spec {
         complete(check, spec)?;
         let is_given = check.header.keys().any(|name| name.eq_ignore_ascii_case("authorization"));
         let user = user.filter(|_| !is_given);
-        spec.auth = user.map(|user| http::Auth { user: Some(user), ..http::Auth::default() });
+        spec.auth =
+            user.map(|user| http::AuthSpec { user: Some(user), ..http::AuthSpec::default() });
         if !spec.https && spec.follow_redirects > 0 {
             // A redirect may lead to TLS. A name that no certificate can have matters only then.
             spec.tls = secure(check, files).ok().filter(|tls| *tls != tls::Spec::default());
@@ -159,7 +160,7 @@ fn named<T, E: Display>(field: &'static str, result: Result<T, E>) -> Result<T, 
 }
 
 /// Applies the settings of an HTTP check other than its URL.
-fn complete(check: &CheckDefinition, spec: &mut http::Spec) -> Result<(), Invalid> {
+fn complete(check: &CheckDefinition, spec: &mut http::HttpSpec) -> Result<(), Invalid> {
     spec.follow_redirects = if check.disable_redirects { 0 } else { REDIRECTS };
     spec.cookies = false;
     spec.body = check.body.clone().unwrap_or_default();

@@ -11,7 +11,7 @@ use crate::{
         CheckId, InstanceId, MAX_ID_LEN, Pace, Schedule, ServiceName, Tripwire, duration::Period,
     },
     monitor::checks::{CheckSpec, Definition},
-    probe::{Alias, Spec, egress::Origin},
+    probe::{Alias, ProbeSpec, egress::Origin},
 };
 
 /// Consul's default timeout; ours is shorter.
@@ -100,7 +100,7 @@ impl CheckDefinition {
         let named = || self.name.as_ref()?.parse().ok();
         let id: CheckId = self.id.clone().or_else(named).map_or_else(
             || {
-                let word = probe.protocol().as_str();
+                let word = probe.probe_type().as_str();
                 word.parse().map_err(|_| Invalid::new("id", "a check needs an id", ""))
             },
             Ok,
@@ -151,11 +151,11 @@ impl CheckDefinition {
     }
 
     /// The spec of a check whose results are reported instead of probed.
-    fn told(&self, kind: Kind, schedule: &Schedule) -> Spec {
+    fn told(&self, kind: Kind, schedule: &Schedule) -> ProbeSpec {
         if kind == Kind::Ttl {
-            return Spec::Ttl(schedule.interval);
+            return ProbeSpec::Ttl(schedule.interval);
         }
-        Spec::Alias(Alias {
+        ProbeSpec::Alias(Alias {
             node: self.alias_node.as_deref().map(Into::into),
             service: self.alias_service.clone(),
         })

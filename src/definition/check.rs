@@ -8,7 +8,7 @@ use super::scalar::{Time, parsed, text};
 use crate::{
     judge::Verdict,
     model::{CheckId, InstanceId},
-    probe::{Dialect, Protocol},
+    probe::{Dialect, ProbeType},
 };
 
 /// Maximum size of the output that Consul keeps, in bytes.
@@ -234,7 +234,7 @@ impl Kind {
 }
 
 /// Consul's check type for a protocol.
-pub const fn type_word(protocol: Protocol) -> &'static str {
+pub(crate) const fn consul_type(protocol: ProbeType) -> &'static str {
     if protocol.runs_program() { Kind::Script.as_str() } else { protocol.as_str() }
 }
 

@@ -83,7 +83,7 @@ const EXPOSED_PATH: Type = Object(&[
     ("LocalPathPort", Integer),
     ("ParsedFromCheck", Flag),
     ("Path", Text),
-    ("Protocol", Text),
+    ("ProbeType", Text),
 ]);
 
 /// The proxy to register with a service is a definition of its own, and read as such.

@@ -10,26 +10,26 @@ use std::{
     sync::{Arc, Weak},
 };
 
-use crate::probe::{PrepareError, Probe, Spec, egress::Origin};
+use crate::probe::{PrepareError, Probe, ProbeSpec, egress::Origin};
 
 /// Number of probes that each thread caches.
 const KEPT: usize = 8;
 
 thread_local! {
     /// The cached probes, latest first. Each lives only as long as a check uses it.
-    static LATEST: RefCell<VecDeque<(Spec, Origin, Weak<Probe>)>> = RefCell::default();
+    static LATEST: RefCell<VecDeque<(ProbeSpec, Origin, Weak<Probe>)>> = RefCell::default();
 }
 
 /// Prepares a probe, or returns an identical one that is in use. A probe follows the changes of
 /// its files, so it is never out of date.
-pub(crate) fn probe(spec: Spec, origin: Origin) -> Result<Arc<Probe>, PrepareError> {
+pub(crate) fn probe(spec: ProbeSpec, origin: Origin) -> Result<Arc<Probe>, PrepareError> {
     LATEST.with_borrow_mut(|latest| {
         let same = latest.iter().position(|(held, by, _)| *by == origin && *held == spec);
         let same = same.and_then(|place| latest.remove(place));
         let live = same.as_ref().and_then(|(_, _, probe)| probe.upgrade());
         let probe = match live {
             Some(probe) => probe,
-            None => Arc::new(Probe::prepare(&spec)?.wanted_by(origin)),
+            None => Arc::new(Probe::new(&spec)?.wanted_by(origin)),
         };
         latest.truncate(KEPT - 1);
         latest.push_front((spec, origin, Arc::downgrade(&probe)));
@@ -40,10 +40,10 @@ pub(crate) fn probe(spec: Spec, origin: Origin) -> Result<Arc<Probe>, PrepareErr
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::probe::parse_url;
+    use crate::probe::parse_short;
 
-    fn spec(path: usize) -> Spec {
-        parse_url(&format!("http://10.0.0.1/{path}")).unwrap().0
+    fn spec(path: usize) -> ProbeSpec {
+        parse_short(&format!("http://10.0.0.1/{path}")).unwrap().0
     }
 
     #[test]
@@ -57,7 +57,7 @@ mod tests {
         assert!(weak.upgrade().is_none(), "nothing is kept alive");
         assert_eq!(
             *probe(spec(1), Origin::Api).unwrap(),
-            Probe::prepare(&spec(1)).unwrap().wanted_by(Origin::Api)
+            Probe::new(&spec(1)).unwrap().wanted_by(Origin::Api)
         );
     }
 

@@ -274,12 +274,15 @@ fn a_program_is_assigned_only_where_programs_are_allowed() {
     let definition = &check_spec.definition;
     let args = vec!["df".to_owned(), "-h".to_owned()];
     assert_eq!(
-        definition.probe.spec(),
+        definition.probe.to_spec(),
         exec::Spec { args, form: check.form(), is_stopped: false }.into()
     );
     assert_eq!(definition.schedule.timeout, Duration::from_secs(30));
     assert_eq!((definition.id.as_str(), &check_spec.endpoint), ("exec", &None));
-    assert_eq!((type_word(definition.probe.protocol()), check.type_word()), ("script", "script"));
+    assert_eq!(
+        (consul_type(definition.probe.probe_type()), check.type_word()),
+        ("script", "script")
+    );
 }
 
 #[test]

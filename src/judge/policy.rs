@@ -30,6 +30,7 @@ pub mod guard;
 pub(crate) mod survey;
 #[cfg(test)]
 mod tests;
+mod validate;
 
 use arcstr::ArcStr;
 use damping::{Damper, Mark};

@@ -21,10 +21,14 @@ use super::{
 use crate::{
     judge::{Machine, Maintenance, Thresholds},
     model::{
-        CheckKey, Outcome, ServiceName, Status, clock::Timestamp, compact::Pairs, pattern,
+        CheckKey, Outcome, ServiceName, Status,
+        clock::Timestamp,
+        compact::Pairs,
+        pattern,
+        section::{Flaw, Section},
         sync::Mutex,
     },
-    probe::Protocol,
+    probe::ProbeType,
 };
 
 pub(crate) mod file;
@@ -72,7 +76,7 @@ impl Default for Config {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Subject {
     pub(crate) key: CheckKey,
-    pub(crate) protocol: Protocol,
+    pub(crate) protocol: ProbeType,
     pub(crate) thresholds: Thresholds,
     pub(crate) tags: Arc<[ArcStr]>,
     pub(crate) meta: Arc<Pairs>,
@@ -126,7 +130,7 @@ impl Subject {
     fn of(check: &Check) -> Self {
         Self {
             key: check.key(),
-            protocol: check.target.protocol(),
+            protocol: check.target.probe_type(),
             thresholds: check.definition.thresholds,
             tags: Arc::clone(&check.tags),
             meta: Arc::clone(&check.meta),
@@ -293,5 +297,16 @@ impl CheckTable {
         for check in self.service(service.as_str()).iter().flat_map(|view| &view.checks) {
             check.class.slot.set_extras(Extras::Recorder);
         }
+    }
+}
+
+impl Section for Config {
+    fn problems(&self) -> Vec<Flaw> {
+        let size = Flaw::error("max_results", "`max_results` must be between 1 and 1,000,000");
+        let names = self.services.iter().filter_map(|name| {
+            let error = name.parse::<ServiceName>().err()?;
+            Some(Flaw::error("services", format!("invalid service name {name:?}: {error}")))
+        });
+        names.chain((!(1..=MOST_RESULTS).contains(&self.max_results)).then_some(size)).collect()
     }
 }

@@ -14,8 +14,9 @@ use serde::Deserialize;
 use tracing::debug;
 
 use crate::{
+    model::section::{Flaw, Section},
     outbound::http::{Client, Destination, exchange::Call},
-    probe::{http::Auth, tls},
+    probe::{http::AuthSpec, tls},
     runtime::metrics::outbound::{Outbound, Series},
 };
 
@@ -64,7 +65,7 @@ impl Config {
     /// The `Authorization` of lookups for DNS. Reads the file, so that the token may rotate.
     pub(crate) fn dns_authorization(&self) -> Result<Option<HeaderValue>, String> {
         let Some(file) = &self.dns_token_file else { return Ok(None) };
-        let auth = Auth { bearer_file: Some(file.clone()), ..Auth::default() };
+        let auth = AuthSpec { bearer_file: Some(file.clone()), ..AuthSpec::default() };
         let header = auth.header().map_err(|error| error.to_string())?;
         let mut value = HeaderValue::try_from(header).map_err(|error| error.to_string())?;
         value.set_sensitive(true);
@@ -152,5 +153,17 @@ impl Remote {
             }
         }
         None
+    }
+}
+
+impl Section for BTreeMap<String, Config> {
+    fn problems(&self) -> Vec<Flaw> {
+        let flaw = |(name, config): (&String, &Config)| {
+            let unusable = |why| format!("cannot use the data centre `{name}`: {why}");
+            let problem =
+                validate_name(name).and_then(|()| config.destinations().map_err(unusable)).err()?;
+            Some(Flaw::error(name, problem))
+        };
+        self.iter().filter_map(flaw).collect()
     }
 }

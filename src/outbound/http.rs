@@ -34,7 +34,7 @@ use self::{breaker::Breaker, connector::Connector};
 use crate::{
     model::{clock::Timestamp, error::with_causes, sync::Mutex},
     probe::{
-        http::{Auth, User},
+        http::{AuthSpec, User},
         tls,
     },
     runtime::{build, metrics::outbound::Outbound as Metrics, printable},
@@ -58,7 +58,7 @@ const REASON_WAIT: Duration = Duration::from_secs(1);
 pub(crate) struct Destination {
     /// Without credentials.
     url: Url,
-    auth: Option<Auth>,
+    auth: Option<AuthSpec>,
     tls: tls::Spec,
     pub(crate) timeout: Duration,
 }
@@ -82,14 +82,15 @@ pub(crate) enum Error {
 
 impl Destination {
     /// Checks the URL and reads the files once. Credentials in the URL replace `auth`.
-    pub(crate) fn new(url: &str, auth: Option<&Auth>, tls: &tls::Spec) -> Result<Self, String> {
+    pub(crate) fn new(url: &str, auth: Option<&AuthSpec>, tls: &tls::Spec) -> Result<Self, String> {
         let mut url = Url::parse(url)
             .ok()
             .filter(|url| matches!(url.scheme(), "http" | "https"))
             .filter(|url| url.as_str().parse::<Uri>().is_ok())
             .ok_or("expected a URL that begins with `http://` or `https://`")?;
         url.set_fragment(None);
-        let own = User::take(&mut url).map(|user| Auth { user: Some(user), ..Auth::default() });
+        let own =
+            User::take(&mut url).map(|user| AuthSpec { user: Some(user), ..AuthSpec::default() });
         let auth = own.or_else(|| auth.cloned());
         if let Some(auth) = &auth {
             auth.header().map_err(|error| with_causes(&error))?;

@@ -32,7 +32,7 @@ use std::{
 pub(super) use self::check::Check;
 pub(crate) use self::exporter::{Exporter, Report, Request};
 use self::{address::Lookup, series::Series};
-use super::{Endpoint, PrepareError, Protocol, fault::Fault, trace::Trace};
+use super::{Endpoint, PrepareError, ProbeType, fault::Fault, trace::Trace};
 
 /// The modules of one file, by name. Clones share them.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -149,13 +149,13 @@ impl Module {
         file::show(&self.written)
     }
 
-    fn protocol(&self) -> Protocol {
+    fn probe_type(&self) -> ProbeType {
         match self.written.prober {
-            file::Type::Http | file::Type::Websocket => Protocol::Http,
-            file::Type::Tcp | file::Type::Unix => Protocol::Tcp,
-            file::Type::Dns => Protocol::Dns,
-            file::Type::Icmp => Protocol::Icmp,
-            file::Type::Grpc => Protocol::Grpc,
+            file::Type::Http | file::Type::Websocket => ProbeType::Http,
+            file::Type::Tcp | file::Type::Unix => ProbeType::Tcp,
+            file::Type::Dns => ProbeType::Dns,
+            file::Type::Icmp => ProbeType::Icmp,
+            file::Type::Grpc => ProbeType::Grpc,
         }
     }
 

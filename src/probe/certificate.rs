@@ -32,9 +32,22 @@ use super::{
     url::{self, UrlError},
 };
 use crate::model::{
-    Observation, Outcome, Reason, Validity,
+    Observation, Outcome, Phase, Reason, Validity,
     clock::{self, Timestamp},
     duration::Period,
+};
+
+pub(super) const TRAITS: super::Traits = super::Traits {
+    transport: super::Transport::Stream,
+    // The exchange before the handshake is STARTTLS.
+    phases: &[
+        (Phase::Resolve, "resolve"),
+        (Phase::Connect, "connect"),
+        (Phase::Exchange, "starttls"),
+        (Phase::Tls, "tls"),
+    ],
+    label: "certificate",
+    success: |url| format!("certificate {url}: success"),
 };
 
 /// A check of the certificate that the target presents: whether it is trusted, issued for the right
@@ -99,7 +112,7 @@ impl Spec {
     }
 
     /// The TLS settings, for modification.
-    pub(super) fn tls_mut(&mut self) -> &mut tls::Spec {
+    pub(crate) fn tls_mut(&mut self) -> &mut tls::Spec {
         self.tls.get_or_insert_default()
     }
 

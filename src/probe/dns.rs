@@ -40,6 +40,17 @@ use super::{
 };
 use crate::model::{Phase, Reason};
 
+pub(super) const TRAITS: super::Traits = super::Traits {
+    transport: super::Transport::Datagrams,
+    phases: &[
+        (Phase::Resolve, "resolve"),
+        (Phase::Connect, "connect"),
+        (Phase::Exchange, "exchange"),
+    ],
+    label: "DNS",
+    success: |url| format!("DNS query {url}: success"),
+};
+
 /// The default port in a URL (RFC 1035, 4.2).
 const PORT: u16 = 53;
 

@@ -44,6 +44,13 @@ use super::{
 };
 use crate::model::{Answer, Outcome, Phase, Reason, duration::Period};
 
+pub(super) const TRAITS: super::Traits = super::Traits {
+    transport: super::Transport::Stream,
+    phases: &[(Phase::Exchange, "exchange")],
+    label: "etcd",
+    success: |url| format!("etcd cluster {url}: all members are healthy"),
+};
+
 /// The default client port (IANA).
 const PORT: u16 = 2379;
 
@@ -203,7 +210,7 @@ impl Spec {
             return Err(PrepareError::Conflict("the etcd request is invalid"));
         };
         let (body, tls) = (body.to_owned(), self.tls.clone());
-        let mut spec = http::Spec { method, path, body, tls, ..http::Spec::default() };
+        let mut spec = http::HttpSpec { method, path, body, tls, ..http::HttpSpec::default() };
         if let Some(token) = token {
             spec.headers.insert(name, token.clone().into());
         }

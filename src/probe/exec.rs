@@ -38,6 +38,14 @@ use super::{
 };
 use crate::model::{Phase, Reason, duration::Period};
 
+pub(super) const TRAITS: super::Traits = super::Traits {
+    transport: super::Transport::Program,
+    // Nothing is resolved: that phase is the wait for a free slot.
+    phases: &[(Phase::Resolve, "wait"), (Phase::Exchange, "run")],
+    label: "program",
+    success: |_| String::new(),
+};
+
 /// Maximum number of programs running at once. Each costs a process, and a host that is short of
 /// resources slows all of them down together.
 const MOST: usize = 32;
@@ -119,7 +127,7 @@ impl Allowed {
     }
 }
 
-impl From<Spec> for super::Spec {
+impl From<Spec> for super::ProbeSpec {
     fn from(spec: Spec) -> Self {
         Self::Exec(spec)
     }

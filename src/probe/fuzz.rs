@@ -11,7 +11,7 @@ use std::{
 use serde_json::{Value, json};
 
 use super::{
-    Dialect, Endpoint, Host, Kind, Network, Probe, Spec, Target, fault::Fault, grpc, http,
+    Dialect, Endpoint, Host, Kind, Network, Probe, ProbeSpec, Target, fault::Fault, grpc, http,
     http2::hpack::Decoder, network, resolve, tls::legacy::flight::Flight, trace::Trace,
 };
 use crate::model::{Outcome, clock::Timestamp};
@@ -23,8 +23,8 @@ fn settings<T: serde::de::DeserializeOwned>(json: Value) -> T {
 }
 
 /// A target that nothing is sent to.
-fn target(spec: &Spec) -> Target {
-    let probe = Probe::prepare(spec).expect("a valid check");
+fn target(spec: &ProbeSpec) -> Target {
+    let probe = Probe::new(spec).expect("a valid check");
     Target::new(Arc::new(probe), Endpoint::new(Host::Ip(Ipv4Addr::LOCALHOST.into()), 1))
 }
 
@@ -62,7 +62,7 @@ pub fn http(data: &[u8]) {
             (json!({ "body_json": [{ "path": "$..a", "equals": 1 }] }), Dialect::Own),
             (json!({ "strict": true, "body_contains": "well" }), Dialect::Own),
         ]
-        .map(|(json, form)| target(&Spec::Http(http::Spec { form, ..settings(json) })))
+        .map(|(json, form)| target(&ProbeSpec::Http(http::HttpSpec { form, ..settings(json) })))
     });
     let [which, size, response @ ..] = data else { return };
     let target = &TARGETS[usize::from(*which) % TARGETS.len()];
@@ -82,7 +82,8 @@ pub fn http(data: &[u8]) {
 
 /// The frames that answer a gRPC call, after a byte for the size of reads.
 pub fn http2(data: &[u8]) {
-    static TARGET: LazyLock<Target> = LazyLock::new(|| target(&Spec::Grpc(settings(json!({})))));
+    static TARGET: LazyLock<Target> =
+        LazyLock::new(|| target(&ProbeSpec::Grpc(settings(json!({})))));
     let [size, frames @ ..] = data else { return };
     compare(&TARGET, frames, *size, |target, pieces, trace| {
         let Kind::Grpc(probe) = &target.probe.0 else { unreachable!("a gRPC check") };

@@ -50,7 +50,7 @@ use super::{
     dialect::Dialect,
     endpoint::Endpoint,
     fault::Fault,
-    http::{Auth, Authority, CredentialSource, HeaderValue},
+    http::{AuthSpec, Authority, CredentialSource, HeaderValue},
     permits::{Permit, Permits},
     resolve::Close,
     secrets::Secrets,
@@ -58,40 +58,53 @@ use super::{
     trace::Trace,
     url::{self, UrlError},
 };
+pub use crate::compat::probe::grpc::Spec;
 use crate::model::{Answer, Outcome, Phase, Reason, Serving, schema::try_from_string};
+
+pub(super) const TRAITS: super::Traits = super::Traits {
+    transport: super::Transport::Listener,
+    phases: &[
+        (Phase::Resolve, "resolve"),
+        (Phase::Connect, "connect"),
+        (Phase::Tls, "tls"),
+        (Phase::Exchange, "check"),
+    ],
+    label: "gRPC",
+    success: |url| format!("gRPC check {url}: success"),
+};
 
 /// A gRPC check: calls the health service of the target (`grpc.health.v1`).
 #[derive(Debug, Clone, PartialEq, serde::Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "Grpc")]
-pub struct Spec {
+pub(crate) struct GrpcSpec {
     /// The service to ask about, such as `shop.v1.Cart`. Default: empty, the server as a whole.
-    pub service: String,
+    pub(crate) service: String,
     /// Use TLS, with these settings. Default: plaintext.
-    pub tls: Option<tls::Spec>,
+    pub(crate) tls: Option<tls::Spec>,
     /// Metadata to send with the call. Default: none.
     #[schemars(with = "BTreeMap<String, String>")]
-    pub metadata: BTreeMap<MetadataName, HeaderValue>,
+    pub(crate) metadata: BTreeMap<MetadataName, HeaderValue>,
     /// Credentials to send as the metadata `authorization`, from files. Default: none.
-    pub auth: Option<Box<Auth>>,
+    pub(crate) auth: Option<Box<AuthSpec>>,
     /// The `:authority` of the call. Default: the host and port that are probed.
-    pub authority: Option<Authority>,
+    pub(crate) authority: Option<Authority>,
     /// Keep the connection open between probes, for ten minutes at most, and with TLS for three probes.
     /// This is faster and costs
     /// the target less, but the check does not notice if new connections fail or if the name now
     /// leads elsewhere. If the target has closed the connection in the meantime, the call is
     /// repeated on a new one. Default: true.
-    pub keep_alive: bool,
+    pub(crate) keep_alive: bool,
     /// Keep a `Watch` stream open between probes, and probe immediately when the server reports a
     /// change or the connection breaks. Costs the server a stream. A server without `Watch` is only
     /// probed at its interval, and `Watch` is tried again after 10 minutes. Default: false.
-    pub watch: bool,
+    pub(crate) watch: bool,
     /// Whose wording messages use.
     #[serde(skip)]
-    pub form: Dialect,
+    pub(crate) form: Dialect,
 }
 
-impl Default for Spec {
+impl Default for GrpcSpec {
     fn default() -> Self {
         Self {
             service: String::new(),
@@ -130,7 +143,7 @@ pub enum MetadataNameError {
 
 /// A prepared gRPC check.
 pub(super) struct Probe {
-    spec: Spec,
+    spec: GrpcSpec,
     tls: Option<tls::Client>,
     request: Request,
     credentials: Option<CredentialSource>,
@@ -138,7 +151,7 @@ pub(super) struct Probe {
     metadata: metadata::MetadataMap,
 }
 
-impl Spec {
+impl GrpcSpec {
     /// The check described by `grpc://host:port/service` or `grpcs://…`.
     pub(super) fn of_url(url: &Url) -> Result<(Self, Endpoint), UrlError> {
         let service = url.path().trim_start_matches('/').to_owned();
@@ -185,7 +198,7 @@ impl FromStr for MetadataName {
 try_from_string!(MetadataName);
 
 impl Probe {
-    pub(super) fn prepare(spec: &Spec) -> Result<Self, PrepareError> {
+    pub(super) fn prepare(spec: &GrpcSpec) -> Result<Self, PrepareError> {
         if spec.watch && !spec.keep_alive {
             let rule = "`watch` cannot be combined with `keep_alive: false`";
             return Err(PrepareError::Conflict(rule));
@@ -232,7 +245,7 @@ impl Probe {
         self.tls.as_ref()
     }
 
-    pub(super) fn spec(&self) -> &Spec {
+    pub(super) fn spec(&self) -> &GrpcSpec {
         &self.spec
     }
 

@@ -28,6 +28,18 @@ use super::{
 };
 use crate::model::{Phase, Reason};
 
+pub(super) const TRAITS: super::Traits = super::Traits {
+    transport: super::Transport::Listener,
+    phases: &[
+        (Phase::Resolve, "resolve"),
+        (Phase::Connect, "connect"),
+        (Phase::Tls, "tls"),
+        (Phase::Exchange, "ping"),
+    ],
+    label: "HTTP/2 ping",
+    success: |_| "HTTP2 ping was successful".to_owned(),
+};
+
 /// Maximum number of frames and bytes to read while waiting for the acknowledgement. Servers send
 /// two to five frames of less than 100 bytes.
 const MAX_FRAMES: usize = 64;
@@ -62,7 +74,7 @@ impl Spec {
     }
 
     /// The TLS settings, for modification; `None` in plaintext.
-    pub(super) fn tls_mut(&mut self) -> Option<&mut tls::Spec> {
+    pub(crate) fn tls_mut(&mut self) -> Option<&mut tls::Spec> {
         (!self.plaintext).then(|| self.tls.get_or_insert_default())
     }
 }

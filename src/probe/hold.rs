@@ -13,7 +13,7 @@ use tokio::{
 };
 
 use super::{
-    Kind, Network, Protocol, Target, each,
+    Kind, Network, ProbeType, Target, each,
     fault::Fault,
     grpc, http,
     resolve::{self, Acknowledge, Close, Options},
@@ -67,7 +67,7 @@ enum Answered {
     Grpc(Box<grpc::Connection>),
 }
 
-impl Protocol {
+impl ProbeType {
     /// Whether an idle connection can be held, but only one on which nothing is sent.
     pub(crate) const fn is_held_silently(self) -> bool {
         self.waits_for_tcp() && !matches!(self, Self::Http | Self::Grpc)
@@ -77,7 +77,7 @@ impl Protocol {
 impl Target {
     /// Whether an idle connection to the target can be held.
     pub fn can_be_held(&self) -> bool {
-        self.probe.protocol().waits_for_tcp()
+        self.probe.probe_type().waits_for_tcp()
             && self.destination().is_some()
             && self.probe.proxy().is_none()
     }
@@ -93,7 +93,7 @@ impl Target {
         if !self.can_be_held() {
             return None;
         }
-        if self.protocol().is_held_silently() {
+        if self.probe_type().is_held_silently() {
             return Some(Holding::Silent);
         }
         if self.is_listened_to() {

@@ -45,13 +45,14 @@ use std::{fmt, net::Ipv4Addr, os::unix::net::SocketAddr, path::PathBuf};
 use ::url::Url;
 use tracing::debug;
 
-pub(crate) use self::traceparent::Ids;
+pub(crate) use self::{
+    auth::AuthSpec, expected::ExpectedHeaders, request::Headers, traceparent::Ids,
+};
 pub(super) use self::{
     auth::CredentialSource,
     exchange::{Reader, Received},
     guard::{Allowance, Guarded},
     kept::{Idle, IdleConnection},
-    request::Headers,
     session::{Connection, open_idle},
     unix::connect as connect_unix,
     whole::{Download, Response, Summary, download},
@@ -59,13 +60,12 @@ pub(super) use self::{
 use self::{
     auth::Credentials,
     body::After,
-    expected::ExpectedHeaders,
     head::{Body, Terms},
     request::{Destination, Request},
     session::{Outgoing, Rendering},
 };
 pub use self::{
-    auth::{Auth, AuthError, Basic, User},
+    auth::{AuthError, Basic, User},
     expected::{AnswerHeader, HeaderExpectation},
     field::{Authority, FieldError, HeaderName, HeaderValue, HeaderValues, Method, Path},
     json::{JsonExpectation, JsonPath, JsonPathError},
@@ -87,7 +87,21 @@ use super::{
     trace::Trace,
     url::{HttpUrl, Scheme, UrlError},
 };
-use crate::model::{Answer, Reason};
+pub use crate::compat::probe::http::{Auth, Spec};
+use crate::model::{Answer, Phase, Reason};
+
+pub(super) const TRAITS: super::Traits = super::Traits {
+    transport: super::Transport::Listener,
+    phases: &[
+        (Phase::Resolve, "resolve"),
+        (Phase::Connect, "connect"),
+        (Phase::Tls, "tls"),
+        (Phase::Exchange, "processing"),
+        (Phase::Transfer, "transfer"),
+    ],
+    label: "HTTP",
+    success: |url| format!("HTTP {url}: success"),
+};
 
 /// Maximum number of expectations for a JSON body: evaluating them holds up other probes.
 const MAX_JSON: usize = 16;
@@ -97,76 +111,76 @@ const MAX_JSON: usize = 16;
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "Http")]
 #[expect(clippy::struct_excessive_bools, reason = "they are independent settings")]
-pub struct Spec {
+pub(crate) struct HttpSpec {
     /// The request method. Default: `GET`.
-    pub method: Method,
+    pub(crate) method: Method,
     /// The path to request, with its query. Default: `/`.
-    pub path: Path,
+    pub(crate) path: Path,
     /// A complete URL to request, instead of the instance's address and `path`. Default: none.
     #[schemars(with = "Option<HttpUrl>")]
-    pub url: Option<HttpUrl>,
+    pub(crate) url: Option<HttpUrl>,
     /// Use TLS; implied by `tls` and by an `https://` URL. Default: false.
-    pub https: bool,
+    pub(crate) https: bool,
     /// The `Host` header. Default: the host and port that are probed.
-    pub host: Option<Authority>,
+    pub(crate) host: Option<Authority>,
     /// Headers to send, each with one value or a list of values. Not sent to another origin after a
     /// redirect. Default: only `User-Agent`, `Accept` and `Accept-Encoding: identity`, which can be
     /// replaced here.
     #[schemars(with = "std::collections::BTreeMap<String, HeaderValues>")]
-    pub headers: Headers,
+    pub(crate) headers: Headers,
     /// Credentials to send, from files. Not sent to another origin after a redirect. Default: none.
-    pub auth: Option<Auth>,
+    pub(crate) auth: Option<AuthSpec>,
     /// The request body. A redirect (307, 308) that would send it to another origin is not
     /// followed. Default: empty.
-    pub body: String,
+    pub(crate) body: String,
     /// The statuses that count as success: a status, a range, or a list of these. If 429 is not
     /// among them, it is a warning; any other status is a failure. Default: `200-299`.
-    pub expected_status: StatusSet,
+    pub(crate) expected_status: StatusSet,
     /// Expected headers of the response, by name in any case: either the exact value, or a mapping
     /// with one of `equals`, `contains`, `matches` and `absent`. Default: none.
     #[schemars(with = "std::collections::BTreeMap<String, HeaderExpectation>")]
-    pub expected_headers: ExpectedHeaders,
+    pub(crate) expected_headers: ExpectedHeaders,
     /// Text that the first 64 KiB of the response body must contain. For this and the other
     /// expectations, gzip and deflate are decompressed, a byte order mark is skipped, and bytes that
     /// are not UTF-8 count as Latin-1. Default: none.
-    pub body_contains: Option<String>,
+    pub(crate) body_contains: Option<String>,
     /// Regular expression that must match somewhere in the first 64 KiB of the response body.
     /// Default: none.
-    pub body_matches: Option<Pattern>,
+    pub(crate) body_matches: Option<Pattern>,
     /// Expected values in a JSON response body, selected by paths; at most 16. A body of more than
     /// 64 KiB is not parsed, which is a failure. Default: none.
     #[schemars(with = "Vec<json::Written>")]
-    pub body_json: Vec<JsonExpectation>,
+    pub(crate) body_json: Vec<JsonExpectation>,
     /// Maximum number of redirects to follow, within the same timeout and never from https to http.
     /// A redirect that is not followed is judged by its own status. Default: 0.
-    pub follow_redirects: u8,
+    pub(crate) follow_redirects: u8,
     /// Send the cookies that a redirect sets with the requests that follow it, as a browser does.
     /// They are not kept between probes. Default: true.
-    pub cookies: bool,
+    pub(crate) cookies: bool,
     /// An HTTP proxy to go through, also after redirects: its URL, or a mapping. Such a check has no
     /// tripwire, and ignores `dial: { addresses: each }`. Default: none, whatever the environment
     /// says.
-    pub proxy: Option<Proxy>,
+    pub(crate) proxy: Option<Proxy>,
     /// The path of a Unix socket to connect to. The instance's address, or that of `url`, is then
     /// only named in the request. Default: none.
     #[schemars(with = "Option<String>")]
-    pub unix_socket: Option<PathBuf>,
+    pub(crate) unix_socket: Option<PathBuf>,
     /// Fail if the response breaks RFC 9112 in a way that common clients tolerate (bare line feeds,
     /// folded lines, control characters, a length together with chunks), or has more than 32 KiB or
     /// 100 headers. Default: false.
-    pub strict: bool,
+    pub(crate) strict: bool,
     /// How the target's certificate is checked. Default: it must be signed by one of the system's
     /// authorities, for the host that is probed.
-    pub tls: Option<tls::Spec>,
+    pub(crate) tls: Option<tls::Spec>,
     /// How to end the connection: `reset` (RST) is cheapest, but the target may log it; `fin` is a
     /// regular shutdown, which leaves a socket in `TIME_WAIT` for a minute. Always `fin` with
     /// `keep_alive`. Default: `reset`.
-    pub close: Close,
+    pub(crate) close: Close,
     /// The HTTP version: `1.1`, `2` or `auto`. With `2`, a target with TLS must negotiate it
     /// (ALPN), and one without TLS must support it from the start (h2c). With `auto`, a target with
     /// TLS chooses, and one without gets 1.1. Redirects are followed in the same version. Default:
     /// `1.1`.
-    pub version: Version,
+    pub(crate) version: Version,
     /// Keep the connection open between probes, for ten minutes at most, and with TLS for three probes.
     /// This is faster and costs
     /// the target less, but the check does not notice if new connections fail (because of a full
@@ -175,17 +189,17 @@ pub struct Spec {
     /// Linux), the request is repeated on a new one. The kept connection also serves as the
     /// tripwire (see `scheduler.max_tripwires`). Has no effect with `dial: { addresses: each }`.
     /// Default: false.
-    pub keep_alive: bool,
+    pub(crate) keep_alive: bool,
     /// Send a `traceparent` header (W3C Trace Context) with new IDs for each probe; failures show
     /// the trace ID. `sampled` also asks for the trace to be recorded. Not sent to another origin
     /// after a redirect. Default: false.
-    pub traceparent: Traceparent,
+    pub(crate) traceparent: Traceparent,
     /// Whose wording requests and messages use.
     #[serde(skip)]
-    pub form: Dialect,
+    pub(crate) form: Dialect,
 }
 
-impl Default for Spec {
+impl Default for HttpSpec {
     fn default() -> Self {
         Self {
             method: Method::default(),
@@ -220,7 +234,7 @@ impl Default for Spec {
 #[derive(PartialEq)]
 pub(super) struct Probe {
     /// Boxed because it is far larger than those of the other types.
-    spec: Box<Spec>,
+    spec: Box<HttpSpec>,
     scheme: Scheme,
     /// See [`Spec::is_one_shot`]; asked for every probe.
     is_one_shot: bool,
@@ -232,7 +246,7 @@ pub(super) struct Probe {
     tls: Option<tls::Client>,
 }
 
-impl Spec {
+impl HttpSpec {
     pub(super) fn scheme(&self) -> Scheme {
         match &self.url {
             Some(url) => url.scheme,
@@ -376,7 +390,7 @@ impl Spec {
 }
 
 impl Probe {
-    pub(super) fn prepare(spec: &Spec) -> Result<Self, PrepareError> {
+    pub(super) fn prepare(spec: &HttpSpec) -> Result<Self, PrepareError> {
         spec.validate()?;
         let credentials = spec.auth.as_ref().map(CredentialSource::new).transpose()?;
         let proxy_credentials = spec.proxy.as_ref().map_or(Ok(None), Proxy::credentials)?;
@@ -449,7 +463,7 @@ impl Probe {
         self.tls.as_ref().filter(|_| self.scheme == Scheme::Https)
     }
 
-    pub(super) fn spec(&self) -> &Spec {
+    pub(super) fn spec(&self) -> &HttpSpec {
         &self.spec
     }
 
@@ -526,7 +540,7 @@ pub(super) async fn follow(
 }
 
 /// Checks whether the request is allowed, and generates trace IDs if the check sends any.
-fn announce(spec: &Spec, instance: &Endpoint, trace: &mut Trace) -> Result<(), Fault> {
+fn announce(spec: &HttpSpec, instance: &Endpoint, trace: &mut Trace) -> Result<(), Fault> {
     let is_proper = spec.is_proper(&trace.gate.egress);
     is_proper.map_err(|improper| Fault::new(Reason::Denied, improper.to_string()))?;
     let of_span = Ids::current().filter(|_| !request::is_given(&spec.headers, "traceparent"));

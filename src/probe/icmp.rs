@@ -43,6 +43,13 @@ use super::{
 };
 use crate::model::{Outcome, Phase, Reason, duration::Period};
 
+pub(super) const TRAITS: super::Traits = super::Traits {
+    transport: super::Transport::Datagrams,
+    phases: &[(Phase::Resolve, "resolve"), (Phase::Exchange, "exchange")],
+    label: "ICMP",
+    success: |url| format!("ICMP ping {url}: success"),
+};
+
 /// Maximum number of requests per probe.
 const MAX_COUNT: u8 = 16;
 

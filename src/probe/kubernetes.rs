@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use percent_encoding::{CONTROLS, utf8_percent_encode};
 
 use super::{
-    Close, Probe, Spec,
+    Close, Probe, ProbeSpec,
     egress::Origin,
     grpc,
     http::{self, HeaderName, HeaderValue, StatusSet},
@@ -62,16 +62,18 @@ impl Action {
     /// Prepares the probe, or says why it cannot be sent.
     pub(crate) fn prepare(&self, destination: Destination) -> Result<Probe, String> {
         let spec = match self {
-            Self::Http(request) => Spec::Http(request.spec().map_err(|error| error.to_string())?),
+            Self::Http(request) => {
+                ProbeSpec::Http(request.spec().map_err(|error| error.to_string())?)
+            }
             // Closed with a reset, which servers that count aborted handshakes do not see.
-            Self::Tcp => Spec::Tcp(tcp::Spec::default()),
-            Self::Grpc { service } => Spec::Grpc(grpc::Spec {
+            Self::Tcp => ProbeSpec::Tcp(tcp::Spec::default()),
+            Self::Grpc { service } => ProbeSpec::Grpc(grpc::GrpcSpec {
                 service: service.clone(),
                 keep_alive: false,
-                ..grpc::Spec::default()
+                ..grpc::GrpcSpec::default()
             }),
         };
-        let mut probe = Probe::prepare(&spec).map_err(|error| error.with_causes())?;
+        let mut probe = Probe::new(&spec).map_err(|error| error.with_causes())?;
         probe.1.like_kubelet = true;
         Ok(probe.wanted_by(match destination {
             Destination::Assigned => Origin::Configuration,
@@ -81,7 +83,7 @@ impl Action {
 }
 
 impl HttpGet {
-    fn spec(&self) -> Result<http::Spec, Box<dyn std::error::Error>> {
+    fn spec(&self) -> Result<http::HttpSpec, Box<dyn std::error::Error>> {
         let mut host = None;
         let mut headers = BTreeMap::<HeaderName, Vec<HeaderValue>>::new();
         for (name, value) in &self.headers {
@@ -98,7 +100,7 @@ impl HttpGet {
         let path = self.path.split('#').next().unwrap_or_default();
         let path = path.strip_prefix('/').unwrap_or(path);
         let tls = |insecure_skip_verify| tls::Spec { insecure_skip_verify, ..tls::Spec::default() };
-        Ok(http::Spec {
+        Ok(http::HttpSpec {
             path: format!("/{}", utf8_percent_encode(path, &PATH_ESCAPES)).parse()?,
             host,
             headers: headers.into_iter().map(|(name, values)| (name, values.into())).collect(),
@@ -115,7 +117,7 @@ impl HttpGet {
             follow_redirects: MAX_REDIRECTS,
             cookies: false,
             close: Close::Fin,
-            ..http::Spec::default()
+            ..http::HttpSpec::default()
         })
     }
 }

@@ -32,7 +32,7 @@ impl LatencyBounds {
         phases: &Phases,
         mut took: Duration,
     ) -> Result<(), Fault> {
-        if target.protocol().runs_program() {
+        if target.probe_type().runs_program() {
             // The wait for a free slot is not the program's fault.
             took = took.saturating_sub(phases.get(Phase::Resolve));
         }
@@ -60,13 +60,13 @@ mod tests {
     use super::*;
     use crate::{
         model::clock,
-        probe::{Network, Spec, network, testing},
+        probe::{Network, ProbeSpec, network, testing},
     };
 
     /// The verdict and detail of a probe that ends with this result after this many milliseconds.
-    async fn after(spec: &Spec, millis: u64, result: Result<(), Fault>) -> String {
+    async fn after(spec: &ProbeSpec, millis: u64, result: Result<(), Fault>) -> String {
         let [warning, critical] = [100, 500].map(|millis| Some(Duration::from_millis(millis)));
-        let probe = Probe::prepare(spec).unwrap().bounded(LatencyBounds { warning, critical });
+        let probe = Probe::new(spec).unwrap().bounded(LatencyBounds { warning, critical });
         let target = Target::new(Arc::new(probe), testing::endpoint(([127, 0, 0, 1], 9).into()));
         let mut trace = Network::default().trace(&target, testing::PATIENCE);
         tokio::time::advance(Duration::from_millis(millis)).await;
@@ -76,7 +76,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_slow_success_is_a_warning_or_a_failure() {
-        let tcp = Spec::Tcp(testing::spec(json!({})));
+        let tcp = ProbeSpec::Tcp(testing::spec(json!({})));
         assert_eq!(after(&tcp, 100, Ok(())).await, "success ");
         assert_eq!(
             after(&tcp, 101, Ok(())).await,
@@ -93,7 +93,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_bound_never_hides_something_worse() {
-        let tcp = Spec::Tcp(testing::spec(json!({})));
+        let tcp = ProbeSpec::Tcp(testing::spec(json!({})));
         let busy = || Err(Fault::warning(Reason::Status, "busy"));
         assert!(after(&tcp, 200, busy()).await.starts_with("warning status"));
         assert!(after(&tcp, 900, busy()).await.starts_with("failure timeout_response"));
@@ -104,9 +104,9 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn waiting_that_is_not_the_targets_fault_does_not_count() {
-        let silent = Spec::Udp(testing::spec(json!({})));
+        let silent = ProbeSpec::Udp(testing::spec(json!({})));
         assert_eq!(after(&silent, 900, Ok(())).await, "success ");
-        let queued = Spec::Exec(testing::spec(json!({ "args": ["/bin/true"] })));
+        let queued = ProbeSpec::Exec(testing::spec(json!({ "args": ["/bin/true"] })));
         assert_eq!(after(&queued, 900, Ok(())).await, "success ");
     }
 }

@@ -5,13 +5,13 @@
 
 use arcstr::ArcStr;
 
-use super::{Protocol, fault::Fault, secrets::hide_in_url};
+use super::{ProbeType, fault::Fault, secrets::hide_in_url};
 use crate::model::Reason;
 
 /// A definition that cannot be probed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Malformed {
-    protocol: Protocol,
+    protocol: ProbeType,
     address: ArcStr,
     error: ArcStr,
 }
@@ -19,13 +19,13 @@ pub struct Malformed {
 impl Malformed {
     /// A check of this protocol that cannot probe `address` because of `error`. Credentials in the
     /// address are not kept.
-    pub fn new(protocol: Protocol, address: &str, error: &str) -> Self {
+    pub(crate) fn of(protocol: ProbeType, address: &str, error: &str) -> Self {
         let address = hide_in_url(address.rsplit('@').next().unwrap_or_default().to_owned());
         Self { protocol, address: address.into(), error: error.into() }
     }
 
     /// The protocol it was meant for.
-    pub(super) fn protocol(&self) -> Protocol {
+    pub(super) fn probe_type(&self) -> ProbeType {
         self.protocol
     }
 

@@ -5,7 +5,7 @@ use std::{io, sync::Arc, time::Duration};
 use tokio::time::timeout_at;
 
 use super::{
-    Held, Manner, Poller, Probe, Prober, Target, Ticket,
+    CommonSettings, Held, Poller, Probe, Prober, Target, Ticket,
     egress::{self, Origin},
     exec,
     fault::Fault,
@@ -110,7 +110,7 @@ impl Network {
     }
 
     /// Where a check with these settings may go.
-    fn gate(&self, manner: &Manner) -> Arc<Gate> {
+    fn gate(&self, manner: &CommonSettings) -> Arc<Gate> {
         let [configured, api, kubernetes] = &self.gates;
         Arc::clone(match manner.origin {
             Origin::Configuration => configured,

@@ -36,3 +36,17 @@ impl fmt::Display for Alias {
         }
     }
 }
+
+pub(super) const TTL: super::Traits = super::Traits {
+    transport: super::Transport::Pushed,
+    phases: &[],
+    label: "TTL",
+    success: |_| String::new(),
+};
+
+pub(super) const ALIAS: super::Traits = super::Traits {
+    transport: super::Transport::Pushed,
+    phases: &[],
+    label: "alias of",
+    success: |_| "All checks passing.".to_owned(),
+};

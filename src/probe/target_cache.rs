@@ -76,6 +76,7 @@ impl Target {
 
 impl Probe {
     /// Whether a probe may resume the TLS session of the one before.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "a full handshake is right for any type")]
     fn resumes(&self) -> bool {
         let tls = match &self.0 {
             Kind::Http(probe) => probe.tls(),
@@ -83,16 +84,7 @@ impl Probe {
             Kind::Grpc(probe) => probe.tls(),
             Kind::H2ping(probe) => probe.tls(),
             // `certificate` checks need full handshakes; `etcd` checks have several targets.
-            Kind::Certificate(_)
-            | Kind::Etcd(_)
-            | Kind::Udp(_)
-            | Kind::Icmp(_)
-            | Kind::Dns(_)
-            | Kind::Exec(_)
-            | Kind::Ttl(_)
-            | Kind::Alias(_)
-            | Kind::Module(_)
-            | Kind::Malformed(_) => None,
+            _ => None,
         };
         tls.is_some_and(tls::Client::resumes)
     }
@@ -100,22 +92,8 @@ impl Probe {
     /// A copy of the check for one-off probes, whose results must not affect later probes of the
     /// check.
     pub fn detached(self: &Arc<Self>) -> Arc<Self> {
-        match &self.0 {
-            Kind::Etcd(probe) => Arc::new(Self(Kind::Etcd(probe.detached()), self.1.clone())),
-            Kind::Http(_)
-            | Kind::Tcp(_)
-            | Kind::Grpc(_)
-            | Kind::Udp(_)
-            | Kind::H2ping(_)
-            | Kind::Certificate(_)
-            | Kind::Dns(_)
-            | Kind::Icmp(_)
-            | Kind::Exec(_)
-            | Kind::Ttl(_)
-            | Kind::Alias(_)
-            | Kind::Module(_)
-            | Kind::Malformed(_) => Arc::clone(self),
-        }
+        let Kind::Etcd(probe) = &self.0 else { return Arc::clone(self) };
+        Arc::new(Self(Kind::Etcd(probe.detached()), self.1.clone()))
     }
 
     /// Whether its connections are kept from one probe to the next.

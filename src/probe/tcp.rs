@@ -30,6 +30,18 @@ use super::{
 };
 use crate::model::Phase;
 
+pub(super) const TRAITS: super::Traits = super::Traits {
+    transport: super::Transport::Listener,
+    phases: &[
+        (Phase::Resolve, "resolve"),
+        (Phase::Connect, "connect"),
+        (Phase::Tls, "tls"),
+        (Phase::Exchange, "exchange"),
+    ],
+    label: "TCP",
+    success: |url| format!("TCP connect {url}: Success"),
+};
+
 /// A TCP check: the target must accept a connection and, if configured, respond as expected.
 #[derive(Debug, Clone, PartialEq, Default, serde::Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields, default)]
@@ -76,7 +88,7 @@ impl Spec {
     }
 
     /// The TLS settings, for modification; `None` without TLS.
-    pub(super) fn tls_mut(&mut self) -> Option<&mut tls::Spec> {
+    pub(crate) fn tls_mut(&mut self) -> Option<&mut tls::Spec> {
         if self.starttls.is_some() {
             return Some(self.tls.get_or_insert_default());
         }

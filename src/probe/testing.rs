@@ -17,7 +17,7 @@ use tokio::{
 
 pub(super) mod dns;
 
-use super::{Endpoint, Network, Poller, Probe, Prober, Spec, Target, Ticket};
+use super::{Endpoint, Network, Poller, Probe, ProbeSpec, Prober, Target, Ticket};
 use crate::model::{Answer, Observation, Outcome};
 
 /// A timeout long enough never to matter, for tests that do not wait for it.
@@ -166,14 +166,18 @@ pub(super) fn spec<T: DeserializeOwned>(json: serde_json::Value) -> T {
 
 /// A target for a `Spec`.
 #[track_caller]
-pub(super) fn target(spec: &Spec, endpoint: Endpoint) -> Target {
-    Target::new(Arc::new(Probe::prepare(spec).unwrap()), endpoint)
+pub(super) fn target(spec: &ProbeSpec, endpoint: Endpoint) -> Target {
+    Target::new(Arc::new(Probe::new(spec).unwrap()), endpoint)
 }
 
 /// Like [`target`], with settings for `dial`.
 #[track_caller]
-pub(super) fn target_dialing(asked: &Spec, endpoint: Endpoint, dial: serde_json::Value) -> Target {
-    let probe = Probe::prepare(asked).unwrap().dialing(&spec(dial));
+pub(super) fn target_dialing(
+    asked: &ProbeSpec,
+    endpoint: Endpoint,
+    dial: serde_json::Value,
+) -> Target {
+    let probe = Probe::new(asked).unwrap().dialing(&spec(dial));
     Target::new(Arc::new(probe), endpoint)
 }
 

@@ -11,7 +11,7 @@ use super::{
 use crate::model::{Answer, Outcome, Phase, Reason};
 
 fn plain(server: &Server) -> Target {
-    target(&Spec::Http(http::Spec::default()), server.endpoint())
+    target(&ProbeSpec::Http(http::HttpSpec::default()), server.endpoint())
 }
 
 #[tokio::test]
@@ -54,20 +54,20 @@ async fn a_timeout_of_a_week_is_kept() {
 #[test]
 fn a_target_tells_what_it_asks() {
     let endpoint = endpoint("[2001:db8::1]:443".parse().unwrap());
-    let url = |spec: Spec| target(&spec, endpoint.clone()).url();
-    let http = Spec::Http(spec(json!({ "path": "/healthz", "tls": {} })));
+    let url = |spec: ProbeSpec| target(&spec, endpoint.clone()).url();
+    let http = ProbeSpec::Http(spec(json!({ "path": "/healthz", "tls": {} })));
     assert_eq!(url(http), "https://[2001:db8::1]/healthz");
-    assert_eq!(url(Spec::Tcp(tcp::Spec::default())), "[2001:db8::1]:443");
-    let grpc = Spec::Grpc(spec(json!({ "service": "shop.v1.Cart" })));
+    assert_eq!(url(ProbeSpec::Tcp(tcp::Spec::default())), "[2001:db8::1]:443");
+    let grpc = ProbeSpec::Grpc(spec(json!({ "service": "shop.v1.Cart" })));
     assert_eq!(url(grpc), "[2001:db8::1]:443/shop.v1.Cart");
 }
 
 #[test]
 fn every_field_of_every_check_is_documented() {
     let schemas = [
-        schemars::schema_for!(http::Spec),
+        schemars::schema_for!(http::HttpSpec),
         schemars::schema_for!(tcp::Spec),
-        schemars::schema_for!(grpc::Spec),
+        schemars::schema_for!(grpc::GrpcSpec),
         schemars::schema_for!(udp::Spec),
         schemars::schema_for!(h2ping::Spec),
         schemars::schema_for!(dns::Spec),
@@ -90,22 +90,22 @@ fn every_field_of_every_check_is_documented() {
 #[test]
 fn a_probe_tells_what_it_was_made_from() {
     for spec in [
-        Spec::Tcp(spec(json!({ "send": "PING\\r\\n", "expect": "+PONG" }))),
-        Spec::Udp(spec(json!({ "send": "PING\\r\\n", "require_answer": true }))),
-        Spec::H2ping(spec(json!({ "plaintext": true }))),
-        Spec::Exec(spec(json!({ "args": ["df", "-h"] }))),
-        Spec::Certificate(spec(json!({ "trust": false, "starttls": "smtp" }))),
+        ProbeSpec::Tcp(spec(json!({ "send": "PING\\r\\n", "expect": "+PONG" }))),
+        ProbeSpec::Udp(spec(json!({ "send": "PING\\r\\n", "require_answer": true }))),
+        ProbeSpec::H2ping(spec(json!({ "plaintext": true }))),
+        ProbeSpec::Exec(spec(json!({ "args": ["df", "-h"] }))),
+        ProbeSpec::Certificate(spec(json!({ "trust": false, "starttls": "smtp" }))),
     ] {
-        let probe = Arc::new(Probe::prepare(&spec).unwrap());
-        assert_eq!(probe.spec(), spec);
-        assert_eq!(probe.protocol(), spec.protocol());
+        let probe = Arc::new(Probe::new(&spec).unwrap());
+        assert_eq!(probe.to_spec(), spec);
+        assert_eq!(probe.probe_type(), spec.probe_type());
     }
 }
 
 #[test]
 fn a_success_reads_as_in_consul() {
     let success = |url: &str| {
-        let (spec, endpoint) = parse_url(url).unwrap();
+        let (spec, endpoint) = parse_short(url).unwrap();
         target(&spec, endpoint).success(Answer::None, None)
     };
     assert_eq!(success("tls://10.0.0.1:6380"), "TCP+TLS connect 10.0.0.1:6380: Success");
@@ -116,18 +116,18 @@ fn a_success_reads_as_in_consul() {
 #[tokio::test(start_paused = true)]
 async fn a_check_whose_results_are_pushed_is_never_asked() {
     let alias = Alias { node: None, service: Some("web-1".parse().unwrap()) };
-    let pushed = [Spec::Ttl(Duration::from_secs(30)), Spec::Alias(alias.clone())];
+    let pushed = [ProbeSpec::Ttl(Duration::from_secs(30)), ProbeSpec::Alias(alias.clone())];
     for (spec, expected) in
         pushed.iter().zip([Passive::Ttl(Duration::from_secs(30)), Passive::Alias(&alias)])
     {
-        let probe = Arc::new(Probe::prepare(spec).unwrap());
+        let probe = Arc::new(Probe::new(spec).unwrap());
         assert_eq!(probe.pushed(), Some(expected));
-        assert_eq!(probe.spec(), *spec);
-        assert!(!probe.protocol().is_probed());
+        assert_eq!(probe.to_spec(), *spec);
+        assert!(!probe.probe_type().is_probed());
         let target = Target::new(probe, Endpoint::new("10.0.0.1".parse().unwrap(), 80));
         let found = Network::default().probe(&target, Duration::from_secs(1)).await;
         assert_eq!(found.outcome, Outcome::Inconclusive(Reason::Internal));
     }
-    let http = Probe::prepare(&Spec::Http(http::Spec::default())).unwrap();
+    let http = Probe::new(&ProbeSpec::Http(http::HttpSpec::default())).unwrap();
     assert_eq!(http.pushed(), None);
 }

@@ -38,6 +38,13 @@ use super::{
 };
 use crate::model::{Phase, Reason};
 
+pub(super) const TRAITS: super::Traits = super::Traits {
+    transport: super::Transport::Datagrams,
+    phases: &[(Phase::Resolve, "resolve"), (Phase::Exchange, "exchange")],
+    label: "UDP",
+    success: |url| format!("UDP connect {url}: Success"),
+};
+
 /// Maximum number of bytes that a datagram carries over IPv4.
 const MAX_DATAGRAM: usize = 65_507;
 

@@ -43,7 +43,7 @@ pub enum UrlError {
     #[error("invalid URL: {0}; use for example http://10.0.0.1:8080/healthz")]
     Syntax(String),
     /// The scheme belongs to no probe type.
-    #[error("`{0}:` cannot be probed; use {known}", known = super::short::SCHEMES)]
+    #[error("`{0}:` cannot be probed; use {known}", known = super::types::schemes())]
     Scheme(String),
     /// The scheme is not `http` or `https`.
     #[error("the URL must start with http:// or https://")]
@@ -180,13 +180,13 @@ pub(super) fn host(url: &Url) -> Result<Host, UrlError> {
 mod tests {
     use std::sync::Arc;
 
-    use crate::probe::{Probe, Target, parse_url};
+    use crate::probe::{Probe, Target, parse_short};
 
     #[track_caller]
     fn check(text: &str, expected: &str) {
-        let shown = match parse_url(text) {
+        let shown = match parse_short(text) {
             Ok((spec, endpoint)) => {
-                Target::new(Arc::new(Probe::prepare(&spec).unwrap()), endpoint).url()
+                Target::new(Arc::new(Probe::new(&spec).unwrap()), endpoint).url()
             }
             Err(error) => format!("{error:?}"),
         };

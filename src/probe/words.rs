@@ -1,5 +1,7 @@
 //! Human-readable descriptions of probes and their results.
 
+#![expect(clippy::wildcard_enum_match_arm, reason = "other types are worded by their traits")]
+
 use super::{
     Kind, Target, exec,
     fault::{self, Fault},
@@ -13,17 +15,15 @@ impl Target {
     pub fn url(&self) -> String {
         match &self.probe.0 {
             Kind::Http(probe) => probe.spec().url(&self.endpoint),
-            Kind::Tcp(_) | Kind::Udp(_) | Kind::H2ping(_) | Kind::Certificate(_) | Kind::Ttl(_) => {
-                self.endpoint.to_string()
-            }
             Kind::Grpc(probe) => probe.spec().url(&self.endpoint),
             Kind::Dns(probe) => probe.spec().url(&self.endpoint),
-            Kind::Etcd(_) => self.endpoint.to_string(),
+
             Kind::Icmp(_) => self.endpoint.host.to_string(),
             Kind::Exec(probe) => probe.program(),
             Kind::Alias(alias) => alias.to_string(),
             Kind::Module(check) => check.url(&self.endpoint),
             Kind::Malformed(malformed) => malformed.address().to_owned(),
+            _ => self.endpoint.to_string(),
         }
     }
 
@@ -38,17 +38,10 @@ impl Target {
         match &self.probe.0 {
             Kind::Http(probe) => probe.spec().success(&url, answer, text.unwrap_or_default()),
             Kind::Tcp(probe) => probe.spec().success(&url),
-            Kind::Grpc(_) => format!("gRPC check {url}: success"),
-            Kind::Udp(_) => format!("UDP connect {url}: Success"),
-            Kind::H2ping(_) => "HTTP2 ping was successful".to_owned(),
-            Kind::Certificate(_) => format!("certificate {url}: success"),
-            Kind::Dns(_) => format!("DNS query {url}: success"),
-            Kind::Etcd(_) => format!("etcd cluster {url}: all members are healthy"),
-            Kind::Icmp(_) => format!("ICMP ping {url}: success"),
             Kind::Exec(probe) => probe.success(),
             Kind::Module(check) => format!("module {} {url}: success", check.name()),
-            Kind::Ttl(_) | Kind::Malformed(_) => String::new(),
-            Kind::Alias(_) => "All checks passing.".to_owned(),
+            Kind::Malformed(_) => String::new(),
+            _ => (self.probe_type().traits().success)(&url),
         }
     }
 
@@ -60,18 +53,7 @@ impl Target {
             Kind::Http(probe) => {
                 probe.excerpt(trace).filter(|text| !text.is_empty()).map(Into::into)
             }
-            Kind::Tcp(_)
-            | Kind::Grpc(_)
-            | Kind::Udp(_)
-            | Kind::H2ping(_)
-            | Kind::Certificate(_)
-            | Kind::Etcd(_)
-            | Kind::Icmp(_)
-            | Kind::Dns(_)
-            | Kind::Ttl(_)
-            | Kind::Alias(_)
-            | Kind::Module(_)
-            | Kind::Malformed(_) => None,
+            _ => None,
         }
     }
 
@@ -86,22 +68,14 @@ impl Target {
                 let detail = probe.secrets().hide(&fault.detail);
                 format!("{} {url}: {detail}", probe.spec().method.as_str())
             }
-            Kind::Tcp(_) => format!("TCP {url}: {}", fault.detail),
             Kind::Grpc(probe) => {
                 let fault = Fault { detail: probe.secrets().hide(&fault.detail), ..*fault };
                 probe.spec().form.grpc(&url, &fault, trace.answer)
             }
-            Kind::Udp(_) => format!("UDP {url}: {}", fault.detail),
-            Kind::H2ping(_) => format!("HTTP/2 ping {url}: {}", fault.detail),
-            Kind::Certificate(_) => format!("certificate {url}: {}", fault.detail),
-            Kind::Dns(_) => format!("DNS {url}: {}", fault.detail),
-            Kind::Etcd(_) => format!("etcd {url}: {}", fault.detail),
-            Kind::Icmp(_) => format!("ICMP {url}: {}", fault.detail),
             Kind::Exec(probe) => return probe.detail(fault, trace),
-            Kind::Ttl(_) => format!("TTL {url}: {}", fault.detail),
-            Kind::Alias(_) => format!("alias of {url}: {}", fault.detail),
             Kind::Module(check) => format!("module {} {url}: {}", check.name(), fault.detail),
             Kind::Malformed(_) => format!("cannot probe `{url}`: {}", fault.detail),
+            _ => format!("{} {url}: {}", self.probe_type().traits().label, fault.detail),
         };
         let note = trace.ids.as_deref().map(|ids| format!("; trace {}", ids.trace()));
         let note = note.unwrap_or_default();

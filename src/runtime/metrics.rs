@@ -9,6 +9,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::model::section::{Flaw, Section};
+
 pub mod catalogue;
 pub(crate) mod cluster;
 mod daemon;
@@ -71,4 +73,26 @@ pub enum PerTarget {
 /// Sets a gauge to a number of things.
 pub(crate) fn set_count(gauge: &prometheus::IntGauge, count: usize) {
     gauge.set(i64::try_from(count).unwrap_or(i64::MAX));
+}
+
+impl Section for Config {
+    fn problems(&self) -> Vec<Flaw> {
+        let (label, more) = match self.per_target {
+            PerTarget::Full => return Vec::new(),
+            PerTarget::State => ("only exports health and status changes", ""),
+            PerTarget::Off => {
+                ("exports none of them", ", RollcallTargetDown, RollcallTargetFlapping")
+            }
+        };
+        let flaw =
+            Flaw::error("per_target", "without all per-target series, some alerts cannot fire")
+                .label(label)
+                .help(format!(
+                    "affected alerts: RollcallCertificateExpiry, RollcallProbesStalled{more}"
+                ))
+                .help(
+                    "use `full` unless that is too much for Prometheus, or do without these alerts",
+                );
+        vec![Flaw { is_warning: true, ..flaw }]
+    }
 }

@@ -30,9 +30,14 @@ use tracing::{info, warn};
 pub use self::anchor::{Anchor, AnchorError};
 use crate::{
     judge::self_health::{
-        Change, DEFAULT_ABSTAIN_AT, Reachability, Report, Seen, SelfHealth, Symptom,
+        Change, DEFAULT_ABSTAIN_AT, MAX_SCORE, Reachability, Report, Seen, SelfHealth, Symptom,
     },
-    model::{Outcome, duration::Period, sync::Mutex},
+    model::{
+        Outcome,
+        duration::Period,
+        section::{Flaw, Section, flaws},
+        sync::Mutex,
+    },
     probe::{Prober, Target},
     runtime::metrics,
 };
@@ -253,5 +258,27 @@ impl OwnListener {
                 Seen { sight: Reachability::Fails, detail: Some(reason.clone()), ..Seen::default() }
             }
         }
+    }
+}
+
+impl Section for Config {
+    fn problems(&self) -> Vec<Flaw> {
+        let Self { interval, timeout, abstain_at, ref anchors, .. } = *self;
+        let is_often =
+            (Duration::from_millis(500)..=Duration::from_secs(60)).contains(&interval.get());
+        let fits = !timeout.get().is_zero() && timeout <= interval;
+        let too_many = Flaw::error("anchors", "at most 16 `anchors` are allowed");
+        flaws([
+            Flaw::unless(is_often, "interval", interval, "be between 500ms and 1m"),
+            Flaw::unless(fits, "timeout", timeout, "be above zero and not longer than `interval`"),
+            Flaw::unless(
+                (1..=MAX_SCORE).contains(&abstain_at),
+                "abstain_at",
+                abstain_at,
+                "be between 1 and 8",
+            ),
+            (anchors.len() > Self::MOST_ANCHORS)
+                .then(|| too_many.label(format!("{} are listed", anchors.len()))),
+        ])
     }
 }

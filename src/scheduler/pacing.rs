@@ -141,7 +141,8 @@ impl Pacing {
         definition: &Definition,
     ) -> Option<Micros> {
         // A program may not expect to run twice at once.
-        if !self.doubts_silence(machine, definition) || definition.probe.protocol().runs_program() {
+        if !self.doubts_silence(machine, definition) || definition.probe.probe_type().runs_program()
+        {
             return None;
         }
         let Definition { schedule, thresholds, .. } = definition;

@@ -414,7 +414,7 @@ impl<P: Prober> Shard<P> {
         if let Some(why) = why {
             self.partners.metrics.extra(why).inc();
         }
-        self.partners.metrics.in_flight(check.target.protocol()).inc();
+        self.partners.metrics.probes_in_flight(check.target.probe_type()).inc();
         self.partners.metrics.lag.observe(lag.as_secs_f64());
         let timeout = self.partners.self_health.stretch(check.definition.schedule.timeout, room);
         let departure = self.stall.depart(timeout);
@@ -451,7 +451,7 @@ impl<P: Prober> Shard<P> {
 
     fn land(&mut self, (flight, observation): Landing, now: Micros) {
         let Flight { row, id, check, started, departure, .. } = flight;
-        self.partners.metrics.in_flight(check.target.protocol()).dec();
+        self.partners.metrics.probes_in_flight(check.target.probe_type()).dec();
         if let Some(Endpoint { host, .. }) = check.target.destination()
             && let Some(count) = self.hosts.get_mut(host)
         {

@@ -37,7 +37,7 @@ use crate::{
         },
         events::{Event, Log},
     },
-    probe::{Endpoint, Held, Probe, Spec, Target},
+    probe::{Endpoint, Held, Probe, ProbeSpec, Target},
     runtime::metrics::Skip,
 };
 
@@ -247,7 +247,7 @@ fn registration(port: u16, schedule: Schedule) -> Registration {
         id: "up".parse().unwrap(),
         name: None,
         notes: None,
-        probe: Arc::new(Probe::prepare(&Spec::Tcp(crate::probe::tcp::Spec::default())).unwrap()),
+        probe: Arc::new(Probe::new(&ProbeSpec::Tcp(crate::probe::tcp::Spec::default())).unwrap()),
         schedule,
         thresholds: Thresholds::new(n(1), n(3), n(3)).unwrap(),
         initial: crate::judge::Verdict::Unknown,
@@ -364,7 +364,7 @@ async fn a_panic_is_contained_counted_and_judged_as_nothing() {
     sleep(TEN * 6).await;
     assert_eq!(rig.metrics.panics.get(), 3);
     assert_eq!(rig.told(), ["web-1:up unknown to critical (status)"]);
-    assert_eq!(rig.metrics.in_flight(crate::probe::Protocol::Tcp).get(), 0);
+    assert_eq!(rig.metrics.probes_in_flight(crate::probe::ProbeType::Tcp).get(), 0);
 }
 
 #[tokio::test(start_paused = true)]

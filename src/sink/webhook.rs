@@ -22,7 +22,7 @@ mod tests;
 
 use self::change::{Change, REMOVED, Subject};
 use super::{
-    Webhook,
+    WebhookConfig,
     delivery::{self, Delivery, Receiver},
     observed::{Condition, Evidence, Observed, Snapshot},
 };
@@ -87,7 +87,7 @@ type Catalog = HashMap<ServiceName, HashMap<(ArcStr, ArcStr), Status>>;
 impl Poster {
     /// Continues with the receiver's file in `folder`. `earlier` are the webhooks listed before it.
     pub(crate) async fn open(
-        (config, earlier): (&Webhook, &[Webhook]),
+        (config, earlier): (&WebhookConfig, &[WebhookConfig]),
         (name, metrics): (&str, &Metrics),
         folder: &Path,
         observed: Arc<Observed>,

@@ -68,7 +68,7 @@ impl Progress {
 
 impl Catalog {
     /// `selection` is the query that selects the nodes.
-    pub(crate) fn new(api: &Arc<Api>, selection: &str, tls: crate::definition::CheckTls) -> Self {
+    pub(crate) fn new(api: &Arc<Api>, selection: &str, tls: CheckTls) -> Self {
         let nodes = Arc::clone(api).follow(format!("/v1/catalog/nodes?{selection}"));
         let checks = Arc::clone(api).follow(format!("/v1/health/state/any?{selection}"));
         Self {

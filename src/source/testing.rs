@@ -10,18 +10,18 @@ use crate::{
         CheckSpec, Definition, Instance, Registration,
         discovered::{NAMESPACE, POD, SOURCE, UID},
     },
-    probe::{Probe, parse_url},
+    probe::{Probe, parse_short},
 };
 
 /// An instance of `web.shop` with the check `tcp`, for which a single result decides.
 pub(crate) fn discovered(source: SourceId, id: &str, uid: &str) -> Discovered {
-    let (spec, endpoint) = parse_url("tcp://127.0.0.1:1").unwrap();
+    let (spec, endpoint) = parse_short("tcp://127.0.0.1:1").unwrap();
     let one = NonZeroU32::MIN;
     let definition = Definition {
         id: "tcp".parse().unwrap(),
         name: None,
         notes: None,
-        probe: Arc::new(Probe::prepare(&spec).unwrap()),
+        probe: Arc::new(Probe::new(&spec).unwrap()),
         schedule: Schedule {
             interval: Duration::from_secs(10),
             timeout: Duration::from_secs(1),

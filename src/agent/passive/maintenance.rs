@@ -14,7 +14,7 @@ use crate::{
     judge::{Machine, Maintenance},
     model::{CheckKey, InstanceId, Status, clock},
     monitor::checks::Check,
-    probe::{Alias, Passive, Protocol},
+    probe::{Alias, Passive, ProbeType},
     store::{folded, row::Health},
 };
 
@@ -65,7 +65,7 @@ pub(super) fn is_current(local: &LocalNode, alias: &Alias, health: Health) -> bo
     // Aliases may wait for each other.
     let is_awaited = |check: &Check| {
         matches!(check.slot.status(), Status::Unknown | Status::Maintenance)
-            && check.target.protocol() != Protocol::Alias
+            && check.target.probe_type() != ProbeType::Alias
     };
     checks.clone().any(|check| check.slot.status() == Status::Critical)
         || (health != Health::Critical && !checks.any(|check| is_awaited(check)))

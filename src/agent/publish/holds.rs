@@ -19,7 +19,7 @@ use crate::{
         LocalNode, rows,
         survey::{self, Surveyor},
     },
-    definition::type_word,
+    definition::consul_type,
     judge::{
         Verdict,
         policy::{
@@ -33,7 +33,7 @@ use crate::{
         clock::{self, Timestamp},
     },
     monitor::{checks, events::Event, state::Stats},
-    probe::{Passive, Protocol},
+    probe::{Passive, ProbeType},
     store::{CheckRef, Tables, row::Check},
 };
 
@@ -151,7 +151,7 @@ impl Holds {
     /// Counts an instance that any daemon has just published as critical by this row, if that rests on
     /// an observation.
     pub(crate) fn count_out(&self, id: InstanceId, tables: &Tables, row: &Check) {
-        let is_seen = !row.run.is_empty() && *row.kind != *type_word(Protocol::Alias);
+        let is_seen = !row.run.is_empty() && *row.kind != *consul_type(ProbeType::Alias);
         let Some(instance) = tables.instance(&row.node, &row.service).filter(|_| is_seen) else {
             return;
         };
@@ -213,7 +213,7 @@ impl Holds {
             let is_late = is_holding || now.since(row.since()) < window;
             // Maintenance is not an observation, and an alias repeats a check that is counted
             // itself.
-            let is_seen = !row.run.is_empty() && *row.kind != *type_word(Protocol::Alias);
+            let is_seen = !row.run.is_empty() && *row.kind != *consul_type(ProbeType::Alias);
             let is_out = is_late && is_seen && rows::verdict(row) == Some(Verdict::Critical);
             let instance = row.instance.filter(|_| is_out)?;
             let service = Some(instance.name.clone().try_into().ok()?);

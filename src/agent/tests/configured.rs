@@ -7,7 +7,7 @@ use crate::{
     judge::Thresholds,
     model::{Pace, Schedule},
     monitor::checks::{Definition, Instance},
-    probe::{Endpoint, Probe, Spec},
+    probe::{Endpoint, Probe, ProbeSpec},
 };
 
 /// An instance of the configuration with checks by TCP.
@@ -24,18 +24,18 @@ pub(super) fn registration(service: &str, id: &str, checks: &[&str]) -> Registra
     }
 }
 
-fn tcp() -> Spec {
-    Spec::Tcp(crate::probe::tcp::Spec::default())
+fn tcp() -> ProbeSpec {
+    ProbeSpec::Tcp(crate::probe::tcp::Spec::default())
 }
 
 /// A check every ten seconds, or told.
-pub(super) fn assigned(id: &str, spec: &Spec) -> CheckSpec {
+pub(super) fn assigned(id: &str, spec: &ProbeSpec) -> CheckSpec {
     let one = NonZeroU32::MIN;
     let definition = Definition {
         id: id.parse().unwrap(),
         name: None,
         notes: None,
-        probe: Arc::new(Probe::prepare(spec).unwrap()),
+        probe: Arc::new(Probe::new(spec).unwrap()),
         schedule: Schedule {
             interval: Duration::from_secs(10),
             timeout: Duration::from_secs(1),
@@ -216,7 +216,7 @@ async fn an_alias_of_the_configuration_finds_what_it_mirrors_from_the_start() {
     let rig = Rig::new().await;
     let of = crate::probe::Alias { node: None, service: Some("db-1".parse().unwrap()) };
     let mut alias = registration("a", "a-1", &[]);
-    alias.checks.push(assigned("like", &Spec::Alias(of)));
+    alias.checks.push(assigned("like", &ProbeSpec::Alias(of)));
     rig.agent.configure(vec![alias, registration("db", "db-1", &[])]).await;
     rig.publish().await;
     assert_eq!(rig.said("a-1:like"), "passing No checks found.");
@@ -276,7 +276,7 @@ async fn who_has_registered_itself_stays_when_it_is_no_longer_configured() {
 async fn a_configured_heartbeat_goes_on_whatever_is_deregistered_beside_it() {
     let rig = Rig::new().await;
     let beat = || {
-        let one = assigned("beat", &Spec::Ttl(Duration::from_secs(10)));
+        let one = assigned("beat", &ProbeSpec::Ttl(Duration::from_secs(10)));
         let bare = registration("web", "web-1", &[]);
         vec![Registration { checks: vec![one], ..bare }]
     };

@@ -12,7 +12,7 @@ use crate::{
         availability::{Condition, sampler::sample},
         checks::Check,
     },
-    probe::Spec,
+    probe::ProbeSpec,
 };
 
 const SOON: Outcome = Outcome::Warning(Reason::TlsExpired);
@@ -20,7 +20,7 @@ const TOO_SOON: Outcome = Outcome::Failure(Reason::TlsExpired);
 
 async fn configure(rig: &Rig, settings: Value) -> Arc<Check> {
     let mut registration = configured::registration("site", "site", &[]);
-    let spec = Spec::Certificate(serde_json::from_value(settings).unwrap());
+    let spec = ProbeSpec::Certificate(serde_json::from_value(settings).unwrap());
     registration.checks.push(configured::assigned("tls", &spec));
     rig.agent.configure(vec![registration]).await;
     let key = CheckKey { instance: "site".parse().unwrap(), check: "tls".parse().unwrap() };

@@ -274,7 +274,8 @@ async fn only_a_heartbeat_or_a_registration_of_the_check_itself_starts_its_time_
 async fn a_reload_does_not_start_the_time_again() {
     let rig = Rig::new().await;
     let at = |port: u16| {
-        let one = configured::assigned("up", &crate::probe::Spec::Ttl(Duration::from_secs(10)));
+        let one =
+            configured::assigned("up", &crate::probe::ProbeSpec::Ttl(Duration::from_secs(10)));
         let mut registration = configured::registration("web", "web-1", &[]);
         registration.instance.endpoint.port = port;
         vec![Registration { checks: vec![one], ..registration }]
@@ -328,7 +329,7 @@ async fn a_hundred_thousand_expire_on_time() {
     const CHECKS: u64 = 100_000;
     const TTL: Duration = Duration::from_secs(10);
     let rig = Rig::new().await;
-    let one = configured::assigned("up", &crate::probe::Spec::Ttl(TTL));
+    let one = configured::assigned("up", &crate::probe::ProbeSpec::Ttl(TTL));
     let registrations = (0..CHECKS).map(|n| {
         let bare = configured::registration("web", &format!("web-{n}"), &[]);
         Registration { checks: vec![one.clone()], ..bare }

@@ -1,7 +1,7 @@
 //! Which results of other checks tell the guard that the daemon's network works.
 
 use super::*;
-use crate::{model::clock::played, monitor::checks::Command, probe::parse_url};
+use crate::{model::clock::played, monitor::checks::Command, probe::parse_short};
 
 const SILENT: Outcome = Outcome::Failure(Reason::TimeoutConnect);
 const REFUSED: Outcome = Outcome::Failure(Reason::ConnectionRefused);
@@ -11,7 +11,7 @@ async fn passing(urls: &[String]) -> (Rig, played::Played) {
     let clock = played::begin(Timestamp::from_seconds(1_800_000_000));
     let mut rig = Rig::new().await;
     let registration = |(n, url): (usize, &String)| {
-        let (spec, endpoint) = parse_url(url).unwrap();
+        let (spec, endpoint) = parse_short(url).unwrap();
         let mut one = configured::registration(&format!("s{n}"), &format!("i{n}"), &[]);
         one.instance.endpoint = endpoint;
         one.checks = vec![configured::assigned("port", &spec)];

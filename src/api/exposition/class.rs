@@ -9,7 +9,7 @@ use crate::{
         checks::{Check, Class, discovered},
         state::{DURATION_BUCKETS, Times},
     },
-    probe::Protocol,
+    probe::ProbeType,
     runtime::metrics::{
         histogram::Histogram,
         text::{Format, Value, push_label},
@@ -25,7 +25,7 @@ const STALE: &str = "stale";
 #[derive(Debug)]
 pub(super) struct Row {
     class: Arc<Class>,
-    protocol: Protocol,
+    protocol: ProbeType,
     /// Any check of the class, which provides its names.
     example: Arc<Check>,
     /// Whether this is the first class with its `check` and `service_name`: two classes may differ
@@ -44,7 +44,7 @@ impl Row {
     fn new(check: &Arc<Check>) -> Self {
         Self {
             class: Arc::clone(&check.class),
-            protocol: check.definition.probe.protocol(),
+            protocol: check.definition.probe.probe_type(),
             example: Arc::clone(check),
             is_first: true,
             interval: Duration::ZERO,
@@ -67,7 +67,7 @@ impl Row {
         }
     }
 
-    fn name(&self) -> (&ServiceName, &CheckId, Protocol) {
+    fn name(&self) -> (&ServiceName, &CheckId, ProbeType) {
         (&self.example.service, &self.example.definition.id, self.protocol)
     }
 

@@ -207,7 +207,7 @@ impl Explanation {
             service: check.service.to_string(),
             instance: check.instance.to_string(),
             check: check.definition.id.to_string(),
-            protocol: check.definition.probe.protocol().to_string(),
+            protocol: check.definition.probe.probe_type().to_string(),
             target: check.target.url(),
             interval_seconds: schedule.interval.as_secs_f64(),
             timeout_seconds: schedule.timeout.as_secs_f64(),

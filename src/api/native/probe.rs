@@ -101,7 +101,7 @@ pub(super) async fn now(
             format!("{id:?} has {} checks; choose one of them: {}", ids.len(), ids.join(", "));
         return Err(ApiError::bad(text));
     };
-    let protocol = check.definition.probe.protocol();
+    let protocol = check.definition.probe.probe_type();
     if !protocol.is_probed() {
         let text = format!(
             "{} cannot be probed: results of {protocol} checks are reported to the daemon",
@@ -163,7 +163,7 @@ impl Report {
     pub fn of(target: &Target, observation: &Observation) -> Self {
         Self {
             target: target.url(),
-            protocol: target.protocol().to_string(),
+            protocol: target.probe_type().to_string(),
             attempt: Attempt::of(observation),
         }
     }

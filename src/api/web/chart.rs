@@ -6,7 +6,7 @@ use crate::{
     api::{DaemonView, native},
     model::{Observation, Outcome, Phase, Reason, ServiceName, clock::Timestamp},
     monitor::availability::{Bucket, Window},
-    probe::Protocol,
+    probe::ProbeType,
 };
 
 /// The least height of the part of a column for time up or down, so that a short outage is seen.
@@ -134,8 +134,8 @@ pub(super) struct Step {
 }
 
 /// The phases that a probe has had, one after the other.
-pub(super) fn waterfall(probe: &native::Probe, protocol: Option<Protocol>) -> Vec<Step> {
-    let names = protocol.map_or(&[][..], Protocol::phases);
+pub(super) fn waterfall(probe: &native::Probe, protocol: Option<ProbeType>) -> Vec<Step> {
+    let names = protocol.map_or(&[][..], ProbeType::phases);
     let whole = probe.duration_seconds.max(probe.phases.values().sum()).max(f64::MIN_POSITIVE);
     let mut x = 0.0;
     let step = |phase: &Phase| {

@@ -7,7 +7,7 @@ use super::{
 use crate::{
     api::native::{Event, Probe},
     model::clock::Timestamp,
-    probe::Protocol,
+    probe::ProbeType,
 };
 
 /// A change of status with its evidence.
@@ -20,7 +20,7 @@ pub(super) struct Transition {
 }
 
 impl Transition {
-    pub(super) fn new(event: Event, protocol: Option<Protocol>, now: Timestamp) -> Self {
+    pub(super) fn new(event: Event, protocol: Option<ProbeType>, now: Timestamp) -> Self {
         let mut parts = vec![event.reason.clone()];
         parts.extend(event.consecutive.filter(|n| *n > 1).map(|n| format!("{n} in a row")));
         if let Some(probe) = event.probe.as_ref().filter(|probe| probe.duration_seconds > 0.0) {
@@ -32,7 +32,7 @@ impl Transition {
 }
 
 /// The code, the address and, if the protocol is given, the phases of a probe.
-pub(super) fn facts(probe: &Probe, protocol: Option<Protocol>) -> Vec<String> {
+pub(super) fn facts(probe: &Probe, protocol: Option<ProbeType>) -> Vec<String> {
     let mut facts: Vec<_> = probe.code.iter().map(|code| format!("code {code}")).collect();
     facts.extend(probe.peer.clone());
     if protocol.is_some() {

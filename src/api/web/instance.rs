@@ -104,7 +104,7 @@ impl CheckCard {
         let mut explained = Explanation::of(view, check, now);
         explained.holding.retain(|holding| holding.source != "vote");
         let Explanation { observed, published, attempts, transitions, .. } = &explained;
-        let (definition, protocol) = (&check.definition, check.definition.probe.protocol());
+        let (definition, protocol) = (&check.definition, check.definition.probe.probe_type());
         let attempt_row = |attempt: &Attempt| {
             let mut facts = Vec::from_iter(attempt.reason.clone());
             facts.extend(evidence::facts(&attempt.probe, Some(protocol)));
@@ -165,7 +165,7 @@ fn facts(check: &Check, explained: &Explanation) -> Vec<(&'static str, String)> 
         format!("{} after {more}", ahead.status)
     });
     let schedule = &check.definition.schedule;
-    let schedule = check.definition.probe.protocol().is_probed().then(|| {
+    let schedule = check.definition.probe.probe_type().is_probed().then(|| {
         let [interval, timeout] = [schedule.interval, schedule.timeout].map(Period::from);
         let next = explained.next_probe_seconds.zip(explained.next_probe_reason.as_deref());
         let next = next.map(|(seconds, why)| match why {

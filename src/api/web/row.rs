@@ -67,7 +67,7 @@ impl Expiry {
 /// Whether the caller may have an instance probed now, and it has a check that can be.
 pub(super) fn can_recheck(directory: &Directory, listed: &InstanceView) -> bool {
     directory.may_operate(Resource::Probes, &listed.instance.service)
-        && listed.checks.iter().any(|check| check.definition.probe.protocol().is_probed())
+        && listed.checks.iter().any(|check| check.definition.probe.probe_type().is_probed())
 }
 
 impl InstanceRow {
@@ -114,7 +114,7 @@ impl CheckRow {
             }
             (_, reason) => reason.map(Reason::as_str),
         };
-        let is_probed = check.definition.probe.protocol().is_probed();
+        let is_probed = check.definition.probe.probe_type().is_probed();
         let attempts = if is_probed { check.slot.attempts() } else { Vec::new() };
         let latency = stats.last_started.filter(|_| is_probed).map(|_| stats.last_duration);
         Self {

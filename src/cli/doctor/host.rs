@@ -15,7 +15,7 @@ use rustix::{
 
 use super::Finding;
 use crate::daemon::config::{
-    Config,
+    Settings,
     budget::{Budget, Means},
 };
 
@@ -27,7 +27,7 @@ const FEW_FILES: u64 = 4096;
 
 const DATA: &str = "data directory";
 
-pub(super) fn examine(config: &Config) -> Vec<Finding> {
+pub(super) fn examine(config: &Settings) -> Vec<Finding> {
     let mut findings = ports(config);
     findings.push(data_dir(&config.data_dir));
     findings.push(open_files(config));
@@ -36,7 +36,7 @@ pub(super) fn examine(config: &Config) -> Vec<Finding> {
 }
 
 /// Opens every listener, all at once, so that two on one port are noticed.
-fn ports(config: &Config) -> Vec<Finding> {
+fn ports(config: &Settings) -> Vec<Finding> {
     let listen = &config.listen;
     let tcp = |address| TcpListener::bind(address).map(OwnedFd::from);
     let mut open = Vec::new();
@@ -127,7 +127,7 @@ fn writable(nearest: &Path, data_dir: &Path) -> Result<(), String> {
 }
 
 /// What does not fit at all is an error of the configuration already.
-fn open_files(config: &Config) -> Finding {
+fn open_files(config: &Settings) -> Finding {
     let Budget { open_files, hung, .. } =
         Budget::of(&config.registrations, &config.scheduler, &Means::read());
     let text = format!("{open_files} are allowed; probes need {hung} if all targets hang");
@@ -142,7 +142,7 @@ fn open_files(config: &Config) -> Finding {
 }
 
 /// The first check that cannot run with this user's permissions.
-fn permissions(config: &Config) -> Option<Finding> {
+fn permissions(config: &Settings) -> Option<Finding> {
     let mut checks = config.registrations.iter().flat_map(|registration| &registration.checks);
     let mut seen = std::collections::HashSet::new();
     checks.find_map(|check| {

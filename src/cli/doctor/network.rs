@@ -7,8 +7,8 @@ use futures_util::future::join_all;
 use super::{Finding, many};
 use crate::{
     api::native::Report,
-    daemon::config::Config,
-    probe::{Host, Network, Probe, Prober as _, Target, egress::Policy, parse_url},
+    daemon::config::Settings,
+    probe::{Host, Network, Probe, Prober as _, Target, egress::Policy, parse_short},
     source::sd::Origin,
 };
 
@@ -25,7 +25,7 @@ struct Probed {
     has_name: bool,
 }
 
-pub(super) async fn examine(config: &Config) -> Vec<Finding> {
+pub(super) async fn examine(config: &Settings) -> Vec<Finding> {
     let network = Network::new(Policy::new(&config.egress));
     let (targets, all) = targets(config);
     let anchors = config.self_health.anchors.iter();
@@ -72,7 +72,7 @@ pub(super) async fn examine(config: &Config) -> Vec<Finding> {
 
 /// The first checks that go to different places, with their timeouts, and how many places there are.
 /// Programs are not run, and the daemon's own ports are not open yet.
-fn targets(config: &Config) -> (Vec<(Target, Duration)>, usize) {
+fn targets(config: &Settings) -> (Vec<(Target, Duration)>, usize) {
     let (mut targets, mut seen) = (Vec::new(), HashSet::new());
     let listen = &config.listen;
     let own =
@@ -96,9 +96,9 @@ fn targets(config: &Config) -> (Vec<(Target, Duration)>, usize) {
 }
 
 /// The ports that the daemon sends to or reads from. They get no request, which would notify people.
-fn back_ends(config: &Config) -> Vec<(Target, Duration)> {
+fn back_ends(config: &Settings) -> Vec<(Target, Duration)> {
     let alertmanagers = config.alertmanagers.iter().map(|url| config.alerting.destination(url));
-    let webhooks = config.webhooks.iter().map(crate::sink::Webhook::destination);
+    let webhooks = config.webhooks.iter().map(crate::sink::WebhookConfig::destination);
     let consul = config.consul.iter().map(crate::source::consul::Config::destination);
     let lists = config.discovery.iter().flat_map(|list| match &list.origin {
         Origin::Url(destination) => vec![destination.address()],
@@ -108,8 +108,8 @@ fn back_ends(config: &Config) -> Vec<(Target, Duration)> {
     let addresses =
         alertmanagers.chain(webhooks).chain(consul).flatten().map(|to| to.address()).chain(lists);
     let target = |address: String| {
-        let (spec, endpoint) = parse_url(&format!("tcp://{address}")).ok()?;
-        Some((Target::new(Arc::new(Probe::prepare(&spec).ok()?), endpoint), PATIENCE))
+        let (spec, endpoint) = parse_short(&format!("tcp://{address}")).ok()?;
+        Some((Target::new(Arc::new(Probe::new(&spec).ok()?), endpoint), PATIENCE))
     };
     addresses.filter_map(target).collect()
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use comfy_table::{CellAlignment, ContentArrangement, Table, presets};
 
 use super::{Attempt, Explanation, Timestamp, age, millis, said, short};
-use crate::{model::Phase, probe::Protocol};
+use crate::{model::Phase, probe::ProbeType};
 
 /// Maximum length of the last column, in characters; `--json` shows the full text.
 const MAX_DETAIL: usize = 80;
@@ -66,7 +66,7 @@ fn phases(explained: &Explanation) -> Vec<(Phase, &'static str)> {
         .iter()
         .flat_map(|attempt| attempt.probe.phases.keys().map(String::as_str))
         .collect();
-    let all = Protocol::named(&explained.protocol).map_or(&[][..], Protocol::phases);
+    let all = ProbeType::named(&explained.protocol).map_or(&[][..], ProbeType::phases);
     all.iter().filter(|(phase, _)| spent.contains(phase.as_str())).copied().collect()
 }
 

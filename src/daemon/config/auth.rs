@@ -1,10 +1,10 @@
 //! Validates the section `auth`, and reports its problems with their positions.
 
-use super::{File, Node, Problem, Reader};
+use super::{ConfigFile, Node, Problem, Reader};
 use crate::api::auth::Policy;
 
 /// The policy, if the file has a valid one. Reads the files of its tokens.
-pub(super) fn policy(reader: &mut Reader<'_>, root: &Node, file: &File) -> Option<Policy> {
+pub(super) fn policy(reader: &mut Reader<'_>, root: &Node, file: &ConfigFile) -> Option<Policy> {
     let flaws = match Policy::new(file.auth.as_ref()?) {
         Ok(policy) => return Some(policy),
         Err(flaws) => flaws,

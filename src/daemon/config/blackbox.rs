@@ -1,6 +1,8 @@
 //! Reads the section `blackbox`, and the file of modules that it names.
 
-use super::{File, Overrides, diagnostic::Problem, read::Reader, setting::Setting, tree::Node};
+use super::{
+    ConfigFile, Overrides, diagnostic::Problem, read::Reader, setting::Setting, tree::Node,
+};
 use crate::{
     api::blackbox::{Config, Listener},
     probe::{
@@ -9,7 +11,7 @@ use crate::{
     },
 };
 
-impl super::Config {
+impl super::Settings {
     /// Where `/probe` on `listen.metrics` may go. Other hosts must not reach through it what listens on
     /// loopback, such as the daemon's own API.
     pub(crate) fn metrics_egress(&self) -> Policy {
@@ -26,7 +28,7 @@ impl super::Config {
 pub(super) fn read(
     reader: &mut Reader<'_>,
     root: &Node,
-    file: &File,
+    file: &ConfigFile,
     overrides: &Overrides,
 ) -> Option<Config> {
     let settings = file.blackbox.clone();

@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     monitor::checks::Registration,
-    probe::{Endpoint, Host, Protocol, ephemeral_ports},
+    probe::{Endpoint, Host, ProbeType, ephemeral_ports},
     scheduler,
 };
 
@@ -204,7 +204,7 @@ impl Budget {
                     continue;
                 }
                 sum.connections += rate;
-                sum.tracked += rate * kept(probe.protocol(), probe.leaves_ports(), means);
+                sum.tracked += rate * kept(probe.probe_type(), probe.leaves_ports(), means);
                 if probe.leaves_ports() {
                     let held = ports
                         .entry(destination)
@@ -338,7 +338,7 @@ impl Budget {
 }
 
 /// How long the firewall tracks the connection of one probe, in seconds.
-fn kept(protocol: Protocol, closes: bool, means: &Means) -> f64 {
+fn kept(protocol: ProbeType, closes: bool, means: &Means) -> f64 {
     let Some(tracked) = means.tracked else { return 0.0 };
     if protocol.uses_datagrams() {
         tracked.datagram

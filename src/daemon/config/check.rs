@@ -26,6 +26,7 @@ use super::{
     scalar::{Address, Id, Jitter, Objective},
     tree::Node,
 };
+pub use crate::compat::file::Check;
 use crate::{
     judge::{Thresholds, Verdict},
     model::{CheckId, Pace, Schedule, Tripwire, duration::Period},
@@ -49,90 +50,91 @@ const LONGEST_DEFAULT_TIMEOUT: Duration = Duration::from_secs(2);
 #[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schemars(transform = by_one_protocol)]
-pub struct Check {
+#[schemars(rename = "Check")]
+pub(crate) struct CheckEntry {
     /// The id of the check in metrics and in the API; unique within the service. Default: the
     /// protocol's name, such as `http`.
-    pub id: Option<Id<CheckId>>,
+    pub(crate) id: Option<Id<CheckId>>,
     /// A human-readable name. Default: none.
-    pub name: Option<String>,
+    pub(crate) name: Option<String>,
     /// Notes for people, shown by the API. Results never change them. Default: none.
-    pub notes: Option<String>,
+    pub(crate) notes: Option<String>,
     /// The host to probe, if not the instance's. Default: the instance's address.
-    pub address: Option<Address>,
+    pub(crate) address: Option<Address>,
     /// The port to probe, if not the instance's. Default: the instance's port.
-    pub port: Option<NonZeroU16>,
+    pub(crate) port: Option<NonZeroU16>,
     /// Probe with an HTTP request. Default: none.
-    pub http: Option<probe::http::Spec>,
+    pub(crate) http: Option<probe::http::HttpSpec>,
     /// Probe by opening a TCP connection. Default: none.
-    pub tcp: Option<probe::tcp::Spec>,
+    pub(crate) tcp: Option<probe::tcp::Spec>,
     /// Probe with the gRPC health checking protocol. Default: none.
-    pub grpc: Option<probe::grpc::Spec>,
+    pub(crate) grpc: Option<probe::grpc::GrpcSpec>,
     /// Probe with a UDP datagram. Default: none.
-    pub udp: Option<probe::udp::Spec>,
+    pub(crate) udp: Option<probe::udp::Spec>,
     /// Probe with an HTTP/2 PING frame. Default: none.
-    pub h2ping: Option<probe::h2ping::Spec>,
+    pub(crate) h2ping: Option<probe::h2ping::Spec>,
     /// Check the TLS certificate and its remaining lifetime. Default: none.
-    pub certificate: Option<probe::certificate::Spec>,
+    pub(crate) certificate: Option<probe::certificate::Spec>,
     /// Probe a DNS server with a query. Default: none.
-    pub dns: Option<probe::dns::Spec>,
+    pub(crate) dns: Option<probe::dns::Spec>,
     /// Check all members of an etcd cluster. Default: none.
-    pub etcd: Option<probe::etcd::Spec>,
+    pub(crate) etcd: Option<probe::etcd::Spec>,
     /// Probe with ICMP echo requests (ping). Default: none.
-    pub icmp: Option<probe::icmp::Spec>,
+    pub(crate) icmp: Option<probe::icmp::Spec>,
     /// Probe by running a program. Default: none.
-    pub exec: Option<probe::exec::Spec>,
+    pub(crate) exec: Option<probe::exec::Spec>,
     /// Probe as this module of `blackbox.modules_file` says. Its `timeout` is the check's default, up
     /// to four fifths of the interval. Not with `dial` or `tripwire`. Default: none.
-    pub module: Option<String>,
+    pub(crate) module: Option<String>,
     /// The target of `module`, as `/probe` takes it. `{instance}` stands for the instance's address
     /// and port, as in `https://{instance}/healthz`. Default: `{instance}`.
-    pub target: Option<String>,
+    pub(crate) target: Option<String>,
     /// The time from the start of one probe to the start of the next. A shorter interval detects
     /// failures earlier but puts more load on the target. At least two ticks of the scheduler
     /// (`scheduler.tick`), at most 7d. Default: 10s.
-    pub interval: Option<Period>,
+    pub(crate) interval: Option<Period>,
     /// The time limit for one probe, including name resolution; a probe that takes longer has
     /// failed. Runs that come due while a probe is in flight are skipped, so the timeout should be
     /// shorter than the interval. 1ms to 7d. Default: 2s, or four fifths of the interval if that is
     /// shorter.
-    pub timeout: Option<Period>,
+    pub(crate) timeout: Option<Period>,
     /// A probe that succeeds but takes longer than this, including name resolution, is a warning
     /// with the reason `timeout_response`. No effect on a `udp` check that needs no response.
     /// Default: none.
-    pub warning_latency: Option<Period>,
+    pub(crate) warning_latency: Option<Period>,
     /// Like `warning_latency`, but such a probe is a failure. Unlike with `timeout`, it runs to its
     /// end, so its duration is measured. Default: none.
-    pub critical_latency: Option<Period>,
+    pub(crate) critical_latency: Option<Period>,
     /// How far a probe may randomly move from its scheduled time, as a share of the interval, to
     /// keep many checks from running in lockstep. `5%` or 0.05, at most 50%. Default: 5%.
-    pub jitter: Option<Jitter>,
+    pub(crate) jitter: Option<Jitter>,
     /// How long to wait after an instance is registered before its first probe, to give it time to
     /// start. At most 7d. Default: 0s.
-    pub initial_delay: Option<Period>,
+    pub(crate) initial_delay: Option<Period>,
     /// Number of successes in a row before the status becomes passing. A higher number keeps a
     /// flapping instance out longer. Default: 1.
-    pub success_before_passing: Option<NonZeroU32>,
+    pub(crate) success_before_passing: Option<NonZeroU32>,
     /// Number of failures in a row before the status becomes warning. Default:
     /// `failures_before_critical`, so that there is no warning.
-    pub failures_before_warning: Option<NonZeroU32>,
+    pub(crate) failures_before_warning: Option<NonZeroU32>,
     /// Number of failures in a row before the status becomes critical. A higher number tolerates
     /// more lost probes but detects failures later. Default: 3.
-    pub failures_before_critical: Option<NonZeroU32>,
+    pub(crate) failures_before_critical: Option<NonZeroU32>,
     /// Maximum number of extra probes that confirm the first failure of a healthy or new check. They
     /// follow at short intervals instead of waiting for the next scheduled run, and count like any
     /// other probe, with the whole timeout. Over time there is at most one of them per interval. 0 to
     /// 10; with 0, the check waits for its next run. Default: 3.
     #[schemars(range(max = 10))]
-    pub confirm_probes: Option<u8>,
+    pub(crate) confirm_probes: Option<u8>,
     /// The time over which the confirming probes are spread. 10ms to 1m. Default: 1s.
-    pub confirm_within: Option<Period>,
+    pub(crate) confirm_within: Option<Period>,
     /// The maximum number of intervals between two probes of a target that stays critical. After
     /// ten failures more than needed for critical, it is probed at every second interval only,
     /// after another ten at every fourth, and so on up to this number, as long as that is within two
     /// minutes. The first success, maintenance and `rollcall recheck` restore the normal rate. 1 to
     /// 16; 1 disables the backoff. Default: 4.
     #[schemars(range(min = 1, max = 16))]
-    pub max_backoff: Option<u8>,
+    pub(crate) max_backoff: Option<u8>,
     /// Whether to keep an idle connection open to the target, in order to detect a crashed process
     /// at once: when the connection closes, the target is probed immediately. With `http` and `grpc`,
     /// it is a connection that has completed the check's request and that the server keeps open. With
@@ -140,48 +142,33 @@ pub struct Check {
     /// set to true, a target whose probes fail or slow down beside the connection gets no more.
     /// Default: true for `grpc`, and for `http` with a read-only method or `keep_alive`, if more than
     /// one failure in a row is needed for critical.
-    pub tripwire: Option<bool>,
+    pub(crate) tripwire: Option<bool>,
     /// The share of time in which the check should succeed, for the error budget. Between 0 and 1,
     /// written as `99%` or 0.99. Default: 0.99.
-    pub slo_objective: Option<Objective>,
+    pub(crate) slo_objective: Option<Objective>,
     /// Confirms that an interval below one second is intended, which turns off the warning about
     /// it. Default: false.
-    pub allow_fast_interval: Option<bool>,
+    pub(crate) allow_fast_interval: Option<bool>,
     /// How to resolve the target's name and connect to it. Without it, the whole `dial` section of
     /// `check_defaults` applies. Not available for `exec`. Default: the first address that accepts
     /// the connection, as resolved by the system.
-    pub dial: Option<probe::dial::Spec>,
+    pub(crate) dial: Option<probe::dial::Spec>,
 }
 
 /// Keys that cannot be shared through `check_defaults`.
-const OWN_KEYS: [&str; 17] = [
-    "id",
-    "name",
-    "notes",
-    "address",
-    "port",
-    "http",
-    "tcp",
-    "grpc",
-    "udp",
-    "h2ping",
-    "certificate",
-    "dns",
-    "etcd",
-    "icmp",
-    "exec",
-    "module",
-    "target",
-];
+fn own_keys() -> impl Iterator<Item = &'static str> {
+    let probes = probe::ProbeType::probed().map(probe::ProbeType::as_str);
+    ["id", "name", "notes", "address", "port", "module", "target"].into_iter().chain(probes)
+}
 
 /// Adds a constraint to the schema that the type does not express: exactly one protocol.
 fn by_one_protocol(schema: &mut Schema) {
-    let keys = probe::Protocol::probed().map(probe::Protocol::as_str).chain(["module"]);
+    let keys = probe::ProbeType::probed().map(probe::ProbeType::as_str).chain(["module"]);
     let options: Vec<_> = keys.map(|key| json!({ "required": [key] })).collect();
     schema.insert("oneOf".to_owned(), options.into());
 }
 
-/// The schema of `check_defaults`: a [`Check`] without the keys that cannot be shared.
+/// The schema of `check_defaults`: a [`CheckEntry`] without the keys that cannot be shared.
 #[derive(Debug)]
 pub struct CheckDefaults;
 
@@ -191,11 +178,11 @@ impl JsonSchema for CheckDefaults {
     }
 
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
-        let mut schema = Check::json_schema(generator);
+        let mut schema = CheckEntry::json_schema(generator);
         schema.remove("oneOf");
         schema.insert("description".to_owned(), "Defaults for all checks.".into());
         if let Some(keys) = schema.get_mut("properties").and_then(|keys| keys.as_object_mut()) {
-            keys.retain(|key, _| !OWN_KEYS.contains(&key.as_str()));
+            keys.retain(|key, _| own_keys().all(|own| own != key));
         }
         schema
     }
@@ -212,15 +199,15 @@ pub(super) struct Defined {
 }
 
 /// Whether probes of a protocol go to a port.
-fn uses_port(protocol: probe::Protocol) -> bool {
-    protocol.uses_network() && protocol != probe::Protocol::Icmp
+fn uses_port(protocol: probe::ProbeType) -> bool {
+    protocol.uses_network() && protocol != probe::ProbeType::Icmp
 }
 
 /// What the checks of a service share.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Common<'a> {
     /// Defaults for settings that a check does not have, in order of precedence.
-    pub defaults: &'a [&'a Check],
+    pub defaults: &'a [&'a CheckEntry],
     /// The scheduler's tick, if it is valid.
     pub tick: Option<Duration>,
     /// The modules of `blackbox_exporter`, if their file is valid.
@@ -228,10 +215,10 @@ pub(super) struct Common<'a> {
 }
 
 /// Reads a `check_defaults` section.
-pub(super) fn defaults(reader: &mut Reader<'_>, parent: &mut Node) -> Check {
-    let Some(mut entry) = parent.take("check_defaults") else { return Check::default() };
+pub(super) fn defaults(reader: &mut Reader<'_>, parent: &mut Node) -> CheckEntry {
+    let Some(mut entry) = parent.take("check_defaults") else { return CheckEntry::default() };
     target::normalize(&mut entry.value);
-    for key in OWN_KEYS {
+    for key in own_keys() {
         if let Some(found) = entry.value.entry(key) {
             let location = reader.place(&found.key_span);
             reader.report(
@@ -249,18 +236,18 @@ pub(super) fn check(reader: &mut Reader<'_>, node: &Node, common: Common<'_>) ->
     target::normalize(&mut node);
     let (node, mut rest) = (&node, node.clone());
     let short = target::take_short_forms(reader, &mut rest);
-    let Reading { value, fidelity } = reader.read::<Check>(rest)?;
+    let Reading { value, fidelity } = reader.read::<CheckEntry>(rest)?;
     let (specs, mut endpoint) = short?;
     let merged = value.with_module(common.defaults, common.modules).over(common.defaults);
     let written = Written { check: &merged, node };
     let (spec, module) = if merged.module.is_some() || merged.target.is_some() {
         let (probe, own) = written.module(reader, common.modules)?;
         endpoint = own;
-        (probe.spec(), Some(probe))
+        (probe.to_spec(), Some(probe))
     } else {
         (written.spec(reader, specs, fidelity)?, None)
     };
-    let allowed = validate_program(reader, node, spec.protocol());
+    let allowed = validate_program(reader, node, spec.probe_type());
     if fidelity == Fidelity::Lossy {
         return None;
     }
@@ -270,19 +257,19 @@ pub(super) fn check(reader: &mut Reader<'_>, node: &Node, common: Common<'_>) ->
     let thresholds = written.thresholds(reader)?;
     written.warn_of_load(reader, schedule.interval);
     warn::settings(reader, node, &spec, &schedule, &thresholds);
-    dial::validate(reader, node, merged.dial.as_ref(), spec.protocol())?;
+    dial::validate(reader, node, merged.dial.as_ref(), spec.probe_type())?;
     let dial = merged.dial.clone().unwrap_or_default();
     let probe = module.or_else(|| Some(prepare(reader, node, &spec)?.dialing(&dial)))?;
     let probe = probe.bounded(written.latency(reader, schedule.timeout)?);
     if let Some(proxy) = probe.proxy() {
-        let given = node.get(probe.protocol().as_str()).and_then(|node| node.get("proxy"));
+        let given = node.get(probe.probe_type().as_str()).and_then(|node| node.get("proxy"));
         let place = reader.place(&given.map_or_else(|| head(node), |node| node.span.clone()));
         destination::validate(reader, &proxy.host, place);
     }
     let target = Target::of(reader, &written, &probe, endpoint)?;
     let id = match &merged.id {
         Some(id) => id.get().clone(),
-        None => probe.protocol().as_str().parse().ok()?,
+        None => probe.probe_type().as_str().parse().ok()?,
     };
     let definition = Definition {
         id,
@@ -299,7 +286,11 @@ pub(super) fn check(reader: &mut Reader<'_>, node: &Node, common: Common<'_>) ->
     Some(Defined { definition: Arc::new(definition), place, target, is_named })
 }
 
-fn validate_program(reader: &mut Reader<'_>, node: &Node, protocol: probe::Protocol) -> Option<()> {
+fn validate_program(
+    reader: &mut Reader<'_>,
+    node: &Node,
+    protocol: probe::ProbeType,
+) -> Option<()> {
     if !protocol.runs_program() {
         return Some(());
     }
@@ -315,11 +306,11 @@ pub(super) fn head(node: &Node) -> super::tree::Span {
 }
 
 /// Prepares a probe: reads its files and compiles its regular expressions.
-fn prepare(reader: &mut Reader<'_>, node: &Node, spec: &probe::Spec) -> Option<Probe> {
-    match Probe::prepare(spec) {
+fn prepare(reader: &mut Reader<'_>, node: &Node, spec: &probe::ProbeSpec) -> Option<Probe> {
+    match Probe::new(spec) {
         Ok(probe) => Some(probe),
         Err(error) => {
-            let key = probe::Protocol::probed().find_map(|protocol| node.entry(protocol.as_str()));
+            let key = probe::ProbeType::probed().find_map(|protocol| node.entry(protocol.as_str()));
             let span = key.map_or_else(|| head(node), |entry| entry.key_span.clone());
             let problem = Problem::error(error.with_causes());
             reader.report(problem.at(reader.place(&span), "cannot be set up"));
@@ -355,7 +346,7 @@ fn shown(duration: Duration) -> String {
     Period::from(duration).to_string()
 }
 
-impl Check {
+impl CheckEntry {
     /// Fills in missing settings from the defaults, in order of precedence.
     fn over(mut self, defaults: &[&Self]) -> Self {
         for other in defaults {
@@ -385,7 +376,7 @@ impl Check {
 
 /// A check with the tree it was read from, which knows the positions.
 struct Written<'a> {
-    check: &'a Check,
+    check: &'a CheckEntry,
     node: &'a Node,
 }
 
@@ -400,30 +391,32 @@ impl Written<'_> {
     fn spec(
         &self,
         reader: &mut Reader<'_>,
-        mut specs: Vec<probe::Spec>,
+        mut specs: Vec<probe::ProbeSpec>,
         fidelity: Fidelity,
-    ) -> Option<probe::Spec> {
+    ) -> Option<probe::ProbeSpec> {
         let check = self.check;
-        specs.extend(check.http.clone().map(probe::Spec::Http));
-        specs.extend(check.tcp.clone().map(probe::Spec::Tcp));
-        specs.extend(check.grpc.clone().map(probe::Spec::Grpc));
-        specs.extend(check.udp.clone().map(probe::Spec::Udp));
-        specs.extend(check.h2ping.clone().map(probe::Spec::H2ping));
-        specs.extend(check.certificate.clone().map(probe::Spec::Certificate));
-        specs.extend(check.dns.clone().map(probe::Spec::Dns));
-        specs.extend(check.etcd.clone().map(probe::Spec::Etcd));
-        specs.extend(check.icmp.clone().map(probe::Spec::Icmp));
-        specs.extend(check.exec.clone().map(probe::Spec::Exec));
+        specs.extend(check.http.clone().map(probe::ProbeSpec::Http));
+        specs.extend(check.tcp.clone().map(probe::ProbeSpec::Tcp));
+        specs.extend(check.grpc.clone().map(probe::ProbeSpec::Grpc));
+        specs.extend(check.udp.clone().map(probe::ProbeSpec::Udp));
+        specs.extend(check.h2ping.clone().map(probe::ProbeSpec::H2ping));
+        specs.extend(check.certificate.clone().map(probe::ProbeSpec::Certificate));
+        specs.extend(check.dns.clone().map(probe::ProbeSpec::Dns));
+        specs.extend(check.etcd.clone().map(probe::ProbeSpec::Etcd));
+        specs.extend(check.icmp.clone().map(probe::ProbeSpec::Icmp));
+        specs.extend(check.exec.clone().map(probe::ProbeSpec::Exec));
         if specs.len() == 1 {
             return specs.pop();
         }
         if specs.is_empty() && fidelity != Fidelity::Whole {
             return None;
         }
-        let rule = "a check needs exactly one of `http`, `tcp`, `grpc`, `udp`, `h2ping`, \
-                    `certificate`, `dns`, `etcd`, `icmp` and `exec`";
+        let mut names: Vec<_> =
+            probe::ProbeType::probed().map(|name| format!("`{name}`")).collect();
+        let last = names.pop().unwrap_or_default();
+        let rule = format!("a check needs exactly one of {} and {last}", names.join(", "));
         let mut keys =
-            probe::Protocol::probed().filter_map(|protocol| self.node.entry(protocol.as_str()));
+            probe::ProbeType::probed().filter_map(|protocol| self.node.entry(protocol.as_str()));
         let problem = match (keys.next(), keys.next()) {
             (Some(first), Some(second)) => Problem::error(rule)
                 .at(reader.place(&second.key_span), format!("also has `{}`", second.key))

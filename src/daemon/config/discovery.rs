@@ -6,17 +6,18 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::{
-    check::{Check, Common, head},
+    check::{CheckEntry, Common, head},
     diagnostic::Problem,
     read::Reader,
     scalar::ServiceNameText,
     service,
     tree::Node,
 };
+pub use crate::compat::file::Discovery;
 use crate::{
     model::duration::Period,
     outbound::{etcd, http::Destination},
-    probe::{http::Auth, tls},
+    probe::{http::AuthSpec, tls},
     source::sd::{
         List, Origin, Template,
         etcd::{Prefix, SERVICE_LABEL},
@@ -30,35 +31,35 @@ const REFRESH: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::fro
 /// [Discovery](discovery.md).
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
-pub struct Discovery {
+#[schemars(rename = "Discovery")]
+pub(crate) struct DiscoveryEntry {
     /// The name of the list, of letters, digits, `-` and `_`; also the service of targets without
     /// `service_label`. Required.
-    pub name: ServiceNameText,
+    pub(crate) name: ServiceNameText,
     /// JSON or YAML files with the list, relative to this file's folder; wildcards are allowed.
     #[serde(default)]
-    pub files: Vec<String>,
+    pub(crate) files: Vec<String>,
     /// The URL of the list, instead of `files`. Default: none.
-    pub url: Option<String>,
+    pub(crate) url: Option<String>,
     /// The etcd in which targets register themselves, instead of `files`. Default: none.
     pub(crate) etcd: Option<etcd::Config>,
     /// The prefix of their keys, such as `/services/`. Required with `etcd`.
     pub(crate) prefix: Option<String>,
     /// How often the list is read, 1s to 10m; etcd is watched. Default: 5s for files, 1m for a URL.
-    pub refresh: Option<Period>,
+    pub(crate) refresh: Option<Period>,
     /// The label whose value is the name of a target's service. In etcd, the key names it.
     #[serde(default = "job")]
-    pub service_label: String,
+    pub(crate) service_label: String,
     /// The port of targets that name none. Default: none.
-    pub port: Option<NonZeroU16>,
+    pub(crate) port: Option<NonZeroU16>,
     /// The checks of every target; at least one. `check_defaults` of the file apply.
     #[serde(default)]
-    pub checks: Vec<Check>,
+    pub(crate) checks: Vec<CheckEntry>,
     /// The credentials for `url`. Default: none.
-    pub auth: Option<Auth>,
+    pub(crate) auth: Option<AuthSpec>,
     /// TLS settings for an `https://` URL.
     #[serde(default)]
-    pub tls: tls::Spec,
+    pub(crate) tls: tls::Spec,
 }
 
 fn job() -> String {
@@ -76,7 +77,7 @@ pub(super) fn read_all(
     for mut node in nodes {
         let checks = reader.take_list(&mut node, "checks");
         let location = reader.place(&head(&node));
-        let entry = reader.read::<Discovery>(node);
+        let entry = reader.read::<DiscoveryEntry>(node);
         let specs = service::check_specs(reader, &checks, common);
         let Some(entry) = entry.map(|reading| reading.value) else { continue };
         let name = entry.name.get().clone();
@@ -102,7 +103,7 @@ pub(super) fn read_all(
     lists
 }
 
-impl Discovery {
+impl DiscoveryEntry {
     fn refresh(&self) -> Duration {
         let default = Duration::from_secs(if self.url.is_some() { 60 } else { 5 });
         self.refresh.map_or(default, Period::get)

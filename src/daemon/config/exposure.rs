@@ -1,29 +1,11 @@
-//! Validates `tls`, `limits.identities`, and what protects the listeners that other hosts can reach.
+//! Validates `limits.identities`, and what protects the listeners that other hosts can reach.
 
-use super::{File, diagnostic::Problem, read::Reader, setting::Setting, tree::Node};
+use super::{ConfigFile, diagnostic::Problem, read::Reader, setting::Setting, tree::Node};
 use crate::api::tls::Port;
-
-/// Checks that the settings of `tls` agree, and that its files can be used.
-pub(super) fn tls(reader: &mut Reader<'_>, root: &Node, file: &File) {
-    let Some(tls) = &file.tls else { return };
-    let setting = |key| Setting { root, path: ["tls", key], flag: false };
-    if tls.require_client_cert == Some(true) && tls.client_ca_file.is_none() {
-        let problem = Problem::error("`require_client_cert` needs `client_ca_file`");
-        setting("require_client_cert").blame(reader, problem, "set here");
-    }
-    if tls.listeners.as_ref().is_some_and(Vec::is_empty) {
-        let problem = Problem::error("`tls.listeners` is empty")
-            .help("name some of `http`, `grpc` and `metrics`, or leave it out for all three");
-        setting("listeners").blame(reader, problem, "no listener would use TLS");
-    }
-    if let Err(error) = tls.check() {
-        setting(error.setting).blame(reader, Problem::error(error.to_string()), "named here");
-    }
-}
 
 /// Warns of limits for an identity that does not exist. It is no error, so that nothing stands in the
 /// way of revoking a token.
-pub(super) fn limits(reader: &mut Reader<'_>, root: &Node, file: &File) {
+pub(super) fn limits(reader: &mut Reader<'_>, root: &Node, file: &ConfigFile) {
     let exists = |name: &String| {
         file.auth.as_ref().is_some_and(|auth| {
             auth.tokens.iter().any(|token| token.name == *name)
@@ -40,7 +22,7 @@ pub(super) fn limits(reader: &mut Reader<'_>, root: &Node, file: &File) {
 
 /// What speaks against opening the listener with this key of `listen` to other hosts, if anything.
 /// DNS has no TLS, and the metrics listener changes nothing, but would get tokens in clear.
-pub(super) fn unprotected(file: &File, key: &str) -> Option<Problem> {
+pub(super) fn unprotected(file: &ConfigFile, key: &str) -> Option<Problem> {
     let lacks_tls = |port| !file.tls.as_ref().is_some_and(|tls| tls.covers(port));
     let lacks_tls = match key {
         "metrics" if file.auth.is_none() => return None,

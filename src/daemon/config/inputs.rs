@@ -6,7 +6,7 @@ use std::{
 };
 
 use super::{
-    Loaded, Overrides, Rejected, assemble, consul,
+    Accepted, Overrides, Rejected, assemble, consul,
     diagnostic::{Problem, Report, Severity, Source},
     expand,
     remote::document::Document,
@@ -34,8 +34,9 @@ pub(crate) struct Inputs {
 }
 
 impl Inputs {
-    /// Reads the configuration, like [`load`](super::load).
-    pub(crate) fn load(&self) -> Result<Loaded, Rejected> {
+    /// Reads the file, if given, and everything it refers to. Blocks while reading files and the host
+    /// name; opens no socket and writes nothing.
+    pub(crate) fn load(&self) -> Result<Accepted, Rejected> {
         let _patterns = PatternBudget::begin();
         let mut problems = Vec::new();
         let source = match &self.path {
@@ -53,7 +54,7 @@ impl Inputs {
         let report = Report::new(problems);
         match config {
             Some(config) if report.count(Severity::Error) == 0 => {
-                Ok(Loaded { config, warnings: report })
+                Ok(Accepted { config, warnings: report })
             }
             Some(_) | None => Err(Rejected { problems: report }),
         }

@@ -2,7 +2,10 @@
 
 use serde_json::Value;
 
-use super::schema::{properties, referred, schema};
+use super::{
+    schema::{properties, referred, schema},
+    settings::{Applied, KEYS},
+};
 
 /// The introduction; a test loads the example that follows it.
 const INTRODUCTION: &str = "\
@@ -135,8 +138,23 @@ pub fn markdown() -> String {
         let description = section["description"].as_str().unwrap_or_default();
         out.extend(["\n## ", &name, "\n\n", description, "\n\n", &table(section, &root)]);
     }
-    out.push_str(CONSUL);
+    out.extend([reloads().as_str(), CONSUL]);
     out
+}
+
+/// The section that says which keys a reload applies.
+fn reloads() -> String {
+    let keys = |wanted| {
+        let keys = KEYS.iter().filter(|(_, applied)| *applied == wanted);
+        keys.map(|(key, _)| ["`", key, "`, "].concat()).collect::<String>()
+    };
+    format!(
+        "\n## Reloads\n\n| keys | take effect |\n|---|---|\n\
+         | {}`log.filter`, the contents of `auth`, the files that checks name | with a [reload](operation.md#reload) |\n\
+         | {}`log.format`, whether there is `auth` | at the next start |\n",
+        keys(Applied::Reload),
+        keys(Applied::Restart),
+    )
 }
 
 /// The definitions that have keys, in the order in which they are first referred to.

@@ -14,10 +14,10 @@ use serde::Deserialize;
 
 use self::document::{Document, PublicKey};
 use super::{
-    File, Inputs,
+    ConfigFile, Inputs,
     check::{self, Common},
     diagnostic::{Location, Problem, Report, Source},
-    expand, holds,
+    expand,
     read::Reader,
     service::{self, Roll},
     setting::Setting,
@@ -26,7 +26,7 @@ use super::{
 use crate::{
     model::duration::Period,
     outbound::{etcd, http::Destination},
-    probe::{http::Auth, tls},
+    probe::{http::AuthSpec, tls},
 };
 
 /// The keys that a document may have.
@@ -50,7 +50,7 @@ pub struct RemoteConfig {
     /// The key in `consul` or `etcd`. Default: none.
     key: Option<String>,
     /// The credentials for `url`, or the token for `consul` as `bearer_file`. Default: none.
-    auth: Option<Auth>,
+    auth: Option<AuthSpec>,
     /// TLS settings for `url` or `consul`.
     #[serde(default)]
     tls: tls::Spec,
@@ -112,7 +112,7 @@ pub(super) fn overlay(
     reader: &mut Reader<'_>,
     root: &Node,
     inputs: &Inputs,
-    file: &mut File,
+    file: &mut ConfigFile,
 ) -> Option<Services> {
     validate(reader, root, inputs, file);
     let document = inputs.remote.as_deref()?;
@@ -126,8 +126,8 @@ pub(super) fn overlay(
     let is_setting = |entry: &&Entry| !["services", "check_defaults"].contains(&entry.key.as_str());
     let value = Value::Map(root.entries().iter().filter(is_setting).cloned().collect());
     let mut reader = reader.of(&source);
-    let remote = reader.read::<File>(Node { value, span: root.span.clone() })?.value;
-    holds::validate(&mut reader, &root, &remote);
+    let remote = reader.read::<ConfigFile>(Node { value, span: root.span.clone() })?.value;
+    super::validate::sections(&mut reader, &root, &remote);
     let has = |key: &str| root.get(key).is_some();
     if has("guard") {
         file.guard = remote.guard;
@@ -161,7 +161,7 @@ impl Reader<'_> {
     }
 }
 
-fn validate(reader: &mut Reader<'_>, root: &Node, inputs: &Inputs, file: &File) {
+fn validate(reader: &mut Reader<'_>, root: &Node, inputs: &Inputs, file: &ConfigFile) {
     let Some(remote) = &file.remote_config else { return };
     let problem = if inputs.path.as_ref().is_some_and(|path| !path.is_file()) {
         Some("with `remote_config` this file is read again, so it cannot be a pipe".to_owned())

@@ -8,14 +8,14 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
-use super::File;
-use crate::probe::Protocol;
+use super::ConfigFile;
+use crate::probe::ProbeType;
 
 const DEFS: &str = "#/$defs/";
 
-/// The JSON Schema (draft 2020-12) of [`File`], for editors.
+/// The JSON Schema (draft 2020-12) of [`ConfigFile`], for editors.
 pub fn schema() -> Value {
-    let mut root = schemars::schema_for!(File).to_value();
+    let mut root = schemars::schema_for!(ConfigFile).to_value();
     simplify(&mut root);
     let names = names(&root);
     rename(&mut root, &names);
@@ -36,7 +36,7 @@ fn add_what_is_rewritten(root: &mut Value) {
     for name in ["Service", "Instance", "Check", "CheckDefaults"] {
         root["$defs"][name]["patternProperties"] = extensions.clone();
     }
-    for protocol in Protocol::probed().filter(|protocol| protocol.uses_network()) {
+    for protocol in ProbeType::probed().filter(|protocol| protocol.uses_network()) {
         let property = &mut root["$defs"]["Check"]["properties"][protocol.as_str()];
         if let Some(long) = property.as_object_mut().and_then(|keys| keys.remove("$ref")) {
             property["anyOf"] = json!([{ "$ref": long }, { "type": "string" }]);

@@ -10,13 +10,14 @@ use serde::Deserialize;
 
 use super::{
     HashMap, HashSet,
-    check::{self, Check, CheckDefaults, Common, Defined, head},
+    check::{self, CheckDefaults, CheckEntry, Common, Defined, head},
     destination,
     diagnostic::{Location, Problem},
     read::{Fidelity, Reader, Reading},
     scalar::{Address, InstanceIdText, ServiceNameText},
     tree::Node,
 };
+pub use crate::compat::file::{Endpointed, Service};
 use crate::{
     agent::FileDefinitions,
     model::{CheckId, InstanceId, ServiceName, compact::Pairs, limits},
@@ -31,48 +32,50 @@ const MAX_CHECKS: usize = 5_000_000;
 /// A service with its instances and checks.
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Service {
+#[schemars(rename = "Service")]
+pub(crate) struct ServiceEntry {
     /// The name of the service, by which clients look up its instances. Required.
-    pub name: ServiceNameText,
+    pub(crate) name: ServiceNameText,
     /// Tags of all instances, listed before their own.
     #[serde(default)]
-    pub tags: Vec<String>,
+    pub(crate) tags: Vec<String>,
     /// Metadata of all instances. An instance's own values take precedence.
     #[serde(default)]
-    pub meta: BTreeMap<String, String>,
+    pub(crate) meta: BTreeMap<String, String>,
     /// The instances of the service. Default: one for each host and port that its checks name.
     #[serde(default)]
     #[schemars(with = "Vec<WrittenInstance>")]
-    pub instances: Vec<Endpointed>,
+    pub(crate) instances: Vec<InstanceEntry>,
     /// The checks that apply to every instance.
     #[serde(default)]
-    pub checks: Vec<Check>,
+    pub(crate) checks: Vec<CheckEntry>,
     /// Settings that the checks of this service share. They take precedence over the file's
     /// `check_defaults`. Default: none.
     #[serde(default)]
     #[schemars(with = "CheckDefaults")]
-    pub check_defaults: Option<Check>,
+    pub(crate) check_defaults: Option<CheckEntry>,
 }
 
 /// An instance that has a port. The file also allows instances without one.
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Endpointed {
+#[schemars(rename = "Endpointed")]
+pub(crate) struct InstanceEntry {
     /// The id of the instance.
-    pub id: Option<InstanceIdText>,
+    pub(crate) id: Option<InstanceIdText>,
     /// An IP address or a DNS name.
-    pub address: Address,
+    pub(crate) address: Address,
     /// The port.
-    pub port: NonZeroU16,
+    pub(crate) port: NonZeroU16,
     /// Tags, listed after those of the service.
     #[serde(default)]
-    pub tags: Vec<String>,
+    pub(crate) tags: Vec<String>,
     /// Metadata. Takes precedence over that of the service.
     #[serde(default)]
-    pub meta: BTreeMap<String, String>,
+    pub(crate) meta: BTreeMap<String, String>,
     /// Checks of this instance only.
     #[serde(default)]
-    pub checks: Vec<Check>,
+    pub(crate) checks: Vec<CheckEntry>,
 }
 
 /// An instance of a service.
@@ -98,7 +101,7 @@ struct WrittenInstance {
     /// Checks of this instance only, in addition to those of the service.
     #[serde(default)]
     #[expect(dead_code, reason = "checks are read one by one; this describes them")]
-    checks: Vec<Check>,
+    checks: Vec<CheckEntry>,
 }
 
 /// Stores repeated strings only once.
@@ -217,7 +220,7 @@ pub(super) fn service(
     let common = Common { defaults: &defaults, ..common };
     let name_place =
         reader.place(&node.get("name").map_or_else(|| head(&node), |n| n.span.clone()));
-    let service = reader.read::<Service>(node);
+    let service = reader.read::<ServiceEntry>(node);
     let mut checks = read_checks(reader, &checks, common);
     let has_target = |defined: &mut Defined| instances.is_empty() && defined.target.host.is_some();
     let aimed: Vec<_> = checks.extract_if(.., has_target).collect();

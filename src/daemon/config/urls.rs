@@ -8,7 +8,7 @@ use super::{
     service::{self, Roll},
     tree::{Entry, Node, Value},
 };
-use crate::probe::Protocol;
+use crate::probe::ProbeType;
 
 /// How many redirects are followed. Many sites answer their bare address with one, and the command
 /// line has no other way to ask for that.
@@ -26,7 +26,7 @@ pub(super) fn read(outer: &mut Reader<'_>, roll: &mut Roll, urls: &[String], com
         let span = start..start + url.len();
         start = span.end + 1;
         let node = |value| Node { value, span: span.clone() };
-        match target::parse_url(url) {
+        match target::parse_short(url) {
             Ok((spec, endpoint)) => {
                 let host = endpoint.host.to_string();
                 let index = *by_host.entry(host.clone()).or_insert_with(|| {
@@ -34,11 +34,11 @@ pub(super) fn read(outer: &mut Reader<'_>, roll: &mut Roll, urls: &[String], com
                     services.len() - 1
                 });
                 let mut url = node(Value::String(url.as_str().into()));
-                if spec.protocol() == Protocol::Http {
+                if spec.probe_type() == ProbeType::Http {
                     let redirects = Entry::new("follow_redirects", node(Value::Int(REDIRECTS)));
                     url = node(Value::Map(vec![Entry::new("url", url), redirects]));
                 }
-                let check = node(Value::Map(vec![Entry::new(spec.protocol().as_str(), url)]));
+                let check = node(Value::Map(vec![Entry::new(spec.probe_type().as_str(), url)]));
                 services[index].1.push(check);
             }
             Err(error) => {

@@ -1,22 +1,20 @@
-//! Validates settings beyond what the types of single keys express.
-
-use std::{ops::RangeInclusive, time::Duration};
+//! Reports what the sections find wrong with themselves, and checks the rules that involve several.
 
 use super::{
-    File, Overrides, diagnostic::Problem, exposure, holds, read::Reader, self_health, series,
+    ConfigFile, Overrides, destination, diagnostic::Problem, exposure, read::Reader,
     setting::Setting, tree::Node,
 };
-use crate::model;
-
-/// The allowed range of the scheduler's tick.
-pub(super) const TICKS: RangeInclusive<Duration> =
-    Duration::from_millis(1)..=Duration::from_millis(100);
+use crate::{
+    model::{
+        self,
+        section::{Flaw, flaws},
+    },
+    outbound::datacenters::validate_name,
+};
 
 /// Checks constraints that involve several keys.
-pub(super) fn file(reader: &mut Reader<'_>, root: &Node, file: &File, overrides: &Overrides) {
+pub(super) fn file(reader: &mut Reader<'_>, root: &Node, file: &ConfigFile, overrides: &Overrides) {
     listeners(reader, root, file, overrides);
-    super::cluster::validate(reader, root, file, overrides);
-    exposure::tls(reader, root, file);
     exposure::limits(reader, root, file);
     let setting = |section, key, flag| Setting { root, path: [section, key], flag };
     if let Some(name) = overrides.node_name.as_ref().or(file.node_name.as_ref())
@@ -43,51 +41,68 @@ pub(super) fn file(reader: &mut Reader<'_>, root: &Node, file: &File, overrides:
         let problem = Problem::error(error.with_causes());
         setting("consul_check_tls", "", false).blame(reader, problem, "cannot be set up");
     }
-    super::sinks::validate(reader, root, file);
-    super::neighbours::validate(reader, root, file);
-    if file.kubernetes.enabled && !cfg!(feature = "kubernetes") {
-        let problem = Problem::error("this build of rollcall does not include Kubernetes")
-            .help("build it with the feature `kubernetes`, which is on by default");
-        setting("kubernetes", "enabled", false).blame(reader, problem, "set here");
+    let http = overrides.http.unwrap_or(file.listen.http);
+    if http.ip().is_unspecified() && file.cluster.as_ref().is_some_and(|it| it.advertise.is_none())
+    {
+        let problem = Problem::warning("this node has the address 127.0.0.1 in the catalog")
+            .help("the API listens on all addresses; choose one with `cluster.advertise`");
+        setting("cluster", "", false).blame(reader, problem, "set here");
     }
-    bounds(reader, root, file);
-    holds::validate(reader, root, file);
-    super::decisions::validate(reader, root, file);
-    series::warn(reader, root, &file.metrics);
-    self_health::validate(reader, root, &file.self_health);
-}
-
-/// Checks that numbers are within their limits.
-fn bounds(reader: &mut Reader<'_>, root: &Node, file: &File) {
-    let setting = |section, key| Setting { root, path: [section, key], flag: false };
-    if !TICKS.contains(&file.scheduler.tick.get()) {
-        let problem = Problem::error("`tick` must be between 1ms and 100ms");
-        let label = format!("set to {}", file.scheduler.tick);
-        setting("scheduler", "tick").blame(reader, problem, &label);
+    let anchors = root.get("self_health").and_then(|section| section.get("anchors"));
+    for (anchor, node) in
+        file.self_health.anchors.iter().zip(anchors.map(Node::items).unwrap_or_default())
+    {
+        destination::validate(reader, &anchor.endpoint().host, reader.place(&node.span));
     }
-    if file.scheduler.threads.get() > 256 {
-        let problem = Problem::error("`threads` must be at most 256");
-        let label = format!("set to {}", file.scheduler.threads);
-        setting("scheduler", "threads").blame(reader, problem, &label);
-    }
-    if file.grace_period.get() > Duration::from_secs(3600) {
-        let problem = Problem::error("`grace_period` must be at most 1h");
-        let label = format!("set to {}", file.grace_period);
-        setting("grace_period", "").blame(reader, problem, &label);
-    }
-    if file.dns.udp_answer_limit > 8 {
-        let problem = Problem::error("`udp_answer_limit` must be at most 8; 0 means no limit");
-        let label = format!("set to {}", file.dns.udp_answer_limit);
-        setting("dns", "udp_answer_limit").blame(reader, problem, &label);
-    }
-    if file.event_history > 1_000_000 {
-        let problem = Problem::error("`event_history` must be at most 1,000,000");
-        let label = format!("set to {}", file.event_history);
-        setting("event_history", "").blame(reader, problem, &label);
+    sections(reader, root, file);
+    for flaw in plain_keys(file) {
+        report(reader, root, &flaw.key.clone(), Flaw { key: String::new(), ..flaw });
     }
 }
 
-fn listeners(reader: &mut Reader<'_>, root: &Node, file: &File, overrides: &Overrides) {
+/// Reports what the sections find wrong with themselves.
+pub(super) fn sections(reader: &mut Reader<'_>, root: &Node, file: &ConfigFile) {
+    for (section, flaws) in file.problems() {
+        for flaw in flaws {
+            report(reader, root, section, flaw);
+        }
+    }
+}
+
+fn report(reader: &mut Reader<'_>, root: &Node, section: &str, flaw: Flaw) {
+    let Flaw { key, message, label, help, is_warning } = flaw;
+    let problem = if is_warning { Problem::warning(message) } else { Problem::error(message) };
+    // "Here" has to be somewhere, so a key that is not written is blamed on its section.
+    let is_written = root.get(section).and_then(|section| section.get(&key)).is_some();
+    let path = [section, if is_written || label != "set here" { &key } else { "" }];
+    Setting { root, path, flag: false }.blame(
+        reader,
+        help.into_iter().fold(problem, Problem::help),
+        &label,
+    );
+}
+
+/// What is wrong with the keys that are no sections.
+fn plain_keys(file: &ConfigFile) -> Vec<Flaw> {
+    let (grace, history) = (file.grace_period, file.event_history);
+    let mut all = flaws([
+        Flaw::unless(grace.get().as_secs_f64() <= 3600.0, "grace_period", grace, "be at most 1h"),
+        Flaw::unless(history <= 1_000_000, "event_history", history, "be at most 1,000,000"),
+        validate_name(&file.datacenter).err().map(|problem| Flaw::error("datacenter", problem)),
+    ]);
+    for (number, url) in (1..).zip(&file.alertmanagers) {
+        let unusable = |why| format!("cannot use Alertmanager {number}: {why}");
+        all.extend(
+            file.alerting
+                .destination(url)
+                .err()
+                .map(|why| Flaw::error("alertmanagers", unusable(why))),
+        );
+    }
+    all
+}
+
+fn listeners(reader: &mut Reader<'_>, root: &Node, file: &ConfigFile, overrides: &Overrides) {
     let insecure = overrides.insecure.unwrap_or(file.insecure);
     let (listen, dns) = (&file.listen, overrides.dns.unwrap_or(file.listen.dns));
     let all = [

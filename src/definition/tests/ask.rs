@@ -1,12 +1,14 @@
 //! What checks ask, and where.
 
 use super::*;
-use crate::probe::{Dialect, Spec, http};
+use crate::probe::{Dialect, ProbeSpec, http};
 
 /// What a check asks by HTTP, and where.
-fn http(json: &str) -> (http::Spec, String) {
+fn http(json: &str) -> (http::HttpSpec, String) {
     let check_spec = check(json).assigned(&naming(), Programs::Refused).unwrap();
-    let Spec::Http(spec) = check_spec.definition.probe.spec() else { panic!("not by HTTP") };
+    let ProbeSpec::Http(spec) = check_spec.definition.probe.to_spec() else {
+        panic!("not by HTTP")
+    };
     (spec, check_spec.endpoint.unwrap().to_string())
 }
 
@@ -30,7 +32,7 @@ fn a_user_in_a_url_is_sent_in_a_header_and_shown_nowhere() {
     let (spec, endpoint) = http(&definition(""));
     assert_eq!((spec.path.as_str(), endpoint.as_str()), ("/up?a=1", "10.0.0.1:80"));
     let mut url = url::Url::parse("http://ops:p%40ss%3Aword@h/").unwrap();
-    let auth = http::Auth { user: http::User::take(&mut url), ..http::Auth::default() };
+    let auth = http::AuthSpec { user: http::User::take(&mut url), ..http::AuthSpec::default() };
     assert_eq!(spec.auth, Some(auth));
     let shown = format!("{spec:?}");
     assert!(!shown.contains("ops") && !shown.contains("ss"), "{shown}");
@@ -81,5 +83,5 @@ fn headers_that_go_sets_itself_are_left_out_and_all_others_are_sent() {
 fn a_plain_url_keeps_its_tls_settings_for_redirects() {
     let (spec, _) = http(r#"{"http":"http://a/","interval":"1s","TLSSkipVerify":true}"#);
     assert!(spec.tls.as_ref().unwrap().insecure_skip_verify);
-    assert!(!Spec::Http(spec).uses_tls());
+    assert!(!ProbeSpec::Http(spec).uses_tls());
 }

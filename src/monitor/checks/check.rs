@@ -184,7 +184,7 @@ impl Check {
     fn same_target_as(&self, other: &Self) -> bool {
         self.service == other.service
             && self.target.endpoint() == other.target.endpoint()
-            && self.target.protocol() == other.target.protocol()
+            && self.target.probe_type() == other.target.probe_type()
     }
 
     /// Whether a result of this check is valid for the other as well: same target, same probe.

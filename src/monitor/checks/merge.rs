@@ -22,7 +22,7 @@ use crate::{
         compact::{Interner, Pairs},
     },
     monitor::state::ClassState,
-    probe::Protocol,
+    probe::ProbeType,
     runtime::metrics::text,
 };
 
@@ -31,7 +31,7 @@ use crate::{
 pub(super) struct State {
     pub(super) instances: Instances,
     pub(super) maintenance: Maintained,
-    classes: HashMap<(ServiceName, CheckId, Protocol), ClassEntry, RandomState>,
+    classes: HashMap<(ServiceName, CheckId, ProbeType), ClassEntry, RandomState>,
     shapes: Interner<Shape>,
 }
 
@@ -167,7 +167,8 @@ impl State {
     fn leave_classes(&mut self, gone: &[Arc<Check>]) {
         for check in gone {
             check.slot.stop_counting_time(&check.class.slot.time);
-            let key = (check.service.clone(), check.definition.id.clone(), check.target.protocol());
+            let key =
+                (check.service.clone(), check.definition.id.clone(), check.target.probe_type());
             if let Entry::Occupied(mut entry) = self.classes.entry(key) {
                 entry.get_mut().members -= 1;
                 if entry.get().members == 0 {
@@ -271,7 +272,7 @@ impl State {
         instance: &Instance,
         definition: Arc<Definition>,
     ) -> (Arc<Class>, Arc<Definition>) {
-        let protocol = definition.probe.protocol();
+        let protocol = definition.probe.probe_type();
         let key = (instance.service.clone(), definition.id.clone(), protocol);
         let entry = self.classes.entry(key).or_insert_with(|| {
             let mut labels = String::new();

@@ -12,7 +12,7 @@ use crate::{
         clock::{self, Timestamp},
     },
     monitor::state::Stats,
-    probe::Spec,
+    probe::ProbeSpec,
 };
 
 fn definition(id: &str, seconds: u64) -> Arc<Definition> {
@@ -22,7 +22,7 @@ fn definition(id: &str, seconds: u64) -> Arc<Definition> {
         id: id.parse().unwrap(),
         name: None,
         notes: None,
-        probe: Arc::new(Probe::prepare(&Spec::Tcp(crate::probe::tcp::Spec::default())).unwrap()),
+        probe: Arc::new(Probe::new(&ProbeSpec::Tcp(crate::probe::tcp::Spec::default())).unwrap()),
         schedule: Schedule {
             interval,
             timeout: interval,

@@ -20,7 +20,7 @@ use crate::{
     judge::{Machine, Maintenance, Streak, Thresholds, Verdict},
     model::{CheckKey, Outcome, Reason, Status, clock::Timestamp, compact::Pairs},
     monitor::checks::CheckTable,
-    probe::Protocol,
+    probe::ProbeType,
     runtime::files,
 };
 
@@ -216,7 +216,7 @@ impl SavedSubject {
         let (instance, check) = (self.instance.try_into().ok()?, self.check.try_into().ok()?);
         Some(Subject {
             key: CheckKey { instance, check },
-            protocol: Protocol::named(&self.protocol)?,
+            protocol: ProbeType::named(&self.protocol)?,
             thresholds: if self.as_in_consul { thresholds.as_in_consul() } else { thresholds },
             tags: self.tags,
             meta: self.meta,

@@ -18,7 +18,7 @@ fn subject(instance: &str, thresholds: [u32; 3], as_in_consul: bool) -> Arc<Subj
     let thresholds = Thresholds::new(passing, warning, critical).unwrap();
     Arc::new(Subject {
         key: CheckKey { instance: instance.parse().unwrap(), check: "http".parse().unwrap() },
-        protocol: Protocol::Http,
+        protocol: ProbeType::Http,
         thresholds: if as_in_consul { thresholds.as_in_consul() } else { thresholds },
         tags: [ArcStr::from("blue")].into(),
         meta: Arc::new([("version".into(), "2".into())].into()),

@@ -116,7 +116,7 @@ async fn credentials_are_read_for_every_request() {
     let server = axum::serve(listener, Router::new().route("/", post(echo)));
     let token = tempfile::NamedTempFile::new().unwrap();
     fs::write(&token, "one\n").unwrap();
-    let auth = Auth { bearer_file: Some(token.path().into()), ..Auth::default() };
+    let auth = AuthSpec { bearer_file: Some(token.path().into()), ..AuthSpec::default() };
     let client = |url: String| {
         Client::new(Destination::new(&url, Some(&auth), &tls::Spec::default()).unwrap(), &metrics())
     };

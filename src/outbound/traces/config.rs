@@ -7,7 +7,14 @@ use std::{num::NonZeroU32, path::PathBuf, time::Duration};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{model::share::Share, outbound::http::Destination, probe::tls};
+use crate::{
+    model::{
+        section::{Flaw, Section, flaws},
+        share::Share,
+    },
+    outbound::http::Destination,
+    probe::tls,
+};
 
 /// Traces of probes and API requests. See [Traces](traces.md).
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
@@ -132,6 +139,14 @@ fn sampler(env: Environment<'_>) -> Result<Share, String> {
             share.ok_or_else(|| "OTEL_TRACES_SAMPLER_ARG must be a number from 0 to 1".to_owned())
         }
         _ => Err(format!("the sampler `{name}` is not supported; set `traces.sample`")),
+    }
+}
+
+impl Section for Config {
+    fn problems(&self) -> Vec<Flaw> {
+        // Without an endpoint the variables apply, which may have been meant for another program.
+        let problem = self.endpoint.as_ref().and_then(|_| self.settings().err());
+        flaws([problem.map(|why| Flaw::error("endpoint", format!("cannot send traces: {why}")))])
     }
 }
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use super::{Findings, Module, ModuleTarget, http};
 use crate::probe::{
-    Endpoint, Host, Kind, Manner, Probe, Protocol, Spec, dns, fault::Fault, grpc, icmp, tcp,
-    trace::Trace,
+    CommonSettings, Endpoint, Host, Kind, Probe, ProbeSpec, ProbeType, dns, fault::Fault, grpc,
+    icmp, tcp, trace::Trace,
 };
 
 /// Stands for the instance's address and port in a target.
@@ -16,7 +16,7 @@ const INSTANCE: &str = "{instance}";
 pub(in crate::probe) struct Check {
     module: Arc<Module>,
     target: String,
-    pub(in crate::probe) protocol: Protocol,
+    pub(in crate::probe) protocol: ProbeType,
 }
 
 impl Probe {
@@ -27,7 +27,7 @@ impl Probe {
         target: Option<&str>,
     ) -> Result<(Self, Option<Endpoint>), String> {
         let target = target.unwrap_or(INSTANCE).to_owned();
-        let check = Check { module: Arc::clone(module), target, protocol: module.protocol() };
+        let check = Check { module: Arc::clone(module), target, protocol: module.probe_type() };
         let example = Endpoint::new(Host::Name("instance.invalid".into()), 1);
         let endpoint = match module.endpoint(&check.target(&example))? {
             Some(endpoint) => (endpoint.host != example.host).then_some(endpoint),
@@ -36,7 +36,7 @@ impl Probe {
             }
             None => None,
         };
-        Ok((Self(Kind::Module(Box::new(check)), Manner::default()), endpoint))
+        Ok((Self(Kind::Module(Box::new(check)), CommonSettings::default()), endpoint))
     }
 }
 
@@ -46,7 +46,7 @@ impl Check {
     }
 
     fn target(&self, instance: &Endpoint) -> String {
-        let has_port = self.protocol != Protocol::Icmp;
+        let has_port = self.protocol != ProbeType::Icmp;
         let place = if has_port { instance.to_string() } else { instance.host.to_string() };
         self.target.replace(INSTANCE, &place)
     }
@@ -57,17 +57,17 @@ impl Check {
     }
 
     /// The default settings of its probe type.
-    pub(in crate::probe) fn spec(&self) -> Spec {
-        if self.protocol == Protocol::Tcp {
-            Spec::Tcp(tcp::Spec::default())
-        } else if self.protocol == Protocol::Dns {
-            Spec::Dns(dns::Spec::of_name(dns::QueryName(hickory_proto::rr::Name::root())))
-        } else if self.protocol == Protocol::Icmp {
-            Spec::Icmp(icmp::Spec::default())
-        } else if self.protocol == Protocol::Grpc {
-            Spec::Grpc(grpc::Spec::default())
+    pub(in crate::probe) fn spec(&self) -> ProbeSpec {
+        if self.protocol == ProbeType::Tcp {
+            ProbeSpec::Tcp(tcp::Spec::default())
+        } else if self.protocol == ProbeType::Dns {
+            ProbeSpec::Dns(dns::Spec::of_name(dns::QueryName(hickory_proto::rr::Name::root())))
+        } else if self.protocol == ProbeType::Icmp {
+            ProbeSpec::Icmp(icmp::Spec::default())
+        } else if self.protocol == ProbeType::Grpc {
+            ProbeSpec::Grpc(grpc::GrpcSpec::default())
         } else {
-            Spec::Http(crate::probe::http::Spec::default())
+            ProbeSpec::Http(crate::probe::http::HttpSpec::default())
         }
     }
 

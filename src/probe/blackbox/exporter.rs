@@ -139,7 +139,7 @@ impl Report {
         let head = format!("time={started} module={} target={target:?}", module.name);
         let mut lines = vec![format!(
             "{head} level=info msg=\"Beginning probe\" probe={} timeout_seconds={}",
-            module.protocol(),
+            module.probe_type(),
             timeout.as_secs_f64()
         )];
         if let Some(peer) = self.peer {

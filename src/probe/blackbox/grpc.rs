@@ -27,11 +27,11 @@ pub(super) fn endpoint(target: &str, has_tls: bool) -> Result<Endpoint, Fault> {
 
 impl Module {
     pub(super) fn prepare(written: file::Grpc) -> Result<Self, Unusable> {
-        let mut spec = grpc::Spec {
+        let mut spec = grpc::GrpcSpec {
             service: written.service.unwrap_or_default(),
             tls: written.tls.then(tls::Spec::default),
             keep_alive: false,
-            ..grpc::Spec::default()
+            ..grpc::GrpcSpec::default()
         };
         for (name, values) in written.metadata {
             let name = name.to_ascii_lowercase().parse::<grpc::MetadataName>();

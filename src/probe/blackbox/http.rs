@@ -26,7 +26,9 @@ use crate::{
     probe::{
         Close, Dialect, HttpUrl,
         fault::{Fault, printable},
-        http::{self, Auth, Authority, Download, Headers, Proxy, Response, Summary, User, Version},
+        http::{
+            self, AuthSpec, Authority, Download, Headers, Proxy, Response, Summary, User, Version,
+        },
         secrets,
         trace::Trace,
     },
@@ -118,14 +120,14 @@ impl Module {
         let host = host.map(|(_, host)| host.parse::<Authority>()).transpose();
         let host = host.map_err(|error| invalid("headers", error))?;
         let method = given(written.method.as_ref()).unwrap_or("GET").parse::<http::Method>();
-        let spec = http::Spec {
+        let spec = http::HttpSpec {
             method: method.map_err(|error| invalid("method", error))?,
             proxy: proxy(&written)?,
             close: Close::Fin,
             version: if written.enable_http2.0 { Version::Auto } else { Version::Http1 },
             // Redirects are followed as Go's client does.
             form: Dialect::Consul { shown: 0 },
-            ..http::Spec::default()
+            ..http::HttpSpec::default()
         };
         let choice = Choice::new(
             written.preferred_ip_protocol.as_ref(),
@@ -282,7 +284,7 @@ fn with_user(headers: &Headers, user: Option<User>) -> Cow<'_, Headers> {
     let mut headers = Cow::Borrowed(headers);
     if user.is_some()
         && !headers.keys().any(|name| name.as_str().eq_ignore_ascii_case("authorization"))
-        && let Ok(value) = (Auth { user, ..Auth::default() }).header()
+        && let Ok(value) = (AuthSpec { user, ..AuthSpec::default() }).header()
         && let Ok(own) = request::headers("target", vec![("Authorization".to_owned(), value)])
     {
         headers.to_mut().extend(own);

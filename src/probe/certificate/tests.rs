@@ -10,7 +10,7 @@ use super::*;
 use crate::{
     model::Certificate,
     probe::{
-        Spec as AnySpec, Target,
+        ProbeSpec as AnySpec, Target,
         testing::{self, Server, ask, target, verdict},
         tls::testing::Authority,
     },
@@ -111,7 +111,7 @@ fn a_fresh_short_lived_issuer_does_not_hide_an_overdue_certificate() {
 #[test]
 fn only_the_expiry_of_a_valid_certificate_is_a_forecast() {
     let spec = AnySpec::Certificate(testing::spec(json!({ "critical_before": "7d" })));
-    let probe = crate::probe::Probe::prepare(&spec).unwrap();
+    let probe = crate::probe::Probe::new(&spec).unwrap();
     let failure = Outcome::Failure(Reason::TlsExpired);
     for (outcome, certificate, expected) in [
         (Outcome::Warning(Reason::TlsExpired), expiring(10), true),

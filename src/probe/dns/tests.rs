@@ -17,7 +17,7 @@ use super::*;
 use crate::{
     model::Observation,
     probe::{
-        Network, Prober, Spec as AnySpec, Target, egress, parse_url,
+        Network, ProbeSpec as AnySpec, Prober, Target, egress, parse_short,
         testing::{self, PATIENCE, ask, ask_within, spawn, target, verdict},
     },
 };
@@ -369,7 +369,7 @@ async fn a_server_that_may_not_be_probed_is_not_asked() {
 
 #[test]
 fn a_url_says_what_is_asked() {
-    let spec = |url: &str| match parse_url(url) {
+    let spec = |url: &str| match parse_short(url) {
         Ok((AnySpec::Dns(spec), endpoint)) => Ok((spec, endpoint.to_string())),
         Ok(other) => panic!("{other:?}"),
         Err(error) => Err(error.to_string()),

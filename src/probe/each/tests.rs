@@ -9,7 +9,7 @@ use super::*;
 use crate::{
     model::Observation,
     probe::{
-        Endpoint, Prober as _, Spec, grpc as grpc_probe, http, tcp,
+        Endpoint, ProbeSpec, Prober as _, grpc as grpc_probe, http, tcp,
         testing::{
             self, PATIENCE, SLACK, Server,
             dns::{Arrival, Resolver},
@@ -127,7 +127,7 @@ async fn ask_each(statuses: &[u16], require: &Value, within: Duration) -> Observ
     let resolver = Resolver::knowing(&ips).await;
     let dial = json!({ "resolver": resolver.address, "addresses": "each", "require": require });
     let endpoint = Endpoint::new("shop.example".parse().unwrap(), port);
-    let target = target_dialing(&Spec::Http(http::Spec::default()), endpoint, dial);
+    let target = target_dialing(&ProbeSpec::Http(http::HttpSpec::default()), endpoint, dial);
     Network::default().probe(&target, within).await
 }
 
@@ -166,7 +166,7 @@ async fn ask_many(count: usize) -> (Observation, usize) {
     let resolver = resolver.await;
     let dial = json!({ "resolver": resolver.address, "addresses": "each" });
     let endpoint = Endpoint::new("shop.example".parse().unwrap(), port);
-    let target = target_dialing(&Spec::Http(http::Spec::default()), endpoint, dial);
+    let target = target_dialing(&ProbeSpec::Http(http::HttpSpec::default()), endpoint, dial);
     let mut taken = HashSet::new();
     let serve = async {
         while let Ok((mut stream, _)) = listener.accept().await {
@@ -215,7 +215,7 @@ async fn a_kept_connection_answers_for_no_other_address() {
     let resolver = Resolver::knowing(&["127.0.0.1", "127.0.0.77"]).await;
     let dial = json!({ "resolver": resolver.address, "addresses": "each" });
     let endpoint = Endpoint::new("shop.example".parse().unwrap(), one.address.port());
-    let kept = Spec::Http(http::Spec { keep_alive: true, ..http::Spec::default() });
+    let kept = ProbeSpec::Http(http::HttpSpec { keep_alive: true, ..http::HttpSpec::default() });
     let (target, network) = (target_dialing(&kept, endpoint, dial), Network::default());
     for _ in 0..3 {
         let seen = network.probe(&target, PATIENCE).await;
@@ -244,10 +244,10 @@ async fn every_probe_type_asks_every_address() {
     }
     let silent = Server::start(|mut stream| async move { hold(&mut stream).await }).await;
     let all = [
-        Spec::Http(http::Spec::default()),
-        Spec::Tcp(tcp::Spec::default()),
-        Spec::Grpc(grpc_probe::Spec::default()),
-        Spec::Udp(udp::Spec::default()),
+        ProbeSpec::Http(http::HttpSpec::default()),
+        ProbeSpec::Tcp(tcp::Spec::default()),
+        ProbeSpec::Grpc(grpc_probe::GrpcSpec::default()),
+        ProbeSpec::Udp(udp::Spec::default()),
     ];
     let resolver = Resolver::knowing(&["127.0.0.1", "169.254.169.254", "127.0.0.77"]).await;
     for asked in all {
@@ -266,7 +266,8 @@ async fn every_probe_type_asks_every_address() {
 async fn an_address_as_such_is_asked_as_ever() {
     let server = Server::answering("HTTP/1.1 200 OK\r\n\r\n").await;
     let dial = json!({ "addresses": "each", "require": 1 });
-    let target = target_dialing(&Spec::Http(http::Spec::default()), server.endpoint(), dial);
+    let target =
+        target_dialing(&ProbeSpec::Http(http::HttpSpec::default()), server.endpoint(), dial);
     let seen = Network::default().probe(&target, PATIENCE).await;
     assert_eq!((verdict(&seen).as_str(), seen.peer), ("success 200", Some(server.address)));
 }

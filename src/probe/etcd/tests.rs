@@ -15,7 +15,7 @@ use super::*;
 use crate::{
     model::Observation,
     probe::{
-        Network, Prober, Spec as AnySpec, Target, egress, parse_url,
+        Network, ProbeSpec as AnySpec, Prober, Target, egress, parse_short,
         testing::{
             self, PATIENCE, Server, ask, ask_within, closed_port, dns::Resolver, hold, target,
             verdict,
@@ -355,16 +355,16 @@ async fn what_is_no_cluster_is_a_failure() {
     members[0].change(|says| says.list = json!("hello"));
     check(&ask(&target).await, "failure protocol", "the response is not from etcd: ");
     let old = Server::answering("HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n").await;
-    let (spec, endpoint) = parse_url(&format!("etcd://{}", old.address)).unwrap();
+    let (spec, endpoint) = parse_short(&format!("etcd://{}", old.address)).unwrap();
     check(&ask(&testing::target(&spec, endpoint)).await, "failure status", "404 Not Found");
     // Who asks for TLS is not told anything without.
     let plain = Server::start(|mut stream| async move {
         testing::say_and_close(&mut stream, b"HTTP/1.1 400 Bad Request\r\n\r\n").await;
     })
     .await;
-    let (spec, endpoint) = parse_url(&format!("etcds://{}", plain.address)).unwrap();
+    let (spec, endpoint) = parse_short(&format!("etcds://{}", plain.address)).unwrap();
     check(&ask(&testing::target(&spec, endpoint)).await, "failure tls_other", "");
-    let (spec, endpoint) = parse_url(&format!("etcd://{}", closed_port())).unwrap();
+    let (spec, endpoint) = parse_short(&format!("etcd://{}", closed_port())).unwrap();
     check(&ask(&testing::target(&spec, endpoint)).await, "failure connection_refused", "");
 }
 
@@ -432,7 +432,7 @@ async fn a_cluster_that_demands_it_is_logged_in_to_once() {
 fn settings_that_cannot_be_are_refused() {
     let refused = |spec: Value| {
         let spec = AnySpec::Etcd(testing::spec(spec));
-        crate::probe::Probe::prepare(&spec).unwrap_err().to_string()
+        crate::probe::Probe::new(&spec).unwrap_err().to_string()
     };
     assert_eq!(
         refused(json!({ "db_warning": 80 })),

@@ -9,7 +9,7 @@ use super::*;
 use crate::{
     model::{Answer, Observation, Outcome},
     probe::{
-        self, Endpoint, Network, Prober as _, Spec as AnySpec, Target,
+        self, Endpoint, Network, ProbeSpec as AnySpec, Prober as _, Target,
         testing::{self, PATIENCE, SLACK},
     },
 };
@@ -271,7 +271,7 @@ fn a_program_must_be_named_clearly() {
         (json!(["check", "a\0b"]), "`args` contains a NUL byte"),
     ] {
         let spec = AnySpec::Exec(testing::spec(json!({ "args": args })));
-        assert_eq!(probe::Probe::prepare(&spec).unwrap_err().to_string(), rule);
+        assert_eq!(probe::Probe::new(&spec).unwrap_err().to_string(), rule);
     }
 }
 

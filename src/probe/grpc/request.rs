@@ -4,7 +4,7 @@
 use prost::Message as _;
 use tonic_health::pb::HealthCheckRequest;
 
-use super::Spec;
+use super::GrpcSpec;
 use crate::probe::http2::{
     self, DATA, ENABLE_PUSH, END_STREAM, MAX_HEADER_LIST_SIZE, MAX_PAYLOAD, PREFACE, SETTINGS,
     hpack::{self, Secrecy},
@@ -40,7 +40,7 @@ pub(super) struct Request {
 }
 
 impl Request {
-    pub(super) fn new(spec: &Spec) -> Self {
+    pub(super) fn new(spec: &GrpcSpec) -> Self {
         let (mut before, mut after) = (Vec::new(), Vec::new());
         hpack::write_known(&mut before, ":method", "POST");
         let scheme = if spec.tls.is_some() { "https" } else { "http" };

@@ -35,7 +35,7 @@ use super::*;
 use crate::{
     model::Observation,
     probe::{
-        Network, Prober, Spec as AnySpec, Target, egress,
+        Network, ProbeSpec as AnySpec, Prober, Target, egress,
         testing::{
             self, Deaf, PATIENCE, Server, ask, ask_within, closed_port, hold, say_and_close,
             target, verdict,
@@ -184,8 +184,8 @@ async fn in_consuls_form_a_detail_is_consuls() {
     let at = running.server.address;
     let contents = async |service: &str| {
         let form = Dialect::Consul { shown: 4096 };
-        let asked = Spec { service: service.to_owned(), form, ..Spec::default() };
-        let target = target(&crate::probe::Spec::Grpc(asked), running.server.endpoint());
+        let asked = GrpcSpec { service: service.to_owned(), form, ..GrpcSpec::default() };
+        let target = target(&crate::probe::ProbeSpec::Grpc(asked), running.server.endpoint());
         ask(&target).await.detail.unwrap()
     };
     let expected = format!("gRPC {at}/down serving status: NOT_SERVING");

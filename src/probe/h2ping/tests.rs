@@ -19,7 +19,7 @@ use super::{
 use crate::{
     model::Observation,
     probe::{
-        Probe as AnyProbe, Spec as AnySpec, Target,
+        Probe as AnyProbe, ProbeSpec as AnySpec, Target,
         testing::{
             self, Server, ask, ask_within, closed_port, hold, say_and_close, target, verdict,
         },
@@ -311,7 +311,7 @@ fn an_answer_without_end_is_cut() {
 #[test]
 fn tls_in_plaintext_is_a_contradiction() {
     let spec = AnySpec::H2ping(testing::spec(json!({ "plaintext": true, "tls": {} })));
-    let error = AnyProbe::prepare(&spec).unwrap_err();
+    let error = AnyProbe::new(&spec).unwrap_err();
     assert_eq!(error.to_string(), "`plaintext` and `tls` cannot be combined");
     assert!(AnySpec::H2ping(Spec::default()).uses_tls());
     assert!(!AnySpec::H2ping(testing::spec(json!({ "plaintext": true }))).uses_tls());

@@ -7,7 +7,7 @@ use tokio::{io::AsyncWriteExt as _, sync::Semaphore};
 
 use super::*;
 use crate::probe::{
-    Endpoint, Prober as _, Spec, tcp,
+    Endpoint, ProbeSpec, Prober as _, tcp,
     testing::{self, PATIENCE, Server, read_request, target},
 };
 
@@ -16,13 +16,13 @@ const SHORT: Duration = Duration::from_millis(50);
 const OK: &str = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok";
 
 async fn hold_silent(endpoint: Endpoint, life: Duration) -> Held {
-    let target = target(&Spec::Tcp(tcp::Spec::default()), endpoint);
+    let target = target(&ProbeSpec::Tcp(tcp::Spec::default()), endpoint);
     assert_eq!(target.holding(), Some(Holding::Silent));
     Network::default().hold(&target, PATIENCE, life).await
 }
 
 fn http(spec: Value, endpoint: Endpoint) -> Target {
-    target(&Spec::Http(testing::spec(spec)), endpoint)
+    target(&ProbeSpec::Http(testing::spec(spec)), endpoint)
 }
 
 /// Answers one request on each connection, closes it after `idle`, and records the requests. Serves

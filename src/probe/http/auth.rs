@@ -26,18 +26,18 @@ const MAX_FILE: u64 = 8 * 1024;
 #[derive(Debug, Clone, PartialEq, Default, serde::Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "Auth")]
-pub struct Auth {
+pub(crate) struct AuthSpec {
     /// User name and password (RFC 7617). Default: none.
-    pub basic: Option<Basic>,
+    pub(crate) basic: Option<Basic>,
     /// File with a token to send as `Authorization: Bearer …` (RFC 6750). Default: none.
     #[schemars(with = "Option<String>")]
-    pub bearer_file: Option<PathBuf>,
+    pub(crate) bearer_file: Option<PathBuf>,
     /// The credentials from a URL in Consul's form.
     #[serde(skip)]
-    pub user: Option<User>,
+    pub(crate) user: Option<User>,
 }
 
-impl Auth {
+impl AuthSpec {
     /// Reads the file, and returns the value of `Authorization` for a client that is not a probe.
     pub(crate) fn header(&self) -> Result<String, AuthError> {
         Ok(Credentials::read(self)?.header().to_owned())
@@ -130,7 +130,7 @@ pub(in crate::probe) struct CredentialSource(Box<Watched<Credentials>>);
 
 impl CredentialSource {
     /// Reads the file.
-    pub(in crate::probe) fn new(auth: &Auth) -> Result<Self, AuthError> {
+    pub(in crate::probe) fn new(auth: &AuthSpec) -> Result<Self, AuthError> {
         let password = auth.basic.as_ref().map(|basic| &basic.password_file);
         let paths = password.into_iter().chain(&auth.bearer_file).cloned().collect();
         // The latest header, and the one before it.
@@ -174,7 +174,7 @@ pub(in crate::probe) struct Credentials {
 
 impl Credentials {
     /// Reads the file.
-    fn read(auth: &Auth) -> Result<Self, AuthError> {
+    fn read(auth: &AuthSpec) -> Result<Self, AuthError> {
         match (&auth.basic, &auth.bearer_file, &auth.user) {
             (Some(basic), None, None) => Self::basic(basic),
             (None, None, Some(user)) => Ok(Self::pair(&user.name, &user.password)),
@@ -247,7 +247,7 @@ mod tests {
     fn bearer(content: impl AsRef<[u8]>) -> Result<String, String> {
         let file = file(content);
         let path = file.path().display().to_string();
-        let auth = Auth { bearer_file: Some(file.path().into()), ..Auth::default() };
+        let auth = AuthSpec { bearer_file: Some(file.path().into()), ..AuthSpec::default() };
         let read = Credentials::read(&auth).map(|credentials| credentials.header().to_owned());
         read.map_err(|error| error.to_string().replace(&path, "FILE"))
     }
@@ -255,7 +255,7 @@ mod tests {
     fn basic(username: &str, content: impl AsRef<[u8]>) -> Result<Credentials, AuthError> {
         let file = file(content);
         let basic = Basic { username: username.to_owned(), password_file: file.path().into() };
-        Credentials::read(&Auth { basic: Some(basic), ..Auth::default() })
+        Credentials::read(&AuthSpec { basic: Some(basic), ..AuthSpec::default() })
     }
 
     #[test]
@@ -280,8 +280,9 @@ mod tests {
         for name in ["", "a:b", "a\n"] {
             assert!(matches!(basic(name, "secret"), Err(AuthError::Username)), "{name:?}");
         }
-        assert!(matches!(Credentials::read(&Auth::default()), Err(AuthError::Choice)));
-        let missing = Auth { bearer_file: Some("/does/not/exist".into()), ..Auth::default() };
+        assert!(matches!(Credentials::read(&AuthSpec::default()), Err(AuthError::Choice)));
+        let missing =
+            AuthSpec { bearer_file: Some("/does/not/exist".into()), ..AuthSpec::default() };
         let error = Credentials::read(&missing).unwrap_err().to_string();
         assert_eq!(error, "cannot read the credentials in /does/not/exist");
     }
@@ -291,7 +292,7 @@ mod tests {
         let file = file("hunter2hunter2");
         let basic = Basic { username: "ops".to_owned(), password_file: file.path().into() };
         let source =
-            CredentialSource::new(&Auth { basic: Some(basic), ..Auth::default() }).unwrap();
+            CredentialSource::new(&AuthSpec { basic: Some(basic), ..AuthSpec::default() }).unwrap();
         let old = source.current();
         for content in ["", "sesame\n", "sesame\r\n"] {
             std::fs::write(file.path(), content).unwrap();

@@ -17,7 +17,7 @@ use crate::{
 const SHOWN: usize = 60;
 
 /// The expected headers of a response.
-pub(super) type ExpectedHeaders = BTreeMap<AnswerHeader, HeaderExpectation>;
+pub(crate) type ExpectedHeaders = BTreeMap<AnswerHeader, HeaderExpectation>;
 
 /// The name of a response header, in any case.
 #[derive(

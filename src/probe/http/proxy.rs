@@ -14,7 +14,7 @@ use tokio::{
 };
 
 use super::{
-    Auth, CredentialSource, HeaderValues, Probe, User, Version,
+    AuthSpec, CredentialSource, HeaderValues, Probe, User, Version,
     body::After,
     exchange::Route,
     expected::ExpectedHeaders,
@@ -49,7 +49,7 @@ struct Settings {
     /// the same. Required.
     url: Address,
     /// Credentials for the proxy (`Proxy-Authorization`), from files. Default: none.
-    auth: Option<Auth>,
+    auth: Option<AuthSpec>,
     /// Headers to send with `CONNECT`, each with one value or a list of values. Default: none.
     #[serde(default)]
     #[schemars(with = "std::collections::BTreeMap<String, HeaderValues>")]
@@ -107,7 +107,8 @@ impl Proxy {
         resolves: bool,
     ) -> Result<Self, Cow<'static, str>> {
         let mut url = url::parse(text).map_err(|error| error.to_string())?;
-        let auth = User::take(&mut url).map(|user| Auth { user: Some(user), ..Auth::default() });
+        let auth =
+            User::take(&mut url).map(|user| AuthSpec { user: Some(user), ..AuthSpec::default() });
         let resolve = if resolves { Resolve::Proxy } else { Resolve::Local };
         Ok(Self(Box::new(Settings { url: String::from(url).try_into()?, auth, headers, resolve })))
     }

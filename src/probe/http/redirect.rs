@@ -10,7 +10,7 @@ use std::borrow::Cow;
 use url::Url;
 
 use super::{
-    Authority, CredentialSource, Probe, Spec,
+    Authority, CredentialSource, HttpSpec, Probe,
     body::After,
     cookies::Jar,
     exchange::{Origin, Received, Route},
@@ -29,7 +29,7 @@ use crate::probe::{
 
 /// The current request while redirects are followed.
 pub(super) struct Walk<'a> {
-    spec: &'a Spec,
+    spec: &'a HttpSpec,
     at: HttpUrl,
     headers: &'a Headers,
     host: Option<&'a Authority>,
@@ -71,7 +71,7 @@ pub(super) struct Fields<'a> {
 
 impl<'a> Walk<'a> {
     /// Begins at a URL, with the method, headers and body of `first`.
-    pub(super) fn new(spec: &'a Spec, at: HttpUrl, first: Request<'a>) -> Self {
+    pub(super) fn new(spec: &'a HttpSpec, at: HttpUrl, first: Request<'a>) -> Self {
         let Request { method, headers, host, body, .. } = first;
         Self {
             spec,

@@ -12,7 +12,7 @@ use crate::probe::{
 };
 
 /// The configured headers.
-pub(in crate::probe) type Headers = BTreeMap<HeaderName, HeaderValues>;
+pub(crate) type Headers = BTreeMap<HeaderName, HeaderValues>;
 
 /// A request, except for where it goes.
 #[derive(Debug, Clone, Copy)]

@@ -27,7 +27,7 @@ use tokio::{
 use tokio_util::either::Either;
 
 use super::{
-    CredentialSource, Probe, Spec, Version,
+    CredentialSource, HttpSpec, Probe, Version,
     body::After,
     exchange::{self, Origin, Received, Route},
     h2,
@@ -296,7 +296,7 @@ pub(super) async fn connect(
 
 /// Starts the HTTP version that is configured, or that the target has chosen.
 pub(super) async fn speak(
-    spec: &Spec,
+    spec: &HttpSpec,
     stream: Stream,
     trace: &mut Trace,
 ) -> Result<HttpConnection, Fault> {

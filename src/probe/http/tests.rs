@@ -10,7 +10,7 @@ use super::*;
 use crate::{
     model::{Observation, Outcome, Phase},
     probe::{
-        Spec as AnySpec, Target,
+        ProbeSpec as AnySpec, Target,
         testing::{
             self, Deaf, Server, ask, ask_within, closed_port, hold, read_request, say_and_close,
             target, verdict,
@@ -193,7 +193,7 @@ async fn a_detail_says_which_header_was_seen_and_what_was_expected() {
 #[test]
 fn an_expectation_of_a_header_is_one_of_four() {
     let read = |expected: Value| {
-        serde_json::from_value::<Spec>(json!({ "expected_headers": { "X-Role": expected } }))
+        serde_json::from_value::<HttpSpec>(json!({ "expected_headers": { "X-Role": expected } }))
     };
     for wrong in [json!({}), json!({ "equals": "a", "contains": "b" }), json!({ "absent": false })]
     {
@@ -203,7 +203,7 @@ fn an_expectation_of_a_header_is_one_of_four() {
     assert!(read(json!({ "starts": "a" })).is_err());
     assert!(read(json!({ "matches": "(" })).is_err());
     let name = json!({ "expected_headers": { "X Role": "a" } });
-    let error = serde_json::from_value::<Spec>(name).unwrap_err().to_string();
+    let error = serde_json::from_value::<HttpSpec>(name).unwrap_err().to_string();
     assert!(error.starts_with("`X Role` is not a valid header name"), "{error}");
 }
 
@@ -421,7 +421,7 @@ fn contradictions_are_refused() {
 
 #[test]
 fn unknown_fields_are_refused() {
-    let error = serde_json::from_value::<Spec>(json!({ "paht": "/" })).unwrap_err();
+    let error = serde_json::from_value::<HttpSpec>(json!({ "paht": "/" })).unwrap_err();
     assert!(error.to_string().starts_with("unknown field `paht`"), "{error}");
 }
 
@@ -479,7 +479,7 @@ proptest! {
 #[test]
 fn a_plain_request_is_known_beforehand() {
     let address: SocketAddr = "[::1]:80".parse().unwrap();
-    let probe = Probe::prepare(&Spec::default()).unwrap();
+    let probe = Probe::prepare(&HttpSpec::default()).unwrap();
     let mut request = Vec::new();
     let endpoint = testing::endpoint(address);
     let place = Destination { scheme: Scheme::Http, endpoint: &endpoint, ids: None };

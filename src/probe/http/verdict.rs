@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use super::{
-    Probe, Spec, content, exchange::Received, head::is_redirect, json, request, retry_after,
+    HttpSpec, Probe, content, exchange::Received, head::is_redirect, json, request, retry_after,
 };
 use crate::{
     model::{Answer, Phase, Reason, clock},
@@ -84,14 +84,14 @@ impl Probe {
 
 /// Success, or what is wrong with the response. Also records whether the target wants to be left
 /// alone.
-pub(super) fn judge(spec: &Spec, answer: &Received, trace: &mut Trace) -> Result<(), Fault> {
+pub(super) fn judge(spec: &HttpSpec, answer: &Received, trace: &mut Trace) -> Result<(), Fault> {
     let wish = answer.head.retry_after.as_deref();
     trace.ask_again = wish.and_then(|text| retry_after::wait(text, clock::now()));
     judge_answer(spec, answer, &mut trace.buffer)
 }
 
 /// What is wrong with a response that has another status than expected.
-fn unexpected(spec: &Spec, status: u16, body: &[u8]) -> Fault {
+fn unexpected(spec: &HttpSpec, status: u16, body: &[u8]) -> Fault {
     let detail = if spec.form.is_consuls() {
         // The body is added where the whole message is put together.
         name(status)
@@ -106,7 +106,7 @@ fn unexpected(spec: &Spec, status: u16, body: &[u8]) -> Fault {
     }
 }
 
-fn judge_answer(spec: &Spec, answer: &Received, body: &mut Vec<u8>) -> Result<(), Fault> {
+fn judge_answer(spec: &HttpSpec, answer: &Received, body: &mut Vec<u8>) -> Result<(), Fault> {
     let status = answer.head.status;
     if !spec.expected_status.contains(status) {
         // It is only quoted, as far as it can be read.
@@ -132,7 +132,7 @@ fn decompress(answer: &Received, body: &mut Vec<u8>) -> Result<bool, String> {
 }
 
 /// Describes the first expectation that a body does not meet, neither as text nor as it came.
-fn judge_body(spec: &Spec, body: &[u8], is_cut: bool) -> Result<(), String> {
+fn judge_body(spec: &HttpSpec, body: &[u8], is_cut: bool) -> Result<(), String> {
     let text = content::text(body);
     let holds = |test: &dyn Fn(&[u8]) -> bool| test(&text) || (*text != *body && test(body));
     let mismatch = |verb: &str, expected: &str| {

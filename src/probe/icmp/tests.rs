@@ -10,7 +10,7 @@ use super::*;
 use crate::{
     model::Observation,
     probe::{
-        Network, Prober, Spec as AnySpec, Target, egress, parse_url,
+        Network, ProbeSpec as AnySpec, Prober, Target, egress, parse_short,
         testing::{self, PATIENCE, SLACK, ask, target, verdict},
     },
 };
@@ -175,10 +175,10 @@ fn settings_that_cannot_be_are_refused() {
         (json!({ "interval": "2m" }), "`interval` must be at most 1m"),
     ] {
         let spec = AnySpec::Icmp(testing::spec(spec));
-        assert_eq!(crate::probe::Probe::prepare(&spec).unwrap_err().to_string(), text);
+        assert_eq!(crate::probe::Probe::new(&spec).unwrap_err().to_string(), text);
     }
-    let (spec, endpoint) = parse_url("icmp://[::1]").unwrap();
+    let (spec, endpoint) = parse_short("icmp://[::1]").unwrap();
     assert_eq!(target(&spec, endpoint).url(), "[::1]");
-    let error = parse_url("icmp://10.0.0.1:80").unwrap_err().to_string();
+    let error = parse_short("icmp://10.0.0.1:80").unwrap_err().to_string();
     assert_eq!(error, "ICMP has no ports; use for example icmp://10.0.0.1");
 }

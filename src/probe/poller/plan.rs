@@ -16,7 +16,7 @@ impl Target {
     /// How to connect, if probes of this target are plain.
     pub(super) fn connect_plan(&self) -> Option<ConnectPlan> {
         let (close, is_kept) = if let Kind::Http(probe) = &self.probe.0 {
-            let http::Spec { close, keep_alive, .. } = *probe.spec();
+            let http::HttpSpec { close, keep_alive, .. } = *probe.spec();
             // A reset of a kept connection would show up as an error in the target's log.
             let close = if keep_alive { Close::Fin } else { close };
             probe.is_one_shot().then_some((close, keep_alive))

@@ -11,7 +11,7 @@ use super::*;
 use crate::{
     model::Outcome,
     probe::{
-        Endpoint, Held, Prober as _, Spec, egress,
+        Endpoint, Held, ProbeSpec, Prober as _, egress,
         testing::{
             Deaf, PATIENCE, Server, ask, closed_port, endpoint, landed, read_request, spec, target,
             target_dialing, turn, verdict,
@@ -38,11 +38,11 @@ impl Ticket for Rc<Target> {
 }
 
 fn http(json: serde_json::Value, endpoint: Endpoint) -> Target {
-    target(&Spec::Http(spec(json)), endpoint)
+    target(&ProbeSpec::Http(spec(json)), endpoint)
 }
 
 fn tcp(endpoint: Endpoint) -> Target {
-    target(&Spec::Tcp(spec(json!({}))), endpoint)
+    target(&ProbeSpec::Tcp(spec(json!({}))), endpoint)
 }
 
 fn plain<T: Ticket>() -> Poller<T> {
@@ -69,7 +69,7 @@ async fn each_of_many_has_its_own_result() {
         ("deaf", tcp(endpoint(deaf.address))),
         ("open", tcp(well.endpoint())),
         ("closed", tcp(endpoint(closed_port()))),
-        ("call", target(&Spec::Grpc(spec(json!({ "keep_alive": false }))), sick.endpoint())),
+        ("call", target(&ProbeSpec::Grpc(spec(json!({ "keep_alive": false }))), sick.endpoint())),
     ] {
         let timeout =
             if matches!(name, "silent" | "deaf") { Duration::from_millis(50) } else { PATIENCE };
@@ -222,12 +222,12 @@ async fn what_is_not_plain_is_given_back() {
         http(json!({ "keep_alive": true, "version": "auto" }), numbered()),
         http(json!({ "version": "2" }), numbered()),
         http(json!({ "follow_redirects": 1, "keep_alive": true }), numbered()),
-        target(&Spec::Tcp(spec(json!({ "tls": {} }))), numbered()),
-        target(&Spec::Tcp(spec(json!({ "send": "PING" }))), numbered()),
-        target(&Spec::Tcp(spec(json!({ "expect": "220" }))), numbered()),
-        target(&Spec::Grpc(spec(json!({}))), numbered()),
-        target(&Spec::Grpc(spec(json!({ "keep_alive": false, "tls": {} }))), numbered()),
-        target(&Spec::Grpc(spec(json!({ "keep_alive": false }))), named()),
+        target(&ProbeSpec::Tcp(spec(json!({ "tls": {} }))), numbered()),
+        target(&ProbeSpec::Tcp(spec(json!({ "send": "PING" }))), numbered()),
+        target(&ProbeSpec::Tcp(spec(json!({ "expect": "220" }))), numbered()),
+        target(&ProbeSpec::Grpc(spec(json!({}))), numbered()),
+        target(&ProbeSpec::Grpc(spec(json!({ "keep_alive": false, "tls": {} }))), numbered()),
+        target(&ProbeSpec::Grpc(spec(json!({ "keep_alive": false }))), named()),
     ] {
         assert!(plain.start(Named("other", target), PATIENCE).is_err());
     }
@@ -242,7 +242,7 @@ async fn what_cannot_begin_has_ended_at_once() {
     let mut plain = plain();
     let metadata = Endpoint::new("169.254.169.254".parse().unwrap(), 80);
     assert!(plain.start(Named("denied", http(json!({}), metadata)), PATIENCE).is_ok());
-    let asked = Spec::Tcp(spec(json!({})));
+    let asked = ProbeSpec::Tcp(spec(json!({})));
     let dial = json!({ "source_address": "192.0.2.1" });
     let bound = target_dialing(&asked, endpoint(closed_port()), dial);
     assert!(plain.start(Named("bound", bound), PATIENCE).is_ok());

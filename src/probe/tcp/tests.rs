@@ -9,7 +9,7 @@ use super::*;
 use crate::{
     model::Observation,
     probe::{
-        Spec as AnySpec, Target,
+        ProbeSpec as AnySpec, Target,
         testing::{
             self, Deaf, Server, ask, ask_within, closed_port, hold, say_and_close, target, verdict,
         },

@@ -22,7 +22,7 @@ use super::{
 use crate::{
     model::{Observation, clock::Timestamp},
     probe::{
-        Endpoint, Probe, Spec as AnySpec, Target,
+        Endpoint, Probe, ProbeSpec as AnySpec, Target,
         testing::{self, Server, ask, ask_within, hold, say_and_close, target, verdict},
     },
 };
@@ -249,10 +249,10 @@ fn files_that_hold_no_authority_are_refused() {
 fn a_changed_file_makes_a_different_probe() {
     let authority = Authority::new("ours");
     let spec = AnySpec::Tcp(testing::spec(json!({ "tls": authority.trust(&json!({})) })));
-    let before = Probe::prepare(&spec).unwrap();
-    assert_eq!(before, Probe::prepare(&spec).unwrap());
+    let before = Probe::new(&spec).unwrap();
+    assert_eq!(before, Probe::new(&spec).unwrap());
     std::fs::write(authority.file.path(), Authority::new("new").issuer.pem()).unwrap();
-    assert_ne!(before, Probe::prepare(&spec).unwrap());
+    assert_ne!(before, Probe::new(&spec).unwrap());
 }
 
 #[test]

@@ -15,7 +15,7 @@ use crate::{
         Extra, Status,
         clock::{self, Timestamp},
     },
-    probe::Protocol,
+    probe::ProbeType,
 };
 
 use super::{catalogue, process, registry::Registry, self_health::SelfHealthMetrics, text::Writer};
@@ -78,7 +78,7 @@ pub struct Daemon {
     /// Idle connections held as tripwires.
     pub tripwires: IntGauge,
     tripwire_cuts: IntCounterVec,
-    in_flight: [IntGauge; Protocol::COUNT],
+    in_flight: [IntGauge; ProbeType::COUNT],
     transitions: IntCounterVec,
     /// Checks waiting for their next run.
     pub queue_length: IntGauge,
@@ -152,10 +152,11 @@ impl Daemon {
         let skipped = r.counters(&catalogue::SCHEDULER_SKIPPED);
         let extra = r.counters(&catalogue::EXTRA_PROBES);
         let flying = r.gauges(&catalogue::PROBES_IN_FLIGHT);
-        let in_flight =
-            std::array::from_fn(|index| flying.with_label_values(&[Protocol::ALL[index].as_str()]));
+        let in_flight = std::array::from_fn(|index| {
+            flying.with_label_values(&[ProbeType::ALL[index].as_str()])
+        });
         // The array needs a gauge for every protocol, but those without probes export none.
-        for pushed in Protocol::ALL.iter().filter(|protocol| !protocol.is_probed()) {
+        for pushed in ProbeType::ALL.iter().filter(|protocol| !protocol.is_probed()) {
             flying.remove_label_values(&[pushed.as_str()]).expect("every protocol has a series");
         }
         let limit = r.gauges(&catalogue::PROBES_IN_FLIGHT_LIMIT);
@@ -275,7 +276,7 @@ impl Daemon {
     }
 
     /// The number of probes in flight for a protocol.
-    pub fn in_flight(&self, protocol: Protocol) -> &IntGauge {
+    pub(crate) fn probes_in_flight(&self, protocol: ProbeType) -> &IntGauge {
         &self.in_flight[protocol.index()]
     }
 

@@ -40,8 +40,8 @@ impl TryFrom<String> for Anchor {
     type Error = AnchorError;
 
     fn try_from(url: String) -> Result<Self, AnchorError> {
-        let (spec, endpoint) = probe::parse_url(&url)?;
-        let probe = Probe::prepare(&spec).map_err(AnchorError::Prepare)?;
+        let (spec, endpoint) = probe::parse_short(&url)?;
+        let probe = Probe::new(&spec).map_err(AnchorError::Prepare)?;
         Ok(Self { probe: Arc::new(probe), endpoint })
     }
 }

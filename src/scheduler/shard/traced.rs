@@ -43,7 +43,7 @@ pub(super) fn catch_failure(tracer: &Tracer, check: &Check, observation: &mut Ob
 
 /// The output of a failure gets the trace id, and with it the log, the events and `explain`.
 fn record(tracer: &Tracer, ids: Ids, check: &Check, observation: &mut Observation) {
-    let (protocol, took) = (check.target.protocol(), observation.duration);
+    let (protocol, took) = (check.target.probe_type(), observation.duration);
     let reason = observation.outcome.reason();
     let mut attributes = vec![
         KeyValue::new("rollcall.service", check.service.to_string()),

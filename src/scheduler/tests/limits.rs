@@ -19,7 +19,7 @@ async fn no_more_probes_are_under_way_than_allowed() {
     rig.check_table.replace((1..=30).map(|port| registration(port, schedule(TEN)))).await;
     for _ in 0..300 {
         sleep(Duration::from_millis(100)).await;
-        assert!(rig.metrics.in_flight(crate::probe::Protocol::Tcp).get() <= 10);
+        assert!(rig.metrics.probes_in_flight(crate::probe::ProbeType::Tcp).get() <= 10);
     }
     assert!(rig.metrics.skipped(Skip::Saturated) > 20);
 }
@@ -53,7 +53,7 @@ async fn no_more_probes_are_under_way_to_a_host_than_allowed() {
     let crowd = (1..=30).map(|port| registration(port, schedule(TEN)));
     rig.check_table.replace(crowd.chain([elsewhere(99)])).await;
     sleep(TEN * 3).await;
-    assert!(rig.metrics.in_flight(crate::probe::Protocol::Tcp).get() <= 5);
+    assert!(rig.metrics.probes_in_flight(crate::probe::ProbeType::Tcp).get() <= 5);
     assert!(rig.metrics.skipped(Skip::Destination) > 20);
     assert_eq!(rig.starts(99).len(), 3, "another host is not held up");
 }
@@ -63,18 +63,18 @@ async fn no_more_probes_are_under_way_to_a_host_than_allowed() {
 async fn checks_of_one_url_ask_one_host() {
     let settings = Settings { max_per_host: 4, ..SETTINGS };
     let rig = Rig::new(settings, |_, _| Act::Finds(TEN * 9 / 10, Outcome::Success));
-    let url = crate::probe::http::Spec {
+    let url = crate::probe::http::HttpSpec {
         url: Some("http://proxy:8080/".parse().unwrap()),
         ..Default::default()
     };
-    let mut crowd = asked_by(&Spec::Http(url));
+    let mut crowd = asked_by(&ProbeSpec::Http(url));
     for registration in &mut crowd {
         let port = registration.instance.endpoint.port;
         registration.instance.endpoint.host = format!("10.0.0.{port}").parse().unwrap();
     }
     rig.check_table.replace(crowd).await;
     sleep(TEN * 3).await;
-    assert!(rig.metrics.in_flight(crate::probe::Protocol::Http).get() <= 4);
+    assert!(rig.metrics.probes_in_flight(crate::probe::ProbeType::Http).get() <= 4);
     assert!(rig.metrics.skipped(Skip::Destination) > 20);
 }
 
@@ -86,12 +86,12 @@ async fn programs_ask_no_host() {
     rig.check_table.replace(asked_by(&program.into())).await;
     sleep(TEN * 3).await;
     assert_eq!(rig.metrics.skipped(Skip::Destination), 0);
-    assert!(rig.metrics.in_flight(crate::probe::Protocol::Exec).get() > 4);
+    assert!(rig.metrics.probes_in_flight(crate::probe::ProbeType::Exec).get() > 4);
 }
 
 /// Thirty registrations at one host that are asked like this.
-fn asked_by(spec: &Spec) -> Vec<Registration> {
-    let probe = Arc::new(Probe::prepare(spec).unwrap());
+fn asked_by(spec: &ProbeSpec) -> Vec<Registration> {
+    let probe = Arc::new(Probe::new(spec).unwrap());
     let with_probe = |port| {
         let mut registration = registration(port, schedule(TEN));
         let old = &registration.checks[0].definition;

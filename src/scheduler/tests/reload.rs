@@ -51,7 +51,7 @@ async fn a_check_that_asks_something_else_keeps_its_status_and_no_answer() {
     let mut other = registration(1, schedule(TEN));
     let spec = serde_json::from_value(serde_json::json!({ "expect": "220" })).unwrap();
     Arc::get_mut(&mut other.checks[0].definition).unwrap().probe =
-        Arc::new(Probe::prepare(&Spec::Tcp(spec)).unwrap());
+        Arc::new(Probe::new(&ProbeSpec::Tcp(spec)).unwrap());
     rig.check_table.replace(vec![other]).await;
     sleep(SETTINGS.tick * 2).await;
     assert_eq!((stats().status, stats().last_outcome), (crate::model::Status::Passing, None));

@@ -45,7 +45,7 @@ async fn a_program_never_runs_twice_at_once() {
     let mut program = patient(TEN * 3);
     let spec: exec::Spec = serde_json::from_str(r#"{"args": ["/bin/true"]}"#).unwrap();
     Arc::get_mut(&mut program.checks[0].definition).unwrap().probe =
-        Arc::new(Probe::prepare(&Spec::Exec(spec)).unwrap());
+        Arc::new(Probe::new(&ProbeSpec::Exec(spec)).unwrap());
     assert_eq!(silence(program).await, (vec![5000, 5000], 15_000));
 }
 
@@ -71,5 +71,5 @@ async fn the_timeout_of_a_probe_that_an_answer_has_overtaken_does_not_count() {
     sleep(TEN * 30).await;
     assert_eq!(rig.check_table.checks()[0].slot.read().failures, 1);
     assert_eq!(rig.metrics.extra(Extra::Confirm).get(), 2);
-    assert_eq!(rig.metrics.in_flight(crate::probe::Protocol::Tcp).get(), 0);
+    assert_eq!(rig.metrics.probes_in_flight(crate::probe::ProbeType::Tcp).get(), 0);
 }

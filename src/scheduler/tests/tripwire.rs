@@ -15,16 +15,16 @@ fn watched(interval: Duration) -> Schedule {
 }
 
 /// A check of this kind.
-fn checking(spec: &Spec, port: u16, schedule: Schedule) -> Registration {
+fn checking(spec: &ProbeSpec, port: u16, schedule: Schedule) -> Registration {
     let mut registration = super::registration(port, schedule);
     let definition = Arc::get_mut(&mut registration.checks[0].definition).unwrap();
-    definition.probe = Arc::new(Probe::prepare(spec).unwrap());
+    definition.probe = Arc::new(Probe::new(spec).unwrap());
     registration
 }
 
 /// An HTTP check.
 fn registration(port: u16, schedule: Schedule) -> Registration {
-    checking(&Spec::Http(http::Spec::default()), port, schedule)
+    checking(&ProbeSpec::Http(http::HttpSpec::default()), port, schedule)
 }
 
 /// A TCP check that asks for a tripwire.
@@ -169,8 +169,7 @@ async fn nothing_is_held_where_one_failure_decides_or_where_it_is_not_wanted() {
 #[tokio::test(start_paused = true)]
 async fn no_more_are_held_than_allowed_and_what_is_gone_makes_room() {
     let rig = Rig::new(Settings { max_tripwires: 3, ..SETTINGS }, |_, _| OK);
-    let all =
-        |ports: std::ops::RangeInclusive<u16>| ports.map(|port| registration(port, watched(TEN)));
+    let all = |ports: RangeInclusive<u16>| ports.map(|port| registration(port, watched(TEN)));
     rig.check_table.replace(all(1..=9)).await;
     sleep(TEN * 10).await;
     assert_eq!(rig.prober.held.load(Relaxed), 3);
@@ -195,9 +194,12 @@ async fn answers_lost_now_and_then_do_not_end_a_tripwire_that_was_asked_for() {
 
 #[tokio::test(start_paused = true)]
 async fn by_default_no_connection_is_silent_and_no_request_with_side_effects_is_added() {
-    let post = http::Spec { method: "POST".parse().unwrap(), ..http::Spec::default() };
-    let specs =
-        [Spec::Tcp(tcp::Spec::default()), Spec::H2ping(h2ping::Spec::default()), Spec::Http(post)];
+    let post = http::HttpSpec { method: "POST".parse().unwrap(), ..http::HttpSpec::default() };
+    let specs = [
+        ProbeSpec::Tcp(tcp::Spec::default()),
+        ProbeSpec::H2ping(h2ping::Spec::default()),
+        ProbeSpec::Http(post),
+    ];
     for spec in specs {
         let rig = Rig::new(SETTINGS, |_, _| OK);
         let pace = Pace { tripwire: Tripwire::On, ..Pace::default() };

@@ -19,7 +19,7 @@ use crate::{
         cluster::SharedCheck,
     },
     sink::{
-        Alerting,
+        AlertingConfig,
         observed::{Condition, Evidence, Snapshot},
     },
 };
@@ -182,7 +182,7 @@ impl<'a> Tally<'a> {
 }
 
 impl Rules {
-    pub(crate) fn new(config: &Alerting, place: Place<'_>) -> Self {
+    pub(crate) fn new(config: &AlertingConfig, place: Place<'_>) -> Self {
         let mut labels = BTreeMap::from([("job".to_owned(), "rollcall".to_owned())]);
         labels.extend(config.labels.clone());
         let own = labels.remove(DAEMON);
@@ -222,7 +222,7 @@ impl Rules {
         let mut tallies = BTreeMap::<_, Tally<'_>>::new();
         let checks = instances.iter().flat_map(|instance| &instance.checks);
         for check in checks.filter(|check| check.service.as_str() != self.exempt) {
-            let key = (&check.definition.id, check.definition.probe.protocol().as_str());
+            let key = (&check.definition.id, check.definition.probe.probe_type().as_str());
             let condition = if !failing.is_empty() && failing.contains(&check.key()) {
                 Condition { status: Status::Critical, evidence: Evidence::Current }
             } else {
@@ -343,7 +343,7 @@ impl Rules {
         set("service_name", check.service.as_str());
         set("check", check.definition.id.as_str());
         if name != CERTIFICATE {
-            set("protocol", check.definition.probe.protocol().as_str());
+            set("protocol", check.definition.probe.probe_type().as_str());
         }
         if let Some(namespace) = meta(discovered::NAMESPACE) {
             set(discovered::NAMESPACE, namespace);
@@ -364,7 +364,7 @@ impl Rules {
             "Target {} of service {} is failing its {} check {}.",
             check.instance,
             check.service,
-            check.definition.probe.protocol().as_str(),
+            check.definition.probe.probe_type().as_str(),
             check.definition.id,
         );
         let mut alert = self.alert(TARGET_DOWN, check, now);
@@ -379,7 +379,7 @@ impl Rules {
     fn check_down(&self, check: &Check, down: usize, total: usize, now: Timestamp) -> Alert {
         let description = format!(
             "{down} of {total} targets of {} check {} of service {} are critical, such as {}.",
-            check.definition.probe.protocol().as_str(),
+            check.definition.probe.probe_type().as_str(),
             check.definition.id,
             check.service,
             check.instance,
@@ -395,7 +395,7 @@ impl Rules {
     fn check_unknown(&self, check: &Check, count: usize, now: Timestamp) -> Alert {
         let description = format!(
             "The {} check {} of service {} has no recent result for {count} of its targets, such as {}.",
-            check.definition.probe.protocol().as_str(),
+            check.definition.probe.probe_type().as_str(),
             check.definition.id,
             check.service,
             check.instance,
@@ -436,7 +436,7 @@ impl Rules {
             ("runbook_url", Some(format!("{}/{name}.md", self.runbook_base))),
             (
                 "address",
-                check.definition.probe.protocol().uses_network().then(|| address.to_string()),
+                check.definition.probe.probe_type().uses_network().then(|| address.to_string()),
             ),
             ("reason", reason.map(|reason| reason.as_str().to_owned())),
             ("detail", stats.detail.map(String::from)),

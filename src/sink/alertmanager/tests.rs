@@ -14,7 +14,7 @@ use crate::{
         cluster::{ClusterChecks as _, SharedCheck},
     },
     sink::{
-        Alerting,
+        AlertingConfig,
         delivery::Notification as _,
         testing::{Catalog, FAILS, World},
     },
@@ -50,7 +50,7 @@ impl Rig {
 
     fn of(folder: &Path, world: World) -> Self {
         let alerter = Alerter {
-            rules: Rules::new(&Alerting::default(), ALONE),
+            rules: Rules::new(&AlertingConfig::default(), ALONE),
             observed: Arc::clone(&world.observed),
             resend_interval: Duration::from_secs(60),
             folder: folder.to_owned(),
@@ -166,7 +166,7 @@ async fn a_restart_resolves_what_is_over_and_only_that() {
 fn an_alert_has_the_labels_of_the_rule_and_the_evidence() {
     let rig = Rig::new("".as_ref(), &["a"]);
     rig.observe("a", FAILS);
-    let mut config = Alerting::default();
+    let mut config = AlertingConfig::default();
     config.labels.insert("site".into(), "ams".into());
     config.external_url = Some("https://example.org/rollcall/".into());
     let instances = rig.instances();
@@ -209,7 +209,7 @@ fn the_end_of_an_alert_is_repeated_for_a_quarter_of_an_hour() {
     let rig = Rig::new("".as_ref(), &["a"]);
     rig.observe("a", FAILS);
     let (at, service) = (clock::Timestamp::from_seconds, "web.shop".parse().unwrap());
-    let rules = Rules::new(&Alerting::default(), ALONE);
+    let rules = Rules::new(&AlertingConfig::default(), ALONE);
     let mut ledger = Ledger::default();
     let down = evaluate(&rules, &rig.instances(), &[], at(0));
     ledger.update(&service, down, true, at(0));
@@ -229,7 +229,7 @@ fn the_end_of_an_alert_is_sent_once_if_another_agent_may_have_its_target() {
     rig.world.observed.check_table.put(pod, crate::monitor::checks::Source::Config);
     rig.observe("a", FAILS);
     let (at, service) = (clock::Timestamp::from_seconds, "web.shop".parse().unwrap());
-    let rules = Rules::new(&Alerting::default(), Place { sees_all: false, ..ALONE });
+    let rules = Rules::new(&AlertingConfig::default(), Place { sees_all: false, ..ALONE });
     let mut ledger = Ledger::default();
     let down = evaluate(&rules, &rig.instances(), &[], at(0));
     ledger.update(&service, down, true, at(0));
@@ -290,8 +290,10 @@ fn a_former_owner_ends_its_alert_when_a_current_catalog_shows_the_recovery() {
     let rig = Rig::new("".as_ref(), &["a"]);
     let check = rig.world.check("a");
     check.slot.agree(Status::Critical);
-    let (rules, mut ledger) =
-        (Rules::new(&Alerting::default(), Place { sees_all: false, ..ALONE }), Ledger::default());
+    let (rules, mut ledger) = (
+        Rules::new(&AlertingConfig::default(), Place { sees_all: false, ..ALONE }),
+        Ledger::default(),
+    );
     let mut step = |second, here: &[InstanceView], status, is_stale| {
         let now = clock::Timestamp::from_seconds(second);
         let shared = Catalog::of(&[("a", status)]).of_service(&check.service);
@@ -315,8 +317,10 @@ async fn a_restarted_owner_ends_its_alert_only_when_a_current_catalog_shows_the_
     let rig = Rig::new(folder.path(), &["a"]);
     let check = rig.world.check("a");
     check.slot.agree(Status::Critical);
-    let (rules, mut ledger) =
-        (Rules::new(&Alerting::default(), Place { sees_all: false, ..ALONE }), Ledger::default());
+    let (rules, mut ledger) = (
+        Rules::new(&AlertingConfig::default(), Place { sees_all: false, ..ALONE }),
+        Ledger::default(),
+    );
     let findings = evaluate(&rules, &rig.instances(), &[], clock::now());
     assert_eq!(ledger.update(&check.service, findings, true, clock::now()).len(), 1);
     std::fs::write(folder.path().join(FILE), ledger.to_json()).unwrap();
@@ -376,7 +380,8 @@ async fn in_a_cluster_an_own_instance_counts_as_one_of_all() {
     let folder = tempfile::tempdir().unwrap();
     let catalog = Catalog::of(&[("n2/a", Status::Passing), ("n3/a", Status::Unknown)]);
     let mut rig = Rig::of(folder.path(), World::new(&["a"], Some(&catalog)));
-    rig.alerter.rules = Rules::new(&Alerting::default(), Place { is_in_cluster: true, ..ALONE });
+    rig.alerter.rules =
+        Rules::new(&AlertingConfig::default(), Place { is_in_cluster: true, ..ALONE });
     rig.observe("a", FAILS);
     rig.run(async {
         assert_eq!(rig.sent_within(2_000).await, "+a");
@@ -394,7 +399,7 @@ async fn an_alert_keeps_its_labels_when_the_daemon_is_renamed() {
     let (rig, service) = (Rig::new(folder.path(), &["a"]), "web.shop".parse().unwrap());
     rig.observe("a", FAILS);
     for node_name in ["n1", "n2"] {
-        let rules = Rules::new(&Alerting::default(), Place { node_name, ..ALONE });
+        let rules = Rules::new(&AlertingConfig::default(), Place { node_name, ..ALONE });
         let mut ledger = Ledger::load(&folder.path().join(FILE)).await;
         let findings = evaluate(&rules, &rig.instances(), &[], clock::now());
         assert!(findings.firing.iter().all(|alert| alert.daemon.as_deref() == Some(node_name)));
@@ -430,8 +435,10 @@ async fn only_an_alert_that_fires_by_the_receivers_clock_counts_as_delivered() {
     let Rig { alerter, world, .. } = Rig::new(folder.path(), &["a", "b"]);
     world.observe("a", FAILS);
     world.observe("b", FAILS);
-    let client =
-        Client::for_notifications(Alerting::default().destination(&url).unwrap(), &world.metrics);
+    let client = Client::for_notifications(
+        AlertingConfig::default().destination(&url).unwrap(),
+        &world.metrics,
+    );
     let test = async {
         use prometheus::core::Collector as _;
         let count = || world.metrics.alert_delivered.collect()[0].get_metric().len();

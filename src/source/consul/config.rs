@@ -8,8 +8,9 @@ use url::form_urlencoded;
 
 use crate::{
     definition::external::EXTERNAL_NODE,
+    model::section::{Flaw, Section, flaws},
     outbound::http::Destination,
-    probe::{http::Auth, tls},
+    probe::{http::AuthSpec, tls},
 };
 
 /// A Consul whose external nodes are probed. See [Beside Consul](consul.md#beside-consul).
@@ -52,7 +53,8 @@ impl Config {
         if self.url.contains('?') {
             return Err("`url` must have no query; a token belongs in `token_file`".into());
         }
-        let auth = |file: &PathBuf| Auth { bearer_file: Some(file.clone()), ..Auth::default() };
+        let auth =
+            |file: &PathBuf| AuthSpec { bearer_file: Some(file.clone()), ..AuthSpec::default() };
         Destination::new(&self.url, self.token_file.as_ref().map(auth).as_ref(), &self.tls)
     }
 
@@ -69,5 +71,14 @@ impl Config {
 
     fn pairs(&self) -> impl Iterator<Item = String> {
         self.node_meta.iter().map(|(key, value)| format!("{key}:{value}"))
+    }
+}
+
+impl Section for Config {
+    fn problems(&self) -> Vec<Flaw> {
+        flaws([self
+            .destination()
+            .err()
+            .map(|why| Flaw::error("", format!("cannot follow Consul: {why}")))])
     }
 }

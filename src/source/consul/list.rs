@@ -23,7 +23,7 @@ use crate::{
     judge::{Thresholds, Verdict},
     model::{CheckKey, InstanceId, Pace, Schedule, clock::Timestamp},
     monitor::checks::{CheckSpec, Definition, Instance, Registration, discovered},
-    probe::{Endpoint, Host, egress::Origin, parse_url},
+    probe::{Endpoint, Host, egress::Origin, parse_short},
     source::Discovered,
 };
 
@@ -252,7 +252,7 @@ fn ping(address: &str) -> Result<CheckSpec, String> {
     let invalid = |error: &dyn std::error::Error| format!("cannot ping {address:?}: {error}");
     let host = address.parse::<Host>().map_err(|error| invalid(&error))?;
     // Only the probe is taken from the URL, in which an IPv6 address would need brackets.
-    let (spec, _) = parse_url("icmp://localhost").map_err(|error| invalid(&error))?;
+    let (spec, _) = parse_short("icmp://localhost").map_err(|error| invalid(&error))?;
     let two = NonZeroU32::MIN.saturating_add(1);
     let definition = Definition {
         id: NODE_CHECK.parse().expect("a word is an id"),

@@ -5,7 +5,13 @@ use std::num::NonZeroU8;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use crate::{model::duration::Period, source::SourceId};
+use crate::{
+    model::{
+        duration::Period,
+        section::{Flaw, Section, flaws},
+    },
+    source::SourceId,
+};
 
 pub(super) const PODS: SourceId = SourceId("kubernetes-pods");
 pub(super) const SERVICES: SourceId = SourceId("kubernetes-services");
@@ -101,5 +107,13 @@ impl Config {
     pub(super) fn selects(&self, namespace: &str) -> bool {
         let has = |list: &[String]| list.iter().any(|name| name == namespace);
         (self.namespaces.is_empty() || has(&self.namespaces)) && !has(&self.exclude_namespaces)
+    }
+}
+
+impl Section for Config {
+    fn problems(&self) -> Vec<Flaw> {
+        let flaw = Flaw::error("enabled", "this build of rollcall does not include Kubernetes")
+            .help("build it with the feature `kubernetes`, which is on by default");
+        flaws([(self.enabled && !cfg!(feature = "kubernetes")).then_some(flaw)])
     }
 }

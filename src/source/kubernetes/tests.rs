@@ -41,7 +41,7 @@ fn checks(instance: Option<&Discovered>) -> Vec<String> {
         format!(
             "{} {} {} {}/{} {}/{}",
             definition.id,
-            definition.probe.protocol().as_str(),
+            definition.probe.probe_type().as_str(),
             check.endpoint.as_ref().unwrap(),
             Period::from(definition.schedule.interval),
             Period::from(definition.schedule.timeout),
@@ -53,9 +53,9 @@ fn checks(instance: Option<&Discovered>) -> Vec<String> {
 }
 
 /// The HTTP settings of an instance's check.
-fn http(instance: Option<&Discovered>, index: usize) -> crate::probe::http::Spec {
-    let spec = instance.unwrap().registration.checks[index].definition.probe.spec();
-    let crate::probe::Spec::Http(spec) = spec else { panic!("{spec:?}") };
+fn http(instance: Option<&Discovered>, index: usize) -> crate::probe::http::HttpSpec {
+    let spec = instance.unwrap().registration.checks[index].definition.probe.to_spec();
+    let crate::probe::ProbeSpec::Http(spec) = spec else { panic!("{spec:?}") };
     spec
 }
 

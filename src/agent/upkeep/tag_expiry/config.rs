@@ -5,7 +5,10 @@ use std::{num::NonZeroUsize, time::Duration};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use crate::model::duration::Period;
+use crate::model::{
+    duration::Period,
+    section::{Flaw, Section},
+};
 
 /// Tags and metadata whose names begin so tell the daemon something, and never expire.
 const RESERVED: &str = "rollcall_";
@@ -104,5 +107,20 @@ impl Tier {
         let seconds =
             healthy.as_secs_f64() + (failing.as_secs_f64() - healthy.as_secs_f64()) * failure_rate;
         Duration::try_from_secs_f64(seconds).unwrap_or(healthy.max(failing))
+    }
+}
+
+impl Section for Config {
+    fn problems(&self) -> Vec<Flaw> {
+        let intervals = Duration::from_millis(100)..=Duration::from_secs(3600);
+        let interval = Flaw::error("interval", "`interval` must be between 100ms and 1h");
+        let zero = "a time to live must not be zero; what is to be kept belongs in `core`";
+        let has_zero =
+            |tier: &Tier| tier.failing_ttl.iter().chain([&tier.ttl]).any(|ttl| ttl.get().is_zero());
+        let tiers = self
+            .tiers()
+            .filter(|(_, tier)| has_zero(tier))
+            .map(|(name, _)| Flaw::error(name, zero));
+        tiers.chain((!intervals.contains(&self.interval.get())).then_some(interval)).collect()
     }
 }

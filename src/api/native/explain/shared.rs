@@ -75,7 +75,7 @@ fn explain(view: &DaemonView, instance: &Instance, check: &CheckSpec) -> Option<
         service: instance.service.to_string(),
         instance: instance.id.to_string(),
         check: definition.id.to_string(),
-        protocol: definition.probe.protocol().to_string(),
+        protocol: definition.probe.probe_type().to_string(),
         target: Target::new(std::sync::Arc::clone(&definition.probe), endpoint).url(),
         interval_seconds: definition.schedule.interval.as_secs_f64(),
         timeout_seconds: definition.schedule.timeout.as_secs_f64(),

@@ -3,7 +3,7 @@
 use std::num::NonZeroU32;
 
 use super::*;
-use crate::daemon::config::{Loaded, Overrides, diagnostic::Severity, load};
+use crate::daemon::config::{Accepted, Inputs, diagnostic::Severity};
 
 const MEANS: Means =
     Means { files: 20_000, ports: 28_232.0, reuse: Reuse::Loopback, tracked: None };
@@ -19,7 +19,7 @@ fn budget(instances: u32, checks: &str, means: &Means) -> Budget {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("rollcall.yaml");
     fs::write(&path, text).unwrap();
-    let Loaded { config, .. } = load(Some(&path), &Overrides::default()).unwrap();
+    let Accepted { config, .. } = Inputs { path: Some(path), ..Inputs::default() }.load().unwrap();
     Budget::of(&config.registrations, &scheduler::Config::default(), means)
 }
 

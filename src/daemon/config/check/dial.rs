@@ -4,7 +4,7 @@ use super::head;
 use crate::{
     daemon::config::{diagnostic::Problem, read::Reader, tree::Node},
     probe::{
-        Protocol,
+        ProbeType,
         dial::{Addresses, Family, Require, Spec},
     },
 };
@@ -15,7 +15,7 @@ pub(super) fn validate(
     reader: &mut Reader<'_>,
     node: &Node,
     dial: Option<&Spec>,
-    protocol: Protocol,
+    protocol: ProbeType,
 ) -> Option<()> {
     let (Some(dial), Some(written)) = (dial, node.get("dial")) else { return Some(()) };
     let Err((rule, label)) = judge(dial, protocol) else { return Some(()) };
@@ -24,7 +24,7 @@ pub(super) fn validate(
     None
 }
 
-fn judge(dial: &Spec, protocol: Protocol) -> Result<(), (&'static str, &'static str)> {
+fn judge(dial: &Spec, protocol: ProbeType) -> Result<(), (&'static str, &'static str)> {
     if !protocol.uses_network() {
         return Err((
             "`dial` only applies to checks that use the network",

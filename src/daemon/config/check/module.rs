@@ -1,13 +1,13 @@
 //! Checks that name a module of `blackbox_exporter` instead of a protocol.
 
-use super::{Check, DEFAULT_INTERVAL, Written};
+use super::{CheckEntry, DEFAULT_INTERVAL, Written};
 use crate::{
     daemon::config::{diagnostic::Problem, read::Reader, tree::Node},
     model::duration::Period,
-    probe::{Endpoint, Probe, Protocol, blackbox::Modules},
+    probe::{Endpoint, Probe, ProbeType, blackbox::Modules},
 };
 
-impl Check {
+impl CheckEntry {
     /// Takes what the module of a check decides: it has no tripwire, and the module's timeout unless
     /// it sets one itself. Call it before the defaults are applied.
     pub(super) fn with_module(mut self, defaults: &[&Self], modules: Option<&Modules>) -> Self {
@@ -41,14 +41,14 @@ impl Written<'_> {
 
 /// An error has the key that is to blame.
 fn prepare(
-    check: &Check,
+    check: &CheckEntry,
     node: &Node,
     modules: &Modules,
 ) -> Result<(Probe, Option<Endpoint>), (&'static str, String)> {
     let Some(name) = &check.module else {
         return Err(("target", "`target` needs `module`".to_owned()));
     };
-    let mut others = Protocol::probed().map(Protocol::as_str).chain(["dial", "tripwire"]);
+    let mut others = ProbeType::probed().map(ProbeType::as_str).chain(["dial", "tripwire"]);
     if let Some(key) = others.find(|key| node.get(key).is_some()) {
         return Err((key, format!("`{key}` cannot be combined with `module`")));
     }

@@ -9,7 +9,7 @@ use crate::{
         scalar,
         tree::{Entry, Node, Value},
     },
-    probe::{self, Endpoint, Host, Probe, Protocol, Spec, UrlError},
+    probe::{self, Endpoint, Host, Probe, ProbeSpec, ProbeType, UrlError},
 };
 
 /// The parts of its destination that a check names itself.
@@ -17,7 +17,7 @@ use crate::{
 pub(in crate::daemon::config) struct Target {
     pub host: Option<Host>,
     pub port: Option<u16>,
-    protocol: Protocol,
+    protocol: ProbeType,
 }
 
 impl Target {
@@ -28,7 +28,7 @@ impl Target {
         probe: &Probe,
         short: Option<Endpoint>,
     ) -> Option<Self> {
-        let (Written { check, node }, protocol) = (written, probe.protocol());
+        let (Written { check, node }, protocol) = (written, probe.probe_type());
         let whole = short.or_else(|| probe.url_endpoint().cloned());
         for (key, is_used) in [("address", protocol.uses_network()), ("port", uses_port(protocol))]
         {
@@ -85,7 +85,7 @@ pub(super) fn normalize(check: &mut Node) {
     }
     if check.get("port").is_none()
         && let Some(port) =
-            Protocol::probed().find_map(|one| check.get_mut(one.as_str())?.take("port"))
+            ProbeType::probed().find_map(|one| check.get_mut(one.as_str())?.take("port"))
         && let Value::Map(entries) = &mut check.value
     {
         entries.push(port);
@@ -100,9 +100,9 @@ pub(super) fn normalize(check: &mut Node) {
 pub(super) fn take_short_forms(
     reader: &mut Reader<'_>,
     check: &mut Node,
-) -> Option<(Vec<Spec>, Option<Endpoint>)> {
+) -> Option<(Vec<ProbeSpec>, Option<Endpoint>)> {
     let (mut specs, mut endpoint, mut are_valid) = (Vec::new(), None, true);
-    for protocol in Protocol::probed().filter(|protocol| protocol.uses_network()) {
+    for protocol in ProbeType::probed().filter(|protocol| protocol.uses_network()) {
         let Some(node) = check.get(protocol.as_str()) else { continue };
         let Some(text) = node.as_str() else { continue };
         match short_form(protocol, text) {
@@ -121,7 +121,7 @@ pub(super) fn take_short_forms(
 }
 
 /// Reads a URL whose scheme may be left out.
-fn short_form(protocol: Protocol, text: &str) -> Result<(Spec, Endpoint), String> {
+fn short_form(protocol: ProbeType, text: &str) -> Result<(ProbeSpec, Endpoint), String> {
     let url = match (protocol.as_str(), text.split_once("://")) {
         ("certificate", Some(("https", rest))) => format!("certificate://{rest}"),
         (_, Some(_)) => text.to_owned(),
@@ -132,9 +132,9 @@ fn short_form(protocol: Protocol, text: &str) -> Result<(Spec, Endpoint), String
             format!("{scheme}://{host}")
         }
     };
-    match parse_url(&url) {
-        Ok((spec, _)) if spec.protocol() != protocol => {
-            Err(format!("this URL is for `{}` checks, not for `{protocol}`", spec.protocol()))
+    match parse_short(&url) {
+        Ok((spec, _)) if spec.probe_type() != protocol => {
+            Err(format!("this URL is for `{}` checks, not for `{protocol}`", spec.probe_type()))
         }
         Err(UrlError::Port) => {
             Err(format!("expected a host and a port from 1 to 65535, as in `{protocol}: db:5432`"))
@@ -144,10 +144,11 @@ fn short_form(protocol: Protocol, text: &str) -> Result<(Spec, Endpoint), String
 }
 
 /// Parses a check in short form. The port of a certificate is 443 unless it is given.
-pub(in crate::daemon::config) fn parse_url(url: &str) -> Result<(Spec, Endpoint), UrlError> {
-    match probe::parse_url(url) {
+pub(in crate::daemon::config) fn parse_short(url: &str) -> Result<(ProbeSpec, Endpoint), UrlError> {
+    match probe::parse_short(url) {
         Err(UrlError::Port) if url.starts_with("certificate://") => {
-            probe::parse_url(&format!("{}:443", url.trim_end_matches('/'))).or(Err(UrlError::Port))
+            probe::parse_short(&format!("{}:443", url.trim_end_matches('/')))
+                .or(Err(UrlError::Port))
         }
         parsed => parsed,
     }

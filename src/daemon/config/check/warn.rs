@@ -14,7 +14,7 @@ use crate::{
     },
     judge::Thresholds,
     model::{Schedule, Tripwire},
-    probe::Spec,
+    probe::ProbeSpec,
 };
 
 /// Below this interval, probes cause notable load; a check must confirm that it is intended.
@@ -44,7 +44,7 @@ impl Written<'_> {
 pub(in crate::daemon::config) fn settings(
     reader: &mut Reader<'_>,
     node: &Node,
-    spec: &Spec,
+    spec: &ProbeSpec,
     schedule: &Schedule,
     thresholds: &Thresholds,
 ) {
@@ -68,7 +68,7 @@ fn place(reader: &Reader<'_>, node: &Node, keys: &[&str]) -> Option<Location> {
     Some(reader.place(&span))
 }
 
-fn warn_of_timeout(reader: &mut Reader<'_>, node: &Node, spec: &Spec, schedule: &Schedule) {
+fn warn_of_timeout(reader: &mut Reader<'_>, node: &Node, spec: &ProbeSpec, schedule: &Schedule) {
     let Some(place) = place(reader, node, &["timeout"]) else { return };
     let Schedule { interval, timeout, .. } = *schedule;
     if timeout >= interval {
@@ -99,8 +99,8 @@ fn warn_of_timeout(reader: &mut Reader<'_>, node: &Node, spec: &Spec, schedule: 
     }
 }
 
-fn warn_of_tripwire(reader: &mut Reader<'_>, node: &Node, spec: &Spec, schedule: &Schedule) {
-    let protocol = spec.protocol();
+fn warn_of_tripwire(reader: &mut Reader<'_>, node: &Node, spec: &ProbeSpec, schedule: &Schedule) {
+    let protocol = spec.probe_type();
     if schedule.pace.tripwire == Tripwire::On
         && protocol.is_held_silently()
         && let Some(place) = place(reader, node, &["tripwire"])

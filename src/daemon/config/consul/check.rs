@@ -178,7 +178,7 @@ fn warn_of_interval(reader: &mut Reader<'_>, node: &Node, check: &CheckDefinitio
 fn validate(reader: &mut Reader<'_>, node: &Node, check: &CheckDefinition, check_spec: &CheckSpec) {
     let definition = &check_spec.definition;
     if let Some(endpoint) = &check_spec.endpoint {
-        let place = place(reader, node, definition.probe.protocol().as_str());
+        let place = place(reader, node, definition.probe.probe_type().as_str());
         reader
             .leniently(NEVER_PASSES, |reader| destination::validate(reader, &endpoint.host, place));
     }
@@ -193,5 +193,5 @@ fn validate(reader: &mut Reader<'_>, node: &Node, check: &CheckDefinition, check
         return;
     }
     let (schedule, thresholds) = (&definition.schedule, &definition.thresholds);
-    warn::settings(reader, node, &definition.probe.spec(), schedule, thresholds);
+    warn::settings(reader, node, &definition.probe.to_spec(), schedule, thresholds);
 }

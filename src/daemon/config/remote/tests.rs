@@ -5,7 +5,7 @@ use std::fs;
 use ring::signature::Ed25519KeyPair;
 
 use super::*;
-use crate::daemon::config::Config;
+use crate::daemon::config::Settings;
 
 const LOCAL: &str = "
 remote_config: { url: 'http://127.0.0.1:1/' }
@@ -26,7 +26,7 @@ fn open(text: &str) -> Result<Document, String> {
     Document::open(text.as_bytes(), &[PublicKey::of(&key(2)), PublicKey::of(&key(1))])
 }
 
-fn load(local: &str, remote: &str, is_signed: bool) -> Result<Config, String> {
+fn load(local: &str, remote: &str, is_signed: bool) -> Result<Settings, String> {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("rollcall.yml");
     fs::write(&path, local).unwrap();
@@ -36,7 +36,7 @@ fn load(local: &str, remote: &str, is_signed: bool) -> Result<Config, String> {
     inputs.load().map(|loaded| loaded.config).map_err(|rejected| rejected.to_string())
 }
 
-fn services(config: &Config) -> Vec<&str> {
+fn services(config: &Settings) -> Vec<&str> {
     config.registrations.iter().map(|one| one.instance.service.as_str()).collect()
 }
 

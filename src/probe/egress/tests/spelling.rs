@@ -11,7 +11,7 @@ use super::*;
 use crate::{
     model::Observation,
     probe::{
-        Endpoint, Host, Network, Probe, Prober, Spec, Target, grpc, http, parse_url, tcp,
+        Endpoint, Host, Network, Probe, ProbeSpec, Prober, Target, grpc, http, parse_short, tcp,
         testing::{PATIENCE, Server, dns::Resolver, spec, target, target_dialing, verdict},
     },
 };
@@ -153,15 +153,15 @@ fn not_here() -> Policy {
     Policy::new(&config(&["0.0.0.0/8", "::/128"], &["127.0.0.0/8", "::1"]))
 }
 
-async fn ask(policy: Policy, spec: &Spec, endpoint: Endpoint) -> Observation {
+async fn ask(policy: Policy, spec: &ProbeSpec, endpoint: Endpoint) -> Observation {
     Network::new(policy).probe(&target(spec, endpoint), PATIENCE).await
 }
 
-fn plain() -> [Spec; 3] {
+fn plain() -> [ProbeSpec; 3] {
     [
-        Spec::Http(http::Spec::default()),
-        Spec::Tcp(tcp::Spec::default()),
-        Spec::Grpc(grpc::Spec::default()),
+        ProbeSpec::Http(http::HttpSpec::default()),
+        ProbeSpec::Tcp(tcp::Spec::default()),
+        ProbeSpec::Grpc(grpc::GrpcSpec::default()),
     ]
 }
 
@@ -176,7 +176,7 @@ async fn directly(policy: &Policy, host: &str, port: u16) -> Vec<(String, String
         }
     }
     for scheme in ["http", "https", "tcp", "grpc"] {
-        if let Ok((spec, endpoint)) = parse_url(&format!("{scheme}://{host}:{port}")) {
+        if let Ok((spec, endpoint)) = parse_short(&format!("{scheme}://{host}:{port}")) {
             let seen = ask(policy.clone(), &spec, endpoint).await;
             found.push((verdict(&seen), seen.detail.unwrap_or_default().into()));
         }
@@ -187,7 +187,7 @@ async fn directly(policy: &Policy, host: &str, port: u16) -> Vec<(String, String
 async fn by_redirect(policy: &Policy, location: &str) -> (String, String) {
     let moved = format!("HTTP/1.1 302 Found\r\nLocation: {location}\r\nContent-Length: 0\r\n\r\n");
     let server = Server::answering(moved).await;
-    let following = Spec::Http(spec(json!({ "follow_redirects": 1 })));
+    let following = ProbeSpec::Http(spec(json!({ "follow_redirects": 1 })));
     let seen = ask(policy.clone(), &following, server.endpoint()).await;
     (verdict(&seen), seen.detail.unwrap_or_default().into())
 }
@@ -198,7 +198,8 @@ fn every_spelling_is_read_as_an_address_that_is_denied() {
     let made: Vec<_> = KINDS.into_iter().flat_map(spellings).collect();
     let mut read = 0;
     for host in DENIED.iter().copied().chain(made.iter().map(String::as_str)) {
-        let by_url = parse_url(&format!("http://{host}/")).ok().map(|(_, endpoint)| endpoint.host);
+        let by_url =
+            parse_short(&format!("http://{host}/")).ok().map(|(_, endpoint)| endpoint.host);
         for parsed in host.parse::<Host>().into_iter().chain(by_url) {
             let Host::Ip(ip) = parsed else { panic!("{host} is taken for a name") };
             assert!(Policy::default().validate(ip).is_err(), "{host}");
@@ -319,7 +320,7 @@ async fn checks_of_the_api_are_held_to_their_own_policy() {
     let config: Config = spec(json!({ "api": { "deny": ["127.0.0.0/8"] } }));
     let network = Network::new(Policy::new(&config)).with_api_egress(Policy::for_api(&config));
     let by = |origin| {
-        let probe = Probe::prepare(&plain()[0]).unwrap().wanted_by(origin);
+        let probe = Probe::new(&plain()[0]).unwrap().wanted_by(origin);
         Target::new(Arc::new(probe), server.endpoint())
     };
     let seen = network.probe(&by(Origin::Configuration), PATIENCE).await;
@@ -336,9 +337,9 @@ async fn a_request_that_may_not_be_made_is_not_made() {
     let server = Server::answering("HTTP/1.1 200 OK\r\n\r\n").await;
     let config = Config::default();
     let network = Network::new(Policy::new(&config)).with_api_egress(Policy::for_api(&config));
-    let http = http::Spec { method: "POST".parse().unwrap(), ..Default::default() };
+    let http = http::HttpSpec { method: "POST".parse().unwrap(), ..Default::default() };
     let by = |origin| {
-        let probe = Probe::prepare(&Spec::Http(http.clone())).unwrap().wanted_by(origin);
+        let probe = Probe::new(&ProbeSpec::Http(http.clone())).unwrap().wanted_by(origin);
         Target::new(Arc::new(probe), server.endpoint())
     };
     let seen = network.probe(&by(Origin::Api), PATIENCE).await;
@@ -352,7 +353,7 @@ async fn a_request_that_may_not_be_made_is_not_made() {
 async fn a_datagram_asks_the_policy_too() {
     let socket = tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let port = socket.local_addr().unwrap().port();
-    let spec = Spec::Udp(crate::probe::udp::Spec::default());
+    let spec = ProbeSpec::Udp(crate::probe::udp::Spec::default());
     for host in ["127.0.0.1", "localhost"] {
         let endpoint = Endpoint::new(host.parse().unwrap(), port);
         let seen = ask(not_here(), &spec, endpoint).await;

@@ -281,7 +281,7 @@ async fn without_keep_alive_each_call_has_its_connection() {
         assert_eq!(verdict(&ask(&target).await), "success SERVING");
     }
     assert_eq!(running.server.connections(), 3);
-    let both = testing::spec::<Spec>(json!({ "keep_alive": false, "watch": true }));
+    let both = testing::spec::<GrpcSpec>(json!({ "keep_alive": false, "watch": true }));
     let error = Probe::prepare(&both).unwrap_err();
     assert!(error.to_string().contains("`watch` cannot be combined"), "{error}");
 }

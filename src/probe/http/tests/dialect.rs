@@ -5,7 +5,7 @@ use super::*;
 const CONSULS: Dialect = Dialect::Consul { shown: 4096 };
 
 pub(super) fn consul(json: Value, endpoint: Endpoint) -> Target {
-    let spec = Spec { form: CONSULS, ..testing::spec(json) };
+    let spec = HttpSpec { form: CONSULS, ..testing::spec(json) };
     target(&AnySpec::Http(spec), endpoint)
 }
 
@@ -30,9 +30,9 @@ async fn a_request_in_consuls_form_says_of_itself_what_consul_says() {
 async fn a_user_of_a_url_is_sent_and_not_shown() {
     let (server, requests) = Server::recording("HTTP/1.1 500 x\r\n\r\nas b3BzOnNlc2FtZSE=").await;
     let mut url = Url::parse("http://ops:sesame%21@h/").unwrap();
-    let auth = Auth { user: User::take(&mut url), ..Auth::default() };
+    let auth = AuthSpec { user: User::take(&mut url), ..AuthSpec::default() };
     assert_eq!(url.as_str(), "http://h/");
-    let spec = Spec { form: CONSULS, auth: Some(auth), ..Spec::default() };
+    let spec = HttpSpec { form: CONSULS, auth: Some(auth), ..HttpSpec::default() };
     let observation = ask(&target(&AnySpec::Http(spec), server.endpoint())).await;
     let sent = requests.lock().unwrap().join("");
     assert!(sent.contains("\r\nAuthorization: Basic b3BzOnNlc2FtZSE=\r\n"), "{sent}");
@@ -43,7 +43,7 @@ async fn a_user_of_a_url_is_sent_and_not_shown() {
 /// What is shown of an answer, be it a success or not.
 async fn shown(shown: u16, json: Value, answer: impl AsRef<[u8]>) -> String {
     let server = Server::answering(answer).await;
-    let spec = Spec { form: Dialect::Consul { shown }, ..testing::spec(json) };
+    let spec = HttpSpec { form: Dialect::Consul { shown }, ..testing::spec(json) };
     let target = target(&AnySpec::Http(spec), server.endpoint());
     let Observation { outcome, answer, detail, .. } = ask(&target).await;
     let text = match outcome {
@@ -137,9 +137,9 @@ async fn heads_that_consul_understands_are_understood() {
 #[tokio::test]
 async fn a_body_that_shows_credentials_is_shown_without_them() {
     let mut url = Url::parse("http://ops:sesame%21@h/").unwrap();
-    let auth = Auth { user: User::take(&mut url), ..Auth::default() };
+    let auth = AuthSpec { user: User::take(&mut url), ..AuthSpec::default() };
     let server = Server::answering("HTTP/1.1 200 OK\r\n\r\nwelcome ops:sesame! again").await;
-    let spec = Spec { form: CONSULS, auth: Some(auth), ..Spec::default() };
+    let spec = HttpSpec { form: CONSULS, auth: Some(auth), ..HttpSpec::default() };
     let observation = ask(&target(&AnySpec::Http(spec), server.endpoint())).await;
     assert_eq!(observation.detail.as_deref(), Some("welcome ops:(credentials, not shown) again"));
 }

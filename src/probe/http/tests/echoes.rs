@@ -39,7 +39,7 @@ async fn an_output_that_begins_within_a_secret_shows_nothing_of_it() {
     let server = Server::answering("HTTP/1.1 500 x\r\n\r\nkey: QQQQQQQQZZZZZZZZ.").await;
     for shown in 1..30 {
         let spec = testing::spec(json!({ "headers": { "X-Key": "QQQQQQQQZZZZZZZZ" } }));
-        let spec = Spec { form: Dialect::Consul { shown }, ..spec };
+        let spec = HttpSpec { form: Dialect::Consul { shown }, ..spec };
         let text = ask(&target(&AnySpec::Http(spec), server.endpoint())).await.detail.unwrap();
         assert!(!text.contains(['Q', 'Z']) && text.ends_with('.'), "{shown}: {text}");
     }

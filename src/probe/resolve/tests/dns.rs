@@ -15,7 +15,7 @@ use super::*;
 use crate::{
     model::Observation,
     probe::{
-        Network, Prober as _, Spec, Target,
+        Network, ProbeSpec, Prober as _, Target,
         egress::Config,
         http,
         testing::{
@@ -29,7 +29,11 @@ use crate::{
 /// A check of `shop.example` that asks this resolver.
 fn shop(resolver: SocketAddr, port: u16) -> Target {
     let endpoint = Endpoint::new("shop.example".parse().unwrap(), port);
-    target_dialing(&Spec::Http(http::Spec::default()), endpoint, json!({ "resolver": resolver }))
+    target_dialing(
+        &ProbeSpec::Http(http::HttpSpec::default()),
+        endpoint,
+        json!({ "resolver": resolver }),
+    )
 }
 
 /// A network where 127.0.0.2 is denied.
@@ -356,7 +360,7 @@ async fn the_last_good_address_serves_while_the_resolver_is_down() {
 fn shop_dialing(resolver: &Resolver, port: u16, mut dial: serde_json::Value) -> Target {
     dial["resolver"] = json!(resolver.address);
     let endpoint = Endpoint::new("shop.example".parse().unwrap(), port);
-    target_dialing(&Spec::Http(http::Spec::default()), endpoint, dial)
+    target_dialing(&ProbeSpec::Http(http::HttpSpec::default()), endpoint, dial)
 }
 
 /// A resolver that knows both families, then, told by the number, not of IPv6, then of none.
@@ -439,7 +443,7 @@ async fn a_datagram_goes_to_an_address_that_this_host_has_a_way_to() {
     // The kernel refuses broadcasts at once.
     let resolver = Resolver::knowing(&["255.255.255.255", "127.0.0.1"]).await;
     let endpoint = Endpoint::new("dns.example".parse().unwrap(), resolver.address.port());
-    let asks = Spec::Dns(spec(json!({ "name": "shop.example" })));
+    let asks = ProbeSpec::Dns(spec(json!({ "name": "shop.example" })));
     let target = target_dialing(&asks, endpoint, json!({ "resolver": resolver.address }));
     let allow: Config = spec(json!({ "allow": ["255.255.255.255"] }));
     let seen = Network::new(Policy::new(&allow)).probe(&target, PATIENCE).await;
@@ -492,7 +496,7 @@ async fn beside_another(resolver: &Resolver, server: &Server) -> (Network, Targe
     let (network, port) = (Network::default(), server.address.port());
     let endpoint = Endpoint::new("other.example".parse().unwrap(), port);
     let dial = json!({ "resolver": resolver.address });
-    let other = target_dialing(&Spec::Http(http::Spec::default()), endpoint, dial);
+    let other = target_dialing(&ProbeSpec::Http(http::HttpSpec::default()), endpoint, dial);
     let target = shop(resolver.address, port);
     for target in [&other, &target] {
         assert_eq!(verdict(&network.probe(target, PATIENCE).await), "success 200");

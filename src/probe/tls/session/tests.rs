@@ -15,7 +15,7 @@ use super::*;
 use crate::{
     model::{Certificate, Observation},
     probe::{
-        Network, Prober, Spec, Target, egress,
+        Network, ProbeSpec, Prober, Target, egress,
         resolve::MAX_AGE,
         testing::{self, PATIENCE, Server, ask, hold, read_request, say_and_close, verdict},
         tls::{
@@ -80,7 +80,7 @@ impl Counting {
 
     fn target(&self, more: &Value) -> Target {
         let json = json!({ "tls": self.authority.trust(more) });
-        testing::target(&Spec::Http(testing::spec(json)), self.server.endpoint())
+        testing::target(&ProbeSpec::Http(testing::spec(json)), self.server.endpoint())
     }
 
     /// How many full and resumed handshakes there were.
@@ -179,7 +179,7 @@ async fn whoever_does_not_want_it_has_full_handshakes() {
     }
     let certificate =
         json!({ "tls": counting.authority.trust(&json!({})), "critical_before": "1d" });
-    let spec = Spec::Certificate(testing::spec(certificate));
+    let spec = ProbeSpec::Certificate(testing::spec(certificate));
     let target = testing::target(&spec, counting.server.endpoint());
     for n in 4..6 {
         assert_eq!(verdict(&ask(&target).await), "success");
@@ -294,7 +294,7 @@ async fn a_target_that_cannot_bear_tickets_is_shown_none_for_an_hour() {
     })
     .await;
     let json = json!({ "tls": authority.trust(&json!({})) });
-    let target = testing::target(&Spec::Http(testing::spec(json)), server.endpoint());
+    let target = testing::target(&ProbeSpec::Http(testing::spec(json)), server.endpoint());
     ask_well(&target).await;
     assert_eq!(verdict(&ask(&target).await), "failure connection_reset");
     for _ in 0..4 {

@@ -12,7 +12,7 @@ use tokio_rustls::TlsAcceptor;
 use crate::{
     model::{Observation, Phase},
     probe::{
-        Spec, Target,
+        ProbeSpec, Target,
         testing::{
             self, Server, ask, ask_within, hold, read_request, say_and_close, target, verdict,
         },
@@ -132,7 +132,7 @@ async fn scripted(protocol: &str, turns: Vec<Turn>, more: Value) -> (Server, Tar
     let server = Server::start(move |stream| play(stream, turns.clone(), acceptor.clone())).await;
     let mut spec = json!({ "starttls": protocol, "tls": authority.trust(&json!({})) });
     spec.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
-    let target = target(&Spec::Tcp(testing::spec(spec)), server.endpoint());
+    let target = target(&ProbeSpec::Tcp(testing::spec(spec)), server.endpoint());
     (server, target)
 }
 
@@ -165,7 +165,7 @@ async fn each_protocol_goes_over_to_tls_and_its_dialogue_follows() {
 async fn starttls_implies_tls() {
     let turns = [good("postgres"), vec![Serves("")]].concat();
     let (server, _) = scripted("postgres", turns, json!({})).await;
-    let spec = Spec::Tcp(testing::spec(json!({ "starttls": "postgres" })));
+    let spec = ProbeSpec::Tcp(testing::spec(json!({ "starttls": "postgres" })));
     assert!(spec.uses_tls());
     let observation = ask(&target(&spec, server.endpoint())).await;
     check(&observation, "failure tls_untrusted", "");

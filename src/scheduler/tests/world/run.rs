@@ -33,7 +33,7 @@ use crate::{
         events::Log,
         state::Kept,
     },
-    probe::{Endpoint, Probe, Spec, http},
+    probe::{Endpoint, Probe, ProbeSpec, http},
     runtime::{metrics::Daemon, tasks::Tasks},
     scheduler::{
         deal, pulse,
@@ -285,7 +285,7 @@ fn definition(subject: &Subject) -> Definition {
         id: key(subject).check,
         name: None,
         notes: None,
-        probe: Arc::new(Probe::prepare(&Spec::Http(http::Spec::default())).unwrap()),
+        probe: Arc::new(Probe::new(&ProbeSpec::Http(http::HttpSpec::default())).unwrap()),
         schedule: Schedule {
             interval: Duration::from_millis(subject.interval),
             timeout: Duration::from_millis(subject.timeout),
