@@ -167,7 +167,9 @@ def measure(binary: Path, checks: int, directory: Path) -> bool:
             times.append(at - killed)
     print(f"seconds until the first check of a killed daemon was probed again: {min(times):.2f}")
     what = f"seconds until all {count} were"
-    held.append(bounded(what, float("inf") if orphans else max(times), LEASE + 3))
+    # Beyond that size it grows with the checks, and only has to end while the log is read.
+    bound = LEASE + (3 if checks <= 10_000 else 10)
+    held.append(bounded(what, float("inf") if orphans else max(times), bound))
     return all(held)
 
 

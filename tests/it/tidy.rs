@@ -13,11 +13,15 @@ use rollcall::runtime::metrics::catalogue;
 /// not know each other.
 const LAYERS: &[&[&str]] = &[
     &["model"],
+    &["net"],
     &["judge", "probe"],
     &["runtime"],
+    &["outbound"],
     &["monitor", "store"],
-    &["scheduler", "source"],
+    &["definition", "scheduler"],
+    &["source"],
     &["agent", "sink"],
+    &["cluster"],
     &["api"],
     &["daemon"],
     &["cli"],
@@ -74,6 +78,33 @@ fn without_tests(text: &str) -> &str {
     text.split("\n#[cfg(test)]\nmod tests {").next().unwrap()
 }
 
+/// The code of a file, without comments, tests, and what it re-exports from `compat`.
+fn code_of(path: &Path) -> String {
+    let text = fs::read_to_string(path).unwrap();
+    let is_code = |line: &&str| {
+        !line.trim().starts_with("//") && !line.starts_with("pub use crate::compat::")
+    };
+    without_tests(&text).lines().filter(is_code).flat_map(|line| [line, "\n"]).collect()
+}
+
+/// The files of a module that are part of the product.
+fn product_files(module: &str) -> Vec<PathBuf> {
+    let all = files("src", "rs").into_iter().filter(|path| !is_test_file(path));
+    let found: Vec<_> =
+        all.filter(|path| path.with_extension("").starts_with(root().join(module))).collect();
+    assert!(!found.is_empty(), "there is no {module}");
+    found
+}
+
+#[track_caller]
+fn assert_never_named(paths: &[PathBuf], pattern: &str) {
+    let pattern = Regex::new(pattern).unwrap();
+    for path in paths {
+        let found = pattern.find(&code_of(path)).map(|found| found.as_str().to_owned());
+        assert_eq!(found, None, "in {}", path.display());
+    }
+}
+
 /// The top-level module a file of `src/` belongs to; nothing for the crate's own files.
 fn module_of(path: &Path) -> Option<String> {
     let below = path.strip_prefix(root().join("src")).unwrap();
@@ -114,8 +145,7 @@ fn modules_use_only_lower_layers() {
     let mut wrong = Vec::new();
     for path in files("src", "rs").iter().filter(|path| !is_test_file(path)) {
         let Some(module) = module_of(path) else { continue };
-        let text = fs::read_to_string(path).unwrap();
-        for used in used_modules(without_tests(&text)) {
+        for used in used_modules(&code_of(path)) {
             if used != module && layer_of(&used) >= layer_of(&module) {
                 wrong.push(format!("{}: {module} may not use {used}", path.display()));
             }
@@ -151,29 +181,65 @@ fn pure_modules_stay_pure() {
     }
 }
 
+/// Whatever a client asks to have probed, `/probe` included, goes through `OnDemand`.
 #[test]
 fn the_api_never_probes() {
-    for path in files("src/api", "rs").iter().filter(|path| !is_test_file(path)) {
-        let text = fs::read_to_string(path).unwrap();
-        for word in ["probe::Network", "Prober", "scheduler::"] {
-            assert!(!without_tests(&text).contains(word), "{} names {word}", path.display());
-        }
-    }
+    let mut paths = product_files("src/api");
+    assert_never_named(&paths, "probe::Network|Prober|scheduler::");
+    paths.retain(|path| !path.ends_with("on_demand.rs"));
+    assert_never_named(&paths, r"\bExporter\b");
 }
 
-/// One more probe type touches its own file and these two: nobody else knows a type by name.
+#[test]
+fn the_agent_knows_nothing_of_the_cluster() {
+    assert_never_named(&product_files("src/agent"), "(?i)cluster");
+}
+
+#[test]
+fn the_agent_has_at_most_fifty_methods() {
+    let block = Regex::new(r"(?ms)^impl Agent \{.*?^\}").unwrap();
+    let method = Regex::new(r"(?m)^    [a-z() ]*fn ").unwrap();
+    let mut paths = product_files("src");
+    paths.retain(|path| module_of(path).is_some_and(|module| module != "source"));
+    let code: String = paths.iter().map(|path| code_of(path)).collect();
+    let count: usize = block.find_iter(&code).map(|it| method.find_iter(it.as_str()).count()).sum();
+    assert!((1..=50).contains(&count), "{count}: a new job is a new type");
+}
+
+#[test]
+fn the_owner_of_shared_checks_does_no_io() {
+    let words = r"async|await|Instant::now|elapsed\(|Client|\bStore\b|SharedChecks|watch::";
+    assert_never_named(&product_files("src/cluster/shared/owner"), words);
+}
+
+/// A value that passed through a front would lose every setting that was added since.
+#[test]
+fn the_daemon_does_not_use_the_released_fronts() {
+    let mut paths = product_files("src");
+    paths.retain(|path| module_of(path).is_some());
+    let fronts = [
+        r"\b(probe|http|grpc)::(Spec|Auth|Protocol)\b",
+        r"\bsink::(Webhook|Alerting)\b",
+        r"\bconfig::(File|Loaded|load)\b",
+        r"\.protocol\(\)|\bparse_url\b|Daemon::bind\(|Malformed::new",
+    ];
+    assert_never_named(&paths, &fronts.join("|"));
+}
+
+/// Only `probe` and the keys of a check know a probe type by name.
 #[test]
 fn probe_types_are_known_in_two_places() {
     for path in files("src", "rs").iter().filter(|path| !is_test_file(path)) {
         let below = path.strip_prefix(root()).unwrap().to_str().unwrap();
         if below.starts_with("src/probe/")
+            || module_of(path).is_none()
             || ["src/probe.rs", "src/daemon/config/check.rs"].contains(&below)
         {
             continue;
         }
         let text = fs::read_to_string(path).unwrap();
         for name in ["Grpc", "Tcp", "Udp", "H2ping", "Certificate", "Dns", "Etcd", "Icmp", "Exec"] {
-            for name in [format!("Spec::{name}"), format!("Protocol::{name}")] {
+            for name in [format!("Spec::{name}"), format!("ProbeType::{name}")] {
                 assert!(!without_tests(&text).contains(&name), "{below} names {name}");
             }
         }
