@@ -7,7 +7,7 @@
 use std::{
     collections::{BTreeSet, HashMap},
     ops::RangeInclusive,
-    sync::{Arc, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
@@ -169,11 +169,11 @@ impl FileDefinitions {
 impl Reconciler {
     /// Sets what service files define. The next [`Self::configure`] applies it.
     pub(crate) fn define(&self, definitions: FileDefinitions) {
-        *self.files.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(definitions);
+        *self.files.lock() = Arc::new(definitions);
     }
 
     pub(super) fn files(&self) -> Arc<FileDefinitions> {
-        Arc::clone(&self.files.lock().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.files.lock())
     }
 
     /// The check that a row stands for, if it is a check of the node from a service file.

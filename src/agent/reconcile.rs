@@ -3,7 +3,7 @@
 use std::{
     cell::LazyCell,
     collections::HashMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
 };
 
 use arcstr::ArcStr;
@@ -17,7 +17,7 @@ use crate::{
     agent::rows::key,
     definition::{CheckDefinition, Context, Kind, Naming, Programs},
     judge::Verdict,
-    model::{CheckKey, InstanceId},
+    model::{CheckKey, InstanceId, sync::Mutex},
     monitor::checks::{self, CheckSpec, Registration, Source, checkpoint::Known},
     source::SourceId,
     store::{
@@ -116,7 +116,7 @@ impl Reconciler {
     }
 
     fn dropped(&self) -> MutexGuard<'_, HashMap<ArcStr, Dropped>> {
-        self.dropped.lock().unwrap_or_else(PoisonError::into_inner)
+        self.dropped.lock()
     }
 
     /// Removes from the check table what has been deregistered and registered again since it was last
@@ -167,7 +167,7 @@ impl Reconciler {
     async fn schedule_part(&self, service: &str, apply: impl FnOnce(InstanceId) -> Option<()>) {
         let _turn = self.turn.read().await;
         {
-            let _latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
+            let _latest = self.latest.lock();
             let id = rows::instance_id(service).parse().ok();
             let id = id.filter(|id| self.local.check_table.count_checks(id) >= MANY_CHECKS);
             if id.and_then(apply).is_none() {
@@ -222,7 +222,7 @@ impl Reconciler {
     /// Updates an instance in the check table from its rows. Since this depends on nothing else, the
     /// last caller applies the latest rows, whoever wrote them.
     fn reconcile(&self, service: &str) {
-        let _latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
+        let _latest = self.latest.lock();
         self.apply_rows(service);
     }
 

@@ -8,7 +8,7 @@
 
 use std::{
     collections::HashMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
     time::Duration,
 };
 
@@ -17,7 +17,10 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use crate::store::{Key, Store, Tables, Tx, WriteError, row::Note};
+use crate::{
+    model::sync::Mutex,
+    store::{Key, Store, Tables, Tx, WriteError, row::Note},
+};
 
 /// The prefix of notes that say when a check had its last heartbeat.
 pub(super) const LAST_HEARTBEAT: &str = "heard/";
@@ -70,7 +73,7 @@ impl TtlClock {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// How much is left of a check's time to live when it runs for the first time since the daemon

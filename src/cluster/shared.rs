@@ -7,11 +7,7 @@
 //! are keys in etcd: [`board`] reads them, [`announcer`] writes the last two. The owner does no I/O;
 //! [`driver`] does it on its behalf.
 
-use std::{
-    collections::BTreeSet,
-    io,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{collections::BTreeSet, io, sync::Arc};
 
 use arcstr::ArcStr;
 use tokio::sync::watch;
@@ -42,7 +38,7 @@ use crate::{
         publish::holds::{Holds, Scope},
     },
     judge::self_health::SelfHealth,
-    model::{CheckKey, ServiceName, pattern},
+    model::{CheckKey, ServiceName, pattern, sync::Mutex},
     monitor::checks::{Check, CheckTable, DirtySet, Registration},
     outbound::etcd,
     probe::Prober,
@@ -151,7 +147,7 @@ impl SharedChecks {
     /// Has the alerts of a service looked at.
     fn touch(&self, service: &str) {
         const MAX_SERVICES: usize = 100_000;
-        let mut changed = self.changed.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut changed = self.changed.lock();
         // Without direct alerts nobody takes them; with them, every resend looks at all services.
         if changed.len() < MAX_SERVICES {
             changed.extend(service.parse::<ServiceName>());

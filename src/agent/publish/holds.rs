@@ -4,7 +4,7 @@ use std::{
     cell::RefCell,
     collections::HashMap,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, MutexGuard,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
     time::Duration,
@@ -31,6 +31,7 @@ use crate::{
     model::{
         Cause, CheckKey, InstanceId, Outcome, Publication, Reason, Status, Transition,
         clock::{self, Timestamp},
+        sync::Mutex,
     },
     monitor::{checks, events::Event, state::Stats},
     probe::{Passive, ProbeType},
@@ -166,7 +167,7 @@ impl Holds {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     fn now(&self) -> Duration {

@@ -6,7 +6,7 @@
 
 use std::{
     collections::{BTreeSet, HashSet},
-    sync::{MutexGuard, PoisonError},
+    sync::MutexGuard,
 };
 
 use arcstr::ArcStr;
@@ -99,7 +99,7 @@ impl Reconciler {
     }
 
     fn unwritten(&self) -> MutexGuard<'_, Option<Vec<Registration>>> {
-        self.unwritten.lock().unwrap_or_else(PoisonError::into_inner)
+        self.unwritten.lock()
     }
 
     /// Starts probing the configured instances before their rows are written, which takes longer

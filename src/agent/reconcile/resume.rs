@@ -3,10 +3,7 @@
 //! Requests are served meanwhile. Those that need an instance which is not scheduled yet have it
 //! scheduled first.
 
-use std::{
-    panic::resume_unwind,
-    sync::{Arc, PoisonError},
-};
+use std::{panic::resume_unwind, sync::Arc};
 
 use tokio::{sync::mpsc, task::spawn_blocking};
 
@@ -95,7 +92,7 @@ impl Reconciler {
 
     /// Registers these instances, except for those that a request has scheduled meanwhile.
     pub(in crate::agent) fn resume_some(&self, some: Vec<Described>) {
-        let _latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
+        let _latest = self.latest.lock();
         let (still, changed) = {
             let tables = self.local.store.read();
             let yet = some

@@ -4,11 +4,7 @@
 //! them back. Each instance that has something to lose has a note with its `Age`. Registering deletes
 //! the note and the next round writes a new one, so nothing expires early.
 
-use std::{
-    collections::HashSet,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashSet, sync::Arc, time::Duration};
 
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
@@ -21,7 +17,10 @@ use tracing::{info, warn};
 
 use crate::{
     agent::{Agent, LocalNode, Reconciler},
-    model::clock::{self, Ages, Timestamp},
+    model::{
+        clock::{self, Ages, Timestamp},
+        sync::Mutex,
+    },
     store::{
         Key, Tables, Tx, WriteError,
         row::{Index, Note, Origin, Service},
@@ -259,7 +258,7 @@ impl TagExpiry {
     }
 
     fn tag_ages(&self) -> Ages {
-        let mut ages = self.ages.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut ages = self.ages.lock();
         ages.look(Instant::now(), clock::now());
         *ages
     }

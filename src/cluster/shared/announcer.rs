@@ -4,7 +4,7 @@
 
 use std::{
     collections::{BTreeSet, HashMap},
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::MutexGuard,
     time::Duration,
 };
 
@@ -13,6 +13,7 @@ use tracing::debug;
 
 use crate::{
     cluster::Cluster,
+    model::sync::Mutex,
     outbound::etcd::{op, pb},
 };
 
@@ -108,6 +109,6 @@ impl Announcer {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }

@@ -1,6 +1,6 @@
 //! What any daemon can tell about shared checks, whoever owns them.
 
-use std::{collections::BTreeSet, mem, sync::PoisonError};
+use std::{collections::BTreeSet, mem};
 
 use arcstr::ArcStr;
 
@@ -175,6 +175,6 @@ impl ClusterChecks for SharedChecks {
     }
 
     fn take_changed(&self) -> BTreeSet<ServiceName> {
-        mem::take(&mut *self.changed.lock().unwrap_or_else(PoisonError::into_inner))
+        mem::take(&mut *self.changed.lock())
     }
 }

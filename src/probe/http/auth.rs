@@ -9,14 +9,14 @@ use std::{
     fs::File,
     io::{self, Read},
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
 };
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use percent_encoding::percent_decode_str;
 use url::Url;
 
-use crate::{net::watched::Watched, probe::secrets::Secrets};
+use crate::{model::sync::Mutex, net::watched::Watched, probe::secrets::Secrets};
 
 /// Maximum size of a file, in bytes; servers accept heads of at least 8 KiB.
 const MAX_FILE: u64 = 8 * 1024;
@@ -137,7 +137,7 @@ impl CredentialSource {
         let (auth, known) = (auth.clone(), Mutex::new(<[Box<str>; 2]>::default()));
         let load = move || {
             let Credentials { header, .. } = Credentials::read(&auth)?;
-            let [latest, previous] = &mut *known.lock().unwrap_or_else(PoisonError::into_inner);
+            let [latest, previous] = &mut *known.lock();
             if header != *latest {
                 *previous = std::mem::replace(latest, header.clone());
             }
