@@ -44,6 +44,7 @@ mod snapshot;
 mod tag_expiry;
 #[cfg(test)]
 mod testing;
+mod text;
 mod token;
 mod validate;
 mod watch;

@@ -9,7 +9,7 @@ use anyhow::bail;
 use http::StatusCode;
 
 use crate::{
-    api::native::{self, Attempt, Explanation},
+    api::native::{self, Explanation},
     model::{
         clock::{self, Timestamp},
         duration::Period,
@@ -20,7 +20,7 @@ use crate::{
 use super::{
     Exit,
     client::{Call, Client, escape},
-    ls::{age, millis, paint},
+    text::{self, age, millis, paint},
 };
 
 mod table;
@@ -268,11 +268,11 @@ fn next(explained: &Explanation) -> String {
 fn certificate(explained: &Explanation, now: Timestamp) -> Vec<String> {
     let mut seen = explained.attempts.iter().rev().map(|attempt| &attempt.probe);
     if let Some(probe) = seen.find(|probe| probe.certificate_expiry.is_some()) {
-        return super::probe::certificate(probe, now);
+        return text::certificate(probe, now);
     }
     let expiry = explained.observed.certificate_expiry.as_deref();
-    let expiry = expiry.and_then(super::probe::moment);
-    expiry.map(|expiry| super::probe::expires(expiry, now)).into_iter().collect()
+    let expiry = expiry.and_then(text::timestamp);
+    expiry.map(|expiry| text::expires(expiry, now)).into_iter().collect()
 }
 
 fn counted(explained: &Explanation) -> String {

@@ -8,7 +8,7 @@ use super::{
     Exit,
     client::{Call, Client, path_with},
     columns::{or_dash, percent, table, time},
-    ls::millis,
+    text::millis,
 };
 use crate::{
     api::native::gate::{Comparison, PATH, Report, Test, Verdict},

@@ -6,11 +6,16 @@ use comfy_table::{CellAlignment, ContentArrangement, Table, presets};
 
 use crate::{
     api::native::{self, Check, Instance, Service},
-    model::{clock, duration::Period},
+    model::clock,
     runtime::printable,
 };
 
-use super::{Exit, client::Client, many};
+use super::{
+    Exit,
+    client::Client,
+    many,
+    text::{age, millis, paint},
+};
 
 /// Maximum length of the last column, in characters; `--json` shows the full text.
 const MAX_DETAIL: usize = 100;
@@ -196,29 +201,6 @@ fn reason(check: &Check, instance: &Instance) -> String {
     }
 }
 
-/// The time since a moment, in its two largest units: `3m12s`, `2d4h`.
-pub(super) fn age(at: &str, now: clock::Timestamp) -> Option<String> {
-    let at = at.parse::<jiff::Timestamp>().ok()?.as_millisecond();
-    let seconds = now.since(clock::Timestamp::from_millis(at)).as_secs();
-    let grain = match seconds {
-        0..3600 => 1,
-        3600..86400 => 60,
-        86400.. => 3600,
-    };
-    Some(Period::from_secs(seconds / grain * grain).to_string())
-}
-
-/// A latency in milliseconds with about three digits.
-pub(super) fn millis(seconds: f64) -> String {
-    let millis = seconds * 1000.0;
-    let digits = match millis {
-        ..9.995 => 2,
-        ..99.95 => 1,
-        _ => 0,
-    };
-    format!("{millis:.digits$}ms")
-}
-
 fn summary(services: usize, instances: usize, statuses: &[&str]) -> String {
     let mut counts = BTreeMap::<&str, usize>::new();
     for status in statuses {
@@ -232,17 +214,6 @@ fn summary(services: usize, instances: usize, statuses: &[&str]) -> String {
         many(statuses.len(), "check"),
         counts.join(", ")
     )
-}
-
-/// The escape sequence that starts the colour of a status.
-pub(super) fn paint(status: &str) -> &'static str {
-    match status {
-        "passing" => "\u{1b}[32m",
-        "warning" => "\u{1b}[33m",
-        "critical" => "\u{1b}[31m",
-        "maintenance" => "\u{1b}[36m",
-        _ => "\u{1b}[2m",
-    }
 }
 
 #[cfg(test)]

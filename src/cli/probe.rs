@@ -17,7 +17,7 @@ use super::{
     Exit,
     client::{Call, Client, escape},
     explain,
-    ls::millis,
+    text::{certificate, millis},
 };
 
 /// Width of the longest bar, in characters.
@@ -208,12 +208,6 @@ fn show(report: &Report, now: clock::Timestamp) -> String {
     lines.join("\n") + "\n"
 }
 
-/// Parses a timestamp of the API.
-pub(super) fn moment(text: &str) -> Option<clock::Timestamp> {
-    let moment = text.parse::<jiff::Timestamp>().ok()?;
-    Some(clock::Timestamp::from_millis(moment.as_millisecond()))
-}
-
 /// A bar whose length is proportional to `share`, with at least one character.
 fn bar(share: f64) -> String {
     #[expect(
@@ -223,38 +217,6 @@ fn bar(share: f64) -> String {
     )]
     let width = (share.clamp(0.0, 1.0) * BAR).ceil().max(1.0) as usize;
     "█".repeat(width)
-}
-
-/// A description of the certificate: its expiry first, then any further lines.
-pub(super) fn certificate(probe: &native::Probe, now: clock::Timestamp) -> Vec<String> {
-    let Some(expiry) = probe.certificate_expiry.as_deref().and_then(moment) else {
-        return Vec::new();
-    };
-    let mut lines = vec![expires(expiry, now)];
-    let Some(certificate) = &probe.certificate else { return lines };
-    lines.push(format!("subject {}, issuer {}", certificate.subject, certificate.issuer));
-    if moment(&certificate.start).is_some_and(|start| start > now) {
-        lines.push(format!("not valid before {}", certificate.start));
-    }
-    if let Some(chain) = moment(&certificate.chain_expiry).filter(|chain| *chain < expiry) {
-        lines.push(format!("another certificate in its chain {}", expires(chain, now)));
-    }
-    if !certificate.is_for_name {
-        lines.push("not valid for the requested name".to_owned());
-    }
-    lines
-}
-
-pub(super) fn expires(expiry: clock::Timestamp, now: clock::Timestamp) -> String {
-    let days = |time: Duration| match time.as_secs() / 86400 {
-        1 => "1 day".to_owned(),
-        days => format!("{days} days"),
-    };
-    if expiry > now {
-        format!("expires {expiry}, in {}", days(expiry.since(now)))
-    } else {
-        format!("expired {expiry}, {} ago", days(now.since(expiry)))
-    }
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use crate::{
 use super::{
     Exit,
     client::{Client, Lines},
-    ls::paint,
+    text::paint,
 };
 
 /// The daemon sends a keep-alive every 15 seconds; tolerates two missing ones.

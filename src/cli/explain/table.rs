@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use comfy_table::{CellAlignment, ContentArrangement, Table, presets};
 
-use super::{Attempt, Explanation, Timestamp, age, millis, said, short};
-use crate::{model::Phase, probe::ProbeType};
+use super::{Explanation, Timestamp, age, millis, said, short};
+use crate::{api::native::Attempt, model::Phase, probe::ProbeType};
 
 /// Maximum length of the last column, in characters; `--json` shows the full text.
 const MAX_DETAIL: usize = 80;
