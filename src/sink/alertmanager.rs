@@ -21,10 +21,12 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 mod alert;
+mod findings;
 mod ledger;
 mod peer;
 mod receipts;
 mod rules;
+mod template;
 #[cfg(test)]
 mod tests;
 
@@ -128,12 +130,12 @@ impl Alerter {
         let is_accepted = peers.iter().any(Peer::is_accepting);
         for &name in self.rules.names() {
             // Without the statuses of other daemons, it may not know that a whole check is down.
-            let is_blind = name == rules::CHECK_DOWN && self.observed.snapshot().is_catalog_stale;
+            let is_blind = name == alert::CHECK_DOWN && self.observed.snapshot().is_catalog_stale;
             let is_missing = missing.iter().any(|alert| label(&alert.labels, "alertname") == name);
             let gauge = self.metrics.alerts_direct.with_label_values(&[name]);
             gauge.set((is_accepted && !is_blind && !is_missing).into());
         }
-        for severity in rules::SEVERITIES {
+        for severity in alert::SEVERITIES {
             let gauge = self.metrics.alerts.with_label_values(&["firing", severity]);
             set_count(&gauge, ledger.firing().filter(|alert| alert.severity() == severity).count());
         }

@@ -10,6 +10,13 @@ use crate::{
     sink::delivery::Notification,
 };
 
+pub(super) const CHECK_DOWN: &str = "RollcallCheckDown";
+pub(super) const TARGET_DOWN: &str = "RollcallTargetDown";
+pub(super) const CHECK_UNKNOWN: &str = "RollcallCheckUnknown";
+pub(super) const CERTIFICATE: &str = "RollcallCertificateExpiry";
+
+pub(super) const SEVERITIES: [&str; 2] = ["critical", "warning"];
+
 /// The label that tells apart the alerts of daemons that each have targets of their own.
 pub(super) const DAEMON: &str = "daemon";
 

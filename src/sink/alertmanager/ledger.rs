@@ -13,7 +13,7 @@ use tracing::warn;
 
 use super::{
     alert::{Alert, DAEMON, Labels, label},
-    rules::Findings,
+    findings::Findings,
 };
 use crate::model::{
     ServiceName,

@@ -6,7 +6,7 @@ use axum::{Json, Router, routing::post};
 use http::{StatusCode, header};
 use serde_json::Value;
 
-use super::{rules::Findings, *};
+use super::{findings::Findings, *};
 use crate::{
     model::{Certificate, Observation, Outcome, Reason},
     monitor::{
@@ -215,7 +215,7 @@ fn the_end_of_an_alert_is_repeated_for_a_quarter_of_an_hour() {
     ledger.update(&service, down, true, at(0));
     assert_eq!(
         ledger.firing().map(|alert| alert.severity()).collect::<Vec<_>>(),
-        rules::SEVERITIES
+        alert::SEVERITIES
     );
     ledger.update(&service, evaluate(&rules, &[], &[], at(10)), true, at(10));
     assert_eq!(ledger.firing().count(), 0);

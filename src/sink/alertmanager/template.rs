@@ -1,0 +1,177 @@
+//! The labels, annotations and link of each alert.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use arcstr::ArcStr;
+use url::Url;
+
+use super::alert::{
+    Alert, CERTIFICATE, CHECK_DOWN, CHECK_UNKNOWN, DAEMON, Labels, SEVERITIES, TARGET_DOWN,
+};
+use crate::{
+    model::{Outcome, clock::Timestamp},
+    monitor::checks::{Check, NODE_INSTANCE, discovered},
+    sink::Alerting,
+};
+
+/// The settings that all alerts of a daemon are made with.
+#[derive(Debug)]
+pub(super) struct Template {
+    labels: BTreeMap<String, String>,
+    /// The value of the label `daemon`, and whether the settings give it to every alert.
+    daemon: (ArcStr, bool),
+    is_in_cluster: bool,
+    runbook_base: String,
+    external_url: Option<Url>,
+}
+
+impl Template {
+    pub(super) fn new(config: &Alerting, node_name: &str, is_in_cluster: bool) -> Self {
+        let mut labels = BTreeMap::from([("job".to_owned(), "rollcall".to_owned())]);
+        labels.extend(config.labels.clone());
+        let own = labels.remove(DAEMON);
+        Self {
+            daemon: (own.as_deref().unwrap_or(node_name).into(), own.is_some()),
+            labels,
+            is_in_cluster,
+            runbook_base: config.runbook_base.trim_end_matches('/').to_owned(),
+            external_url: config.external_url.as_ref().and_then(|url| url.parse().ok()),
+        }
+    }
+
+    pub(super) fn labels(&self, name: &str, check: &Check) -> Labels {
+        let mut labels = self.labels.clone();
+        let mut set = |name: &str, value: &str| labels.insert(name.to_owned(), value.to_owned());
+        let meta = |key| discovered::source(&check.meta).and(check.meta.get(key));
+        set("alertname", name);
+        set("severity", SEVERITIES[usize::from(name != CHECK_DOWN)]);
+        set("service_name", check.service.as_str());
+        set("check", check.definition.id.as_str());
+        if name != CERTIFICATE {
+            set("protocol", check.definition.probe.protocol().as_str());
+        }
+        if let Some(namespace) = meta(discovered::NAMESPACE) {
+            set(discovered::NAMESPACE, namespace);
+            set("namespace", namespace);
+        }
+        if matches!(name, TARGET_DOWN | CERTIFICATE) {
+            set("target", check.instance.as_str());
+            if let Some(node) = meta(discovered::NODE) {
+                set(discovered::NODE, node);
+                set("node", node);
+            }
+        }
+        Arc::new(labels)
+    }
+
+    pub(super) fn target_down(&self, check: &Check, now: Timestamp) -> Alert {
+        let description = format!(
+            "Target {} of service {} is failing its {} check {}.",
+            check.instance,
+            check.service,
+            check.definition.probe.protocol().as_str(),
+            check.definition.id,
+        );
+        let mut alert = self.alert(TARGET_DOWN, check, now);
+        alert
+            .annotations
+            .insert("summary".into(), "A target is failing its health check.".to_owned());
+        alert.annotations.insert("description".into(), description);
+        alert.since_ms = check.slot.read_numbers().changed.unwrap_or(now).millis();
+        alert
+    }
+
+    pub(super) fn check_down(
+        &self,
+        check: &Check,
+        down: usize,
+        total: usize,
+        now: Timestamp,
+    ) -> Alert {
+        let description = format!(
+            "{down} of {total} targets of {} check {} of service {} are critical, such as {}.",
+            check.definition.probe.protocol().as_str(),
+            check.definition.id,
+            check.service,
+            check.instance,
+        );
+        let summary = "Fewer than half of the targets of a check are healthy.".to_owned();
+        let mut alert = self.alert(CHECK_DOWN, check, now);
+        alert
+            .annotations
+            .extend([("summary".into(), summary), ("description".into(), description)]);
+        alert
+    }
+
+    pub(super) fn check_unknown(&self, check: &Check, count: usize, now: Timestamp) -> Alert {
+        let description = format!(
+            "The {} check {} of service {} has no recent result for {count} of its targets, such as {}.",
+            check.definition.probe.protocol().as_str(),
+            check.definition.id,
+            check.service,
+            check.instance,
+        );
+        let summary = "Nobody knows whether targets of a check are healthy.".to_owned();
+        let mut alert = self.alert(CHECK_UNKNOWN, check, now);
+        alert
+            .annotations
+            .extend([("summary".into(), summary), ("description".into(), description)]);
+        // It is about this daemon's probes, which no other daemon continues.
+        Alert { is_shared: false, ..alert }
+    }
+
+    /// The label `daemon`, unless other daemons may have to continue or end the alert.
+    fn daemon(&self, name: &str, check: &Check) -> Option<ArcStr> {
+        let is_of_kubernetes =
+            discovered::source(&check.meta).is_some_and(|source| source.starts_with("kubernetes-"));
+        let is_common = match name {
+            // The daemons of a cluster count the same instances.
+            CHECK_DOWN => {
+                check.slot.is_shared()
+                    || is_of_kubernetes
+                    || (self.is_in_cluster && check.service.as_str() != NODE_INSTANCE)
+            }
+            TARGET_DOWN | CERTIFICATE => check.slot.is_shared() || is_of_kubernetes,
+            _ => false,
+        };
+        let (daemon, is_configured) = &self.daemon;
+        (*is_configured || !is_common).then(|| daemon.clone())
+    }
+
+    /// An alert with the evidence of a check's last result.
+    pub(super) fn alert(&self, name: &str, check: &Check, now: Timestamp) -> Alert {
+        let stats = check.slot.read();
+        let reason = stats.last_outcome.and_then(Outcome::reason);
+        let address = check.target.destination().unwrap_or(check.target.endpoint());
+        let annotations = [
+            ("runbook_url", Some(format!("{}/{name}.md", self.runbook_base))),
+            (
+                "address",
+                check.definition.probe.protocol().uses_network().then(|| address.to_string()),
+            ),
+            ("reason", reason.map(|reason| reason.as_str().to_owned())),
+            ("detail", stats.detail.map(String::from)),
+            ("last_success", stats.last_success.map(|at| at.to_string())),
+        ];
+        Alert {
+            labels: self.labels(name, check),
+            annotations: annotations
+                .into_iter()
+                .filter_map(|(k, v)| Some((k.into(), v?)))
+                .collect(),
+            link: self.link(check),
+            daemon: self.daemon(name, check),
+            since_ms: now.millis(),
+            ended_ms: None,
+            is_shared: check.slot.is_shared(),
+        }
+    }
+
+    /// The page of the check's service.
+    fn link(&self, check: &Check) -> Option<String> {
+        let mut url = self.external_url.clone()?;
+        url.path_segments_mut().ok()?.pop_if_empty().extend(["ui", "service"]);
+        url.query_pairs_mut().append_pair("name", check.service.as_str());
+        Some(url.into())
+    }
+}
