@@ -1,17 +1,16 @@
 //! `/probe`, the endpoint of `blackbox_exporter`: in the daemon, and in a server of its own.
 
+pub(super) mod config;
 mod history;
 pub(crate) mod server;
 
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use axum::{
     extract::{Request, State},
     response::{IntoResponse as _, Response},
 };
 use http::{HeaderMap, HeaderValue, StatusCode, header};
-use schemars::JsonSchema;
-use serde::Deserialize;
 
 use super::{
     auth::{Caller, Level, Resource, rule::PROBE},
@@ -20,53 +19,12 @@ use super::{
     route::{Routes, get},
     state::App,
 };
-use crate::{
-    model::duration::Period,
-    probe::blackbox::{self, Exporter, Modules, Report},
-};
+use crate::probe::blackbox::{self, Exporter, Modules, Report};
+
+pub use self::config::{Config, Listener, Settings};
 
 /// The timeout of a request that does not say how long it waits, in seconds.
 const DEFAULT_SCRAPE_TIMEOUT: f64 = 120.0;
-
-/// The modules of `blackbox_exporter`, for checks that name one with `module`, and for `/probe`.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields, default)]
-#[schemars(rename = "Blackbox")]
-pub struct Settings {
-    /// The exporter's configuration file, `blackbox.yml`; a reload reads it again. Default: none.
-    #[schemars(with = "Option<String>")]
-    pub modules_file: Option<PathBuf>,
-    /// The listeners that serve `/probe`: any of `http` and `metrics`. Its targets must pass
-    /// `egress.api`; on a `metrics` listener that other hosts can reach, loopback is denied as well.
-    /// Default: none.
-    pub listeners: Vec<Listener>,
-    /// How much sooner than Prometheus's scrape timeout a probe of `/probe` ends.
-    pub timeout_offset: Period,
-}
-
-impl Default for Settings {
-    fn default() -> Self {
-        Self { modules_file: None, listeners: Vec::new(), timeout_offset: Period::from_millis(500) }
-    }
-}
-
-/// A listener that can serve `/probe`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
-#[serde(rename_all = "lowercase")]
-#[schemars(inline)]
-pub enum Listener {
-    /// `listen.http`.
-    Http,
-    /// `listen.metrics`.
-    Metrics,
-}
-
-/// The settings, and the modules in their file.
-#[derive(Debug, Clone, PartialEq, Default)]
-pub struct Config {
-    pub(crate) settings: Settings,
-    pub(crate) modules: Modules,
-}
 
 /// The route of `/probe` on one listener of the daemon.
 pub(super) fn routes(listener: Listener) -> Routes {

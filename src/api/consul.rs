@@ -5,9 +5,7 @@
 //! the `consul` service appear only in the catalog and health views, not in the agent's.
 //! Maintenance is shown as a critical check beside the others.
 
-use axum::response::{IntoResponse, Response};
-use http::{HeaderName, HeaderValue, Method, header};
-use serde::{Serialize, de::DeserializeOwned};
+use http::Method;
 
 use super::{
     auth::rule::{
@@ -15,23 +13,23 @@ use super::{
         WRITE_CHECKS, WRITE_EVENTS, WRITE_KEYS, WRITE_SERVICES, WRITE_SESSIONS,
     },
     error::ApiError,
-    params::Params,
     route::{Routes, get, put, put_or_post},
 };
 
 mod agent;
 mod catalog;
 mod choice;
+mod codec;
 mod consistency;
 mod coordinate;
-pub(super) mod event;
+mod event;
 mod filter;
 pub(super) mod forward;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 mod health;
 mod kv;
-pub(super) mod read;
+mod read;
 pub(super) mod register;
 mod sd;
 mod session;
@@ -41,7 +39,6 @@ mod txn;
 mod wire;
 
 pub(super) use agent::reason as maintenance_reason;
-use filter::{Filter, field::Fields};
 
 /// The routes of this API.
 pub(super) fn routes() -> Routes {
@@ -153,49 +150,4 @@ async fn missing_gateway() -> ApiError {
 
 async fn missing_state() -> ApiError {
     ApiError::bad("Missing check state")
-}
-
-const DEFAULT_POLICY: (HeaderName, HeaderValue) =
-    (HeaderName::from_static("x-consul-default-acl-policy"), HeaderValue::from_static("allow"));
-
-/// Parses the `?filter=` parameter, which selects the objects to show.
-fn filter_of(params: &Params, fields: Fields) -> Result<Filter, ApiError> {
-    let filter = Filter::parse(params.get("filter").unwrap_or_default(), fields);
-    filter.map_err(|error| {
-        ApiError::bad(format!("Failed to create boolean expression evaluator: {error}"))
-    })
-}
-
-/// Encodes JSON as Consul does: compact, or indented by four spaces with `?pretty`.
-fn encode(params: &Params, value: &impl Serialize) -> Vec<u8> {
-    let mut body = Vec::new();
-    let written = if params.has("pretty") {
-        let indented = serde_json::ser::PrettyFormatter::with_indent(b"    ");
-        let mut serializer = serde_json::Serializer::with_formatter(&mut body, indented);
-        value.serialize(&mut serializer).map(|()| body.push(b'\n'))
-    } else {
-        serde_json::to_writer(&mut body, value)
-    };
-    written.expect("texts and numbers under string keys are JSON");
-    body
-}
-
-/// Decodes a request body by Consul's rules.
-fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
-    crate::definition::decode_json(body).map_err(|error| ApiError::bad(error.to_string()))
-}
-
-/// A JSON response without an index.
-fn json(params: &Params, value: &impl Serialize) -> Response {
-    let body = encode(params, value);
-    let kind = (header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    ([kind, DEFAULT_POLICY], body).into_response()
-}
-
-fn consistency(params: &Params) -> &'static str {
-    match (params.has("consistent"), params.is_stale()) {
-        (true, _) => "consistent",
-        (false, true) => "stale",
-        (false, false) => "leader",
-    }
 }

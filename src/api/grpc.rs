@@ -24,9 +24,9 @@ use tonic_health::pb::{
 pub(super) use self::calls::Calls;
 use self::calls::{MAX_WATCHES, Messages, place};
 use super::{
-    DaemonView, Readiness,
     auth::{Caller, Level, Resource},
     overload::Kind,
+    view::{DaemonView, Readiness},
 };
 use crate::{
     model::Status,

@@ -32,9 +32,8 @@ use tower::Service as _;
 
 use super::{
     auth::{self, Caller, Denied},
-    consul::register::token,
     error::ApiError,
-    native,
+    owner::token,
     params::Params,
 };
 use crate::runtime::tasks;
@@ -57,15 +56,6 @@ const MAX_NAME: usize = 255;
 const KEY: HeaderName = HeaderName::from_static("idempotency-key");
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 const REPLAYED: HeaderName = HeaderName::from_static("idempotent-replayed");
-
-/// Routes on which `X-Request-Id` identifies a request. Many clients send one routinely, and it
-/// must not bring back the response to another kind of write.
-const REGISTRATIONS: [&str; 4] = [
-    native::REGISTER,
-    "/v1/agent/service/register",
-    "/v1/agent/check/register",
-    "/v1/catalog/register",
-];
 
 /// What identifies a request.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -238,17 +228,18 @@ impl Kept {
 
 /// Answers a request. A write with an identifier is only executed once. The future is boxed here,
 /// where it begins: as a part of others it would be copied from one to the next.
-pub(super) fn idempotent(
-    answers: &Arc<Answers>,
+pub(super) fn idempotent<'a>(
+    answers: &'a Arc<Answers>,
+    registrations: &[&str],
     request: Request,
     route: Route,
-) -> BoxFuture<'_, Response> {
+) -> BoxFuture<'a, Response> {
     if ![Method::PUT, Method::POST, Method::DELETE].contains(request.method()) {
         return run(route, request).boxed();
     }
     match name(&request) {
         Ok(None) => tasks::finish(write(route, request)).boxed(),
-        Ok(Some(name)) if name.is_key || is_registration(&request) => {
+        Ok(Some(name)) if name.is_key || is_registration(&request, registrations) => {
             once(answers, name, request, route).unwrap_or_else(ApiError::into_response).boxed()
         }
         Ok(Some(name)) => {
@@ -268,8 +259,8 @@ fn write(route: Route, request: Request) -> impl Future<Output = Response> + Sen
     auth::confined(Caller::of(request.extensions()), run(route, request))
 }
 
-fn is_registration(request: &Request) -> bool {
-    request.method() == Method::PUT && REGISTRATIONS.contains(&request.uri().path())
+fn is_registration(request: &Request, registrations: &[&str]) -> bool {
+    request.method() == Method::PUT && registrations.contains(&request.uri().path())
 }
 
 /// The identifier of a request, if it has one.

@@ -16,14 +16,15 @@ use tower::{layer::layer_fn, service_fn};
 use tracing::error;
 
 use super::{
-    Readiness,
     consul::forward,
     drain::{self, Rest},
     error::ApiError,
-    idempotency, native,
+    idempotency::idempotent,
+    native,
     overload::Permit,
     state::App,
     traced,
+    view::Readiness,
 };
 
 /// Maximum size in bytes of a request body on routes without a [limit](max_body) of their own.
@@ -32,6 +33,15 @@ const MAX_BODY: usize = 64 * 1024;
 /// Maximum size in bytes of a key's value and of a transaction: Consul's limit. It also applies to
 /// registrations and to reported check results, whose output is truncated rather than rejected.
 const MAX_VALUE: usize = 512 * 1024;
+
+/// Routes on which `X-Request-Id` identifies a request. Many clients send one routinely, and it
+/// must not bring back the response to another kind of write.
+const REGISTRATIONS: [&str; 4] = [
+    native::REGISTER,
+    "/v1/agent/service/register",
+    "/v1/agent/check/register",
+    "/v1/catalog/register",
+];
 
 /// The route that a request matched, as named in metrics.
 fn handler(matched: Option<&MatchedPath>) -> Cow<'_, str> {
@@ -108,7 +118,7 @@ async fn guard(app: Arc<App>, mut request: Request, route: Route) -> Response {
             let before = local_index(&app, &handler, request.method());
             let work = app.gate.pass(request, |request| {
                 let answers = &app.answers;
-                let local = move |request| idempotency::idempotent(answers, request, route);
+                let local = move |request| idempotent(answers, &REGISTRATIONS, request, route);
                 forward::or_local(&app, &handler, request, local)
             });
             (answer(&handler, in_catalog(&app, before, work)).await, true)

@@ -8,7 +8,7 @@ use std::{fmt, pin::Pin, sync::Arc, time::Duration};
 
 use tokio::sync::Semaphore;
 
-use super::blackbox::Listener;
+use super::blackbox::config::Listener;
 use crate::{
     model::Observation,
     probe::{Target, blackbox::Exporter},

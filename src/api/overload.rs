@@ -18,16 +18,15 @@ use prometheus::IntCounter;
 
 use self::rate::Rate;
 use super::{
-    Limits,
     auth::Caller,
     clients::{Clients, Held},
     error::ApiError,
-    nonzero,
-    serve::Peer,
+    limits::{Limits, nonzero},
+    peer::Peer,
 };
 use crate::runtime::metrics;
 
-mod config;
+pub(super) mod config;
 mod kind;
 mod rate;
 #[cfg(test)]

@@ -2,7 +2,7 @@
 //!
 //! A handler can only be added together with its rule, so there is no route without one.
 
-use std::{collections::HashMap, sync::Arc};
+use std::sync::Arc;
 
 use axum::{
     Router,
@@ -13,7 +13,7 @@ use axum::{
 use http::{HeaderValue, Method, StatusCode, header};
 
 use super::{
-    auth::rule::{ADMIN, Rule},
+    auth::rule::{Rule, Rules},
     error::ApiError,
     state::App,
 };
@@ -24,10 +24,6 @@ pub(super) struct Routes {
     router: Router<Arc<App>>,
     rules: Rules,
 }
-
-/// The rules of a router, by the path of the route and the method.
-#[derive(Debug, Default)]
-pub(super) struct Rules(HashMap<String, Vec<(Method, Rule)>, foldhash::fast::RandomState>);
 
 /// The methods of one route.
 #[derive(Debug, Default)]
@@ -75,25 +71,6 @@ impl Routes {
 
     pub(super) fn into_parts(self) -> (Router<Arc<App>>, Rules) {
         (self.router, self.rules)
-    }
-}
-
-impl Rules {
-    /// The rule for a method of a route; `None` if no handler takes it. A route that has got into
-    /// the router some other way is for administrators only.
-    pub(super) fn of(&self, route: &str, method: &Method) -> Option<Rule> {
-        // The handler of `GET` also answers `HEAD`.
-        let method = if method == Method::HEAD { &Method::GET } else { method };
-        let Some(methods) = self.0.get(route) else { return Some(ADMIN) };
-        methods.iter().find(|(own, _)| own == method).map(|(_, rule)| *rule)
-    }
-
-    /// Every route and method with its rule.
-    #[cfg(test)]
-    pub(super) fn iter(&self) -> impl Iterator<Item = (&str, &Method, Rule)> {
-        self.0.iter().flat_map(|(path, rules)| {
-            rules.iter().map(move |(method, rule)| (path.as_str(), method, *rule))
-        })
     }
 }
 

@@ -11,18 +11,20 @@ use http::{HeaderMap, StatusCode, Uri};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    DaemonView, Limits, Readiness,
     auth::{
         Caller,
         rule::{ANY_ROLE, OPERATE, PUBLIC, READ_METRICS},
     },
-    blackbox::{self, Listener},
+    blackbox::{self, config::Listener},
     consul,
     error::ApiError,
-    exposition, middleware, native,
+    exposition,
+    limits::Limits,
+    middleware, native,
     params::Params,
     route::{Routes, get, put_or_post},
     state::App,
+    view::{DaemonView, Readiness},
     web,
 };
 use crate::runtime::build;

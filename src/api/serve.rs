@@ -39,12 +39,15 @@ use tower::{Service, ServiceExt as _};
 use tracing::{debug, error, warn};
 
 use super::{
-    DaemonView, Limits,
     clients::{Clients, Held},
     error::ApiError,
-    grpc, router,
+    grpc,
+    limits::Limits,
+    peer::Peer,
+    router,
     socket::Socket,
     tls::{Acceptor, ClientNames},
+    view::DaemonView,
 };
 
 /// How long a connection may be idle before a request, and how long a client may take to send a
@@ -75,10 +78,6 @@ const MAX_HEAD: usize = 64 * 1024;
 const TOO_MANY: &[u8] = b"HTTP/1.1 429 Too Many Requests\r\nconnection: close\r\n\
     content-type: text/plain; charset=utf-8\r\n\r\n\
     too many connections from this address; see limits.max_connections\n";
-
-/// The address a request came from.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Peer(pub(super) IpAddr);
 
 /// A bound socket, and TLS if it uses that.
 #[derive(Debug)]

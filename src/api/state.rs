@@ -1,16 +1,14 @@
 //! The state that all handlers share.
 
 use super::{
-    DaemonView, Limits,
-    auth::Gate,
-    consul::{
-        event::Fired,
-        read::{ResponseCache, Waiters},
-    },
+    auth::{Gate, rule::Rules},
+    blocking::{ResponseCache, Waiters},
+    fired::Fired,
     idempotency,
+    limits::Limits,
     offload::Offload,
     overload::Limiter,
-    route::Rules,
+    view::DaemonView,
 };
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
@@ -38,7 +36,7 @@ impl App {
     ) -> Self {
         Self {
             waiters: Waiters::new(limits, &view.metrics),
-            gate: Gate::new(&view, rules),
+            gate: Gate::new(view.access.clone(), view.node_name.clone(), rules),
             limiter: Limiter::new(limits, &view.metrics),
             view,
             kept: ResponseCache::default(),

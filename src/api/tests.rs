@@ -20,19 +20,22 @@ use tower::ServiceExt as _;
 use self::backend::Member;
 use super::*;
 use crate::{
-    agent::passive::Engine,
-    judge::{Machine, Maintenance, Streak, Thresholds, Verdict, policy},
-    model::{Answer, Observation, Outcome, Pace, Phase, Phases, Reason, Schedule, Serving},
+    agent::{Agent, passive::Engine},
+    judge::{Machine, Maintenance, Streak, Thresholds, Verdict, policy, self_health::SelfHealth},
+    model::{
+        Answer, Observation, Outcome, Pace, Phase, Phases, Reason, Schedule, Serving,
+        clock::Timestamp,
+    },
     monitor::{
         Monitor,
         checks::{
-            Check, CheckSpec, Command, CommandSenders, Definition, Instance, Registration,
-            checkpoint::Checkpoint,
+            Check, CheckSpec, CheckTable, Command, CommandSenders, Definition, Instance,
+            Registration, checkpoint::Checkpoint,
         },
     },
     probe::{self, Probe},
     runtime::{log::Streams, tasks::Tasks},
-    store::{WriteError, row::Note},
+    store::{Store, WriteError, row::Note},
 };
 
 mod accepted;

@@ -2,7 +2,7 @@
 //!
 //! Handlers of [`routes`] learn of services and instances only through a [`Directory`], which hides
 //! those that the caller may not see. Those of [`public_routes`] show only what the
-//! [`StatusPage`] names. All links are relative and names are in the query, so the page works behind
+//! [`StatusPage`](super::StatusPage) names. All links are relative and names are in the query, so the page works behind
 //! a path prefix and with any name.
 
 use std::{sync::Arc, time::Duration};
@@ -39,7 +39,6 @@ pub(super) mod service;
 mod status;
 
 pub(super) use directory::Directory;
-pub use status::StatusPage;
 
 /// The longest wait for a change. Latencies and ages change without one.
 const REFRESH: Duration = Duration::from_secs(4);

@@ -12,7 +12,7 @@ use ipnet::IpNet;
 use tracing::{field::display, info, warn};
 
 use super::{Caller, Denied};
-use crate::api::nonzero;
+use crate::api::limits::nonzero;
 
 /// The target of the log's lines, for filters.
 const TARGET: &str = "rollcall::audit";

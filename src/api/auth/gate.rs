@@ -20,10 +20,10 @@ use super::{
     Access, Caller, Denied, Level, audit,
     browser::{Site, is_browser},
     caller::cut,
-    rule::{PUBLIC, Rule},
+    rule::{PUBLIC, Rule, Rules},
 };
 use crate::{
-    api::{DaemonView, drain, error::ApiError, route::Rules, serve::Peer},
+    api::{drain, error::ApiError, peer::Peer},
     store::{WriteError, with_veto},
 };
 
@@ -50,8 +50,8 @@ struct Asked {
 }
 
 impl Gate {
-    pub(in crate::api) fn new(view: &DaemonView, rules: Rules) -> Self {
-        Self { access: view.access.clone(), node: view.node_name.clone(), rules }
+    pub(in crate::api) fn new(access: Access, node: ArcStr, rules: Rules) -> Self {
+        Self { access, node, rules }
     }
 
     /// Puts the [`Caller`] into a request's extensions, if access control is on.

@@ -6,7 +6,7 @@
 use super::{Caller, Denied, Level, Resource};
 use crate::{
     agent::{ALIVE, NODE_INSTANCE, NODE_MAINTENANCE, SERVICE_MAINTENANCE},
-    api::DaemonView,
+    api::view::DaemonView,
     definition::{CheckDefinition, Kind},
     store::{
         Change, CheckRef, Row, Tables,

@@ -3,6 +3,10 @@
 //! Most rules only ask for a permission on some name. Which names a request concerns, and which
 //! entries of a list the caller may see, is for the handler to ask.
 
+use std::collections::HashMap;
+
+use http::Method;
+
 use super::{
     Caller, Denied,
     Level::{self, Read, Write},
@@ -89,5 +93,30 @@ impl Rule {
         let keys: Vec<_> = self.resources.iter().map(|resource| resource.key()).collect();
         let all = if self.scope == Scope::All { "all " } else { "" };
         Err(caller.lacks(level, &format!("{all}{}", keys.join(joint))))
+    }
+}
+
+/// The rules of a router, by the path of the route and the method.
+#[derive(Debug, Default)]
+pub(in crate::api) struct Rules(
+    pub(in crate::api) HashMap<String, Vec<(Method, Rule)>, foldhash::fast::RandomState>,
+);
+
+impl Rules {
+    /// The rule for a method of a route; `None` if no handler takes it. A route that has got into
+    /// the router some other way is for administrators only.
+    pub(in crate::api) fn of(&self, route: &str, method: &Method) -> Option<Rule> {
+        // The handler of `GET` also answers `HEAD`.
+        let method = if method == Method::HEAD { &Method::GET } else { method };
+        let Some(methods) = self.0.get(route) else { return Some(ADMIN) };
+        methods.iter().find(|(own, _)| own == method).map(|(_, rule)| *rule)
+    }
+
+    /// Every route and method with its rule.
+    #[cfg(test)]
+    pub(in crate::api) fn iter(&self) -> impl Iterator<Item = (&str, &Method, Rule)> {
+        self.0.iter().flat_map(|(path, rules)| {
+            rules.iter().map(move |(method, rule)| (path.as_str(), method, *rule))
+        })
     }
 }

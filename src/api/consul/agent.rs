@@ -9,29 +9,31 @@ use axum::{
 };
 use http::StatusCode;
 
+use self::local::{local_checks, local_services};
 use super::{
-    Params,
+    codec::{filter_of, json},
     filter::field,
     read::ReadRequest,
-    shape::{self, Entry, Placed, Told},
+    shape,
 };
 use crate::{
     agent::maintain::{NO_NODE_REASON, NO_SERVICE_REASON, Unmaintained},
     api::{
         auth::{
-            Caller, Resource,
+            Caller,
             rule::{READ_CHECKS, READ_SERVICES, WRITE_OWN_NODE, WRITE_SERVICES},
         },
         error::ApiError,
         offload::Shown as _,
+        params::Params,
         route::{Routes, get, put},
         state::App,
     },
-    store::{Tables, row::Service},
 };
 
 mod control;
 mod health;
+mod local;
 mod members;
 pub(super) mod own;
 mod service;
@@ -66,79 +68,27 @@ async fn missing_service_name() -> ApiError {
     ApiError::bad("Missing service Name")
 }
 
-/// Reads from the tables and waits until what was read is on disk.
-async fn settled<T>(app: &App, take: impl Fn(&Tables) -> T) -> T {
-    loop {
-        let (seen, taken) = {
-            let tables = app.view.store.read();
-            (tables.seen(), take(&tables))
-        };
-        if app.view.store.settled(seen).await {
-            return taken;
-        }
-    }
-}
-
-/// The instances registered here that the caller may read.
-async fn local_services(app: &App, caller: &Caller) -> Vec<Service> {
-    settled(app, |tables| {
-        let rows = tables.instances_on(&app.view.node_name);
-        let rows = rows.filter(|row| caller.reads(Resource::Services, &row.name));
-        rows.filter(|row| row.origin.is_local()).cloned().collect()
-    })
-    .await
-}
-
-/// Those instances that `select` returns and that are registered here, each with its checks and those
-/// of the node, and their published statuses.
-async fn local_health(app: &App, select: impl Fn(&Tables) -> Vec<&Service>) -> Vec<Entry> {
-    settled(app, |tables| {
-        let Some(node) = tables.node(&app.view.node_name) else { return Vec::new() };
-        let rows = select(tables).into_iter();
-        let rows = rows.filter(|row| row.origin.is_local() && row.node == node.name);
-        let rows = rows.map(|row| Placed { node: Arc::clone(node), service: row.clone() });
-        Entry::all(tables, rows.collect(), |check| check.origin.is_local())
-    })
-    .await
-}
-
-/// The checks registered here that the caller may read, with their latest results, published or not.
-async fn local_checks(app: &App, caller: &Caller) -> Vec<Told> {
-    let mut checks: Vec<_> = settled(app, |tables| {
-        let rows = tables.each_check_on(&app.view.node_name).filter(|row| row.origin.is_local());
-        rows.filter(|row| caller.reads_check(*row)).map(Told::from).collect()
-    })
-    .await;
-    for told in &mut checks {
-        if let Some((status, output)) = app.view.agent.publisher.freshest(told.view()) {
-            told.check.set_result(status, &output);
-        }
-    }
-    app.view.agent.flushed().await;
-    checks
-}
-
 async fn checks(State(app): State<Arc<App>>, asked: ReadRequest) -> Result<Response, ApiError> {
-    let filter = super::filter_of(&asked.params, field::CHECK)?;
+    let filter = filter_of(&asked.params, field::CHECK)?;
     let rows = local_checks(&app, &asked.caller).await;
     shape::limit_repetition(&rows)?;
     let answer = || {
         let checks = rows.iter().map(shape::agent_check);
         let checks = checks.filter(|check| filter.matches(check));
         let checks: BTreeMap<_, _> = checks.map(|check| (check.check_id.clone(), check)).collect();
-        super::json(&asked.params, &checks)
+        json(&asked.params, &checks)
     };
     Ok(app.offload.run(rows.size().saturating_mul(asked.effort()), answer).await)
 }
 
 async fn services(State(app): State<Arc<App>>, asked: ReadRequest) -> Result<Response, ApiError> {
-    let filter = super::filter_of(&asked.params, field::SERVICE)?;
+    let filter = filter_of(&asked.params, field::SERVICE)?;
     let rows = local_services(&app, &asked.caller).await;
     let answer = || {
         let services = rows.iter().map(|row| shape::agent_service(row, app.datacenter()));
         let services = services.filter(|service| filter.matches(service));
         let services: BTreeMap<_, _> = services.map(|service| (service.id, service)).collect();
-        super::json(&asked.params, &services)
+        json(&asked.params, &services)
     };
     Ok(app.offload.run(rows.size().saturating_mul(asked.effort()), answer).await)
 }

@@ -13,13 +13,14 @@ use serde_json::json;
 
 use super::{
     choice::{Choice, in_mesh},
+    codec::json,
     filter::field,
-    read::{Answer, ReadRequest, mark_as_fresh, read},
+    read::{ReadRequest, mark_as_fresh, read},
     shape::{self, Placed},
     wire::OnNode,
 };
 use crate::{
-    api::{auth::Resource, error::ApiError, state::App},
+    api::{auth::Resource, blocking::Answer, error::ApiError, state::App},
     store::{
         Tables, Topic, folded,
         row::{Node, Service},
@@ -33,7 +34,7 @@ mod write;
 pub(super) use write::{deregister, register};
 
 pub(super) async fn datacenters(State(app): State<Arc<App>>, asked: ReadRequest) -> Response {
-    let mut response = super::json(&asked.params, &app.view.datacenters.names());
+    let mut response = json(&asked.params, &app.view.datacenters.names());
     mark_as_fresh(&asked.params, response.headers_mut());
     response
 }

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use super::{
+    codec::filter_of,
     filter::{Filter, field::Fields},
     read::ReadRequest,
     shape::{Entry, Placed, Told},
@@ -52,7 +53,7 @@ impl Choice {
         let near = params.get("near").filter(|near| !near.is_empty());
         let near = near.map(|near| if near == "_agent" { &*app.view.node_name } else { near });
         Ok(Self {
-            filter: super::filter_of(params, fields)?,
+            filter: filter_of(params, fields)?,
             datacenter: app.view.datacenters.own.clone(),
             caller: asked.caller.clone(),
             meta: params.all("node-meta").map(pair).collect(),

@@ -17,8 +17,9 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{
-    decode, json as respond, missing_node,
-    read::{Answer, ReadRequest, read},
+    codec::{decode, json as respond},
+    missing_node,
+    read::{ReadRequest, read},
 };
 use crate::{
     api::{
@@ -26,6 +27,7 @@ use crate::{
             Caller, Level, Resource,
             rule::{READ_NODES, READ_OWN_NODE, WRITE_NODES},
         },
+        blocking::Answer,
         error::ApiError,
         route::{Routes, get, put},
         state::App,

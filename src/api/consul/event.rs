@@ -4,10 +4,7 @@
 //! from the newest event's id, so it identifies that event rather than counting events. A request
 //! with this index blocks until there is another event.
 
-use std::{
-    collections::VecDeque,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::sync::Arc;
 
 use arcstr::ArcStr;
 use axum::{
@@ -18,27 +15,25 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use http::StatusCode;
 use regex::{Regex, RegexBuilder};
-use serde::{Serialize, Serializer};
-use tokio::{
-    sync::watch,
-    time::{Instant, sleep_until},
-};
+use tokio::time::{Instant, sleep_until};
 use uuid::Uuid;
 
-use super::read::{Answer, ReadRequest, respond};
+use super::{
+    codec::json,
+    read::{ReadRequest, respond},
+};
 use crate::{
     api::{
-        DaemonView,
         auth::{Level, Resource},
+        blocking::Answer,
         error::ApiError,
+        fired::Event,
         params::Params,
         state::App,
+        view::DaemonView,
     },
     model::clock,
 };
-
-/// Number of events kept, as in Consul.
-const KEPT: usize = 256;
 
 /// Maximum size of an event in bytes, including its name, payload and filters: Consul's limit for
 /// gossip.
@@ -46,72 +41,6 @@ const MAX_SIZE: usize = 512;
 
 /// Maximum size of a compiled filter, in bytes.
 const MAX_FILTER: usize = 1 << 20;
-
-/// An event as Consul shows it.
-#[derive(Debug, Clone, Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct Event {
-    #[serde(rename = "ID", serialize_with = "as_text")]
-    id: Uuid,
-    name: String,
-    payload: Option<String>,
-    node_filter: String,
-    service_filter: String,
-    tag_filter: String,
-    version: u32,
-    #[serde(rename = "LTime")]
-    ltime: u64,
-}
-
-fn as_text<S: Serializer>(id: &Uuid, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.collect_str(id)
-}
-
-impl Event {
-    fn index(&self) -> u64 {
-        let (high, low) = self.id.as_u64_pair();
-        high ^ low
-    }
-}
-
-/// The latest events.
-#[derive(Debug, Default)]
-pub(in crate::api) struct Fired {
-    ring: Mutex<Ring>,
-    changed: watch::Sender<()>,
-}
-
-#[derive(Debug, Default)]
-struct Ring {
-    events: VecDeque<Arc<Event>>,
-    clock: u64,
-}
-
-impl Fired {
-    fn push(&self, event: Event) {
-        {
-            let mut ring = self.lock();
-            ring.clock += 1;
-            let event = Event { ltime: ring.clock, ..event };
-            ring.events.push_back(event.into());
-            if ring.events.len() > KEPT {
-                ring.events.pop_front();
-            }
-        }
-        self.changed.send_replace(());
-    }
-
-    /// The events with this name, or all events, oldest first.
-    fn list(&self, name: Option<&str>) -> Vec<Arc<Event>> {
-        let ring = self.lock();
-        let wanted = |event: &&Arc<Event>| name.is_none_or(|name| event.name == name);
-        ring.events.iter().filter(wanted).cloned().collect()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Ring> {
-        self.ring.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
 
 /// Which nodes an event is for. A missing filter matches everything.
 struct Filters {
@@ -182,7 +111,7 @@ pub(super) async fn fire(
         return Err(ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, text));
     }
     let filters = Filters::parse(params)?;
-    let response = super::json(params, &event);
+    let response = json(params, &event);
     if filters.admit(&app.view) {
         app.fired.push(event);
     }

@@ -14,9 +14,9 @@ use futures_util::{FutureExt as _, future::BoxFuture};
 use http::{HeaderMap, HeaderValue, StatusCode, request::Parts};
 use serde::Deserialize;
 
-use super::decode;
+use super::codec::decode;
 use crate::{
-    api::{auth::Caller, error::ApiError, params::Params, serve::Peer, state::App},
+    api::{auth::Caller, error::ApiError, params::Params, peer::Peer, state::App},
     outbound::{datacenters::FORWARDED, http::exchange::Call},
 };
 

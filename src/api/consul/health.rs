@@ -12,11 +12,11 @@ use serde_json::json;
 use super::{
     choice::{Choice, in_mesh},
     filter::field,
-    read::{Answer, ReadRequest, read},
+    read::{ReadRequest, read},
     shape::{self, Entry, Told},
 };
 use crate::{
-    api::{error::ApiError, state::App},
+    api::{blocking::Answer, error::ApiError, state::App},
     store::{Checked, Tables, Topic, folded},
 };
 

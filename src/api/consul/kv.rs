@@ -12,10 +12,14 @@ use bytes::Bytes;
 use http::{HeaderValue, StatusCode, header};
 use serde::Serialize;
 
-use super::read::{Answer, ReadRequest, read};
+use super::{
+    codec::json,
+    read::{ReadRequest, read},
+};
 use crate::{
     api::{
         auth::{Level, Resource},
+        blocking::Answer,
         error::ApiError,
         params::Params,
         state::App,
@@ -245,7 +249,7 @@ pub(super) async fn put(
     let put = Put::parse(params)?;
     let entry = Entry { key, value: (*value).into(), flags };
     let done = app.view.catalog().transact(|tx| put.apply(tx, entry.clone())).await?;
-    Ok(super::json(params, &done))
+    Ok(json(params, &done))
 }
 
 pub(super) async fn delete(
@@ -284,5 +288,5 @@ pub(super) async fn delete(
     } else {
         catalog.transact(delete).await?
     };
-    Ok(super::json(params, &done))
+    Ok(json(params, &done))
 }

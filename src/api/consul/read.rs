@@ -5,45 +5,34 @@
 //! gzip share one compressed form of it. A client whose index lies in the future, as after data loss
 //! on our side, is answered at once; in a cluster, once the mirror is known to be current.
 
-use std::{
-    collections::HashMap,
-    fmt::Write as _,
-    net::IpAddr,
-    pin::pin,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::{fmt::Write as _, net::IpAddr, pin::pin};
 
 use axum::{
     extract::FromRequestParts,
     response::{IntoResponse as _, Response},
 };
-use bytes::Bytes;
 use futures_util::FutureExt as _;
-use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header, request::Parts};
-use serde::Serialize;
+use http::{HeaderMap, HeaderName, HeaderValue, header, request::Parts};
 use tokio::time::{Instant, sleep_until};
 
-use super::{DEFAULT_POLICY, consistency::Staleness};
+use super::{
+    codec::{DEFAULT_POLICY, consistency},
+    consistency::Staleness,
+};
 use crate::{
     api::{
-        Limits,
         auth::Caller,
-        clients::{Clients, Held},
+        blocking::Answer,
         error::ApiError,
-        gzip::{Packed, is_worth_it, takes_gzip},
+        gzip::{is_worth_it, takes_gzip},
         offload::Shown,
         params::Params,
-        serve::Peer,
+        peer::Peer,
         state::App,
     },
-    model::{clock, limits::Exceeded},
-    runtime::metrics,
+    model::clock,
     store::{Index, Seen, Tables, Topic},
 };
-
-/// Maximum size of all cached responses, in bytes. When it is exceeded, all are dropped. A single one
-/// that is larger is not cached: it would keep its memory from others for as long as nobody asks.
-const KEPT_BYTES: usize = 32 * 1024 * 1024;
 
 /// Parameters that do not affect the content of a response.
 const BESIDE_THE_POINT: &[&str] =
@@ -118,149 +107,6 @@ impl ReadRequest {
             write!(point, "\0{},{}:{name}{value}", name.len(), value.len()).ok();
         }
         point
-    }
-}
-
-/// An encoded response.
-#[derive(Debug, Clone)]
-pub(super) struct Answer {
-    pub(super) status: StatusCode,
-    pub(super) content_type: HeaderValue,
-    pub(super) body: Bytes,
-    /// Whether the requested object does not exist. While it stays absent, blocked requests keep
-    /// waiting.
-    pub(super) absent: bool,
-    /// The compressed body, once several clients have asked for the same.
-    packed: Option<Packed>,
-}
-
-impl Answer {
-    /// A JSON response.
-    pub(super) fn json(params: &Params, value: &impl Serialize) -> Self {
-        let content_type = HeaderValue::from_static("application/json");
-        let body = super::encode(params, value).into();
-        Self { status: StatusCode::OK, content_type, body, absent: false, packed: None }
-    }
-
-    /// A plain-text response with these bytes.
-    pub(super) fn raw(body: Bytes) -> Self {
-        let content_type = HeaderValue::from_static("text/plain");
-        Self { status: StatusCode::OK, content_type, body, absent: false, packed: None }
-    }
-
-    /// The response in place of one that would be beyond a limit.
-    pub(super) fn refused(exceeded: &Exceeded) -> Self {
-        Self { status: StatusCode::BAD_REQUEST, ..Self::raw(exceeded.to_string().into()) }
-    }
-
-    /// An empty 404 response.
-    pub(super) fn nothing() -> Self {
-        let content_type = HeaderValue::from_static("text/plain; charset=utf-8");
-        let (status, body) = (StatusCode::NOT_FOUND, Bytes::new());
-        Self { status, content_type, body, absent: true, packed: None }
-    }
-
-    /// Marks the requested object as absent.
-    pub(super) fn absent(self) -> Self {
-        Self { absent: true, ..self }
-    }
-
-    /// The compressed body, if others have asked for it too.
-    fn packed(&self) -> Option<Bytes> {
-        let packed = self.packed.as_ref().filter(|_| is_worth_it(self.body.len()))?;
-        packed.of(&self.body)
-    }
-}
-
-/// Cached responses, by their cache keys.
-#[derive(Debug, Default)]
-pub(in crate::api) struct ResponseCache(Mutex<Shelf>);
-
-#[derive(Debug, Default)]
-struct Shelf {
-    answers: HashMap<String, (Index, Answer), foldhash::fast::RandomState>,
-    bytes: usize,
-}
-
-impl ResponseCache {
-    fn get(&self, point: &str, index: Index) -> Option<Answer> {
-        let kept = self.lock();
-        let (at, answer) = kept.answers.get(point)?;
-        (*at == index).then(|| answer.clone())
-    }
-
-    fn put(&self, point: &str, index: Index, answer: &Answer) {
-        // The compressed form has at most half the size.
-        let size = |answer: &Answer| answer.body.len() * 3 / 2 + point.len();
-        if size(answer) > KEPT_BYTES {
-            return;
-        }
-        let mut kept = self.lock();
-        kept.bytes += size(answer);
-        if kept.bytes > KEPT_BYTES {
-            *kept = Shelf { bytes: size(answer), ..Shelf::default() };
-        }
-        let answer = Answer { packed: Some(Packed::default()), ..answer.clone() };
-        if let Some((_, old)) = kept.answers.insert(point.to_owned(), (index, answer)) {
-            kept.bytes = kept.bytes.saturating_sub(size(&old));
-        }
-    }
-
-    fn clear(&self) {
-        *self.lock() = Shelf::default();
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Shelf> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// Limits the number of blocked requests, in total and per client.
-#[derive(Debug)]
-pub(in crate::api) struct Waiters {
-    clients: Clients,
-    most: u32,
-    most_per_client: u32,
-    metrics: metrics::Daemon,
-}
-
-/// A slot held by a blocked request until dropped.
-#[derive(Debug)]
-pub(super) struct WaiterPermit<'a> {
-    waiters: &'a Waiters,
-    _held: Held,
-}
-
-impl Waiters {
-    pub(in crate::api) fn new(limits: &Limits, metrics: &metrics::Daemon) -> Self {
-        let (most, most_per_client) = limits.waiters();
-        metrics.blocking_queries_limit.set(most.into());
-        Self { clients: Clients::default(), most, most_per_client, metrics: metrics.clone() }
-    }
-
-    /// Takes a slot for a request that is about to block.
-    pub(super) fn enter(&self, client: IpAddr) -> Result<WaiterPermit<'_>, ApiError> {
-        let held = self.clients.give(client, |all, own| {
-            let (limit, whose, most) = if all >= self.most {
-                ("all", "all clients", self.most)
-            } else if own >= self.most_per_client {
-                ("client", "this client", self.most_per_client)
-            } else {
-                return Ok(());
-            };
-            self.metrics.blocking_queries_refused.with_label_values(&[limit]).inc();
-            let text = format!("too many blocking queries: {whose} may have {most} at once");
-            // Clients that ask again and again would otherwise take the connections left for others.
-            Err(ApiError::new(StatusCode::TOO_MANY_REQUESTS, text).closing())
-        })?;
-        self.metrics.blocking_queries.inc();
-        Ok(WaiterPermit { waiters: self, _held: held })
-    }
-}
-
-impl Drop for WaiterPermit<'_> {
-    fn drop(&mut self) {
-        self.waiters.metrics.blocking_queries.dec();
     }
 }
 
@@ -371,7 +217,7 @@ pub(super) fn respond(asked: &ReadRequest, index: Index, answer: Answer) -> Resp
     let fixed = [
         ("x-consul-knownleader", "true"),
         ("x-consul-lastcontact", "0"),
-        ("x-consul-effective-consistency", super::consistency(&asked.params)),
+        ("x-consul-effective-consistency", consistency(&asked.params)),
     ];
     for (name, value) in fixed {
         headers.insert(HeaderName::from_static(name), HeaderValue::from_static(value));
@@ -386,19 +232,5 @@ pub(super) fn mark_as_fresh(params: &Params, headers: &mut HeaderMap) {
     if params.has("cached") {
         headers.insert("x-cache", HeaderValue::from_static("MISS"));
         headers.insert(header::AGE, HeaderValue::from(0));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_response_larger_than_the_cache_is_not_cached() {
-        let kept = ResponseCache::default();
-        for (name, size) in [("small", 1 << 20), ("huge", KEPT_BYTES)] {
-            kept.put(name, 1, &Answer::raw(vec![0; size].into()));
-        }
-        assert!(kept.get("small", 1).is_some() && kept.get("huge", 1).is_none());
     }
 }

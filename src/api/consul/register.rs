@@ -1,12 +1,11 @@
 //! Registers services and checks with the agent, and accepts results reported for checks.
 
-use std::{convert::Infallible, hash::Hasher as _, sync::Arc};
+use std::{convert::Infallible, sync::Arc};
 
 use axum::extract::{FromRequestParts, Path, State};
 use bytes::Bytes;
-use http::{HeaderMap, HeaderName, StatusCode, header, request::Parts};
+use http::{StatusCode, request::Parts};
 use serde::Deserialize;
-use siphasher::sip::SipHasher13;
 
 use super::read::ReadRequest;
 use crate::{
@@ -14,15 +13,13 @@ use crate::{
     api::{
         auth::{Caller, Denied, Level, Resource},
         error::ApiError,
+        owner::token,
         params::Params,
         state::App,
     },
     definition::{CheckDefinition, DecodeError, ServiceDefinition, decode_json},
     store::row::Health,
 };
-
-/// The header that carries a client's token.
-static TOKEN: HeaderName = HeaderName::from_static("x-consul-token");
 
 impl From<Refused> for ApiError {
     fn from(refused: Refused) -> Self {
@@ -56,27 +53,6 @@ fn undecodable(error: &DecodeError, status: &str) -> ApiError {
         return ApiError::bad(status);
     }
     ApiError::bad(error.to_string())
-}
-
-/// A hash of the request's token; zero if there is none. It only serves to tell owners apart; the
-/// token itself is not stored. With access control, [`Caller::owner`] takes its place.
-pub(in crate::api) fn token(params: &Params, headers: &HeaderMap) -> u64 {
-    let header = |name| headers.get(name).and_then(|value| value.to_str().ok());
-    let bearer = header(&header::AUTHORIZATION).and_then(|value| {
-        let (scheme, token) = value.split_once(' ')?;
-        scheme.eq_ignore_ascii_case("bearer").then_some(token.trim())
-    });
-    let given = params.get("token").or_else(|| header(&TOKEN)).or(bearer);
-    given.filter(|token| !token.is_empty()).map_or(0, hash)
-}
-
-/// SipHash-1-3 with a key of zeros, over the token and the byte 0xff; never zero. Hashes are stored,
-/// so this must not change. The standard library promises that of neither its hasher nor `Hash`.
-fn hash(token: &str) -> u64 {
-    let mut hasher = SipHasher13::new_with_keys(0, 0);
-    hasher.write(token.as_bytes());
-    hasher.write(&[0xff]);
-    hasher.finish().max(1)
 }
 
 /// Registration options from the query and the headers.
@@ -268,23 +244,4 @@ pub(super) async fn update(
 
 fn strange(status: &str) -> ApiError {
     ApiError::bad(format!("Invalid check status: '{status}'"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_token_has_the_hash_that_data_directories_hold() {
-        for (text, stored) in [
-            ("", 0),
-            ("a", 8_186_225_505_942_432_243),
-            ("secret", 13_568_191_968_194_325_981),
-            ("8 bytes.", 16_881_258_733_819_974_163),
-            ("b1gs33cr3t-0f1e2d3c-4b5a-6978-8796-a5b4c3d2e1f0", 15_934_176_889_668_117_524),
-        ] {
-            let headers = HeaderMap::from_iter([(TOKEN.clone(), text.parse().unwrap())]);
-            assert_eq!(token(&Params::parse(None), &headers), stored, "{text}");
-        }
-    }
 }

@@ -8,11 +8,11 @@ use serde::Serialize;
 use super::{
     choice::Choice,
     filter::field,
-    read::{Answer, ReadRequest, read},
+    read::{ReadRequest, read},
     shape::{self, Entry, Placed},
 };
 use crate::{
-    api::{error::ApiError, state::App},
+    api::{blocking::Answer, error::ApiError, state::App},
     model::limits::{self, MAX_SELECTORS},
     store::{Tables, Topic, folded, row::Health},
 };

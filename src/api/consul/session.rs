@@ -17,13 +17,14 @@ use serde_json::json;
 use uuid::Uuid;
 
 use super::{
-    decode,
-    read::{Answer, ReadRequest, read},
+    codec::{decode, json},
+    read::{ReadRequest, read},
 };
 use crate::{
     agent::ALIVE,
     api::{
         auth::{Caller, Denied, Level, Resource},
+        blocking::Answer,
         error::ApiError,
         state::App,
     },
@@ -217,7 +218,7 @@ pub(super) async fn create(
         tx.create_session(session.clone()).map_err(ApiError::from)
     });
     written.await?;
-    Ok(super::json(&asked.params, &json!({ "ID": id })))
+    Ok(json(&asked.params, &json!({ "ID": id })))
 }
 
 fn missing() -> ApiError {
@@ -255,7 +256,7 @@ pub(super) async fn destroy(
     };
     let (removal, fence) = (Removal::Session(id.as_str().into()), Fence::default());
     let done = app.view.catalog().transact_removal(&removal, &fence, destroy).await?;
-    Ok(super::json(&asked.params, &done.unfenced()))
+    Ok(json(&asked.params, &done.unfenced()))
 }
 
 pub(super) async fn renew(
@@ -278,7 +279,7 @@ pub(super) async fn renew(
         app.view.leases.renew(&id).await.map_err(stopping)?
     };
     match renewed {
-        Some(session) => Ok(super::json(&asked.params, &[Shown::from(&*session)])),
+        Some(session) => Ok(json(&asked.params, &[Shown::from(&*session)])),
         None => Err(ApiError::new(StatusCode::NOT_FOUND, format!("Session id '{id}' not found"))),
     }
 }

@@ -11,7 +11,7 @@ use serde_json::json;
 
 use super::{
     agent::own::{leader_address, own_node},
-    decode, json as respond,
+    codec::{decode, json as respond},
     read::ReadRequest,
 };
 use crate::{

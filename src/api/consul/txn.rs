@@ -11,14 +11,19 @@ use http::{HeaderName, HeaderValue, StatusCode};
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::Value;
 
-use super::{consistency::Staleness, decode, kv::KvPair, read::ReadRequest};
+use super::{
+    codec::{consistency, decode, json},
+    consistency::Staleness,
+    kv::KvPair,
+    read::ReadRequest,
+};
 use crate::{
     api::{
-        DaemonView,
         auth::{Caller, Denied},
         error::ApiError,
         offload::Shown,
         state::App,
+        view::DaemonView,
     },
     store::{
         Index, Store, Tables, Tx, WriteError,
@@ -238,8 +243,7 @@ pub(super) async fn commit(
         Err(Failure::Refused(api_error)) => return Err(api_error),
         Err(Failure::Ops(errors)) => {
             let outcome = Outcome { results: None, errors: Some(errors) };
-            let mut response =
-                (StatusCode::CONFLICT, super::json(params, &outcome)).into_response();
+            let mut response = (StatusCode::CONFLICT, json(params, &outcome)).into_response();
             staleness.mark(response.headers_mut());
             return Ok(response);
         }
@@ -259,7 +263,7 @@ pub(super) async fn commit(
             index,
             last_contact: u64::try_from(staleness.age().as_nanos()).unwrap_or(u64::MAX),
             known_leader: !is_stale,
-            consistency_level: if is_stale { "stale" } else { super::consistency(params) },
+            consistency_level: if is_stale { "stale" } else { consistency(params) },
             not_modified: false,
             backend: 0,
             results_filtered: false,
@@ -267,11 +271,11 @@ pub(super) async fn commit(
         let fixed = [("x-consul-knownleader", "true"), ("x-consul-lastcontact", "0")];
         let fixed = fixed
             .map(|(name, value)| (HeaderName::from_static(name), HeaderValue::from_static(value)));
-        let body = app.offload.run(size, || super::json(params, &outcome)).await;
+        let body = app.offload.run(size, || json(params, &outcome)).await;
         let mut response = (fixed, body).into_response();
         staleness.mark(response.headers_mut());
         response
     } else {
-        app.offload.run(size, || super::json(params, &outcome)).await
+        app.offload.run(size, || json(params, &outcome)).await
     })
 }

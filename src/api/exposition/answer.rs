@@ -18,8 +18,9 @@ use http::{HeaderMap, HeaderValue, header};
 use super::Scrape;
 use crate::{
     api::{
-        DaemonView, accept,
+        accept,
         gzip::{INFALLIBLE, takes_gzip},
+        view::DaemonView,
     },
     runtime::metrics::text::Format,
 };

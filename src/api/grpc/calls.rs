@@ -6,13 +6,19 @@ use futures_util::{Stream, StreamExt as _, future::ready, stream};
 use http::Extensions;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
-use tonic::{Request, Status};
+use tonic::{Code, Request, Status};
 
-use crate::api::{
-    DaemonView, Limits,
-    auth::{Caller, Denied},
-    overload::{Kind, Limiter},
-    serve::Peer,
+use crate::{
+    agent::register::Refused,
+    api::{
+        auth::{Caller, Denied, confined},
+        error::ApiError,
+        limits::Limits,
+        overload::{Kind, Limiter},
+        peer::Peer,
+        view::DaemonView,
+    },
+    runtime::tasks,
 };
 
 /// Maximum number of concurrent watches. Each costs a lookup on every change.
@@ -89,4 +95,32 @@ impl Calls {
 pub(super) fn place(pool: &Arc<Semaphore>, what: &str) -> Result<OwnedSemaphorePermit, Status> {
     let place = Arc::clone(pool).try_acquire_owned();
     place.map_err(|_| Status::resource_exhausted(format!("too many {what}")))
+}
+
+/// Does a write within the permissions of its caller, to its end even if the client leaves.
+pub(super) async fn write(
+    calls: &Calls,
+    request: &Extensions,
+    call: &str,
+    work: impl Future<Output = Result<(), Refused>> + Send + 'static,
+) -> Result<(), Status> {
+    let work = confined(Caller::of(request), Box::pin(work));
+    let Err(refused) = tasks::finish(work).await else { return Ok(()) };
+    let code = match &refused {
+        Refused::Invalid(_) => Code::InvalidArgument,
+        Refused::UnknownService(_)
+        | Refused::NoSuchService(_)
+        | Refused::UnknownCheck(_)
+        | Refused::NoTombstone(_) => Code::NotFound,
+        Refused::Denied(_) | Refused::Improper(_) | Refused::Scripts => Code::PermissionDenied,
+        Refused::NoTtl(_) => Code::FailedPrecondition,
+        Refused::Owned { .. } | Refused::Exists(_) | Refused::Taken { .. } => Code::AlreadyExists,
+        Refused::Unwritten(error) | Refused::Forgettable(error) => {
+            if let Some(denied) = error.0.downcast_ref::<Denied>() {
+                return Err(calls.refuse(request, call, denied.clone()).await);
+            }
+            Code::Unavailable
+        }
+    };
+    Err(Status::new(code, ApiError::from(refused).text()))
 }

@@ -7,7 +7,10 @@ use http::Extensions;
 use tokio::{sync::OwnedSemaphorePermit, time::Instant};
 use tonic::{Status, Streaming};
 
-use super::{calls::Calls, pb, registry::write};
+use super::{
+    calls::{Calls, write},
+    pb,
+};
 use crate::{
     api::{auth::Caller, overload::Kind},
     store::row::Health,

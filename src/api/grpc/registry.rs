@@ -5,10 +5,10 @@ use std::sync::Arc;
 use http::Extensions;
 use serde_json::json;
 use tokio::sync::Semaphore;
-use tonic::{Code, Request, Response, Status, Streaming};
+use tonic::{Request, Response, Status, Streaming};
 
 use super::{
-    calls::{Calls, Messages, place},
+    calls::{Calls, Messages, place, write},
     heartbeats::Heartbeats,
     pb::{
         self,
@@ -17,16 +17,14 @@ use super::{
     watch::{Tokens, Watch},
 };
 use crate::{
-    agent::register::{Refused, Terms},
+    agent::register::Terms,
     api::{
-        auth::{Caller, Denied, Level, Resource, confined},
-        consul::register::token,
-        error::ApiError,
+        auth::{Caller, Denied, Level, Resource},
         overload::{Kind, Permit},
+        owner::token,
         params::Params,
     },
     definition::{ServiceDefinition, decode_json},
-    runtime::tasks,
 };
 
 /// Maximum size of a request in bytes, as for registrations and results over HTTP.
@@ -172,32 +170,4 @@ fn definition(
     });
     decode_json(definition.to_string().as_bytes())
         .map_err(|error| Status::invalid_argument(error.to_string()))
-}
-
-/// Does a write within the permissions of its caller, to its end even if the client leaves.
-pub(super) async fn write(
-    calls: &Calls,
-    request: &Extensions,
-    call: &str,
-    work: impl Future<Output = Result<(), Refused>> + Send + 'static,
-) -> Result<(), Status> {
-    let work = confined(Caller::of(request), Box::pin(work));
-    let Err(refused) = tasks::finish(work).await else { return Ok(()) };
-    let code = match &refused {
-        Refused::Invalid(_) => Code::InvalidArgument,
-        Refused::UnknownService(_)
-        | Refused::NoSuchService(_)
-        | Refused::UnknownCheck(_)
-        | Refused::NoTombstone(_) => Code::NotFound,
-        Refused::Denied(_) | Refused::Improper(_) | Refused::Scripts => Code::PermissionDenied,
-        Refused::NoTtl(_) => Code::FailedPrecondition,
-        Refused::Owned { .. } | Refused::Exists(_) | Refused::Taken { .. } => Code::AlreadyExists,
-        Refused::Unwritten(error) | Refused::Forgettable(error) => {
-            if let Some(denied) = error.0.downcast_ref::<Denied>() {
-                return Err(calls.refuse(request, call, denied.clone()).await);
-            }
-            Code::Unavailable
-        }
-    };
-    Err(Status::new(code, ApiError::from(refused).text()))
 }

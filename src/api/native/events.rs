@@ -26,14 +26,15 @@ use futures_util::{Stream, StreamExt as _, stream};
 use http::{HeaderMap, HeaderValue};
 use serde::{Deserialize, Serialize};
 
-use super::{Params, Probe};
+use super::probe::Probe;
 use crate::{
     api::{
-        DaemonView,
         accept::{self, Range},
         auth::Caller,
         error::ApiError,
+        params::Params,
         state::App,
+        view::DaemonView,
     },
     model::{Cause, clock::Timestamp},
     monitor::events::{self, Subscription},

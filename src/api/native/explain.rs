@@ -17,7 +17,7 @@ use super::{
     probe::{Attempt, code},
 };
 use crate::{
-    api::{DaemonView, auth::Caller, error::ApiError, state::App},
+    api::{auth::Caller, error::ApiError, state::App, view::DaemonView},
     judge::{Machine, Maintenance, Step},
     model::{
         Reason,

@@ -16,10 +16,18 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
 use self::question::{Question, Window};
-use super::{ApiError, App, Caller, Params, replay};
+use super::replay;
 use crate::{
-    api::auth::{Level, Resource},
-    judge::canary_analysis::{self as analysis, Decision, Group, Sample, Samples},
+    api::{
+        auth::{Caller, Level, Resource},
+        error::ApiError,
+        params::Params,
+        state::App,
+    },
+    judge::{
+        canary_analysis as analysis,
+        canary_analysis::{Decision, Group, Sample, Samples},
+    },
     model::{Status, clock},
     monitor::recording::{Entry, Input},
 };

@@ -10,9 +10,13 @@ use http::StatusCode;
 use serde::{Deserialize, Serialize};
 use tokio::{sync::Semaphore, task::spawn_blocking};
 
-use super::{ApiError, App, Caller, Params};
 use crate::{
-    api::auth::{Level, Resource},
+    api::{
+        auth::{Caller, Level, Resource},
+        error::ApiError,
+        params::Params,
+        state::App,
+    },
     judge::ThresholdError,
     model::{Reason, ServiceName, Status},
     monitor::recording::{

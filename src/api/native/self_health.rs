@@ -6,8 +6,10 @@ use axum::{Json, extract::State};
 use serde::Serialize;
 use tokio::time::Instant;
 
-use super::App;
-use crate::judge::self_health::{MAX_SCORE, Report, Seen, Symptom, Taken};
+use crate::{
+    api::state::App,
+    judge::self_health::{MAX_SCORE, Report, Seen, Symptom, Taken},
+};
 
 /// The daemon's assessment of itself, updated every second.
 #[derive(Debug, Serialize)]

@@ -10,7 +10,7 @@ use axum::{
 use bytes::Bytes;
 use http::header;
 
-use crate::api::{error::ApiError, serve::Peer, state::App};
+use crate::api::{error::ApiError, peer::Peer, state::App};
 
 /// Answers with the state at one index, once that is on disk.
 pub(super) async fn save(

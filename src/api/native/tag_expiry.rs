@@ -8,8 +8,11 @@ use axum::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{App, Caller, Params};
-use crate::api::auth::Resource;
+use crate::api::{
+    auth::{Caller, Resource},
+    params::Params,
+    state::App,
+};
 
 pub(crate) const PATH: &str = "/v1/rollcall/tag-expiry";
 

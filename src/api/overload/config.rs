@@ -5,7 +5,7 @@ use std::num::NonZeroU32;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::Kind;
+use super::kind::Kind;
 
 /// Limits of one client for each kind of request. A client is an identity (a token or a client
 /// certificate of `auth`), or else an address.

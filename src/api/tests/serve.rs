@@ -190,7 +190,7 @@ async fn clumsy() -> &'static str {
 #[tokio::test]
 async fn a_panic_is_that_requests_loss_only() {
     let rig = Rig::new(&[]).await;
-    let rules = route::Rules::default();
+    let rules = auth::rule::Rules::default();
     let app = Arc::new(state::App::new(rig.view.clone(), rules, &rig.limits, rig.stop.clone()));
     let routes = Router::new().route("/clumsy", get(clumsy)).route("/well", get(async || "well"));
     let guarded = middleware::around(routes, &app);

@@ -180,7 +180,7 @@ async fn a_service_that_is_not_visible_leaves_no_trace() {
     let rig = outage().await;
     let app = Arc::new(App::new(
         rig.view.clone(),
-        route::Rules::default(),
+        auth::rule::Rules::default(),
         &rig.limits,
         rig.stop.clone(),
     ));

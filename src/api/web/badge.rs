@@ -11,7 +11,7 @@ use http::header;
 
 use super::{Directory, chart::Bar, filter::Filter, format, page::Problem};
 use crate::{
-    api::{DaemonView, error::ApiError, state::App},
+    api::{error::ApiError, state::App, view::DaemonView},
     model::{ServiceName, clock},
     monitor::availability::Condition,
 };

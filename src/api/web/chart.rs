@@ -3,7 +3,7 @@
 
 use super::{filter::WINDOWS, format};
 use crate::{
-    api::{DaemonView, native},
+    api::{native, view::DaemonView},
     model::{Observation, Outcome, Phase, Reason, ServiceName, clock::Timestamp},
     monitor::availability::{Bucket, Window},
     probe::ProbeType,

@@ -8,9 +8,9 @@ use http::request::Parts;
 use super::page::Problem;
 use crate::{
     api::{
-        DaemonView, Readiness,
         auth::{Caller, Level, Resource},
         state::App,
+        view::{DaemonView, Readiness},
     },
     model::ServiceName,
     monitor::checks::{InstanceRef, InstanceView},

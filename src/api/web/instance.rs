@@ -14,9 +14,9 @@ use super::{
 };
 use crate::{
     api::{
-        DaemonView,
         auth::Resource,
         native::{Attempt, Certificate, Explanation},
+        view::DaemonView,
     },
     cluster::shared::Ownership,
     model::{

@@ -15,7 +15,7 @@ use super::{
     row::InstanceRow,
 };
 use crate::{
-    api::DaemonView,
+    api::view::DaemonView,
     judge::self_health::{Confidence, Symptom},
     model::{InstanceId, ServiceName, Status, clock},
     monitor::availability::{Condition, Counts},

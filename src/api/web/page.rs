@@ -6,7 +6,7 @@ use http::{StatusCode, header};
 
 use super::format;
 use crate::{
-    api::{DaemonView, auth::Denied, error::ApiError},
+    api::{auth::Denied, error::ApiError, view::DaemonView},
     model::clock,
     runtime::build,
 };

@@ -8,7 +8,7 @@ use super::{
     format::{self, Moment},
 };
 use crate::{
-    api::{DaemonView, auth::Resource},
+    api::{auth::Resource, view::DaemonView},
     model::{InstanceId, Outcome, Reason, Status, Validity, clock::Timestamp},
     monitor::checks::{Check, Instance, InstanceView},
 };

@@ -13,7 +13,7 @@ use super::{
     row::InstanceRow,
 };
 use crate::{
-    api::{DaemonView, native::Event},
+    api::{native::Event, view::DaemonView},
     model::{
         ServiceName, Status,
         clock::{self, Timestamp},

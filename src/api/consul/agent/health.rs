@@ -11,13 +11,13 @@ use axum::{
 };
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 
-use super::local_health;
+use super::local::local_health;
 use crate::{
     agent::{NODE_MAINTENANCE, SERVICE_MAINTENANCE},
     api::{
         auth::{Level, Resource},
         consul::{
-            encode,
+            codec::encode,
             read::ReadRequest,
             shape::{self, Entry, Told},
             wire::ServiceHealth,

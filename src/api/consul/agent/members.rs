@@ -2,14 +2,18 @@
 
 use serde_json::{Value, json};
 
-use super::own::member;
 use crate::{
+    agent::{CONSUL_VERSION, SERVER_PORT},
     cluster::{
         Cluster,
         member::{Member, State},
     },
+    runtime::build,
     store::{folded, row::Node},
 };
+
+/// The port for gossip between members. Nothing listens on it.
+pub(super) const SERF_PORT: u16 = 8301;
 
 // Serf's statuses.
 const ALIVE: u8 = 1;
@@ -44,4 +48,33 @@ fn shown(of: &Member, status: u8, datacenter: &str) -> Value {
     shown["Tags"]["rollcall"] = json!(&*of.version);
     shown["Tags"]["http_port"] = json!(of.port.to_string());
     shown
+}
+
+pub(super) fn member(node: &Node, datacenter: &str) -> Value {
+    json!({
+        "Name": &*node.name,
+        "Addr": &*node.address,
+        "Port": SERF_PORT,
+        "Tags": {
+            "acls": "0",
+            "bootstrap": "1",
+            "build": format!("{CONSUL_VERSION}:{}", build::REVISION),
+            "dc": datacenter,
+            "id": &*node.id,
+            "port": SERVER_PORT.to_string(),
+            "raft_vsn": "3",
+            "role": "consul",
+            "segment": "",
+            "vsn": "2",
+            "vsn_max": "3",
+            "vsn_min": "2",
+        },
+        "Status": 1,
+        "ProtocolMin": 1,
+        "ProtocolMax": 5,
+        "ProtocolCur": 2,
+        "DelegateMin": 2,
+        "DelegateMax": 5,
+        "DelegateCur": 4,
+    })
 }

@@ -6,6 +6,7 @@ use axum::{extract::State, response::Response};
 use http::{HeaderMap, header};
 use serde_json::{Value, json};
 
+use super::members::{SERF_PORT, member};
 use crate::{
     agent::{CONSUL_VERSION, SERVER_PORT},
     api::{
@@ -13,7 +14,12 @@ use crate::{
             Resource,
             rule::{ANY_ROLE, PUBLIC, READ_METRICS, READ_OPERATOR, READ_OWN_NODE},
         },
-        consul::{coordinate, filter::field, filter_of, json, read::ReadRequest},
+        consul::{
+            codec::{filter_of, json},
+            coordinate,
+            filter::field,
+            read::ReadRequest,
+        },
         error::ApiError,
         exposition,
         route::{Routes, get},
@@ -37,9 +43,6 @@ pub(super) fn routes() -> Routes {
         .route("/v1/status/leader", get(PUBLIC, leader))
         .route("/v1/status/peers", get(PUBLIC, peers))
 }
-
-/// The port for gossip between members. Nothing listens on it.
-const SERF_PORT: u16 = 8301;
 
 /// `ip:port` of the leader, which is this node.
 pub(in crate::api::consul) fn leader_address(app: &App) -> String {
@@ -78,35 +81,6 @@ async fn members(State(app): State<Arc<App>>, asked: ReadRequest) -> Result<Resp
     }
     members.retain(|member| filter.matches(member));
     Ok(json(&asked.params, &members))
-}
-
-pub(super) fn member(node: &Node, datacenter: &str) -> Value {
-    json!({
-        "Name": &*node.name,
-        "Addr": &*node.address,
-        "Port": SERF_PORT,
-        "Tags": {
-            "acls": "0",
-            "bootstrap": "1",
-            "build": format!("{CONSUL_VERSION}:{}", build::REVISION),
-            "dc": datacenter,
-            "id": &*node.id,
-            "port": SERVER_PORT.to_string(),
-            "raft_vsn": "3",
-            "role": "consul",
-            "segment": "",
-            "vsn": "2",
-            "vsn_max": "3",
-            "vsn_min": "2",
-        },
-        "Status": 1,
-        "ProtocolMin": 1,
-        "ProtocolMax": 5,
-        "ProtocolCur": 2,
-        "DelegateMin": 2,
-        "DelegateMax": 5,
-        "DelegateCur": 4,
-    })
 }
 
 async fn own(State(app): State<Arc<App>>, asked: ReadRequest) -> Response {

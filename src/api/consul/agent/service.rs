@@ -9,11 +9,15 @@ use axum::{
 use http::{HeaderName, HeaderValue, StatusCode};
 use tokio::time::{Instant, sleep_until};
 
-use super::settled;
+use super::local::settled;
 use crate::{
     api::{
         auth::{Level, Resource},
-        consul::{encode, json, read::ReadRequest, shape},
+        consul::{
+            codec::{encode, json},
+            read::ReadRequest,
+            shape,
+        },
         error::ApiError,
         state::App,
     },

@@ -18,7 +18,10 @@ use super::{
 use crate::{
     api::{
         auth::{Caller, Denied, Level, Resource},
-        consul::{decode, json, read::ReadRequest},
+        consul::{
+            codec::{decode, json},
+            read::ReadRequest,
+        },
         error::ApiError,
         state::App,
     },

@@ -8,9 +8,9 @@ use serde_json::{Map, Value, json};
 
 use crate::{
     api::{
-        DaemonView,
         auth::{Caller, Denied, Level, Resource},
         consul::catalog::{body::Definition, kept},
+        view::DaemonView,
     },
     definition::{Time, mesh, validate_meta},
     store::{

@@ -6,9 +6,9 @@ use http::StatusCode;
 
 use crate::{
     api::{
-        DaemonView,
         auth::{Caller, Level, Resource},
         error::ApiError,
+        view::DaemonView,
     },
     model::{CheckKey, ServiceName, spelling},
     monitor::checks::{Check, CheckTable},

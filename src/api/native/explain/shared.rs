@@ -2,7 +2,7 @@
 
 use super::{Explanation, Holding, Observed, Published, Thresholds};
 use crate::{
-    api::{DaemonView, auth::Caller, error::ApiError},
+    api::{auth::Caller, error::ApiError, view::DaemonView},
     cluster::shared::Ownership,
     judge::quorum::Vote,
     monitor::{

@@ -9,7 +9,7 @@ use super::*;
 use crate::api::{
     auth::Permitted,
     dns::{Directory as _, registry::Registered},
-    serve::Peer,
+    peer::Peer,
     tls::ClientNames,
 };
 

@@ -136,7 +136,7 @@ fn no_route_is_added_without_a_rule() {
 #[tokio::test]
 async fn a_route_that_lacks_a_rule_all_the_same_is_for_administrators_only() {
     let Guarded { rig, .. } = Guarded::new().await;
-    let rules = route::Rules::default();
+    let rules = auth::rule::Rules::default();
     let app = Arc::new(state::App::new(rig.view.clone(), rules, &rig.limits, rig.stop.clone()));
     let stray = Router::new().route("/stray", axum::routing::get(async || "stray"));
     let router = middleware::around(stray, &app);

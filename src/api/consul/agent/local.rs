@@ -1,0 +1,67 @@
+//! Reads what is registered with this agent.
+
+use std::sync::Arc;
+
+use crate::{
+    api::{
+        auth::{Caller, Resource},
+        consul::shape::{Entry, Placed, Told},
+        state::App,
+    },
+    store::{Tables, row::Service},
+};
+
+/// Reads from the tables and waits until what was read is on disk.
+pub(super) async fn settled<T>(app: &App, take: impl Fn(&Tables) -> T) -> T {
+    loop {
+        let (seen, taken) = {
+            let tables = app.view.store.read();
+            (tables.seen(), take(&tables))
+        };
+        if app.view.store.settled(seen).await {
+            return taken;
+        }
+    }
+}
+
+/// The instances registered here that the caller may read.
+pub(super) async fn local_services(app: &App, caller: &Caller) -> Vec<Service> {
+    settled(app, |tables| {
+        let rows = tables.instances_on(&app.view.node_name);
+        let rows = rows.filter(|row| caller.reads(Resource::Services, &row.name));
+        rows.filter(|row| row.origin.is_local()).cloned().collect()
+    })
+    .await
+}
+
+/// Those instances that `select` returns and that are registered here, each with its checks and those
+/// of the node, and their published statuses.
+pub(super) async fn local_health(
+    app: &App,
+    select: impl Fn(&Tables) -> Vec<&Service>,
+) -> Vec<Entry> {
+    settled(app, |tables| {
+        let Some(node) = tables.node(&app.view.node_name) else { return Vec::new() };
+        let rows = select(tables).into_iter();
+        let rows = rows.filter(|row| row.origin.is_local() && row.node == node.name);
+        let rows = rows.map(|row| Placed { node: Arc::clone(node), service: row.clone() });
+        Entry::all(tables, rows.collect(), |check| check.origin.is_local())
+    })
+    .await
+}
+
+/// The checks registered here that the caller may read, with their latest results, published or not.
+pub(super) async fn local_checks(app: &App, caller: &Caller) -> Vec<Told> {
+    let mut checks: Vec<_> = settled(app, |tables| {
+        let rows = tables.each_check_on(&app.view.node_name).filter(|row| row.origin.is_local());
+        rows.filter(|row| caller.reads_check(*row)).map(Told::from).collect()
+    })
+    .await;
+    for told in &mut checks {
+        if let Some((status, output)) = app.view.agent.publisher.freshest(told.view()) {
+            told.check.set_result(status, &output);
+        }
+    }
+    app.view.agent.flushed().await;
+    checks
+}

@@ -1,0 +1,100 @@
+//! What the API sees of the daemon.
+
+use std::{net::IpAddr, sync::Arc};
+
+use arcstr::ArcStr;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+use super::{auth::Access, listen::Listeners, on_demand::OnDemand, reload::ReloadHandle};
+use crate::{
+    agent::{Agent, register::Refused, upkeep::TagExpiry},
+    cluster::{Cluster, shared::SharedChecks},
+    judge::self_health::SelfHealth,
+    model::clock::Timestamp,
+    monitor::{checks::CheckTable, events},
+    outbound::datacenters::Datacenters,
+    runtime::{log::Streams, metrics},
+    store::{Store, Tables, expiry::Renewer},
+};
+
+/// The state the API serves: handles to data that other modules own.
+#[derive(Debug, Clone)]
+pub(crate) struct DaemonView {
+    /// The name of this node in the Consul API.
+    pub(crate) node_name: ArcStr,
+    /// The address of this node in the Consul API; never an unspecified one such as `0.0.0.0`.
+    pub(crate) node_address: IpAddr,
+    /// Manages what is registered with this daemon.
+    pub(crate) agent: Arc<Agent>,
+    /// What this daemon has on its disk. Unless it is in a cluster, that is also the catalog, as
+    /// published to consumers.
+    pub(crate) store: Arc<Store>,
+    /// Renews sessions.
+    pub(crate) leases: Renewer,
+    /// The known instances and their observed statuses.
+    pub(crate) check_table: Arc<CheckTable>,
+    /// Recent transitions.
+    pub(crate) events: events::Log,
+    /// Live streams of the daemon's own log.
+    pub(crate) log: Streams,
+    /// Metrics about the daemon itself.
+    pub(crate) metrics: metrics::Daemon,
+    /// How far the daemon trusts itself.
+    pub(crate) self_health: SelfHealth,
+    /// Runs single probes requested through the API.
+    pub(crate) on_demand: OnDemand,
+    /// Settings of `/metrics`.
+    pub(crate) metrics_config: metrics::Config,
+    /// Whether the daemon is ready.
+    pub(crate) readiness: watch::Receiver<Readiness>,
+    /// Cancelled to stop the daemon.
+    pub(crate) leave: CancellationToken,
+    /// Requests a configuration reload.
+    pub(crate) reload: ReloadHandle,
+    /// Who may do what.
+    pub(crate) access: Access,
+    /// Traces requests, if traces are on.
+    pub(crate) tracer: Option<crate::outbound::traces::Tracer>,
+    /// When the daemon started.
+    pub(crate) started: Timestamp,
+    /// Unknown if the API is served by another program.
+    pub(crate) listeners: Option<Listeners>,
+    pub(crate) datacenters: Arc<Datacenters>,
+    /// `None` if the daemon is alone.
+    pub(crate) cluster: Option<Cluster>,
+    pub(crate) shared: Option<Arc<SharedChecks>>,
+    pub(crate) tag_expiry: Arc<TagExpiry>,
+}
+
+impl DaemonView {
+    /// What consumers see, with keys and sessions: a mirror of etcd in a cluster, otherwise
+    /// [`DaemonView::store`].
+    pub(crate) const fn catalog(&self) -> &Arc<Store> {
+        &self.leases.store
+    }
+
+    /// Rejects a check that has just been put into the catalog if a cluster would have to probe it, but
+    /// cannot.
+    pub(super) fn admit(&self, tables: &Tables, node: &str, check: &str) -> Result<(), Refused> {
+        self.shared.as_ref().map_or(Ok(()), |shared| shared.admit(tables, node, check))
+    }
+}
+
+/// The stage of the daemon's life, as reported by `/-/ready`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Readiness {
+    /// The state of the checks is not read yet. Until then only requests that read the registry are
+    /// answered; others wait.
+    Recalling,
+    /// Not everything that was registered before is probed again. Until then requests that need all
+    /// checks wait.
+    Resuming,
+    /// Some source has not delivered its first list of instances yet.
+    #[default]
+    Starting,
+    /// Fully started.
+    Ready,
+    /// Shutting down; load balancers should stop sending traffic.
+    Stopping,
+}
