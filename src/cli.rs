@@ -5,7 +5,7 @@
 #![expect(clippy::print_stderr, reason = "errors of a command line tool go to standard error")]
 
 use std::{
-    io::{self, IsTerminal, Write as _},
+    io::{self, IsTerminal, Write},
     process::ExitCode,
 };
 
@@ -83,7 +83,8 @@ enum Command {
     /// Let the daemon read its configuration again, and show what has changed.
     Reload(reload::Args),
     /// Sign a remote configuration, or make a key for that.
-    Config(config::Args),
+    #[command(subcommand)]
+    Config(config::Command),
     /// Print the JSON Schema of the configuration file.
     Schema,
     /// Probe a target once and show how long each phase took.
@@ -117,9 +118,11 @@ enum Command {
     /// Probe targets now instead of waiting for their schedule. The results count.
     Recheck(recheck::Args),
     /// Put an instance or the node into maintenance, or end it.
-    Maint(maint::Args),
+    #[command(subcommand)]
+    Maint(maint::Command),
     /// Read and write the key-value store.
-    Kv(kv::Args),
+    #[command(subcommand)]
+    Kv(kv::Command),
     /// Run a command while holding a lock.
     ///
     /// The command gets `ROLLCALL_LOCK_KEY`, `ROLLCALL_LOCK_SESSION` and `ROLLCALL_LOCK_INDEX` in
@@ -133,11 +136,14 @@ enum Command {
     /// List the daemons of the cluster.
     Members(members::Args),
     /// Bring a single daemon's data into a cluster.
-    Cluster(cluster::Args),
+    #[command(subcommand)]
+    Cluster(cluster::Command),
     /// Make tokens for access control.
-    Token(token::Args),
+    #[command(subcommand)]
+    Token(token::Command),
     /// Back up the registry of a running daemon, or restore it.
-    Snapshot(snapshot::Args),
+    #[command(subcommand)]
+    Snapshot(snapshot::Command),
     /// Print the script that completes commands and options in a shell.
     Completions(manual::Completions),
     /// Print the manual page, or write the pages of all commands to a folder.
@@ -251,6 +257,20 @@ impl Command {
 /// Prints a message to standard error, with its control characters escaped.
 fn print_error(message: &str) {
     std::eprintln!("{}", printable::text(message));
+}
+
+/// Prints why the arguments cannot be used.
+fn usage(error: &anyhow::Error) -> Exit {
+    eprintln!("rollcall: {error:#}");
+    Exit::Usage
+}
+
+/// Prints a value as indented JSON.
+fn print_json(out: &mut impl Write, value: &impl serde::Serialize) -> anyhow::Result<Exit> {
+    // Converted to an I/O error, so that a reader who closed the pipe is recognised.
+    serde_json::to_writer_pretty(&mut *out, value).map_err(io::Error::from)?;
+    writeln!(out)?;
+    Ok(Exit::Ok)
 }
 
 fn asynchronously(command: impl Future<Output = anyhow::Result<Exit>>) -> anyhow::Result<Exit> {

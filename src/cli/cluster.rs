@@ -2,19 +2,11 @@
 
 use std::io::Write;
 
-use super::{Exit, file, many, run, show};
+use super::{Exit, file, many, run};
 use crate::{cluster::join::Keep, daemon, store::Key};
 
-/// Arguments of `rollcall cluster`.
-#[derive(Debug, clap::Args)]
-#[group(skip)]
-pub(super) struct Args {
-    #[command(subcommand)]
-    command: Command,
-}
-
 #[derive(Debug, clap::Subcommand)]
-enum Command {
+pub(super) enum Command {
     /// Move the keys, sessions and catalog entries of a stopped daemon to its cluster.
     ///
     /// Takes the options of `run`, with `cluster` in the configuration. Leaves a snapshot in the data
@@ -23,7 +15,7 @@ enum Command {
 }
 
 #[derive(Debug, clap::Args)]
-struct Join {
+pub(super) struct Join {
     #[command(flatten)]
     run: run::Args,
     /// Which stays where both have an entry with different contents [default: change nothing].
@@ -31,15 +23,10 @@ struct Join {
     keep: Option<Keep>,
 }
 
-pub(super) async fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit> {
-    let Command::Join(Join { run, keep }) = args.command;
-    let config = match run.into_inputs().load() {
-        Ok(loaded) => loaded.config,
-        Err(rejected) => {
-            show(&rejected.problems)?;
-            return Ok(Exit::Usage);
-        }
-    };
+pub(super) async fn run(command: Command, out: &mut impl Write) -> anyhow::Result<Exit> {
+    let Command::Join(Join { run, keep }) = command;
+    let Some(loaded) = run::load(&run.into_inputs())? else { return Ok(Exit::Usage) };
+    let config = loaded.config;
     let path = |index: u64| config.data_dir.join(format!("before-join-{index}.snapshot"));
     let save =
         |snapshot: &[u8], index: u64| file::write(&path(index), snapshot, file::PRIVATE, true);

@@ -1,8 +1,8 @@
 //! Plain columns, and the figures in them.
 
-use std::time::Duration;
+use std::{ops::Range, time::Duration};
 
-use comfy_table::{Table, presets};
+use comfy_table::{CellAlignment, Row, Table, presets};
 
 use crate::{model::duration::Period, runtime::printable};
 
@@ -20,6 +20,33 @@ pub(super) fn table<const N: usize>(
         column.set_padding((0, 2));
     }
     table.trim_fmt() + "\n"
+}
+
+/// Rows under a header, with these columns aligned to the right. Nothing is escaped.
+pub(super) fn aligned(
+    header: impl Into<Row>,
+    rows: impl IntoIterator<Item: Into<Row>>,
+    right: Range<usize>,
+) -> String {
+    let mut table = Table::new();
+    table.load_style(presets::NOTHING).set_header(header).add_rows(rows);
+    for column in table.column_iter_mut().take(right.end).skip(right.start) {
+        column.set_cell_alignment(CellAlignment::Right);
+    }
+    // Removes the cell padding at the left edge.
+    table
+        .trim_fmt()
+        .lines()
+        .flat_map(|line| [line.strip_prefix(' ').unwrap_or(line), "\n"])
+        .collect()
+}
+
+/// At most so many characters of a text.
+pub(super) fn cut(text: String, most: usize) -> String {
+    match text.char_indices().nth(most) {
+        Some((end, _)) => format!("{}...", &text[..end]),
+        None => text,
+    }
 }
 
 /// A time to the millisecond if it is short, otherwise to the second.

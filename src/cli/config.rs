@@ -30,14 +30,8 @@ use crate::{
 /// version of that format, which OpenSSL 3.0 cannot read.
 const PKCS8: &[u8] = b"\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70\x04\x22\x04\x20";
 
-#[derive(Debug, clap::Args)]
-pub(super) struct Args {
-    #[command(subcommand)]
-    command: Command,
-}
-
 #[derive(Debug, clap::Subcommand)]
-enum Command {
+pub(super) enum Command {
     /// Make an Ed25519 key, and print its entry for `remote_config.public_keys`.
     Keygen {
         /// The new file for the private key, which only you can read.
@@ -51,7 +45,7 @@ enum Command {
 }
 
 #[derive(Debug, clap::Args)]
-struct Sign {
+pub(super) struct Sign {
     /// The configuration. A signature that it has is replaced.
     #[arg(value_name = "FILE")]
     file: PathBuf,
@@ -66,15 +60,15 @@ struct Sign {
     output: Option<PathBuf>,
 }
 
-impl Args {
+impl Command {
     /// Whether standard output must get exactly the bytes that were signed.
     pub(super) const fn prints_data(&self) -> bool {
-        matches!(self.command, Command::Sign(_))
+        matches!(self, Self::Sign(_))
     }
 }
 
-pub(super) fn run(args: &Args, out: &mut impl Write) -> anyhow::Result<Exit> {
-    match &args.command {
+pub(super) fn run(command: &Command, out: &mut impl Write) -> anyhow::Result<Exit> {
+    match command {
         Command::Keygen { key } => keygen(key, out),
         Command::Sign(args) => sign(args, out),
     }

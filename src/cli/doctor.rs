@@ -64,12 +64,8 @@ impl Finding {
 
 /// Prints a line for each finding. Fails if one of them would stop the daemon.
 pub(super) async fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit> {
-    let Accepted { config, warnings } = match args.run.into_inputs().load() {
-        Ok(loaded) => loaded,
-        Err(rejected) => {
-            show(&rejected.problems)?;
-            return Ok(Exit::Usage);
-        }
+    let Some(Accepted { config, warnings }) = run::load(&args.run.into_inputs())? else {
+        return Ok(Exit::Usage);
     };
     show(&warnings)?;
     let instances = many(config.registrations.len(), "instance");

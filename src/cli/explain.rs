@@ -20,6 +20,7 @@ use crate::{
 use super::{
     Exit,
     client::{Call, Client, escape},
+    print_json,
     text::{self, age, millis, paint},
 };
 
@@ -44,9 +45,7 @@ pub(super) struct Args {
 pub(super) async fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit> {
     let explained = ask(&args.client, &args.id).await?;
     if args.json {
-        serde_json::to_writer_pretty(&mut *out, &explained)?;
-        writeln!(out)?;
-        return Ok(Exit::Ok);
+        return print_json(out, &explained);
     }
     let colour = super::colour(&std::io::stdout());
     if explained.is_empty() {

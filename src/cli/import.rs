@@ -7,7 +7,7 @@ use std::{fmt::Write as _, fs, io::Write, ops::Range, path::PathBuf};
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-use super::{Exit, file, many};
+use super::{Exit, file, many, usage};
 use crate::{
     daemon::config::{self, diagnostic::Severity},
     runtime::printable,
@@ -87,10 +87,7 @@ pub(super) fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit> {
     let Format::Gatus { file: source } = args.format;
     let mut import = match gatus::read(&source) {
         Ok(import) => import,
-        Err(error) => {
-            eprintln!("rollcall: {error:#}");
-            return Ok(Exit::Usage);
-        }
+        Err(error) => return Ok(usage(&error)),
     };
     if let Err(error) = import.set_aside_invalid() {
         eprintln!("rollcall: {error:#}; check the result with `rollcall validate`");

@@ -8,23 +8,16 @@ use bytes::Bytes;
 use clap::builder::NonEmptyStringValueParser;
 use http::StatusCode;
 use serde::{Deserialize, Serialize};
-use url::form_urlencoded;
 
 use super::{
     Exit,
-    client::{Answer, Call, Client, escape},
+    client::{Answer, Call, Client, escape, path_with},
+    print_json, usage,
 };
 use crate::runtime::printable;
 
-/// Arguments of `rollcall kv`.
-#[derive(Debug, clap::Args)]
-pub(super) struct Args {
-    #[command(subcommand)]
-    command: Command,
-}
-
 #[derive(Debug, clap::Subcommand)]
-enum Command {
+pub(super) enum Command {
     /// Print the value of a key.
     Get(Get),
     /// Write a value.
@@ -36,7 +29,7 @@ enum Command {
 }
 
 #[derive(Debug, clap::Args)]
-struct Get {
+pub(super) struct Get {
     #[command(flatten)]
     client: Client,
     #[arg(value_name = "KEY", value_parser = NonEmptyStringValueParser::new())]
@@ -54,7 +47,7 @@ struct Get {
 }
 
 #[derive(Debug, clap::Args)]
-struct Put {
+pub(super) struct Put {
     #[command(flatten)]
     client: Client,
     #[arg(value_name = "KEY", value_parser = NonEmptyStringValueParser::new())]
@@ -73,7 +66,7 @@ struct Put {
 }
 
 #[derive(Debug, clap::Args)]
-struct Ls {
+pub(super) struct Ls {
     #[command(flatten)]
     client: Client,
     /// List only keys with this prefix.
@@ -88,7 +81,7 @@ struct Ls {
 }
 
 #[derive(Debug, clap::Args)]
-struct Rm {
+pub(super) struct Rm {
     #[command(flatten)]
     client: Client,
     #[arg(value_name = "KEY")]
@@ -117,16 +110,16 @@ pub(super) struct Pair {
     pub(super) modify_index: u64,
 }
 
-impl Args {
+impl Command {
     /// Whether the output is a value and nothing else.
     pub(super) const fn prints_data(&self) -> bool {
-        matches!(self.command, Command::Get(Get { json: false, detailed: false, .. }))
+        matches!(self, Self::Get(Get { json: false, detailed: false, .. }))
     }
 }
 
 /// Runs the subcommand.
-pub(super) async fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit> {
-    match args.command {
+pub(super) async fn run(command: Command, out: &mut impl Write) -> anyhow::Result<Exit> {
+    match command {
         Command::Get(get) => get.run(out).await,
         Command::Put(put) => put.run(out).await,
         Command::Ls(ls) => ls.run(out).await,
@@ -134,15 +127,9 @@ pub(super) async fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit
     }
 }
 
-/// The API path of a key, with query parameters.
-pub(super) fn path(key: &str, parameters: &[(&str, &str)]) -> String {
-    let path = format!("/v1/kv/{}", escape(key));
-    if parameters.is_empty() {
-        return path;
-    }
-    let mut query = form_urlencoded::Serializer::new(String::new());
-    query.extend_pairs(parameters);
-    format!("{path}?{}", query.finish())
+/// The API path of a key, with those query parameters that have a value.
+pub(super) fn path<const N: usize>(key: &str, parameters: [(&str, Option<String>); N]) -> String {
+    path_with(&format!("/v1/kv/{}", escape(key)), parameters).trim_end_matches('?').to_owned()
 }
 
 /// The key in the response to a GET; `None` if it does not exist.
@@ -187,12 +174,11 @@ impl Get {
     async fn run(self, out: &mut impl Write) -> anyhow::Result<Exit> {
         let (client, key) = (&self.client, &self.key);
         let cannot = || format!("cannot read {key:?}");
-        let answer = client.call(&Call::get(&path(key, &[]))).await?;
+        let answer = client.call(&Call::get(&path(key, []))).await?;
         let found = pair(answer).with_context(cannot)?;
         let found = found.with_context(|| format!("{client} has no key {key:?}"))?;
         if self.json {
-            serde_json::to_writer_pretty(&mut *out, &found)?;
-            writeln!(out)?;
+            print_json(out, &found)?;
         } else if self.detailed {
             write!(out, "{}", found.detailed().with_context(cannot)?)?;
         } else {
@@ -208,17 +194,12 @@ impl Get {
 impl Put {
     async fn run(self, out: &mut impl Write) -> anyhow::Result<Exit> {
         let key = &self.key;
-        let flags = self.flags.to_string();
+
         let cas = self.cas.map(|index| index.to_string());
-        let mut parameters = vec![("flags", flags.as_str())];
-        parameters.extend(cas.as_deref().map(|index| ("cas", index)));
-        let path = path(key, &parameters);
+        let path = path(key, [("flags", Some(self.flags.to_string())), ("cas", cas)]);
         let value = match value(self.value.as_deref()) {
             Ok(value) => value,
-            Err(error) => {
-                eprintln!("rollcall: {error:#}");
-                return Ok(Exit::Usage);
-            }
+            Err(error) => return Ok(usage(&error)),
         };
         let call = Call::put(&path, value);
         let answer = self.client.call(&call).await?;
@@ -232,17 +213,16 @@ impl Put {
 
 impl Ls {
     async fn run(self, out: &mut impl Write) -> anyhow::Result<Exit> {
-        let mut parameters = vec![("keys", "")];
-        parameters.extend(self.separator.as_deref().map(|text| ("separator", text)));
-        let answer = self.client.call(&Call::get(&path(&self.prefix, &parameters))).await?;
+        let path =
+            path(&self.prefix, [("keys", Some(String::new())), ("separator", self.separator)]);
+        let answer = self.client.call(&Call::get(&path)).await?;
         let keys = if answer.status == StatusCode::NOT_FOUND && answer.body.is_empty() {
             Vec::new()
         } else {
             answer.json::<Vec<String>>().context("cannot list the keys")?
         };
         if self.json {
-            serde_json::to_writer_pretty(&mut *out, &keys)?;
-            writeln!(out)?;
+            print_json(out, &keys)?;
         } else {
             for key in keys {
                 writeln!(out, "{}", printable::line(&key))?;
@@ -260,10 +240,8 @@ impl Rm {
             return Ok(Exit::Usage);
         }
         let cas = self.cas.map(|index| index.to_string());
-        let mut parameters = Vec::new();
-        parameters.extend(self.recurse.then_some(("recurse", "")));
-        parameters.extend(cas.as_deref().map(|index| ("cas", index)));
-        let answer = self.client.call(&Call::delete(&path(key, &parameters))).await?;
+        let path = path(key, [("recurse", self.recurse.then(String::new)), ("cas", cas)]);
+        let answer = self.client.call(&Call::delete(&path)).await?;
         if !answer.json::<bool>().with_context(|| format!("cannot delete {key:?}"))? {
             bail!("{key:?} was not deleted: {}", changed(self.cas));
         }

@@ -29,7 +29,7 @@ use tokio::{
 
 use crate::{model::duration::Period, store::session::MAX_DELAY};
 
-use super::{Exit, client::Client};
+use super::{Exit, client::Client, usage};
 
 use acquire::Acquired;
 use group::{Group, Signals};
@@ -91,10 +91,7 @@ enum Ended {
 pub(super) async fn run(args: Args) -> anyhow::Result<Exit> {
     let terms = match args.terms() {
         Ok(terms) => terms,
-        Err(error) => {
-            eprintln!("rollcall: {error:#}");
-            return Ok(Exit::Usage);
-        }
+        Err(error) => return Ok(usage(&error)),
     };
     let mut signals = Signals::listen().context("cannot install signal handlers")?;
     let holder = args.name.clone().unwrap_or_else(holder);

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, io::Write};
 
-use comfy_table::{CellAlignment, ContentArrangement, Table, presets};
+use clap::ValueEnum as _;
 
 use crate::{
     api::native::{self, Check, Instance, Service},
@@ -12,8 +12,9 @@ use crate::{
 
 use super::{
     Exit,
-    client::Client,
-    many,
+    client::{Client, path_with},
+    columns::{aligned, cut, or_dash},
+    many, print_json,
     text::{age, millis, paint},
 };
 
@@ -45,25 +46,10 @@ enum Status {
     Maintenance,
 }
 
-impl Status {
-    fn as_str(self) -> &'static str {
-        match self {
-            Self::Unknown => "unknown",
-            Self::Passing => "passing",
-            Self::Warning => "warning",
-            Self::Critical => "critical",
-            Self::Maintenance => "maintenance",
-        }
-    }
-}
-
 /// Lists the daemon's services.
 pub(super) async fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit> {
     let path = match &args.service {
-        Some(name) => {
-            let query = url::form_urlencoded::byte_serialize(name.as_bytes()).collect::<String>();
-            format!("{}?service={query}", native::SERVICES)
-        }
+        Some(name) => path_with(native::SERVICES, [("service", Some(name.clone()))]),
         None => native::SERVICES.to_owned(),
     };
     let mut services: Vec<Service> = args.client.json(&path).await?;
@@ -72,8 +58,7 @@ pub(super) async fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit
     }
     keep(&mut services, &args.status);
     if args.json {
-        serde_json::to_writer_pretty(&mut *out, &services)?;
-        writeln!(out)?;
+        print_json(out, &services)?;
     } else {
         write!(out, "{}", table(&services, clock::now(), super::colour(&std::io::stdout())))?;
     }
@@ -85,7 +70,8 @@ fn keep(services: &mut Vec<Service>, wanted: &[Status]) {
     if wanted.is_empty() {
         return;
     }
-    let is_wanted = |status: &str| wanted.iter().any(|wanted| wanted.as_str() == status);
+    let is_wanted =
+        |status: &str| Status::from_str(status, false).is_ok_and(|it| wanted.contains(&it));
     for service in &mut *services {
         for instance in &mut service.instances {
             instance.checks.retain(|check| is_wanted(current(check)));
@@ -97,12 +83,8 @@ fn keep(services: &mut Vec<Service>, wanted: &[Status]) {
 
 /// One line per check, starting with its status, and a summary below.
 fn table(services: &[Service], now: clock::Timestamp, colour: bool) -> String {
-    let mut table = Table::new();
-    table.load_style(presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled);
-    table.set_header(["STATUS", "SERVICE", "INSTANCE", "CHECK", "SINCE", "LATENCY", "REASON"]);
-    if let Some(latency) = table.column_mut(5) {
-        latency.set_cell_alignment(CellAlignment::Right);
-    }
+    let header = ["STATUS", "SERVICE", "INSTANCE", "CHECK", "SINCE", "LATENCY", "REASON"];
+    let mut all = Vec::new();
     let (mut statuses, mut instances, mut checks) = (Vec::new(), 0, Vec::new());
     for service in services {
         instances += service.instances.len();
@@ -110,20 +92,17 @@ fn table(services: &[Service], now: clock::Timestamp, colour: bool) -> String {
             checks.extend(instance.checks.iter().map(current));
             for cells in rows(service, instance, now) {
                 statuses.push(cells[0].split(' ').next().unwrap_or_default().to_owned());
-                table.add_row(cells.iter().map(|cell| printable::line(cell)));
+                all.push(cells.map(|cell| printable::line(&cell).into_owned()));
             }
         }
     }
     if statuses.is_empty() {
         return "nothing to show\n".to_owned();
     }
-    let painted = table
-        .trim_fmt()
+    let painted = aligned(header, all, 5..6)
         .lines()
         .enumerate()
         .map(|(index, line)| {
-            // Removes the cell padding at the left edge.
-            let line = line.strip_prefix(' ').unwrap_or(line);
             let status = index.checked_sub(1).and_then(|row| statuses.get(row));
             match status.and_then(|status| Some((status, line.strip_prefix(status.as_str())?))) {
                 Some((status, rest)) if colour => {
@@ -148,17 +127,9 @@ fn rows(service: &Service, instance: &Instance, now: clock::Timestamp) -> Vec<[S
     }
     let of_check = |check: &Check| {
         let since = check.since.as_deref().filter(|_| current(check) == check.status);
-        let since = since.and_then(|at| age(at, now));
-        let latency = check.latency_seconds.map(millis);
-        row(
-            &marked(check),
-            [
-                check.id.clone(),
-                since.unwrap_or_else(|| "-".to_owned()),
-                latency.unwrap_or_else(|| "-".to_owned()),
-                reason(check, instance),
-            ],
-        )
+        let since = or_dash(since.and_then(|at| age(at, now)), String::from);
+        let latency = or_dash(check.latency_seconds, millis);
+        row(&marked(check), [check.id.clone(), since, latency, reason(check, instance)])
     };
     instance.checks.iter().map(of_check).collect()
 }
@@ -166,7 +137,7 @@ fn rows(service: &Service, instance: &Instance, now: clock::Timestamp) -> Vec<[S
 /// The status of a check; unknown if it is healthy only by a stale result.
 fn current(check: &Check) -> &str {
     match check.status.as_str() {
-        "passing" | "warning" if check.stale => Status::Unknown.as_str(),
+        "passing" | "warning" if check.stale => "unknown",
         status => status,
     }
 }
@@ -195,10 +166,7 @@ fn reason(check: &Check, instance: &Instance) -> String {
         (Some(reason), None, None) => reason.clone(),
         (None, _, None) => String::new(),
     };
-    match text.char_indices().nth(MAX_DETAIL) {
-        Some((end, _)) => format!("{}...", &text[..end]),
-        None => text,
-    }
+    cut(text, MAX_DETAIL)
 }
 
 fn summary(services: usize, instances: usize, statuses: &[&str]) -> String {

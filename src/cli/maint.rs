@@ -3,23 +3,15 @@
 use std::io::Write;
 
 use anyhow::Context as _;
-use url::form_urlencoded;
 
 use super::{
     Exit,
-    client::{Client, escape},
+    client::{Client, escape, path_with},
     register::put,
 };
 
-/// Arguments of `rollcall maint`.
-#[derive(Debug, clap::Args)]
-pub(super) struct Args {
-    #[command(subcommand)]
-    command: Command,
-}
-
 #[derive(Debug, clap::Subcommand)]
-enum Command {
+pub(super) enum Command {
     /// Put an instance or the whole node into maintenance, so that clients stop using it.
     On {
         #[command(flatten)]
@@ -36,7 +28,7 @@ enum Command {
 }
 
 #[derive(Debug, clap::Args)]
-struct Target {
+pub(super) struct Target {
     #[command(flatten)]
     client: Client,
     #[command(flatten)]
@@ -55,38 +47,30 @@ struct What {
 }
 
 /// Starts or ends the maintenance and prints the new state.
-pub(super) async fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit> {
-    let (target, state) = match &args.command {
+pub(super) async fn run(command: Command, out: &mut impl Write) -> anyhow::Result<Exit> {
+    let (target, state) = match &command {
         Command::On { target, .. } => (target, "in maintenance"),
         Command::Off { target } => (target, "in service"),
     };
     let name = target.what.id.as_deref().unwrap_or("the node");
-    put(&target.client, &args.path())
+    put(&target.client, &command.path())
         .await
         .with_context(|| format!("cannot change the maintenance mode of {name}"))?;
     writeln!(out, "{name} is {state}")?;
     Ok(Exit::Ok)
 }
 
-impl Args {
+impl Command {
     fn path(&self) -> String {
-        let mut query = form_urlencoded::Serializer::new(String::new());
-        let target = match &self.command {
-            Command::On { target, reason } => {
-                query.append_pair("enable", "true");
-                reason.as_ref().map(|reason| query.append_pair("reason", reason));
-                target
-            }
-            Command::Off { target } => {
-                query.append_pair("enable", "false");
-                target
-            }
+        let (target, enable, reason) = match self {
+            Self::On { target, reason } => (target, true, reason.clone()),
+            Self::Off { target } => (target, false, None),
         };
         let path = match &target.what.id {
             Some(id) => format!("/v1/agent/service/maintenance/{}", escape(id)),
             None => "/v1/agent/maintenance".to_owned(),
         };
-        format!("{path}?{}", query.finish())
+        path_with(&path, [("enable", Some(enable.to_string())), ("reason", reason)])
     }
 }
 
@@ -98,14 +82,14 @@ mod tests {
 
     #[derive(Debug, clap::Parser)]
     struct Cli {
-        #[command(flatten)]
-        args: Args,
+        #[command(subcommand)]
+        command: Command,
     }
 
     #[track_caller]
     fn asks(arguments: &[&str], path: &str) {
         let cli = Cli::try_parse_from([&["maint"], arguments].concat()).unwrap();
-        assert_eq!(cli.args.path(), path);
+        assert_eq!(cli.command.path(), path);
     }
 
     #[test]

@@ -2,11 +2,10 @@
 
 use std::{collections::BTreeMap, io::Write};
 
-use comfy_table::{Table, presets};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{Exit, client::Client};
+use super::{Exit, client::Client, columns::aligned};
 use crate::runtime::printable;
 
 /// Arguments of `rollcall members`.
@@ -34,8 +33,7 @@ pub(super) async fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit
         writeln!(out, "{:#}", args.client.json::<Value>(PATH).await?)?;
         return Ok(Exit::Ok);
     }
-    let mut table = Table::new();
-    table.load_style(presets::NOTHING).set_header(["NODE", "ADDRESS", "STATUS", "ZONE", "VERSION"]);
+    let mut rows = Vec::new();
     for member in args.client.json::<Vec<Member>>(PATH).await? {
         let statuses = ["unknown", "alive", "leaving", "left", "failed"];
         let status = statuses.get(usize::from(member.status)).unwrap_or(&statuses[0]);
@@ -43,9 +41,9 @@ pub(super) async fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit
             member.tags.get(name).filter(|it| !it.is_empty()).map_or("-", String::as_str)
         };
         let cells = [&*member.name, &*member.addr, *status, tag("zone"), tag("rollcall")];
-        table.add_row(cells.map(|cell| printable::line(cell).to_string()));
+        rows.push(cells.map(|cell| printable::line(cell).to_string()));
     }
-    for line in table.trim_fmt().lines() {
+    for line in aligned(["NODE", "ADDRESS", "STATUS", "ZONE", "VERSION"], rows, 0..0).lines() {
         writeln!(out, "{}", line.trim_start())?;
     }
     Ok(Exit::Ok)

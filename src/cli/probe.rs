@@ -16,8 +16,9 @@ use crate::{
 use super::{
     Exit,
     client::{Call, Client, escape},
-    explain,
+    explain, print_json,
     text::{certificate, millis},
+    usage,
 };
 
 /// Width of the longest bar, in characters.
@@ -81,14 +82,10 @@ pub(super) async fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit
     let report = match asked {
         Ok(report) => report,
         // `Exit::Failure` would mean that the target answered with a warning.
-        Err(error) => {
-            eprintln!("rollcall: {error:#}");
-            return Ok(Exit::Usage);
-        }
+        Err(error) => return Ok(usage(&error)),
     };
     if args.json {
-        serde_json::to_writer_pretty(&mut *out, &report)?;
-        writeln!(out)?;
+        print_json(out, &report)?;
     } else {
         write!(out, "{}", show(&report, clock::now()))?;
     }

@@ -12,7 +12,7 @@ use crate::{daemon::config::Requests, model::duration::Period};
 use super::{
     Exit,
     client::{self, Call, Client, Lost, escape},
-    show,
+    show, usage,
 };
 
 const REGISTER: &str = "/v1/rollcall/register";
@@ -107,32 +107,23 @@ pub(super) async fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit
     let Requests { services, checks } = match args.requests() {
         Ok(Some(requests)) => requests,
         Ok(None) => return Ok(Exit::Usage),
-        Err(error) => {
-            eprintln!("rollcall: {error:#}");
-            return Ok(Exit::Usage);
-        }
+        Err(error) => return Ok(usage(&error)),
     };
     let mut exit = Exit::Ok;
-    for definition in services {
-        let id = id_of(&definition).to_owned();
-        match register(&args.client, &definition).await {
-            Ok(()) => writeln!(out, "{id} is registered")?,
-            Err(error) => {
-                eprintln!("rollcall: cannot register {id:?}: {error:#}");
-                exit = Exit::Failure;
-            }
+    let mut report = |what: &str, id: &str, result: anyhow::Result<()>| match result {
+        Ok(()) => writeln!(out, "{what}{id} is registered"),
+        Err(error) => {
+            eprintln!("rollcall: cannot register {what}{id:?}: {error:#}");
+            exit = Exit::Failure;
+            Ok(())
         }
+    };
+    for definition in services {
+        report("", id_of(&definition), register(&args.client, &definition).await)?;
     }
     for definition in checks {
-        let id = id_of(&definition);
         let answer = args.client.call(&Call::put(REGISTER_CHECK, definition.to_string())).await;
-        match answer.and_then(|answer| answer.success().map(drop)) {
-            Ok(()) => writeln!(out, "the check {id} is registered")?,
-            Err(error) => {
-                eprintln!("rollcall: cannot register the check {id:?}: {error:#}");
-                exit = Exit::Failure;
-            }
-        }
+        report("the check ", id_of(&definition), answer.and_then(|it| it.success().map(drop)))?;
     }
     Ok(exit)
 }

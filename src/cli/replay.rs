@@ -6,7 +6,7 @@ use super::{
     Exit,
     client::{Call, Client, path_with},
     columns::{or_dash, table, time},
-    many,
+    many, print_json,
 };
 use crate::api::native::replay::{PATH, Report, Run};
 
@@ -53,8 +53,7 @@ pub(super) async fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit
     );
     let report: Report = args.client.call(&Call::get(&path)).await?.json()?;
     if args.json {
-        writeln!(out, "{}", serde_json::to_string_pretty(&report)?)?;
-        return Ok(Exit::Ok);
+        return print_json(out, &report);
     }
     let Report { service, results, since, real, replayed } = report;
     let Some(since) = since else {

@@ -105,6 +105,14 @@ impl Args {
     }
 }
 
+/// The configuration; `None` if it is invalid, in which case its problems have been shown.
+pub(super) fn load(inputs: &Inputs) -> io::Result<Option<Accepted>> {
+    match inputs.load() {
+        Ok(loaded) => Ok(Some(loaded)),
+        Err(rejected) => show(&rejected.problems).map(|()| None),
+    }
+}
+
 /// Runs the daemon until it is stopped or fails.
 pub(super) fn run(args: Args) -> anyhow::Result<Exit> {
     clear_ambient_capabilities();
@@ -118,13 +126,7 @@ pub(super) fn run(args: Args) -> anyhow::Result<Exit> {
     // Before the configuration and the registry are read, which can take seconds.
     let hang_up = runtime.block_on(async { daemon::hang_up() }).map_err(BindError::Signals)?;
     let inputs = args.into_inputs();
-    let Accepted { config, warnings } = match inputs.load() {
-        Ok(loaded) => loaded,
-        Err(rejected) => {
-            show(&rejected.problems)?;
-            return Ok(Exit::Usage);
-        }
-    };
+    let Some(Accepted { config, warnings }) = load(&inputs)? else { return Ok(Exit::Usage) };
     let (log, flush) = log::init(&config.log)?;
     if io::stderr().is_terminal() {
         show(&warnings)?;

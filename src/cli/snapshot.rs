@@ -23,15 +23,8 @@ use crate::{
 /// How long the daemon may take to encode its registry.
 const PATIENCE: Duration = Duration::from_secs(600);
 
-/// Arguments of `rollcall snapshot`.
-#[derive(Debug, clap::Args)]
-pub(super) struct Args {
-    #[command(subcommand)]
-    command: Command,
-}
-
 #[derive(Debug, clap::Subcommand)]
-enum Command {
+pub(super) enum Command {
     /// Save the registry of a running daemon: registrations, statuses, keys and sessions.
     Save(Save),
     /// Check that a snapshot is intact, and show what it holds.
@@ -44,7 +37,7 @@ enum Command {
 }
 
 #[derive(Debug, clap::Args)]
-struct Save {
+pub(super) struct Save {
     #[command(flatten)]
     client: Client,
     /// The file to write, or `-` for standard output.
@@ -55,7 +48,7 @@ struct Save {
 }
 
 #[derive(Debug, clap::Args)]
-struct Restore {
+pub(super) struct Restore {
     /// The snapshot, or `-` for standard input.
     file: PathBuf,
     /// The daemon's data directory; created if it does not exist.
@@ -66,16 +59,16 @@ struct Restore {
     force: bool,
 }
 
-impl Args {
+impl Command {
     /// Whether the output is a snapshot.
     pub(super) fn prints_data(&self) -> bool {
-        matches!(&self.command, Command::Save(save) if file::is_standard(&save.file))
+        matches!(self, Self::Save(save) if file::is_standard(&save.file))
     }
 }
 
 /// Runs the subcommand.
-pub(super) async fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit> {
-    match args.command {
+pub(super) async fn run(command: Command, out: &mut impl Write) -> anyhow::Result<Exit> {
+    match command {
         Command::Save(save) => save.run(out).await,
         Command::Inspect { file } => with_backup(&file, |backup| {
             Ok(writeln!(out, "{} is intact: {}", file.display(), summary(&backup.header))?)

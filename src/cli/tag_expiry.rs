@@ -6,6 +6,7 @@ use super::{
     Exit,
     client::{Call, Client, path_with},
     columns::{percent, table, time},
+    print_json,
 };
 use crate::api::native::tag_expiry::{PATH, Report};
 
@@ -26,7 +27,7 @@ pub(super) async fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit
     let path = path_with(PATH, [("service", args.service)]);
     let report: Report = args.client.call(&Call::get(&path)).await?.json()?;
     if args.json {
-        writeln!(out, "{}", serde_json::to_string_pretty(&report)?)?;
+        print_json(out, &report)?;
     } else if !report.enabled {
         writeln!(out, "nothing expires: `tag_expiry` has no `operational` or `temporary` tier")?;
     } else if report.items.is_empty() {

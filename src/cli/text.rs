@@ -9,8 +9,7 @@ use crate::{
 
 /// The time since a moment, in its two largest units: `3m12s`, `2d4h`.
 pub(super) fn age(at: &str, now: clock::Timestamp) -> Option<String> {
-    let at = at.parse::<jiff::Timestamp>().ok()?.as_millisecond();
-    let seconds = now.since(clock::Timestamp::from_millis(at)).as_secs();
+    let seconds = now.since(timestamp(at)?).as_secs();
     let grain = match seconds {
         0..3600 => 1,
         3600..86400 => 60,

@@ -13,14 +13,8 @@ use serde_json::json;
 use super::Exit;
 use crate::api::auth::{Digest, token, validate_name};
 
-#[derive(Debug, clap::Args)]
-pub(super) struct Args {
-    #[command(subcommand)]
-    command: Command,
-}
-
 #[derive(Debug, clap::Subcommand)]
-enum Command {
+pub(super) enum Command {
     /// Make a random token, and print the entry for `auth.tokens` in the configuration.
     ///
     /// The entry holds only a hash of the token. No daemon is contacted: one accepts the token once
@@ -29,7 +23,7 @@ enum Command {
 }
 
 #[derive(Debug, clap::Args)]
-struct Create {
+pub(super) struct Create {
     /// Who will hold the token; the daemon's log shows this name.
     #[arg(value_parser = name)]
     name: String,
@@ -45,8 +39,8 @@ fn name(text: &str) -> Result<String, String> {
     validate_name(text).map(|()| text.to_owned())
 }
 
-pub(super) fn run(args: &Args, out: &mut impl Write) -> anyhow::Result<Exit> {
-    let Command::Create(Create { name, role, file }) = &args.command;
+pub(super) fn run(command: &Command, out: &mut impl Write) -> anyhow::Result<Exit> {
+    let Command::Create(Create { name, role, file }) = command;
     let token = token::create()?;
     if let Some(path) = file {
         save(path, &token).with_context(|| format!("cannot create {}", path.display()))?;

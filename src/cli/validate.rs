@@ -3,10 +3,9 @@
 
 use std::{io::Write, path::PathBuf, sync::Arc, time::Duration};
 
-use comfy_table::{CellAlignment, Table, presets};
 use serde::Serialize;
 
-use super::{Exit, many, run::FileArgs, show};
+use super::{Exit, columns::aligned, many, print_json, run::FileArgs, show};
 use crate::{
     daemon::config::{
         Accepted, Inputs, Settings,
@@ -70,8 +69,7 @@ pub(super) fn run(args: &Args, out: &mut impl Write) -> anyhow::Result<Exit> {
     let usable = config.filter(|_| !strict || problems.is_empty());
     let plan = usable.as_ref().map(Plan::of);
     if args.json {
-        serde_json::to_writer_pretty(&mut *out, &Answer::new(plan.as_ref(), &problems))?;
-        writeln!(out)?;
+        print_json(out, &Answer::new(plan.as_ref(), &problems))?;
     } else {
         show(&problems)?;
         if let Some(plan) = &plan {
@@ -121,9 +119,7 @@ impl<'a> Plan<'a> {
 
     /// A table of the checks, followed by the resources that the host must provide.
     fn summary(&self) -> String {
-        let mut table = Table::new();
-        table.load_style(presets::NOTHING);
-        table.set_header([
+        let header = [
             "SERVICE",
             "CHECK",
             "TYPE",
@@ -133,21 +129,10 @@ impl<'a> Plan<'a> {
             "FAILURES",
             "DETECTION P50",
             "P99",
-        ]);
-        for row in self.rows.iter().take(MAX_ROWS) {
-            table.add_row(row.cells());
-        }
-        for column in 3..9 {
-            if let Some(column) = table.column_mut(column) {
-                column.set_cell_alignment(CellAlignment::Right);
-            }
-        }
-        let mut text = String::new();
-        if !self.rows.is_empty() {
-            for line in table.trim_fmt().lines() {
-                text.extend([line.strip_prefix(' ').unwrap_or(line), "\n"]);
-            }
-        }
+        ];
+        let rows = self.rows.iter().take(MAX_ROWS).map(Row::cells);
+        let mut text =
+            if self.rows.is_empty() { String::new() } else { aligned(header, rows, 3..9) };
         if self.rows.len() > MAX_ROWS {
             text.extend(["and ", &(self.rows.len() - MAX_ROWS).to_string(), " more\n"]);
         }

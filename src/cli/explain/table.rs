@@ -2,10 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use comfy_table::{CellAlignment, ContentArrangement, Table, presets};
-
 use super::{Explanation, Timestamp, age, millis, said, short};
-use crate::{api::native::Attempt, model::Phase, probe::ProbeType};
+use crate::{
+    api::native::Attempt,
+    cli::columns::{aligned, cut, or_dash},
+    model::Phase,
+    probe::ProbeType,
+};
 
 /// Maximum length of the last column, in characters; `--json` shows the full text.
 const MAX_DETAIL: usize = 80;
@@ -25,17 +28,16 @@ pub(super) fn attempts(explained: &Explanation, now: Timestamp) -> String {
             attempt.reason.clone().unwrap_or_else(|| "ok".to_owned()),
             millis(attempt.probe.duration_seconds),
         ];
-        row.extend(phases.iter().map(|(phase, _)| {
-            attempt.probe.phases.get(phase.as_str()).copied().map_or_else(dash, millis)
-        }));
-        row.push(attempt.probe.code.clone().unwrap_or_else(dash));
-        row.push(attempt.probe.peer.clone().unwrap_or_else(dash));
+        let spent = |phase: &Phase| attempt.probe.phases.get(phase.as_str()).copied();
+        row.extend(phases.iter().map(|(phase, _)| or_dash(spent(phase), millis)));
+        row.push(or_dash(attempt.probe.code.as_deref(), str::to_owned));
+        row.push(or_dash(attempt.probe.peer.as_deref(), str::to_owned));
         row.push(detail(attempt, &explained.target));
         row
     });
     let title = latest(explained.attempts.len(), "attempts", "attempt");
     let right = 2..3 + phases.len();
-    format!("\n  {title}\n{}", table(header, rows.collect(), right))
+    format!("\n  {title}\n{}", aligned(header, rows, right))
 }
 
 /// A table of the last status changes, newest last; empty if there are none.
@@ -43,9 +45,10 @@ pub(super) fn transitions(explained: &Explanation, now: Timestamp) -> String {
     if explained.transitions.is_empty() {
         return String::new();
     }
-    let header = ["  AT", "AGO", "FROM", "TO", "REASON", "DETAIL"].map(str::to_owned).to_vec();
+    let header = ["  AT", "AGO", "FROM", "TO", "REASON", "DETAIL"];
     let rows = explained.transitions.iter().map(|event| {
-        let detail = event.detail.as_deref().map(|text| cut(said(text, &explained.target)));
+        let detail =
+            event.detail.as_deref().map(|text| cut(said(text, &explained.target), MAX_DETAIL));
         vec![
             format!("  {}", short(&event.at, now)),
             age(&event.at, now).unwrap_or_default(),
@@ -56,7 +59,7 @@ pub(super) fn transitions(explained: &Explanation, now: Timestamp) -> String {
         ]
     });
     let title = latest(explained.transitions.len(), "status changes", "status change");
-    format!("\n  {title}\n{}", table(header, rows.collect(), 0..0))
+    format!("\n  {title}\n{}", aligned(header, rows, 0..0))
 }
 
 /// The phases that took time in any attempt, in order, with their protocol's names for them.
@@ -73,35 +76,9 @@ fn phases(explained: &Explanation) -> Vec<(Phase, &'static str)> {
 fn detail(attempt: &Attempt, target: &str) -> String {
     let asks = attempt.ask_again_seconds.map(|wait| format!("asks to retry after {wait}s"));
     let said = attempt.detail.as_deref().map(|detail| said(detail, target));
-    cut(said.into_iter().chain(asks).collect::<Vec<_>>().join("; "))
-}
-
-fn cut(text: String) -> String {
-    match text.char_indices().nth(MAX_DETAIL) {
-        Some((end, _)) => format!("{}...", &text[..end]),
-        None => text,
-    }
+    cut(said.into_iter().chain(asks).collect::<Vec<_>>().join("; "), MAX_DETAIL)
 }
 
 fn latest(n: usize, many: &str, one: &str) -> String {
     if n == 1 { format!("last {one}") } else { format!("last {n} {many}") }
-}
-
-fn dash() -> String {
-    "-".to_owned()
-}
-
-fn table(header: Vec<String>, rows: Vec<Vec<String>>, right: std::ops::Range<usize>) -> String {
-    let mut table = Table::new();
-    table.load_style(presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled);
-    table.set_header(header).add_rows(rows);
-    for column in right {
-        if let Some(column) = table.column_mut(column) {
-            column.set_cell_alignment(CellAlignment::Right);
-        }
-    }
-    let text = table.trim_fmt();
-    // Removes the cell padding at the left edge.
-    let lines = text.lines().map(|line| line.strip_prefix(' ').unwrap_or(line));
-    lines.collect::<Vec<_>>().join("\n") + "\n"
 }

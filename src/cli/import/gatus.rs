@@ -95,6 +95,22 @@ struct External {
     heartbeat: Option<BTreeMap<String, String>>,
 }
 
+/// What an endpoint speaks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Http,
+    Https,
+    Tcp,
+    Tls,
+    Starttls,
+    Udp,
+    Icmp,
+    Dns,
+    Grpc,
+    Grpcs,
+    Ssh,
+}
+
 /// Converts a file, or all files in a directory.
 pub(super) fn read(path: &Path) -> anyhow::Result<Import> {
     let mut files = Vec::new();

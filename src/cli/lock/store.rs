@@ -133,12 +133,11 @@ impl Store for Client {
         // Without an explicit wait, the daemon waits five minutes.
         let wait = since.map_or(Duration::ZERO, |since| since.wait.max(Duration::from_millis(1)));
         let index = since.map(|since| since.index.to_string());
-        let millis = format!("{}ms", wait.as_millis());
-        let mut parameters = vec![("consistent", "")];
-        if let Some(index) = &index {
-            parameters.extend([("index", index.as_str()), ("wait", &millis)]);
-        }
-        let path = kv::path(key, &parameters);
+        let millis = since.map(|_| format!("{}ms", wait.as_millis()));
+        let path = kv::path(
+            key,
+            [("consistent", Some(String::new())), ("index", index), ("wait", millis)],
+        );
         // The daemon adds up to a sixteenth to the wait.
         let call = Call::get(&path).patient(wait + wait / 16);
         let answer = self.call(&call).await?;
@@ -157,7 +156,7 @@ impl Store for Client {
 }
 
 async fn claim_by(client: &Client, claim: &Claim, verb: &str) -> anyhow::Result<bool> {
-    let flags = LOCK_FLAGS.to_string();
-    let path = kv::path(&claim.key, &[(verb, &claim.session), ("flags", &flags)]);
+    let (session, flags) = (Some(claim.session.clone()), Some(LOCK_FLAGS.to_string()));
+    let path = kv::path(&claim.key, [(verb, session), ("flags", flags)]);
     client.call(&Call::put(&path, claim.holder.clone())).await?.json()
 }

@@ -6,7 +6,7 @@ use std::{collections::BTreeSet, fmt::Write as _, ops::Range, time::Duration};
 
 use serde_json::{Map, Value, json};
 
-use super::endpoint::Kind;
+use super::Kind;
 use crate::model::duration::Period;
 
 /// In the order in which Gatus looks for them.

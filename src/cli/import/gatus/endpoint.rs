@@ -6,7 +6,7 @@ use base64::{Engine as _, prelude::BASE64_STANDARD};
 use hickory_proto::rr::Name;
 use serde_json::{Map, Value, json};
 
-use super::{Client, Endpoint, Texts, condition::Conditions, variables};
+use super::{Client, Endpoint, Kind, Texts, condition::Conditions, variables};
 use crate::{
     cli::import::{Check, Entry, Service},
     model::duration::Period,
@@ -19,22 +19,6 @@ const REDIRECTS: u8 = 10;
 
 /// Certificates change slowly.
 const CERTIFICATE_INTERVAL: Duration = Duration::from_secs(3600);
-
-/// What an endpoint speaks.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
-    Http,
-    Https,
-    Tcp,
-    Tls,
-    Starttls,
-    Udp,
-    Icmp,
-    Dns,
-    Grpc,
-    Grpcs,
-    Ssh,
-}
 
 type Settings = Map<String, Value>;
 
