@@ -209,10 +209,10 @@ impl Alerter {
             () = stop.cancelled() => due.is_last = true,
             _ = resend.tick() => due.is_resend = true,
             _ = review.tick() => due.is_review = true,
-            Some(event) = events.next() => self.note(event, &mut due.services, &mut due.recovered),
+            Some(event) = events.next() => self.note(event, &mut due),
         }
         while let Some(event) = events.try_next() {
-            self.note(event, &mut due.services, &mut due.recovered);
+            self.note(event, &mut due);
         }
         due
     }
@@ -246,12 +246,8 @@ impl Alerter {
     }
 
     /// Adds the services that an event may have changed the alerts of.
-    fn note(
-        &self,
-        event: Result<Arc<Event>, Missed>,
-        services: &mut BTreeSet<ServiceName>,
-        recovered: &mut Recovered,
-    ) {
+    fn note(&self, event: Result<Arc<Event>, Missed>, due: &mut Due) {
+        let Due { services, recovered, .. } = due;
         if let Ok(event) = &event
             && event.transition.from == Status::Critical
             && matches!(event.transition.cause, Cause::Probe { .. })

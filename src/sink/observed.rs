@@ -170,14 +170,8 @@ impl Snapshot {
         let is_restored = is_new && results.probes == results.inconclusive;
         let is_unconfirmed =
             is_restored || (is_new && results.last_outcome == Some(Outcome::Success));
-        let status = match results.status {
-            Status::Critical | Status::Warning if is_unconfirmed => Status::Unknown,
-            status @ (Status::Unknown
-            | Status::Passing
-            | Status::Warning
-            | Status::Critical
-            | Status::Maintenance) => status,
-        };
+        let is_failing = matches!(results.status, Status::Critical | Status::Warning);
+        let status = if is_failing && is_unconfirmed { Status::Unknown } else { results.status };
         let is_overdue =
             || self.survey.get(&check.key()).is_some_and(|(_, is_overdue)| *is_overdue);
         let evidence = match status {

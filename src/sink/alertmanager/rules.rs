@@ -218,15 +218,7 @@ impl Rules {
             let start = Timestamp::default();
             expiry.since(now) < Validity { start, expiry: start.after(lifetime) }.urgent_within()
         });
-        let mut alert = self.template.alert(CERTIFICATE, check, now);
-        let description = format!(
-            "Renew the certificate of target {} of service {}.",
-            check.instance, check.service
-        );
-        let summary = "The certificate of a target expires soon.".to_owned();
-        alert
-            .annotations
-            .extend([("summary".into(), summary), ("description".into(), description)]);
+        let alert = self.template.certificate(check, now);
         if is_urgent {
             findings.firing.push(Alert { labels: labels("critical"), ..alert.clone() });
         }

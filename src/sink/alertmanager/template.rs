@@ -72,13 +72,8 @@ impl Template {
             check.definition.probe.protocol().as_str(),
             check.definition.id,
         );
-        let mut alert = self.alert(TARGET_DOWN, check, now);
-        alert
-            .annotations
-            .insert("summary".into(), "A target is failing its health check.".to_owned());
-        alert.annotations.insert("description".into(), description);
-        alert.since_ms = check.slot.read_numbers().changed.unwrap_or(now).millis();
-        alert
+        let alert = self.alert(TARGET_DOWN, check, description, now);
+        Alert { since_ms: check.slot.read_numbers().changed.unwrap_or(now).millis(), ..alert }
     }
 
     pub(super) fn check_down(
@@ -95,12 +90,7 @@ impl Template {
             check.service,
             check.instance,
         );
-        let summary = "Fewer than half of the targets of a check are healthy.".to_owned();
-        let mut alert = self.alert(CHECK_DOWN, check, now);
-        alert
-            .annotations
-            .extend([("summary".into(), summary), ("description".into(), description)]);
-        alert
+        self.alert(CHECK_DOWN, check, description, now)
     }
 
     pub(super) fn check_unknown(&self, check: &Check, count: usize, now: Timestamp) -> Alert {
@@ -111,13 +101,14 @@ impl Template {
             check.service,
             check.instance,
         );
-        let summary = "Nobody knows whether targets of a check are healthy.".to_owned();
-        let mut alert = self.alert(CHECK_UNKNOWN, check, now);
-        alert
-            .annotations
-            .extend([("summary".into(), summary), ("description".into(), description)]);
         // It is about this daemon's probes, which no other daemon continues.
-        Alert { is_shared: false, ..alert }
+        Alert { is_shared: false, ..self.alert(CHECK_UNKNOWN, check, description, now) }
+    }
+
+    pub(super) fn certificate(&self, check: &Check, now: Timestamp) -> Alert {
+        let (target, service) = (&check.instance, &check.service);
+        let description = format!("Renew the certificate of target {target} of service {service}.");
+        self.alert(CERTIFICATE, check, description, now)
     }
 
     /// The label `daemon`, unless other daemons may have to continue or end the alert.
@@ -139,11 +130,19 @@ impl Template {
     }
 
     /// An alert with the evidence of a check's last result.
-    pub(super) fn alert(&self, name: &str, check: &Check, now: Timestamp) -> Alert {
+    fn alert(&self, name: &str, check: &Check, description: String, now: Timestamp) -> Alert {
+        let summary = match name {
+            TARGET_DOWN => "A target is failing its health check.",
+            CHECK_DOWN => "Fewer than half of the targets of a check are healthy.",
+            CHECK_UNKNOWN => "Nobody knows whether targets of a check are healthy.",
+            _ => "The certificate of a target expires soon.",
+        };
         let stats = check.slot.read();
         let reason = stats.last_outcome.and_then(Outcome::reason);
         let address = check.target.destination().unwrap_or(check.target.endpoint());
         let annotations = [
+            ("summary", Some(summary.to_owned())),
+            ("description", Some(description)),
             ("runbook_url", Some(format!("{}/{name}.md", self.runbook_base))),
             (
                 "address",
