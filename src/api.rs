@@ -33,6 +33,7 @@ mod params;
 mod peer;
 mod reflection;
 mod reload;
+mod request;
 mod route;
 mod router;
 pub mod serve;

@@ -7,19 +7,20 @@ pub(crate) mod server;
 use std::{sync::Arc, time::Duration};
 
 use axum::{
-    extract::{Request, State},
+    extract::State,
     response::{IntoResponse as _, Response},
 };
-use http::{HeaderMap, HeaderValue, StatusCode, header};
+use http::{HeaderMap, HeaderValue, header, request::Parts};
 
 use super::{
     auth::{Caller, Level, Resource, rule::PROBE},
-    error::ApiError,
+    error::{ApiError, ApiResult},
+    on_demand::ModuleRunner,
     params::Params,
     route::{Routes, get},
     state::App,
 };
-use crate::probe::blackbox::{self, Exporter, Modules, Report};
+use crate::probe::blackbox::{self, Modules, Report};
 
 pub use self::config::{Config, Listener, Settings};
 
@@ -28,38 +29,31 @@ const DEFAULT_SCRAPE_TIMEOUT: f64 = 120.0;
 
 /// The route of `/probe` on one listener of the daemon.
 pub(super) fn routes(listener: Listener) -> Routes {
-    let handler = move |State(app): State<Arc<App>>, caller: Caller, request: Request| async move {
-        let (head, _) = request.into_parts();
+    let handler = move |State(app): State<Arc<App>>, caller: Caller, head: Parts| async move {
         probe(&app, listener, &caller, &head).await
     };
     Routes::new().route("/probe", get(PROBE, handler))
 }
 
-async fn probe(
-    app: &App,
-    listener: Listener,
-    caller: &Caller,
-    head: &http::request::Parts,
-) -> Result<Response, ApiError> {
+async fn probe(app: &App, listener: Listener, caller: &Caller, head: &Parts) -> ApiResult {
     let params = Params::parse(head.uri.query());
     caller.require(Level::Write, Resource::Probes, module_of(&params))?;
     let config = app.view.reload.blackbox.load_full();
     let Config { settings, modules } = &*config;
-    let Some(exporter) =
-        app.view.on_demand.exporter(listener).filter(|_| settings.listeners.contains(&listener))
-    else {
+    let runner = app.view.on_demand.module_runner(listener);
+    let Some(runner) = runner.filter(|_| settings.listeners.contains(&listener)) else {
         let text = "/probe is off on this port; see `blackbox.listeners`\n";
-        return Err(ApiError::new(StatusCode::NOT_FOUND, text));
+        return Err(ApiError::not_found(text));
     };
     let endpoint =
-        Endpoint { exporter, modules, offset: settings.timeout_offset.get().as_secs_f64() };
+        Endpoint { runner, modules, offset: settings.timeout_offset.get().as_secs_f64() };
     Ok(respond(&endpoint.probe(&params, &head.headers).await?, &params))
 }
 
 /// What answers a request.
 #[derive(Debug, Clone, Copy)]
 struct Endpoint<'a> {
-    exporter: &'a Exporter,
+    runner: &'a ModuleRunner,
     modules: &'a Modules,
     /// In seconds.
     offset: f64,
@@ -67,7 +61,7 @@ struct Endpoint<'a> {
 
 impl Endpoint<'_> {
     /// Checks the request, in the exporter's order and with its words, and runs the probe.
-    async fn probe(self, params: &Params, headers: &HeaderMap) -> Result<Report, ApiError> {
+    async fn probe(self, params: &Params, headers: &HeaderMap) -> ApiResult<Report> {
         let name = module_of(params);
         let module = self.modules.get(name);
         let module = module.ok_or_else(|| ApiError::bad(format!("Unknown module {name:?}\n")))?;
@@ -75,14 +69,14 @@ impl Endpoint<'_> {
         let scrape = scrape.map(|it| it.to_str().unwrap_or_default().parse::<f64>()).transpose();
         let scrape = scrape.map_err(|error| {
             let text = format!("Failed to parse timeout from Prometheus header: {error}\n");
-            ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, text)
+            ApiError::internal(text)
         })?;
         let given = |name| params.get(name).filter(|value| !value.is_empty());
         let target =
             given("target").ok_or_else(|| ApiError::bad("Target parameter is missing\n"))?;
         let timeout = timeout(scrape, self.offset, module.timeout());
         let request = blackbox::Request { module, target, hostname: given("hostname"), timeout };
-        self.exporter.probe(request).await.map_err(|problem| ApiError::bad(problem + "\n"))
+        self.runner.run(request).await.map_err(|problem| ApiError::bad(problem + "\n"))
     }
 }
 

@@ -11,7 +11,7 @@ use http::{HeaderValue, StatusCode};
 
 use super::{
     clients::{Clients, Held},
-    error::ApiError,
+    error::{ApiError, ApiResult},
     gzip::{Packed, is_worth_it},
     limits::Limits,
 };
@@ -53,9 +53,9 @@ impl Answer {
         Self { status, content_type, body, absent: true, packed: None }
     }
 
-    /// Marks the requested object as absent.
-    pub(super) fn absent(self) -> Self {
-        Self { absent: true, ..self }
+    /// Says whether the requested object is absent.
+    pub(super) fn absent_if(self, absent: bool) -> Self {
+        Self { absent, ..self }
     }
 
     /// The compressed body, if others have asked for it too.
@@ -132,7 +132,7 @@ impl Waiters {
     }
 
     /// Takes a slot for a request that is about to block.
-    pub(super) fn enter(&self, client: IpAddr) -> Result<WaiterPermit<'_>, ApiError> {
+    pub(super) fn enter(&self, client: IpAddr) -> ApiResult<WaiterPermit<'_>> {
         let held = self.clients.give(client, |all, own| {
             let (limit, whose, most) = if all >= self.most {
                 ("all", "all clients", self.most)

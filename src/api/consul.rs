@@ -43,48 +43,37 @@ pub(super) use agent::reason as maintenance_reason;
 /// The routes of this API.
 pub(super) fn routes() -> Routes {
     Routes::new()
-        .route("/v1/agent/service/register", put(WRITE_SERVICES, register::service))
-        .route("/v1/agent/service/deregister/", put(WRITE_SERVICES, missing_service_id))
         .route("/v1/agent/service/deregister/{*id}", put(WRITE_SERVICES, register::deregister))
-        .route("/v1/agent/check/register", put(WRITE_CHECKS, register::check))
-        .route("/v1/agent/check/deregister/", put(WRITE_CHECKS, missing_check_id))
+        .or_missing("Missing service ID")
         .route("/v1/agent/check/deregister/{*id}", put(WRITE_CHECKS, register::deregister_check))
-        .route("/v1/agent/check/pass/", put(WRITE_CHECKS, missing_check_id))
         .route("/v1/agent/check/pass/{*id}", put(WRITE_CHECKS, register::pass))
-        .route("/v1/agent/check/warn/", put(WRITE_CHECKS, missing_check_id))
         .route("/v1/agent/check/warn/{*id}", put(WRITE_CHECKS, register::warn))
-        .route("/v1/agent/check/fail/", put(WRITE_CHECKS, missing_check_id))
         .route("/v1/agent/check/fail/{*id}", put(WRITE_CHECKS, register::fail))
-        .route("/v1/agent/check/update/", put(WRITE_CHECKS, missing_check_id))
         .route("/v1/agent/check/update/{*id}", put(WRITE_CHECKS, register::update))
-        .route("/v1/health/state/", get(READ_NODES, missing_state))
+        .or_missing("Missing check ID")
         .route("/v1/health/state/{*state}", get(READ_NODES, health::state))
-        .route("/v1/health/service/", get(READ_CATALOG, missing_service))
+        .or_missing("Missing check state")
         .route("/v1/health/service/{*name}", get(READ_CATALOG, health::service))
-        .route("/v1/health/connect/", get(READ_CATALOG, missing_service))
         .route("/v1/health/connect/{*name}", get(READ_CATALOG, health::connect))
-        .route("/v1/health/ingress/", get(READ_CATALOG, missing_service))
-        .route("/v1/health/ingress/{*name}", get(READ_CATALOG, health::ingress))
-        .route("/v1/health/checks/", get(READ_CATALOG, missing_service))
+        .route("/v1/health/ingress/{*name}", get(READ_CATALOG, catalog::gateways))
         .route("/v1/health/checks/{*name}", get(READ_CATALOG, health::checks))
-        .route("/v1/health/node/", get(READ_NODES, missing_node))
+        .route("/v1/catalog/service/{*name}", get(READ_CATALOG, catalog::service))
+        .route("/v1/catalog/connect/{*name}", get(READ_CATALOG, catalog::connect))
+        .or_missing("Missing service name")
         .route("/v1/health/node/{*name}", get(READ_NODES, health::node))
+        .route("/v1/catalog/node/{*name}", get(READ_NODES, catalog::node))
+        .route("/v1/catalog/node-services/{*name}", get(READ_NODES, catalog::node_services))
+        .or_missing("Missing node name")
+        .route("/v1/catalog/gateway-services/{*name}", get(READ_CATALOG, catalog::gateways))
+        .or_missing("Missing gateway name")
+        .route("/v1/agent/service/register", put(WRITE_SERVICES, register::service))
+        .route("/v1/agent/check/register", put(WRITE_CHECKS, register::check))
         .route("/v1/rollcall/sd", get(READ_CATALOG, sd::targets))
         .route("/v1/catalog/register", put(WRITE_CHECKS, catalog::register))
         .route("/v1/catalog/deregister", put(WRITE_CHECKS, catalog::deregister))
         .route("/v1/catalog/datacenters", get(ANY_ROLE, catalog::datacenters))
         .route("/v1/catalog/services", get(READ_CATALOG, catalog::services))
-        .route("/v1/catalog/service/", get(READ_CATALOG, missing_service))
-        .route("/v1/catalog/service/{*name}", get(READ_CATALOG, catalog::service))
-        .route("/v1/catalog/connect/", get(READ_CATALOG, missing_service))
-        .route("/v1/catalog/connect/{*name}", get(READ_CATALOG, catalog::connect))
-        .route("/v1/catalog/gateway-services/", get(READ_CATALOG, missing_gateway))
-        .route("/v1/catalog/gateway-services/{*name}", get(READ_CATALOG, catalog::gateway_services))
         .route("/v1/catalog/nodes", get(READ_NODES, catalog::nodes))
-        .route("/v1/catalog/node/", get(READ_NODES, missing_node))
-        .route("/v1/catalog/node/{*name}", get(READ_NODES, catalog::node))
-        .route("/v1/catalog/node-services/", get(READ_NODES, missing_node))
-        .route("/v1/catalog/node-services/{*name}", get(READ_NODES, catalog::node_services))
         .merge(agent::routes())
         .merge(coordinate::routes())
         .merge(stub::routes())
@@ -107,15 +96,13 @@ fn kv_routes() -> Routes {
 
 fn session_routes() -> Routes {
     Routes::new()
-        .route("/v1/session/create", put(WRITE_SESSIONS, session::create))
-        .route("/v1/session/destroy/", put(WRITE_SESSIONS, session::missing_id))
         .route("/v1/session/destroy/{*id}", put(WRITE_SESSIONS, session::destroy))
-        .route("/v1/session/renew/", put(WRITE_SESSIONS, session::missing_id))
         .route("/v1/session/renew/{*id}", put(WRITE_SESSIONS, session::renew))
-        .route("/v1/session/info/", get(READ_SESSIONS, session::missing_id))
         .route("/v1/session/info/{*id}", get(READ_SESSIONS, session::info))
-        .route("/v1/session/node/", get(READ_SESSIONS, session::missing_node))
+        .or_missing("Missing session")
         .route("/v1/session/node/{*node}", get(READ_SESSIONS, session::of_node))
+        .or_missing("Missing node name")
+        .route("/v1/session/create", put(WRITE_SESSIONS, session::create))
         .route("/v1/session/list", get(READ_SESSIONS, session::list))
 }
 
@@ -123,31 +110,7 @@ fn event_routes() -> Routes {
     // Consul only accepts PUT, but Spring Cloud Consul sends POST.
     let fire = put_or_post(WRITE_EVENTS, event::fire);
     Routes::new()
-        .route("/v1/event/fire/", put(WRITE_EVENTS, event::missing_name))
+        .route("/v1/event/fire/", put(WRITE_EVENTS, async || ApiError::bad("Missing name")))
         .route("/v1/event/fire/{*name}", fire)
         .route("/v1/event/list", get(READ_EVENTS, event::list))
-}
-
-async fn missing_service_id() -> ApiError {
-    ApiError::bad("Missing service ID")
-}
-
-async fn missing_check_id() -> ApiError {
-    ApiError::bad("Missing check ID")
-}
-
-async fn missing_service() -> ApiError {
-    ApiError::bad("Missing service name")
-}
-
-async fn missing_node() -> ApiError {
-    ApiError::bad("Missing node name")
-}
-
-async fn missing_gateway() -> ApiError {
-    ApiError::bad("Missing gateway name")
-}
-
-async fn missing_state() -> ApiError {
-    ApiError::bad("Missing check state")
 }

@@ -12,6 +12,9 @@ use tracing::error;
 
 const TEXT: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
 
+/// What a handler, or a part of one, returns.
+pub(super) type ApiResult<T = Response> = Result<T, ApiError>;
+
 /// An error response: a status and a human-readable message.
 #[derive(Debug)]
 pub(super) struct ApiError {
@@ -31,9 +34,21 @@ impl ApiError {
         Self::new(StatusCode::BAD_REQUEST, text)
     }
 
+    pub(super) fn not_found(text: impl Into<String>) -> Self {
+        Self::new(StatusCode::NOT_FOUND, text)
+    }
+
+    pub(super) fn internal(text: impl Into<String>) -> Self {
+        Self::new(StatusCode::INTERNAL_SERVER_ERROR, text)
+    }
+
+    pub(super) fn unavailable(text: impl Into<String>) -> Self {
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, text)
+    }
+
     /// An error that Consul answers with 500, though nothing is wrong with the daemon.
     pub(super) fn failed(error: &impl std::error::Error) -> Self {
-        Self::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string())
+        Self::internal(error.to_string())
     }
 
     /// The human-readable message.
@@ -80,7 +95,7 @@ impl From<WriteError> for ApiError {
             return Self::new(status, text);
         }
         error!(error = text, "Cannot write change to disk");
-        Self::new(StatusCode::INTERNAL_SERVER_ERROR, text)
+        Self::internal(text)
     }
 }
 

@@ -75,12 +75,11 @@ impl Health for Answers {
         mut request: Request<HealthCheckRequest>,
     ) -> Result<Response<HealthCheckResponse>, Refused> {
         let caller = self.authorize(&mut request, "Check").await?;
-        match settled(&self.calls.view, &caller, &request.get_ref().service).await {
-            ServingStatus::ServiceUnknown => Err(Refused::not_found("unknown service")),
-            status @ (ServingStatus::Unknown
-            | ServingStatus::Serving
-            | ServingStatus::NotServing) => Ok(Response::new(message(status))),
+        let status = settled(&self.calls.view, &caller, &request.get_ref().service).await;
+        if status == ServingStatus::ServiceUnknown {
+            return Err(Refused::not_found("unknown service"));
         }
+        Ok(Response::new(message(status)))
     }
 
     type WatchStream = Messages<HealthCheckResponse>;
@@ -130,7 +129,7 @@ impl Answers {
             return Ok(Caller::default());
         }
         // Any slash may be the one between service and instance.
-        let mut services = name.match_indices('/').map(|(at, _)| &name[..at]);
+        let mut services = catalog::splits(name).map(|(service, _)| service);
         let service = services.find(|service| caller.reads(Resource::Services, service));
         let Err(denied) = caller.require(Level::Read, Resource::Services, service.unwrap_or(name))
         else {
@@ -192,14 +191,8 @@ async fn settled(view: &DaemonView, caller: &Caller, name: &str) -> ServingStatu
 
 fn answer(view: &DaemonView, caller: &Caller, name: &str) -> ServingStatus {
     if name.is_empty() {
-        let readiness = *view.readiness.borrow();
-        return match readiness {
-            Readiness::Ready => ServingStatus::Serving,
-            Readiness::Recalling
-            | Readiness::Resuming
-            | Readiness::Starting
-            | Readiness::Stopping => ServingStatus::NotServing,
-        };
+        let is_ready = *view.readiness.borrow() == Readiness::Ready;
+        return if is_ready { ServingStatus::Serving } else { ServingStatus::NotServing };
     }
     let catalog = view.catalog();
     if catalog.is_mirror() && !catalog.is_blank() {
@@ -223,8 +216,7 @@ fn answer(view: &DaemonView, caller: &Caller, name: &str) -> ServingStatus {
 
 /// The instance named by `service/id`. Both parts may contain slashes.
 fn instance(view: &DaemonView, name: &str) -> Option<InstanceView> {
-    name.match_indices('/').find_map(|(at, _)| {
-        let (service, id) = (&name[..at], &name[at + 1..]);
+    catalog::splits(name).find_map(|(service, id)| {
         view.check_table.instance(id).filter(|listed| listed.instance.service.as_str() == service)
     })
 }

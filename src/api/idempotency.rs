@@ -32,7 +32,7 @@ use tower::Service as _;
 
 use super::{
     auth::{self, Caller, Denied},
-    error::ApiError,
+    error::{ApiError, ApiResult},
     owner::token,
     params::Params,
 };
@@ -264,7 +264,7 @@ fn is_registration(request: &Request, registrations: &[&str]) -> bool {
 }
 
 /// The identifier of a request, if it has one.
-fn name(request: &Request) -> Result<Option<Name>, ApiError> {
+fn name(request: &Request) -> ApiResult<Option<Name>> {
     let headers = request.headers();
     let fits = |text: &&HeaderValue| (1..=MAX_NAME).contains(&text.len());
     let name = |text: &HeaderValue, is_key| {
@@ -282,12 +282,7 @@ fn name(request: &Request) -> Result<Option<Name>, ApiError> {
 }
 
 /// Executes a request, or replays its response.
-async fn once(
-    answers: &Arc<Answers>,
-    name: Name,
-    request: Request,
-    route: Route,
-) -> Result<Response, ApiError> {
+async fn once(answers: &Arc<Answers>, name: Name, request: Request, route: Route) -> ApiResult {
     let (head, body) = request.into_parts();
     let body = match Bytes::from_request(Request::from_parts(head.clone(), body), &()).await {
         Ok(body) => body,

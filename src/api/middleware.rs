@@ -18,7 +18,7 @@ use tracing::error;
 use super::{
     consul::forward,
     drain::{self, Rest},
-    error::ApiError,
+    error::{ApiError, ApiResult},
     idempotency::idempotent,
     native,
     overload::Permit,
@@ -68,16 +68,8 @@ fn max_body(handler: &str) -> usize {
 
 /// The metric label for a method, from a closed set.
 fn method_label(method: &Method) -> &'static str {
-    const KNOWN: [(&Method, &str); 7] = [
-        (&Method::GET, "GET"),
-        (&Method::HEAD, "HEAD"),
-        (&Method::PUT, "PUT"),
-        (&Method::POST, "POST"),
-        (&Method::DELETE, "DELETE"),
-        (&Method::PATCH, "PATCH"),
-        (&Method::OPTIONS, "OPTIONS"),
-    ];
-    KNOWN.iter().find(|(known, _)| *known == method).map_or("other", |(_, label)| label)
+    const KNOWN: [&str; 7] = ["GET", "HEAD", "PUT", "POST", "DELETE", "PATCH", "OPTIONS"];
+    KNOWN.into_iter().find(|known| *known == method.as_str()).unwrap_or("other")
 }
 
 /// Puts the middleware around every route, including the fallback for unknown paths. axum's own
@@ -152,7 +144,7 @@ async fn guard(app: Arc<App>, mut request: Request, route: Route) -> Response {
     response
 }
 
-fn admit(app: &App, handler: &str, request: &Request) -> Result<Permit, ApiError> {
+fn admit(app: &App, handler: &str, request: &Request) -> ApiResult<Permit> {
     let permit = app.limiter.admit_http(handler, request)?;
     let length = request.headers().get(header::CONTENT_LENGTH);
     let length = length.and_then(|length| length.to_str().ok()?.parse::<u64>().ok());
@@ -221,7 +213,7 @@ async fn answer(handler: &str, work: BoxFuture<'_, Response>) -> Response {
     }
     // The panic hook has already logged the message and the location.
     error!(handler, "Request handler panicked");
-    ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, "internal error").into_response()
+    ApiError::internal("internal error").into_response()
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use std::{
 
 use axum::{
     Json,
-    extract::{Path, RawQuery, State},
+    extract::{Path, State},
     response::{IntoResponse as _, Response},
 };
 use serde::{Deserialize, Serialize};
@@ -19,8 +19,9 @@ use serde::{Deserialize, Serialize};
 use super::{
     auth::{Caller, rule},
     consul,
-    error::ApiError,
+    error::{ApiError, ApiResult},
     params::Params,
+    request::ApiRequest,
     route::{Routes, get, put, put_or_post},
     state::App,
 };
@@ -180,32 +181,23 @@ pub(super) fn routes() -> Routes {
 
 /// Probes checks at once, outside their schedule; the results count as usual. Answers with the
 /// names of these checks.
-async fn recheck(
-    State(app): State<Arc<App>>,
-    Path(id): Path<String>,
-    caller: Caller,
-) -> Result<Json<Vec<String>>, ApiError> {
-    let found = explain::find::to_probe(&app.view, &caller, &id)?;
-    let mut asked = Vec::new();
+async fn recheck(Path(id): Path<String>, asked: ApiRequest) -> ApiResult<Json<Vec<String>>> {
+    let found = explain::find::to_probe(&asked.app.view, &asked.caller, &id)?;
+    let mut rechecked = Vec::new();
     for check in found {
-        if app.view.check_table.recheck(&check.key()).await {
-            asked.push(check.key().to_string());
+        if asked.app.view.check_table.recheck(&check.key()).await {
+            rechecked.push(check.key().to_string());
         }
     }
-    if asked.is_empty() {
+    if rechecked.is_empty() {
         return Err(ApiError::bad(format!(
             "{id:?} cannot be probed: its results are reported to rollcall"
         )));
     }
-    Ok(Json(asked))
+    Ok(Json(rechecked))
 }
 
-async fn services(
-    State(app): State<Arc<App>>,
-    caller: Caller,
-    RawQuery(query): RawQuery,
-) -> Response {
-    let params = Params::parse(query.as_deref());
+async fn services(State(app): State<Arc<App>>, caller: Caller, params: Params) -> Response {
     let mut listed = match params.get("service") {
         Some(name) => app.view.check_table.service(name),
         None => app.view.check_table.list(),

@@ -22,7 +22,7 @@ use tokio::{
     time::timeout,
 };
 
-use super::error::ApiError;
+use super::error::{ApiError, ApiResult};
 use crate::store::{
     PackedCheck,
     row::{Coordinate, Map, Node, Pair, Service, Session},
@@ -105,11 +105,7 @@ impl Offload {
     }
 
     /// Memory for a response of about this size to a client; `None` if it is small.
-    pub(super) async fn room(
-        &self,
-        client: IpAddr,
-        size: usize,
-    ) -> Result<Option<Reservation>, ApiError> {
+    pub(super) async fn room(&self, client: IpAddr, size: usize) -> ApiResult<Option<Reservation>> {
         if size < LARGE {
             return Ok(None);
         }

@@ -11,7 +11,10 @@ use tokio::sync::Semaphore;
 use super::blackbox::config::Listener;
 use crate::{
     model::Observation,
-    probe::{Target, blackbox::Exporter},
+    probe::{
+        Target,
+        blackbox::{Exporter, Report, Request},
+    },
 };
 
 /// Maximum number of these probes in flight.
@@ -29,7 +32,24 @@ pub struct OnDemand {
     ask: Arc<Ask>,
     places: Arc<Semaphore>,
     /// For `listen.http` and for `listen.metrics`.
-    exporters: Option<[Exporter; 2]>,
+    module_runners: Option<[ModuleRunner; 2]>,
+}
+
+/// Runs the modules of `/probe`, within the egress policy of one listener.
+#[derive(Debug, Clone)]
+pub(crate) struct ModuleRunner(Exporter);
+
+impl From<Exporter> for ModuleRunner {
+    fn from(exporter: Exporter) -> Self {
+        Self(exporter)
+    }
+}
+
+impl ModuleRunner {
+    /// Probes a target. An error means that the request contradicts its module.
+    pub(super) async fn run(&self, request: Request<'_>) -> Result<Report, String> {
+        self.0.probe(request).await
+    }
 }
 
 /// The maximum number of probes is already in flight.
@@ -39,17 +59,17 @@ pub(super) struct Busy;
 impl OnDemand {
     /// Creates a handle that probes by calling `ask`.
     pub fn new(ask: impl Fn(Target, Duration) -> PendingProbe + Send + Sync + 'static) -> Self {
-        Self { ask: Arc::new(ask), places: Arc::new(Semaphore::new(MOST)), exporters: None }
+        Self { ask: Arc::new(ask), places: Arc::new(Semaphore::new(MOST)), module_runners: None }
     }
 
     /// Also runs modules for `/probe`, whose requests are limited like any others.
     #[must_use]
     pub(crate) fn with_exporters(self, http: Exporter, metrics: Exporter) -> Self {
-        Self { exporters: Some([http, metrics]), ..self }
+        Self { module_runners: Some([http.into(), metrics.into()]), ..self }
     }
 
-    pub(super) fn exporter(&self, listener: Listener) -> Option<&Exporter> {
-        let [http, metrics] = self.exporters.as_ref()?;
+    pub(super) fn module_runner(&self, listener: Listener) -> Option<&ModuleRunner> {
+        let [http, metrics] = self.module_runners.as_ref()?;
         Some(if listener == Listener::Http { http } else { metrics })
     }
 

@@ -1,13 +1,25 @@
 //! Query parameters, parsed as Consul does.
 
-use std::time::Duration;
+use std::{convert::Infallible, time::Duration};
 
-use super::error::ApiError;
+use axum::extract::FromRequestParts;
+
+use http::request::Parts;
+
+use super::error::{ApiError, ApiResult};
 use crate::model::duration::Period;
 
 /// The decoded query parameters of a request, in order.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Params(Vec<(String, String)>);
+
+impl<S: Sync> FromRequestParts<S> for Params {
+    type Rejection = Infallible;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Infallible> {
+        Ok(Self::parse(parts.uri.query()))
+    }
+}
 
 impl Params {
     /// Decodes a query. Invalid UTF-8 is replaced, never rejected.
@@ -46,7 +58,7 @@ impl Params {
     }
 
     /// An integer; zero if it is missing or empty.
-    pub(super) fn number(&self, name: &str) -> Result<u64, ApiError> {
+    pub(super) fn number(&self, name: &str) -> ApiResult<u64> {
         match self.get(name) {
             None | Some("") => Ok(0),
             Some(text) => text.parse().map_err(|_| ApiError::bad(format!("Invalid {name}"))),
@@ -54,7 +66,7 @@ impl Params {
     }
 
     /// A flag, which is also on if it is present without a value.
-    pub(super) fn flag(&self, name: &str) -> Result<bool, ApiError> {
+    pub(super) fn flag(&self, name: &str) -> ApiResult<bool> {
         match self.get(name) {
             None => Ok(false),
             Some("") => Ok(true),
@@ -65,7 +77,7 @@ impl Params {
     }
 
     /// The value of `?enable=`, which is required.
-    pub(super) fn enable(&self) -> Result<bool, ApiError> {
+    pub(super) fn enable(&self) -> ApiResult<bool> {
         match self.get("enable") {
             None | Some("") => Err(ApiError::bad("Missing value for enable")),
             Some(text) => truth(text)
@@ -75,7 +87,7 @@ impl Params {
 
     /// How long a blocking query may wait, with Consul's limits. Up to a sixteenth is added to
     /// spread the waits; `now` determines how much.
-    pub(super) fn wait(&self, now: u64) -> Result<Duration, ApiError> {
+    pub(super) fn wait(&self, now: u64) -> ApiResult<Duration> {
         const DEFAULT: Duration = Duration::from_secs(300);
         const LONGEST: Duration = Duration::from_secs(600);
         let invalid = || ApiError::bad("Invalid wait time");
@@ -93,7 +105,7 @@ impl Params {
     }
 
     /// Rejects contradictory or invalid parameters.
-    pub(super) fn validate_read(&self) -> Result<(), ApiError> {
+    pub(super) fn validate_read(&self) -> ApiResult<()> {
         if self.is_stale() && self.has("consistent") {
             return Err(ApiError::bad(
                 "Cannot specify ?stale with ?consistent, conflicting semantics.",

@@ -56,6 +56,21 @@ impl Routes {
         self
     }
 
+    /// Makes the routes so far that end with a name answer 400 with this text if it is left out,
+    /// unless they have an answer for that already. The methods and their rules are the same.
+    pub(super) fn or_missing(self, text: &'static str) -> Self {
+        let bare = self.rules.0.iter().filter_map(|(path, rules)| {
+            let (bare, _) = path.split_once("{*")?;
+            (!self.rules.0.contains_key(bare)).then(|| (bare.to_owned(), rules.clone()))
+        });
+        let bare: Vec<_> = bare.collect();
+        let refuse = move || std::future::ready(ApiError::bad(text));
+        let add = |all: Methods, (method, rule)| all.on(method, rule, refuse);
+        bare.into_iter().fold(self, |routes, (path, rules)| {
+            routes.route(&path, rules.into_iter().fold(Methods::default(), add))
+        })
+    }
+
     /// Answers every method on a path with the same error, whoever asks.
     pub(super) fn unsupported(mut self, path: &str, error: fn() -> ApiError) -> Self {
         self.router = self.router.route(path, routing::any(move || std::future::ready(error())));

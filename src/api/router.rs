@@ -7,7 +7,7 @@ use axum::{
     extract::State,
     response::{IntoResponse as _, Redirect, Response},
 };
-use http::{HeaderMap, StatusCode, Uri};
+use http::{HeaderMap, Uri};
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -17,7 +17,7 @@ use super::{
     },
     blackbox::{self, config::Listener},
     consul,
-    error::ApiError,
+    error::{ApiError, ApiResult},
     exposition,
     limits::Limits,
     middleware, native,
@@ -57,7 +57,7 @@ pub(super) fn monitoring_router(
         monitoring_routes().merge(blackbox::routes(Listener::Metrics)).into_parts();
     let app = Arc::new(App::new(view, rules, limits, stop));
     let text = "this port serves only /metrics, /-/healthy and /-/ready\n";
-    let routes = routes.fallback(async move || ApiError::new(StatusCode::NOT_FOUND, text));
+    let routes = routes.fallback(async move || ApiError::not_found(text));
     middleware::around(routes, &app).with_state(app)
 }
 
@@ -83,7 +83,7 @@ async fn unknown(caller: Caller, uri: Uri) -> Response {
         return Redirect::temporary(&(clean + &query)).into_response();
     }
     let text = "no such endpoint; GET / lists them\n";
-    ApiError::new(StatusCode::NOT_FOUND, text).into_response()
+    ApiError::not_found(text).into_response()
 }
 
 fn cleaned(path: &str) -> String {
@@ -154,7 +154,7 @@ async fn index(State(app): State<Arc<App>>, headers: HeaderMap) -> Response {
 }
 
 async fn ready(State(app): State<Arc<App>>) -> Response {
-    let unready = |text| ApiError::new(StatusCode::SERVICE_UNAVAILABLE, text).into_response();
+    let unready = |text| ApiError::unavailable(text).into_response();
     let readiness = *app.view.readiness.borrow();
     match readiness {
         Readiness::Ready => "rollcall is ready\n".into_response(),
@@ -166,9 +166,8 @@ async fn ready(State(app): State<Arc<App>>) -> Response {
     }
 }
 
-async fn reload(State(app): State<Arc<App>>) -> Result<String, ApiError> {
-    let report = app.view.reload.reload().await;
-    report.map_err(|text| ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, text))
+async fn reload(State(app): State<Arc<App>>) -> ApiResult<String> {
+    app.view.reload.reload().await.map_err(ApiError::internal)
 }
 
 async fn metrics(State(app): State<Arc<App>>, headers: HeaderMap) -> Response {

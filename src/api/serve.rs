@@ -40,7 +40,7 @@ use tracing::{debug, error, warn};
 
 use super::{
     clients::{Clients, Held},
-    error::ApiError,
+    error::{ApiError, ApiResult},
     grpc,
     limits::Limits,
     peer::Peer,
@@ -49,6 +49,7 @@ use super::{
     tls::{Acceptor, ClientNames},
     view::DaemonView,
 };
+use crate::runtime::metrics::Daemon as Metrics;
 
 /// How long a connection may be idle before a request, and how long a client may take to send a
 /// request's head; hyper has a single timeout for both. It is longer than clients keep idle
@@ -93,7 +94,7 @@ pub(crate) async fn http_on(
     limits: Limits,
     stop: CancellationToken,
 ) {
-    let room = ConnectionLimit::new(&limits, &view, listener.too_many());
+    let room = ConnectionLimit::new(&limits, &view.metrics, listener.too_many());
     http1(listener, room, router::router(view, &limits, stop.clone()), stop).await;
 }
 
@@ -104,7 +105,7 @@ pub(crate) async fn metrics(
     limits: Limits,
     stop: CancellationToken,
 ) {
-    let room = ConnectionLimit::new(&limits, &view, listener.too_many());
+    let room = ConnectionLimit::new(&limits, &view.metrics, listener.too_many());
     http1(listener, room, router::monitoring_router(view, &limits, stop.clone()), stop).await;
 }
 
@@ -112,14 +113,10 @@ pub(crate) async fn metrics(
 pub(crate) async fn routed(
     listener: Listener,
     router: Router,
-    metrics: crate::runtime::metrics::Daemon,
+    metrics: Metrics,
     stop: CancellationToken,
 ) {
-    let room = ConnectionLimit::of(
-        &Limits::default(),
-        metrics.connections_refused.clone(),
-        listener.too_many(),
-    );
+    let room = ConnectionLimit::new(&Limits::default(), &metrics, listener.too_many());
     http1(listener, room, router, stop).await;
 }
 
@@ -140,7 +137,7 @@ fn health_only(router: &Router) -> Router {
 async fn refuse_all_but_health(
     request: axum::extract::Request,
     next: axum::middleware::Next,
-) -> Result<axum::response::Response, ApiError> {
+) -> ApiResult<axum::response::Response> {
     if !matches!(request.uri().path(), "/-/healthy" | "/-/ready") {
         return Err(ApiError::bad("this port needs TLS; use https://\n").closing());
     }
@@ -171,7 +168,7 @@ pub(crate) async fn grpc_on(
     limits: Limits,
     stop: CancellationToken,
 ) {
-    let room = ConnectionLimit::new(&limits, &view, b"");
+    let room = ConnectionLimit::new(&limits, &view.metrics, b"");
     let tracer = view.tracer.clone();
     let calls = grpc::Calls::new(view, &limits, stop.clone());
     let service = super::reflection::routes(stop.clone())
@@ -245,23 +242,20 @@ struct ConnectionLimit {
     free: Arc<Semaphore>,
     clients: Clients,
     refused: IntCounter,
-    api_error: &'static [u8],
+    /// What a client that is refused is sent.
+    refusal: &'static [u8],
 }
 
 /// The place of one connection.
 type ConnectionPermit = (OwnedSemaphorePermit, Held);
 
 impl ConnectionLimit {
-    fn new(limits: &Limits, view: &DaemonView, api_error: &'static [u8]) -> Self {
-        Self::of(limits, view.metrics.connections_refused.clone(), api_error)
-    }
-
-    fn of(limits: &Limits, refused: IntCounter, api_error: &'static [u8]) -> Self {
+    fn new(limits: &Limits, metrics: &Metrics, refusal: &'static [u8]) -> Self {
         Self {
             free: Arc::new(Semaphore::new(limits.connections().min(Semaphore::MAX_PERMITS))),
             clients: Clients::default(),
-            refused,
-            api_error,
+            refused: metrics.connections_refused.clone(),
+            refusal,
         }
     }
 
@@ -273,7 +267,7 @@ impl ConnectionLimit {
         let held = self.clients.give(client, fits).ok();
         if held.is_none() {
             self.refused.inc();
-            drop(SockRef::from(stream).send(self.api_error));
+            drop(SockRef::from(stream).send(self.refusal));
         }
         held
     }

@@ -7,16 +7,13 @@
 
 use std::{sync::Arc, time::Duration};
 
-use axum::{
-    extract::{RawQuery, State},
-    response::Redirect,
-};
+use axum::{extract::State, response::Redirect};
 use http::{HeaderMap, Method, header};
 use tokio::time::timeout;
 
 use super::{
     auth::rule::{PROBE, PUBLIC, READ_CHECKS, WRITE_SERVICES},
-    error::ApiError,
+    error::ApiResult,
     params::Params,
     route::{Routes, get, on},
     state::App,
@@ -29,7 +26,7 @@ mod catalog;
 mod chart;
 mod directory;
 mod evidence;
-mod filter;
+pub(super) mod filter;
 mod format;
 pub(super) mod instance;
 pub(super) mod overview;
@@ -76,8 +73,8 @@ pub(super) fn for_browser(headers: &HeaderMap) -> Option<Redirect> {
 
 /// Answers, without a body, once a page that was rendered after the event `?after=` should be fetched
 /// again.
-async fn changes(State(app): State<Arc<App>>, RawQuery(query): RawQuery) -> Result<(), ApiError> {
-    let after = Params::parse(query.as_deref()).number("after")?;
+async fn changes(State(app): State<Arc<App>>, params: Params) -> ApiResult<()> {
+    let after = params.number("after")?;
     let mut changes = app.view.check_table.changes();
     if app.view.events.last() == after {
         app.stop.run_until_cancelled(timeout(REFRESH, changes.wait())).await;

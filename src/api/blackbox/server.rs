@@ -12,7 +12,7 @@ use arc_swap::ArcSwap;
 use askama::Template;
 use axum::{
     Router,
-    extract::{Request, State},
+    extract::State,
     response::{Html, IntoResponse as _, Response},
 };
 use http::{Method, StatusCode, header, request::Parts};
@@ -21,9 +21,13 @@ use tracing::{error, info, warn};
 pub(crate) use super::history::LOG_TARGET;
 use super::{Endpoint, history::History, module_of, respond};
 use crate::{
-    api::{error::ApiError, params::Params},
+    api::{
+        error::{ApiError, ApiResult},
+        on_demand::ModuleRunner,
+        params::Params,
+    },
     model::clock::{self, Timestamp},
-    probe::blackbox::{Exporter, Modules, Report},
+    probe::blackbox::{Modules, Report},
     runtime::{
         build,
         metrics::{self, text::Writer},
@@ -53,7 +57,7 @@ pub(crate) struct Options {
 #[derive(Debug)]
 pub(crate) struct Server {
     options: Options,
-    exporter: Exporter,
+    runner: ModuleRunner,
     modules: ArcSwap<Modules>,
     history: Mutex<History>,
     /// Whether the last reload has succeeded, and when one did. Locked during a reload.
@@ -100,12 +104,16 @@ impl Options {
 }
 
 impl Server {
-    pub(crate) fn new(options: Options, modules: Modules, exporter: Exporter) -> Arc<Self> {
+    pub(crate) fn new(
+        options: Options,
+        modules: Modules,
+        runner: impl Into<ModuleRunner>,
+    ) -> Arc<Self> {
         let started = clock::now();
         Arc::new(Self {
             history: Mutex::new(History::new(options.history_limit)),
             options,
-            exporter,
+            runner: runner.into(),
             modules: ArcSwap::from_pointee(modules),
             reloaded: tokio::sync::Mutex::new((true, started)),
             unknown_modules: AtomicU64::new(0),
@@ -135,14 +143,13 @@ impl Server {
 
     /// Serves all paths. There is no access control but that of TLS, as in the exporter.
     pub(crate) fn router(self: Arc<Self>) -> Router {
-        let handler = |State(server): State<Arc<Self>>, request: Request| async move {
-            let (head, _) = request.into_parts();
+        let handler = |State(server): State<Arc<Self>>, head: Parts| async move {
             server.answer(&head).await
         };
         Router::new().fallback(handler).with_state(self)
     }
 
-    async fn answer(&self, head: &Parts) -> Result<Response, ApiError> {
+    async fn answer(&self, head: &Parts) -> ApiResult {
         let (whole, params) = (head.uri.path(), Params::parse(head.uri.query()));
         let path = whole.strip_prefix(self.options.route_prefix.as_str());
         Ok(match path.filter(|path| path.starts_with('/')) {
@@ -151,7 +158,7 @@ impl Server {
             Some("/-/reload") if head.method == Method::POST => {
                 Box::pin(self.reload()).await.map_err(|problem| {
                     let text = format!("failed to reload config: {problem}\n");
-                    ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, text)
+                    ApiError::internal(text)
                 })?;
                 StatusCode::OK.into_response()
             }
@@ -169,17 +176,17 @@ impl Server {
             None if whole == "/" || path == Some("") => {
                 (StatusCode::FOUND, [(header::LOCATION, self.options.home.clone())]).into_response()
             }
-            None => return Err(ApiError::new(StatusCode::NOT_FOUND, "404 page not found\n")),
+            None => return Err(ApiError::not_found("404 page not found\n")),
         })
     }
 
-    async fn probe(&self, params: &Params, head: &Parts) -> Result<Response, ApiError> {
+    async fn probe(&self, params: &Params, head: &Parts) -> ApiResult {
         let modules = self.modules.load_full();
         if modules.get(module_of(params)).is_none() {
             self.unknown_modules.fetch_add(1, Relaxed);
         }
         let offset = self.options.timeout_offset;
-        let endpoint = Endpoint { exporter: &self.exporter, modules: &modules, offset };
+        let endpoint = Endpoint { runner: &self.runner, modules: &modules, offset };
         let report = endpoint.probe(params, &head.headers).await?;
         let response = respond(&report, params);
         self.history().add(report);
@@ -191,7 +198,7 @@ impl Server {
     }
 
     /// The debug output of an earlier probe.
-    fn logs(&self, params: &Params) -> Result<String, ApiError> {
+    fn logs(&self, params: &Params) -> ApiResult<String> {
         let (id, target, module) = (params.get("id"), params.get("target"), params.get("module"));
         if id.is_some() == target.is_some() || id.is_some() && module.is_some() {
             return Err(ApiError::bad("Specify either id, or target and optionally module\n"));
@@ -203,7 +210,7 @@ impl Server {
             (is_named || id == Some(*number)).then(|| report.clone())
         });
         let found = found.map(|report| report.debug());
-        found.ok_or_else(|| ApiError::new(StatusCode::NOT_FOUND, "Probe not found\n"))
+        found.ok_or_else(|| ApiError::not_found("Probe not found\n"))
     }
 
     async fn metrics(&self) -> Response {

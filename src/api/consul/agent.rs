@@ -3,29 +3,22 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use arcstr::ArcStr;
-use axum::{
-    extract::{Path, RawQuery, State},
-    response::Response,
-};
-use http::StatusCode;
+use axum::extract::{Path, State};
 
 use self::local::{local_checks, local_services};
 use super::{
     codec::{filter_of, json},
     filter::field,
-    read::ReadRequest,
     shape,
 };
 use crate::{
     agent::maintain::{NO_NODE_REASON, NO_SERVICE_REASON, Unmaintained},
     api::{
-        auth::{
-            Caller,
-            rule::{READ_CHECKS, READ_SERVICES, WRITE_OWN_NODE, WRITE_SERVICES},
-        },
-        error::ApiError,
+        auth::rule::{READ_CHECKS, READ_SERVICES, WRITE_OWN_NODE, WRITE_SERVICES},
+        error::{ApiError, ApiResult},
         offload::Shown as _,
         params::Params,
+        request::ApiRequest,
         route::{Routes, get, put},
         state::App,
     },
@@ -45,32 +38,22 @@ const MAX_REASON: usize = 512;
 /// The routes of the agent, including those that describe its cluster of one.
 pub(super) fn routes() -> Routes {
     Routes::new()
+        .route("/v1/agent/service/{*id}", get(READ_SERVICES, service::service))
+        .route("/v1/agent/health/service/id/{*id}", get(READ_SERVICES, health::by_id))
+        .route("/v1/agent/service/maintenance/{*id}", put(WRITE_SERVICES.logged(), maintain))
+        .or_missing("Missing service ID")
+        .route("/v1/agent/health/service/name/{*name}", get(READ_SERVICES, health::by_name))
+        .or_missing("Missing service Name")
         .route("/v1/agent/checks", get(READ_CHECKS, checks))
         .route("/v1/agent/services", get(READ_SERVICES, services))
-        .route("/v1/agent/service/", get(READ_SERVICES, missing_service_id))
-        .route("/v1/agent/service/{*id}", get(READ_SERVICES, service::service))
-        .route("/v1/agent/health/service/id/", get(READ_SERVICES, missing_service_id))
-        .route("/v1/agent/health/service/id/{*id}", get(READ_SERVICES, health::by_id))
-        .route("/v1/agent/health/service/name/", get(READ_SERVICES, missing_service_name))
-        .route("/v1/agent/health/service/name/{*name}", get(READ_SERVICES, health::by_name))
         .route("/v1/agent/maintenance", put(WRITE_OWN_NODE.logged(), maintain_node))
-        .route("/v1/agent/service/maintenance/", put(WRITE_SERVICES.logged(), missing_service_id))
-        .route("/v1/agent/service/maintenance/{*id}", put(WRITE_SERVICES.logged(), maintain))
         .merge(own::routes())
         .merge(control::routes())
 }
 
-async fn missing_service_id() -> ApiError {
-    ApiError::bad("Missing service ID")
-}
-
-async fn missing_service_name() -> ApiError {
-    ApiError::bad("Missing service Name")
-}
-
-async fn checks(State(app): State<Arc<App>>, asked: ReadRequest) -> Result<Response, ApiError> {
+async fn checks(asked: ApiRequest) -> ApiResult {
     let filter = filter_of(&asked.params, field::CHECK)?;
-    let rows = local_checks(&app, &asked.caller).await;
+    let rows = local_checks(&asked.app, &asked.caller).await;
     shape::limit_repetition(&rows)?;
     let answer = || {
         let checks = rows.iter().map(shape::agent_check);
@@ -78,12 +61,13 @@ async fn checks(State(app): State<Arc<App>>, asked: ReadRequest) -> Result<Respo
         let checks: BTreeMap<_, _> = checks.map(|check| (check.check_id.clone(), check)).collect();
         json(&asked.params, &checks)
     };
-    Ok(app.offload.run(rows.size().saturating_mul(asked.effort()), answer).await)
+    Ok(asked.app.offload.run(rows.size().saturating_mul(asked.effort()), answer).await)
 }
 
-async fn services(State(app): State<Arc<App>>, asked: ReadRequest) -> Result<Response, ApiError> {
+async fn services(asked: ApiRequest) -> ApiResult {
+    let app = &*asked.app;
     let filter = filter_of(&asked.params, field::SERVICE)?;
-    let rows = local_services(&app, &asked.caller).await;
+    let rows = local_services(app, &asked.caller).await;
     let answer = || {
         let services = rows.iter().map(|row| shape::agent_service(row, app.datacenter()));
         let services = services.filter(|service| filter.matches(service));
@@ -93,35 +77,25 @@ async fn services(State(app): State<Arc<App>>, asked: ReadRequest) -> Result<Res
     Ok(app.offload.run(rows.size().saturating_mul(asked.effort()), answer).await)
 }
 
-async fn maintain(
-    State(app): State<Arc<App>>,
-    Path(id): Path<String>,
-    RawQuery(query): RawQuery,
-    caller: Caller,
-) -> Result<(), ApiError> {
-    caller.require_own_instance(&app.view, &id)?;
-    let params = Params::parse(query.as_deref());
-    let reason = reason(&params, NO_SERVICE_REASON)?;
-    app.view.agent.maintain(&id, reason).await.map_err(|error| match error {
+async fn maintain(Path(id): Path<String>, asked: ApiRequest) -> ApiResult<()> {
+    asked.caller.require_own_instance(&asked.app.view, &id)?;
+    let reason = reason(&asked.params, NO_SERVICE_REASON)?;
+    asked.app.view.agent.maintain(&id, reason).await.map_err(|error| match error {
         Unmaintained::Unwritten(write_error) => write_error.into(),
         Unmaintained::Unknown(_) => {
             let hint = "Ensure that the service ID is passed, not the service name.";
-            ApiError::new(StatusCode::NOT_FOUND, format!("Unknown service ID {id:?}. {hint}"))
+            ApiError::not_found(format!("Unknown service ID {id:?}. {hint}"))
         }
     })
 }
 
-async fn maintain_node(
-    State(app): State<Arc<App>>,
-    RawQuery(query): RawQuery,
-) -> Result<(), ApiError> {
-    let params = Params::parse(query.as_deref());
+async fn maintain_node(State(app): State<Arc<App>>, params: Params) -> ApiResult<()> {
     let reason = reason(&params, NO_NODE_REASON)?;
     Ok(app.view.agent.maintain_node(reason).await?)
 }
 
 /// The reason for maintenance; `None` if maintenance is to end.
-pub(in crate::api) fn reason(params: &Params, default: &str) -> Result<Option<ArcStr>, ApiError> {
+pub(in crate::api) fn reason(params: &Params, default: &str) -> ApiResult<Option<ArcStr>> {
     if !params.enable()? {
         return Ok(None);
     }

@@ -1,26 +1,20 @@
 //! The catalog: nodes and instances, without their health.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
-use axum::{
-    extract::{Path, State},
-    response::Response,
-};
+use axum::{extract::Path, response::Response};
 use serde_json::json;
 
 use super::{
     choice::{Choice, in_mesh},
     codec::json,
     filter::field,
-    read::{ReadRequest, mark_as_fresh, read},
+    read::{mark_as_fresh, read},
     shape::{self, Placed},
     wire::OnNode,
 };
 use crate::{
-    api::{auth::Resource, blocking::Answer, error::ApiError, state::App},
+    api::{auth::Resource, blocking::Answer, error::ApiResult, request::ApiRequest},
     store::{
         Tables, Topic, folded,
         row::{Node, Service},
@@ -33,68 +27,54 @@ mod write;
 
 pub(super) use write::{deregister, register};
 
-pub(super) async fn datacenters(State(app): State<Arc<App>>, asked: ReadRequest) -> Response {
-    let mut response = json(&asked.params, &app.view.datacenters.names());
+pub(super) async fn datacenters(asked: ApiRequest) -> Response {
+    let mut response = json(&asked.params, &asked.app.view.datacenters.names());
     mark_as_fresh(&asked.params, response.headers_mut());
     response
 }
 
 /// All services with their tags.
-pub(super) async fn services(
-    State(app): State<Arc<App>>,
-    asked: ReadRequest,
-) -> Result<Response, ApiError> {
-    let choice = Choice::of(&app, &asked, field::SERVICE_NODE)?;
+pub(super) async fn services(asked: ApiRequest) -> ApiResult {
+    let choice = Choice::of(&asked, field::SERVICE_NODE)?;
     let topics = [if choice.is_whole() { Topic::Services } else { Topic::Catalog }];
-    let gather = |tables: &Tables| Ok(choice.placed(tables, tables.services()));
-    read(&app, &asked, &topics, gather, |rows| {
+    let gather = |tables: &Tables| choice.placed(tables, tables.services());
+    read(&asked, &topics, gather, |rows| {
         let mut services = BTreeMap::<&str, BTreeSet<&str>>::new();
-        for row in rows
-            .iter()
-            .filter(|row| choice.filter.matches(&shape::service_node(row, &choice.datacenter)))
-        {
+        let is_chosen =
+            |row: &&Placed| choice.filter.matches(&shape::service_node(row, &choice.datacenter));
+        for row in rows.iter().filter(is_chosen) {
             let tags = services.entry(&row.service.name).or_default();
             tags.extend(row.service.tags.iter().map(|tag| &**tag));
         }
-        Ok(Answer::json(&asked.params, &services))
+        Answer::json(&asked.params, &services)
     })
     .await
 }
 
 /// The instances of a service.
-pub(super) async fn service(
-    State(app): State<Arc<App>>,
-    Path(name): Path<String>,
-    asked: ReadRequest,
-) -> Result<Response, ApiError> {
-    let choice = Choice::of(&app, &asked, field::SERVICE_NODE)?;
+pub(super) async fn service(Path(name): Path<String>, asked: ApiRequest) -> ApiResult {
+    let choice = Choice::of(&asked, field::SERVICE_NODE)?;
     let topics = [Topic::Service(folded(&name).into())];
-    let gather = |tables: &Tables| Ok(choice.placed(tables, tables.service(&name)));
-    read(&app, &asked, &topics, gather, |rows| Ok(instances(&asked, &choice, rows))).await
+    let gather = |tables: &Tables| choice.placed(tables, tables.service(&name));
+    read(&asked, &topics, gather, |rows| instances(&asked, &choice, rows)).await
 }
 
 /// The instances through which a service mesh reaches a service; none for services outside a mesh.
-pub(super) async fn connect(
-    State(app): State<Arc<App>>,
-    Path(name): Path<String>,
-    asked: ReadRequest,
-) -> Result<Response, ApiError> {
-    let choice = Choice::of(&app, &asked, field::SERVICE_NODE)?;
-    let gather = |tables: &Tables| Ok(choice.placed(tables, in_mesh(tables, &name)));
-    let shape = |rows| Ok(instances(&asked, &choice, rows));
-    read(&app, &asked, &[Topic::Catalog], gather, shape).await
+pub(super) async fn connect(Path(name): Path<String>, asked: ApiRequest) -> ApiResult {
+    let choice = Choice::of(&asked, field::SERVICE_NODE)?;
+    let gather = |tables: &Tables| choice.placed(tables, in_mesh(tables, &name));
+    let shape = |rows| instances(&asked, &choice, rows);
+    read(&asked, &[Topic::Catalog], gather, shape).await
 }
 
-/// The services behind a mesh gateway. There are no gateways, so the list is always empty.
-pub(super) async fn gateway_services(
-    State(app): State<Arc<App>>,
-    asked: ReadRequest,
-) -> Result<Response, ApiError> {
-    let shape = |()| Ok(Answer::json(&asked.params, &json!([])).absent());
-    read(&app, &asked, &[Topic::Catalog], |_| Ok(()), shape).await
+/// The services behind a mesh gateway, or the ingress gateways of a service. There are no gateways,
+/// so the list is always empty.
+pub(super) async fn gateways(asked: ApiRequest) -> ApiResult {
+    let shape = |()| Answer::json(&asked.params, &json!([])).absent_if(true);
+    read(&asked, &[Topic::Catalog], |_| (), shape).await
 }
 
-fn instances(asked: &ReadRequest, choice: &Choice, mut rows: Vec<Placed>) -> Answer {
+fn instances(asked: &ApiRequest, choice: &Choice, mut rows: Vec<Placed>) -> Answer {
     let is_absent = rows.is_empty();
     rows.retain(|row| choice.has_tags(&row.service));
     if let Err(exceeded) = shape::limit_repetition(&rows) {
@@ -103,71 +83,64 @@ fn instances(asked: &ReadRequest, choice: &Choice, mut rows: Vec<Placed>) -> Ans
     choice.order(&mut rows, |row| &row.node.name);
     let shown = rows.iter().map(|row| shape::service_node(row, &choice.datacenter));
     let shown: Vec<_> = shown.filter(|row| choice.filter.matches(row)).collect();
-    let answer = Answer::json(&asked.params, &shown);
-    if is_absent { answer.absent() } else { answer }
+    Answer::json(&asked.params, &shown).absent_if(is_absent)
 }
 
-pub(super) async fn nodes(
-    State(app): State<Arc<App>>,
-    asked: ReadRequest,
-) -> Result<Response, ApiError> {
-    let choice = Choice::of(&app, &asked, field::NODE)?;
+pub(super) async fn nodes(asked: ApiRequest) -> ApiResult {
+    let choice = Choice::of(&asked, field::NODE)?;
     let gather = |tables: &Tables| {
         let nodes = tables.nodes().filter(|node| choice.has_node(node));
-        Ok(nodes.cloned().collect::<Vec<_>>())
+        nodes.cloned().collect::<Vec<_>>()
     };
-    read(&app, &asked, &[Topic::Nodes], gather, |mut rows| {
+    read(&asked, &[Topic::Nodes], gather, |mut rows| {
         choice.order(&mut rows, |row| &row.name);
-        let nodes = rows.iter().map(|row| shape::node(row, app.datacenter()));
+        let nodes = rows.iter().map(|row| shape::node(row, asked.app.datacenter()));
         let nodes: Vec<_> = nodes.filter(|node| choice.filter.matches(node)).collect();
-        Ok(Answer::json(&asked.params, &nodes))
+        Answer::json(&asked.params, &nodes)
     })
     .await
 }
 
 /// A node with a map of its instances by id.
-pub(super) async fn node(
-    State(app): State<Arc<App>>,
-    Path(name): Path<String>,
-    asked: ReadRequest,
-) -> Result<Response, ApiError> {
-    let choice = Choice::of(&app, &asked, field::SERVICE)?;
-    on_node(&app, &asked, &name, json!(null), |node, services| {
+pub(super) async fn node(Path(name): Path<String>, asked: ApiRequest) -> ApiResult {
+    let choice = Choice::of(&asked, field::SERVICE)?;
+    on_node(&asked, &name, json!(null), |node, services| {
         let services = services.iter().map(shape::node_service);
         let services = services.filter(|service| choice.filter.matches(service));
         let services: BTreeMap<_, _> = services.map(|service| (service.id, service)).collect();
-        Answer::json(&asked.params, &OnNode { node: shape::node(node, app.datacenter()), services })
+        Answer::json(
+            &asked.params,
+            &OnNode { node: shape::node(node, asked.app.datacenter()), services },
+        )
     })
     .await
 }
 
 /// A node with a list of its instances.
-pub(super) async fn node_services(
-    State(app): State<Arc<App>>,
-    Path(name): Path<String>,
-    asked: ReadRequest,
-) -> Result<Response, ApiError> {
-    let choice = Choice::of(&app, &asked, field::SERVICE)?;
+pub(super) async fn node_services(Path(name): Path<String>, asked: ApiRequest) -> ApiResult {
+    let choice = Choice::of(&asked, field::SERVICE)?;
     // Clients read a missing node's services without checking whether there is a node.
     let nothing = json!({ "Node": null, "Services": null });
-    on_node(&app, &asked, &name, nothing, |node, services| {
+    on_node(&asked, &name, nothing, |node, services| {
         let services = services.iter().map(shape::node_service);
         let services: Vec<_> = services.filter(|service| choice.filter.matches(service)).collect();
-        Answer::json(&asked.params, &OnNode { node: shape::node(node, app.datacenter()), services })
+        Answer::json(
+            &asked.params,
+            &OnNode { node: shape::node(node, asked.app.datacenter()), services },
+        )
     })
     .await
 }
 
 /// Reads a node, given by name or id, with its instances; `missing` if it does not exist.
 async fn on_node(
-    app: &App,
-    asked: &ReadRequest,
+    asked: &ApiRequest,
     name: &str,
     missing: serde_json::Value,
     shape: impl Fn(&Node, &[Service]) -> Answer,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let find = |tables: &Tables| tables.node(name).or_else(|| tables.node_by_id(name)).cloned();
-    let found = find(&app.view.catalog().read());
+    let found = find(&asked.app.view.catalog().read());
     let topic = Topic::Node(folded(found.as_ref().map_or(name, |node| &node.name)).into());
     // The name may be the id of a node that does not exist yet. Its topic is unknown, so wait for
     // any node.
@@ -177,13 +150,11 @@ async fn on_node(
         let services = node.iter().flat_map(|node| tables.instances_on(&node.name));
         let services = services.filter(|row| asked.caller.reads(Resource::Services, &row.name));
         let services: Vec<_> = services.cloned().collect();
-        Ok((node, services))
+        (node, services)
     };
-    read(app, asked, &topics, gather, |(node, services)| {
-        Ok(match node {
-            Some(node) => shape(&node, &services),
-            None => Answer::json(&asked.params, &missing).absent(),
-        })
+    read(asked, &topics, gather, |(node, services)| match node {
+        Some(node) => shape(&node, &services),
+        None => Answer::json(&asked.params, &missing).absent_if(true),
     })
     .await
 }

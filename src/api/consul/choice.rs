@@ -6,14 +6,13 @@ use std::sync::Arc;
 use super::{
     codec::filter_of,
     filter::{Filter, field::Fields},
-    read::ReadRequest,
     shape::{Entry, Placed, Told},
 };
 use crate::{
     api::{
         auth::{Caller, Level, Resource},
-        error::ApiError,
-        state::App,
+        error::ApiResult,
+        request::ApiRequest,
     },
     model::limits::{self, MAX_SELECTORS},
     store::{
@@ -42,8 +41,8 @@ pub(super) struct Choice {
 impl Choice {
     /// Parses the parameters. An invalid filter is rejected immediately rather than after a
     /// blocking query's wait.
-    pub(super) fn of(app: &App, asked: &ReadRequest, fields: Fields) -> Result<Self, ApiError> {
-        let params = &asked.params;
+    pub(super) fn of(asked: &ApiRequest, fields: Fields) -> ApiResult<Self> {
+        let ApiRequest { app, params, .. } = asked;
         let pair = |text: &str| {
             let (key, value) = text.split_once(':').unwrap_or((text, ""));
             (key.to_owned(), value.to_owned())

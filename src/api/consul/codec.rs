@@ -5,13 +5,17 @@ use http::{HeaderName, HeaderValue, StatusCode, header};
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::filter::{Filter, field::Fields};
-use crate::api::{blocking::Answer, error::ApiError, params::Params};
+use crate::api::{
+    blocking::Answer,
+    error::{ApiError, ApiResult},
+    params::Params,
+};
 
 pub(super) const DEFAULT_POLICY: (HeaderName, HeaderValue) =
     (HeaderName::from_static("x-consul-default-acl-policy"), HeaderValue::from_static("allow"));
 
 /// Parses the `?filter=` parameter, which selects the objects to show.
-pub(super) fn filter_of(params: &Params, fields: Fields) -> Result<Filter, ApiError> {
+pub(super) fn filter_of(params: &Params, fields: Fields) -> ApiResult<Filter> {
     let filter = Filter::parse(params.get("filter").unwrap_or_default(), fields);
     filter.map_err(|error| {
         ApiError::bad(format!("Failed to create boolean expression evaluator: {error}"))
@@ -33,7 +37,7 @@ pub(super) fn encode(params: &Params, value: &impl Serialize) -> Vec<u8> {
 }
 
 /// Decodes a request body by Consul's rules.
-pub(super) fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
+pub(super) fn decode<T: DeserializeOwned>(body: &[u8]) -> ApiResult<T> {
     crate::definition::decode_json(body).map_err(|error| ApiError::bad(error.to_string()))
 }
 

@@ -6,10 +6,13 @@
 
 use std::time::Duration;
 
-use http::{HeaderMap, HeaderValue, StatusCode};
+use http::{HeaderMap, HeaderValue};
 
 use crate::{
-    api::{error::ApiError, params::Params},
+    api::{
+        error::{ApiError, ApiResult},
+        params::Params,
+    },
     model::duration::Period,
     store::{Index, Store},
 };
@@ -18,18 +21,10 @@ use crate::{
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct Staleness(Option<Duration>);
 
-fn unavailable(text: String) -> ApiError {
-    ApiError::new(StatusCode::SERVICE_UNAVAILABLE, text)
-}
-
 impl Staleness {
     /// Makes the catalog as current as a read asks for, and at least as current as the index that the
     /// client knows.
-    pub(super) async fn prepare(
-        catalog: &Store,
-        params: &Params,
-        known: Index,
-    ) -> Result<Self, ApiError> {
+    pub(super) async fn prepare(catalog: &Store, params: &Params, known: Index) -> ApiResult<Self> {
         let is_behind = || known > catalog.read().index();
         if !catalog.is_mirror() || (params.is_stale() && !catalog.is_stale() && !is_behind()) {
             return Ok(Self(None));
@@ -37,27 +32,31 @@ impl Staleness {
         let Err(error) = Box::pin(catalog.catch_up()).await else { return Ok(Self(None)) };
         let why = error.cause();
         if catalog.is_blank() {
-            return Err(unavailable(format!("this daemon has no catalog yet: {why}")));
+            return Err(ApiError::unavailable(format!("this daemon has no catalog yet: {why}")));
         }
         if is_behind() {
-            return Err(unavailable(format!("this daemon has not seen index {known} yet: {why}")));
+            return Err(ApiError::unavailable(format!(
+                "this daemon has not seen index {known} yet: {why}"
+            )));
         }
         Self(Some(catalog.staleness().unwrap_or_default())).accepted(params, &why)
     }
 
     /// That of a read that has blocked since it was prepared.
-    pub(super) fn after_waiting(catalog: &Store, params: &Params) -> Result<Self, ApiError> {
+    pub(super) fn after_waiting(catalog: &Store, params: &Params) -> ApiResult<Self> {
         Self(catalog.staleness()).accepted(params, "etcd is unavailable")
     }
 
-    fn accepted(self, params: &Params, why: &str) -> Result<Self, ApiError> {
+    fn accepted(self, params: &Params, why: &str) -> ApiResult<Self> {
         let Some(age) = self.0 else { return Ok(self) };
         if params.has("consistent") {
-            return Err(unavailable(format!("no consistent read is possible: {why}")));
+            return Err(ApiError::unavailable(format!("no consistent read is possible: {why}")));
         }
         let longest = params.get("max_stale").and_then(|text| text.parse::<Period>().ok());
         if longest.is_some_and(|longest| !longest.get().is_zero() && longest.get() < age) {
-            return Err(unavailable(format!("the catalog is older than max_stale: {why}")));
+            return Err(ApiError::unavailable(format!(
+                "the catalog is older than max_stale: {why}"
+            )));
         }
         Ok(self)
     }

@@ -18,8 +18,7 @@ use serde_json::{Value, json};
 
 use super::{
     codec::{decode, json as respond},
-    missing_node,
-    read::{ReadRequest, read},
+    read::read,
 };
 use crate::{
     api::{
@@ -28,7 +27,8 @@ use crate::{
             rule::{READ_NODES, READ_OWN_NODE, WRITE_NODES},
         },
         blocking::Answer,
-        error::ApiError,
+        error::{ApiError, ApiResult},
+        request::ApiRequest,
         route::{Routes, get, put},
         state::App,
     },
@@ -48,10 +48,10 @@ const SEGMENT_LENGTH: usize = 64;
 
 pub(super) fn routes() -> Routes {
     Routes::new()
+        .route("/v1/coordinate/node/{*name}", get(READ_NODES, of_node))
+        .or_missing("Missing node name")
         .route("/v1/coordinate/datacenters", get(READ_OWN_NODE, of_datacenters))
         .route("/v1/coordinate/nodes", get(READ_NODES, of_nodes))
-        .route("/v1/coordinate/node/", get(READ_NODES, missing_node))
-        .route("/v1/coordinate/node/{*name}", get(READ_NODES, of_node))
         .route("/v1/coordinate/update", put(WRITE_NODES, update))
 }
 
@@ -90,7 +90,7 @@ fn of(tables: &Tables, node: &str, own: &ArcStr) -> Vec<Arc<Coordinate>> {
 
 /// Drops the coordinates that the caller may not read, and those of other segments if the request
 /// names one.
-fn of_segment(mut all: Vec<Arc<Coordinate>>, asked: &ReadRequest) -> Vec<Arc<Coordinate>> {
+fn of_segment(mut all: Vec<Arc<Coordinate>>, asked: &ApiRequest) -> Vec<Arc<Coordinate>> {
     all.retain(|existing| asked.caller.reads(Resource::Nodes, &existing.node));
     if let Some(segment) = asked.params.get("segment") {
         all.retain(|existing| *existing.segment == *segment);
@@ -130,7 +130,8 @@ pub(super) fn own(app: &App) -> Value {
 }
 
 /// The servers of all datacenters, which is only our own node.
-async fn of_datacenters(State(app): State<Arc<App>>, asked: ReadRequest) -> Response {
+async fn of_datacenters(asked: ApiRequest) -> Response {
+    let app = &*asked.app;
     let own = &app.view.node_name;
     let coordinates = shown(&of(&app.view.catalog().read(), own, own));
     let area =
@@ -138,29 +139,21 @@ async fn of_datacenters(State(app): State<Arc<App>>, asked: ReadRequest) -> Resp
     respond(&asked.params, &[area])
 }
 
-async fn of_nodes(State(app): State<Arc<App>>, asked: ReadRequest) -> Result<Response, ApiError> {
-    let own = &app.view.node_name;
+async fn of_nodes(asked: ApiRequest) -> ApiResult {
+    let own = &asked.app.view.node_name;
     let topics = [Topic::Coordinates, Topic::Node(folded(own).into())];
-    let gather = |tables: &Tables| Ok(of_segment(all(tables, own), &asked));
-    let answer = |all: Vec<_>| Ok(Answer::json(&asked.params, &shown(&all)));
-    read(&app, &asked, &topics, gather, answer).await
+    let gather = |tables: &Tables| of_segment(all(tables, own), &asked);
+    let answer = |all: Vec<_>| Answer::json(&asked.params, &shown(&all));
+    read(&asked, &topics, gather, answer).await
 }
 
-async fn of_node(
-    State(app): State<Arc<App>>,
-    Path(name): Path<String>,
-    asked: ReadRequest,
-) -> Result<Response, ApiError> {
+async fn of_node(Path(name): Path<String>, asked: ApiRequest) -> ApiResult {
     let topics = [Topic::Coordinates, Topic::Node(folded(&name).into())];
-    let own = &app.view.node_name;
-    let gather = |tables: &Tables| Ok(of_segment(of(tables, &name, own), &asked));
-    read(&app, &asked, &topics, gather, |all| {
-        let mut answer = Answer::json(&asked.params, &shown(&all));
-        if all.is_empty() {
-            answer.status = StatusCode::NOT_FOUND;
-            answer = answer.absent();
-        }
-        Ok(answer)
+    let own = &asked.app.view.node_name;
+    let gather = |tables: &Tables| of_segment(of(tables, &name, own), &asked);
+    read(&asked, &topics, gather, |all| {
+        let status = if all.is_empty() { StatusCode::NOT_FOUND } else { StatusCode::OK };
+        Answer { status, ..Answer::json(&asked.params, &shown(&all)).absent_if(all.is_empty()) }
     })
     .await
 }
@@ -184,7 +177,7 @@ struct Coord {
 }
 
 impl Update {
-    fn validate(&self) -> Result<(), ApiError> {
+    fn validate(&self) -> ApiResult<()> {
         if self.coord.vec.len() != DIMENSIONS {
             let text = format!("incompatible coordinate: Coord.Vec must have {DIMENSIONS} numbers");
             return Err(ApiError::bad(text));
@@ -198,7 +191,7 @@ impl Update {
 }
 
 /// Stores a coordinate until it is replaced or its node is removed.
-async fn update(State(app): State<Arc<App>>, caller: Caller, body: Bytes) -> Result<(), ApiError> {
+async fn update(State(app): State<Arc<App>>, caller: Caller, body: Bytes) -> ApiResult<()> {
     let update: Update = decode(&body)?;
     caller.require(Level::Write, Resource::Nodes, &update.node)?;
     update.validate()?;
@@ -206,7 +199,7 @@ async fn update(State(app): State<Arc<App>>, caller: Caller, body: Bytes) -> Res
     let written = app.view.catalog().transact(|tx| {
         let Some(existing) = tx.node(&node) else {
             let text = format!("unknown node {node:?}");
-            return Err(ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, text));
+            return Err(ApiError::internal(text));
         };
         let others =
             tx.coordinates_of(&node).filter(|existing| *existing.segment != *segment).count();

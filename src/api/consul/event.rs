@@ -4,13 +4,8 @@
 //! from the newest event's id, so it identifies that event rather than counting events. A request
 //! with this index blocks until there is another event.
 
-use std::sync::Arc;
-
 use arcstr::ArcStr;
-use axum::{
-    extract::{Path, State},
-    response::Response,
-};
+use axum::extract::Path;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use http::StatusCode;
@@ -18,18 +13,15 @@ use regex::{Regex, RegexBuilder};
 use tokio::time::{Instant, sleep_until};
 use uuid::Uuid;
 
-use super::{
-    codec::json,
-    read::{ReadRequest, respond},
-};
+use super::{codec::json, read::respond};
 use crate::{
     api::{
         auth::{Level, Resource},
         blocking::Answer,
-        error::ApiError,
+        error::{ApiError, ApiResult},
         fired::Event,
         params::Params,
-        state::App,
+        request::ApiRequest,
         view::DaemonView,
     },
     model::clock,
@@ -50,7 +42,7 @@ struct Filters {
 }
 
 impl Filters {
-    fn parse(params: &Params) -> Result<Self, ApiError> {
+    fn parse(params: &Params) -> ApiResult<Self> {
         let filter = |name: &str| {
             let text = params.get(name).filter(|text| !text.is_empty());
             let compile = |text| RegexBuilder::new(text).size_limit(MAX_FILTER).build();
@@ -81,17 +73,8 @@ impl Filters {
     }
 }
 
-pub(super) async fn missing_name() -> ApiError {
-    ApiError::bad("Missing name")
-}
-
-pub(super) async fn fire(
-    State(app): State<Arc<App>>,
-    Path(name): Path<String>,
-    asked: ReadRequest,
-    payload: Bytes,
-) -> Result<Response, ApiError> {
-    let params = &asked.params;
+pub(super) async fn fire(Path(name): Path<String>, asked: ApiRequest, payload: Bytes) -> ApiResult {
+    let ApiRequest { app, params, .. } = &asked;
     params.validate_read()?;
     asked.caller.require(Level::Write, Resource::Events, &name)?;
     let text = |name: &str| params.get(name).unwrap_or_default().to_owned();
@@ -118,11 +101,8 @@ pub(super) async fn fire(
     Ok(response)
 }
 
-pub(super) async fn list(
-    State(app): State<Arc<App>>,
-    asked: ReadRequest,
-) -> Result<Response, ApiError> {
-    let params = &asked.params;
+pub(super) async fn list(asked: ApiRequest) -> ApiResult {
+    let ApiRequest { app, params, .. } = &asked;
     params.validate_read()?;
     let known = params.number("index")?;
     let deadline = Instant::now() + params.wait(clock::now().millis().unsigned_abs())?;

@@ -58,7 +58,8 @@ enum Expression {
 struct Match {
     path: Vec<String>,
     test: Test,
-    wanted: Wanted,
+    /// Whether the test must hold, or must fail.
+    wanted: bool,
     /// Whether the test holds if the field is absent.
     absent: bool,
 }
@@ -70,13 +71,6 @@ enum Test {
     Holds(String),
     Matches(Regex),
     IsEmpty,
-}
-
-/// Whether a test must hold or fail.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Wanted {
-    Holds,
-    Fails,
 }
 
 impl Filter {
@@ -120,8 +114,8 @@ impl Expression {
 impl Match {
     fn holds(&self, value: Option<&Value>, path: &[String]) -> bool {
         match (value, path) {
-            (None | Some(Value::Null), _) => self.wanted.is(self.absent),
-            (Some(value), []) => self.wanted.is(self.test.holds(value)),
+            (None | Some(Value::Null), _) => self.wanted == self.absent,
+            (Some(value), []) => self.wanted == self.test.holds(value),
             (Some(Value::Array(items)), path) => {
                 items.iter().any(|item| self.holds(Some(item), path))
             }
@@ -153,11 +147,5 @@ impl Test {
                 Value::Bool(_) | Value::Number(_) => false,
             },
         }
-    }
-}
-
-impl Wanted {
-    fn is(self, holds: bool) -> bool {
-        holds == (self == Self::Holds)
     }
 }

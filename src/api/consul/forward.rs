@@ -16,7 +16,13 @@ use serde::Deserialize;
 
 use super::codec::decode;
 use crate::{
-    api::{auth::Caller, error::ApiError, params::Params, peer::Peer, state::App},
+    api::{
+        auth::Caller,
+        error::{ApiError, ApiResult},
+        params::Params,
+        peer::Peer,
+        state::App,
+    },
     outbound::{datacenters::FORWARDED, http::exchange::Call},
 };
 
@@ -104,11 +110,11 @@ pub(in crate::api) fn or_local<'a>(
         }
         forward(app, &name, request).await
     };
-    answer.map(|answer: Result<Response, ApiError>| answer.into_response()).boxed()
+    answer.map(|answer: ApiResult| answer.into_response()).boxed()
 }
 
 /// The data centre in the body, if any, and the same request. An invalid body is for the handler.
-async fn named_in_body(request: Request) -> Result<(String, Request), ApiError> {
+async fn named_in_body(request: Request) -> ApiResult<(String, Request)> {
     #[derive(Default, Deserialize)]
     #[serde(default)]
     struct Named {
@@ -120,18 +126,17 @@ async fn named_in_body(request: Request) -> Result<(String, Request), ApiError> 
 }
 
 /// Reads the body, within the limit of its route.
-async fn read(request: Request) -> Result<(Parts, Bytes), ApiError> {
+async fn read(request: Request) -> ApiResult<(Parts, Bytes)> {
     let (head, body) = request.into_parts();
     let body = Bytes::from_request(Request::from_parts(head.clone(), body), &()).await;
     Ok((head, body.map_err(|refusal| ApiError::new(refusal.status(), refusal.body_text()))?))
 }
 
-async fn forward(app: &App, name: &str, request: Request) -> Result<Response, ApiError> {
-    let failed = |text| ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, text);
+async fn forward(app: &App, name: &str, request: Request) -> ApiResult {
     let (head, body) = read(request).await?;
     let remote = app.view.datacenters.others.get(name);
     let remote = remote.filter(|_| !head.headers.contains_key(FORWARDED));
-    let remote = remote.ok_or_else(|| failed("No path to datacenter"))?;
+    let remote = remote.ok_or_else(|| ApiError::internal("No path to datacenter"))?;
     let params = Params::parse(head.uri.query());
     let is_read = head.method.is_safe();
     let (mut timeout, mut permit) = (TIMEOUT, None);
@@ -151,7 +156,8 @@ async fn forward(app: &App, name: &str, request: Request) -> Result<Response, Ap
         answer = remote.ask(Call { method: head.method, path, headers, body, timeout }) => answer,
         () = app.stop.cancelled(), if permit.is_some() => None,
     };
-    let answer = answer.ok_or_else(|| failed("Remote DC has no server currently reachable"))?;
+    let answer =
+        answer.ok_or_else(|| ApiError::internal("Remote DC has no server currently reachable"))?;
     let is_passed = |name: &str| name.starts_with("x-consul-") || RESPONSE_HEADERS.contains(&name);
     let (status, headers) = (answer.status(), only(answer.headers(), is_passed));
     let mut response = (status, Body::new(answer.into_body())).into_response();

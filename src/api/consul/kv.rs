@@ -3,26 +3,20 @@
 use std::sync::Arc;
 
 use arcstr::ArcStr;
-use axum::{
-    extract::{Path, State},
-    response::Response,
-};
+use axum::extract::Path;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use http::{HeaderValue, StatusCode, header};
 use serde::Serialize;
 
-use super::{
-    codec::json,
-    read::{ReadRequest, read},
-};
+use super::{codec::json, read::read};
 use crate::{
     api::{
         auth::{Level, Resource},
         blocking::Answer,
-        error::ApiError,
+        error::{ApiError, ApiResult},
         params::Params,
-        state::App,
+        request::ApiRequest,
     },
     store::{
         Tables, Topic, Tx,
@@ -74,38 +68,31 @@ fn key(named: Named) -> ArcStr {
     named.map_or_else(|| "".into(), |Path(key)| key.into())
 }
 
-fn some_key(named: Named) -> Result<ArcStr, ApiError> {
+fn some_key(named: Named) -> ApiResult<ArcStr> {
     Some(key(named)).filter(|key| !key.is_empty()).ok_or_else(|| ApiError::bad("Missing key name"))
 }
 
-pub(super) async fn get(
-    State(app): State<Arc<App>>,
-    named: Named,
-    asked: ReadRequest,
-) -> Result<Response, ApiError> {
+pub(super) async fn get(named: Named, asked: ApiRequest) -> ApiResult {
     let params = &asked.params;
     if params.has("keys") {
-        keys(&app, &asked, &key(named)).await
+        keys(&asked, &key(named)).await
     } else if params.has("recurse") {
-        recurse(&app, &asked, &key(named)).await
+        recurse(&asked, &key(named)).await
     } else {
-        one(&app, &asked, &some_key(named)?).await
+        one(&asked, &some_key(named)?).await
     }
 }
 
-async fn one(app: &App, asked: &ReadRequest, key: &ArcStr) -> Result<Response, ApiError> {
+async fn one(asked: &ApiRequest, key: &ArcStr) -> ApiResult {
     asked.caller.require(Level::Read, Resource::Keys, key)?;
     let raw = asked.params.has("raw");
     let topics = [Topic::Pair(key.clone())];
-    let shape = |pair: Option<Arc<row::Pair>>| {
-        Ok(match pair {
-            None => Answer::nothing(),
-            Some(pair) if raw => Answer::raw(Bytes::copy_from_slice(&pair.value)),
-            Some(pair) => Answer::json(&asked.params, &[KvPair::from(&*pair)]),
-        })
+    let shape = |pair: Option<Arc<row::Pair>>| match pair {
+        None => Answer::nothing(),
+        Some(pair) if raw => Answer::raw(Bytes::copy_from_slice(&pair.value)),
+        Some(pair) => Answer::json(&asked.params, &[KvPair::from(&*pair)]),
     };
-    let mut response =
-        read(app, asked, &topics, |tables| Ok(tables.pair(key).cloned()), shape).await?;
+    let mut response = read(asked, &topics, |tables| tables.pair(key).cloned(), shape).await?;
     if raw && response.status() == StatusCode::OK {
         // Browsers must not run content stored by clients as if it were ours.
         let headers = response.headers_mut();
@@ -118,32 +105,25 @@ async fn one(app: &App, asked: &ReadRequest, key: &ArcStr) -> Result<Response, A
 /// The pairs with this prefix that the caller may read.
 fn readable<'a>(
     tables: &'a Tables,
-    asked: &'a ReadRequest,
+    asked: &'a ApiRequest,
     prefix: &'a str,
 ) -> impl Iterator<Item = &'a Arc<row::Pair>> {
     tables.pairs(prefix).filter(|pair| asked.caller.reads(Resource::Keys, &pair.key))
 }
 
-async fn recurse(app: &App, asked: &ReadRequest, prefix: &ArcStr) -> Result<Response, ApiError> {
+async fn recurse(asked: &ApiRequest, prefix: &ArcStr) -> ApiResult {
     let topics = [Topic::Prefix(prefix.clone())];
     let shape = |pairs: Vec<Arc<row::Pair>>| {
         if pairs.is_empty() {
-            return Ok(Answer::nothing());
+            return Answer::nothing();
         }
         let pairs: Vec<_> = pairs.iter().map(|pair| KvPair::from(&**pair)).collect();
-        Ok(Answer::json(&asked.params, &pairs))
+        Answer::json(&asked.params, &pairs)
     };
-    read(
-        app,
-        asked,
-        &topics,
-        |tables| Ok(readable(tables, asked, prefix).cloned().collect()),
-        shape,
-    )
-    .await
+    read(asked, &topics, |tables| readable(tables, asked, prefix).cloned().collect(), shape).await
 }
 
-async fn keys(app: &App, asked: &ReadRequest, prefix: &ArcStr) -> Result<Response, ApiError> {
+async fn keys(asked: &ApiRequest, prefix: &ArcStr) -> ApiResult {
     let params = &asked.params;
     // Consul's first clients misspelt the parameter.
     let separator = params.get("separator").or_else(|| params.get("seperator"));
@@ -157,16 +137,16 @@ async fn keys(app: &App, asked: &ReadRequest, prefix: &ArcStr) -> Result<Respons
                 keys.push(cut.into());
             }
         }
-        Ok(keys)
+        keys
     };
     let shape = |keys: Vec<ArcStr>| {
-        Ok(match (keys.is_empty(), prefix.is_empty()) {
-            (true, true) => Answer::json(params, &keys).absent(),
-            (true, false) => Answer::nothing(),
-            (false, _) => Answer::json(params, &keys),
-        })
+        // As in Consul, only the list of all keys exists while it is empty.
+        if keys.is_empty() && !prefix.is_empty() {
+            return Answer::nothing();
+        }
+        Answer::json(params, &keys).absent_if(keys.is_empty())
     };
-    read(app, asked, &topics, gather, shape).await
+    read(asked, &topics, gather, shape).await
 }
 
 /// Cuts a key after the first separator that follows its first `start` bytes.
@@ -181,14 +161,13 @@ fn up_to<'a>(key: &'a str, start: usize, separator: &str) -> &'a str {
 }
 
 /// Parses an optional number. Consul answers an invalid one with 500.
-fn number(params: &Params, name: &str) -> Result<Option<u64>, ApiError> {
-    let text = || format!("Invalid value for ?{name}");
-    let invalid = |_| ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, text());
+fn number(params: &Params, name: &str) -> ApiResult<Option<u64>> {
+    let invalid = |_| ApiError::internal(format!("Invalid value for ?{name}"));
     params.get(name).map(|text| text.parse().map_err(invalid)).transpose()
 }
 
 /// Rejects requests with more than one of these parameters.
-fn validate_exclusive(params: &Params, names: &[&str]) -> Result<(), ApiError> {
+fn validate_exclusive(params: &Params, names: &[&str]) -> ApiResult<()> {
     let given: Vec<_> = names.iter().copied().filter(|name| params.has(name)).collect();
     match given.len() {
         0 | 1 => Ok(()),
@@ -205,7 +184,7 @@ enum Put<'a> {
 }
 
 impl<'a> Put<'a> {
-    fn parse(params: &'a Params) -> Result<Self, ApiError> {
+    fn parse(params: &'a Params) -> ApiResult<Self> {
         validate_exclusive(params, &["cas", "acquire", "release"])?;
         let session = |name| match params.get(name) {
             Some("") => Err(ApiError::bad("Missing session")),
@@ -219,7 +198,7 @@ impl<'a> Put<'a> {
         })
     }
 
-    fn apply(&self, tx: &mut Tx<'_>, entry: Entry) -> Result<bool, ApiError> {
+    fn apply(&self, tx: &mut Tx<'_>, entry: Entry) -> ApiResult<bool> {
         tx.admit_key(&entry.key)?;
         Ok(match *self {
             Self::Set => {
@@ -235,13 +214,8 @@ impl<'a> Put<'a> {
     }
 }
 
-pub(super) async fn put(
-    State(app): State<Arc<App>>,
-    named: Named,
-    asked: ReadRequest,
-    value: Bytes,
-) -> Result<Response, ApiError> {
-    let params = &asked.params;
+pub(super) async fn put(named: Named, asked: ApiRequest, value: Bytes) -> ApiResult {
+    let ApiRequest { app, params, .. } = &asked;
     params.validate_read()?;
     let key = some_key(named)?;
     asked.caller.require(Level::Write, Resource::Keys, &key)?;
@@ -252,12 +226,8 @@ pub(super) async fn put(
     Ok(json(params, &done))
 }
 
-pub(super) async fn delete(
-    State(app): State<Arc<App>>,
-    named: Named,
-    asked: ReadRequest,
-) -> Result<Response, ApiError> {
-    let params = &asked.params;
+pub(super) async fn delete(named: Named, asked: ApiRequest) -> ApiResult {
+    let ApiRequest { app, params, .. } = &asked;
     params.validate_read()?;
     validate_exclusive(params, &["recurse", "cas"])?;
     let tree = params.has("recurse");

@@ -7,12 +7,9 @@
 
 use std::{fmt::Write as _, net::IpAddr, pin::pin};
 
-use axum::{
-    extract::FromRequestParts,
-    response::{IntoResponse as _, Response},
-};
+use axum::response::{IntoResponse as _, Response};
 use futures_util::FutureExt as _;
-use http::{HeaderMap, HeaderName, HeaderValue, header, request::Parts};
+use http::{HeaderMap, HeaderName, HeaderValue, header};
 use tokio::time::{Instant, sleep_until};
 
 use super::{
@@ -21,13 +18,12 @@ use super::{
 };
 use crate::{
     api::{
-        auth::Caller,
         blocking::Answer,
-        error::ApiError,
-        gzip::{is_worth_it, takes_gzip},
+        error::{ApiError, ApiResult},
+        gzip::is_worth_it,
         offload::Shown,
         params::Params,
-        peer::Peer,
+        request::ApiRequest,
         state::App,
     },
     model::clock,
@@ -38,34 +34,7 @@ use crate::{
 const BESIDE_THE_POINT: &[&str] =
     &["index", "wait", "token", "stale", "consistent", "leader", "cached", "max_stale", "dc"];
 
-/// The parts of a request that reads use: everything except the body.
-#[derive(Debug)]
-pub(in crate::api) struct ReadRequest {
-    pub(super) params: Params,
-    pub(super) caller: Caller,
-    /// As sent, without the query.
-    path: String,
-    peer: Option<IpAddr>,
-    cache_control: Option<HeaderValue>,
-    takes_gzip: bool,
-}
-
-impl<S: Sync> FromRequestParts<S> for ReadRequest {
-    type Rejection = std::convert::Infallible;
-
-    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Self::Rejection> {
-        Ok(Self {
-            params: Params::parse(parts.uri.query()),
-            caller: Caller::of(&parts.extensions),
-            path: parts.uri.path().to_owned(),
-            peer: parts.extensions.get::<Peer>().map(|peer| peer.0),
-            cache_control: parts.headers.get(header::CACHE_CONTROL).cloned(),
-            takes_gzip: takes_gzip(&parts.headers),
-        })
-    }
-}
-
-impl ReadRequest {
+impl ApiRequest {
     /// The client address that the request is counted against.
     pub(super) fn client(&self) -> IpAddr {
         self.peer.unwrap_or(std::net::Ipv4Addr::UNSPECIFIED.into())
@@ -73,7 +42,7 @@ impl ReadRequest {
 
     /// Rejects invalid or contradictory parameters. No response comes from a cache that could be old,
     /// so `Cache-Control` is otherwise ignored.
-    fn validate(&self) -> Result<(), ApiError> {
+    fn validate(&self) -> ApiResult<()> {
         self.params.validate_read()?;
         let Some(wishes) = &self.cache_control else { return Ok(()) };
         let wishes = wishes.to_str().unwrap_or_default().to_ascii_lowercase();
@@ -113,18 +82,17 @@ impl ReadRequest {
 /// Answers a read that depends on `topics`, blocking for as long as the client asks. `gather` reads
 /// what it needs from the tables and must be quick; `shape` turns that into a response.
 pub(super) async fn read<T: Shown>(
-    app: &App,
-    asked: &ReadRequest,
+    asked: &ApiRequest,
     topics: &[Topic],
-    gather: impl Fn(&Tables) -> Result<T, ApiError>,
-    shape: impl Fn(T) -> Result<Answer, ApiError>,
-) -> Result<Response, ApiError> {
+    gather: impl Fn(&Tables) -> T,
+    shape: impl Fn(T) -> Answer,
+) -> ApiResult {
     asked.validate()?;
     let known = asked.params.number("index")?;
     let wait = asked.params.wait(clock::now().millis().unsigned_abs())?;
     let deadline = Instant::now() + wait;
     let (point, effort) = (asked.point(), asked.effort());
-    let catalog = app.view.catalog();
+    let (app, catalog) = (&*asked.app, asked.app.view.catalog());
     let mut staleness = Staleness::prepare(catalog, &asked.params, known).await?;
     // Whoever watches a lock must learn that this daemon cannot tell any more.
     let needs_etcd = catalog.is_mirror() && asked.params.has("consistent");
@@ -171,11 +139,8 @@ async fn look<T: Shown>(
     app: &App,
     (point, effort, client): (&str, usize, IpAddr),
     topics: &[Topic],
-    (gather, shape): (
-        &impl Fn(&Tables) -> Result<T, ApiError>,
-        &impl Fn(T) -> Result<Answer, ApiError>,
-    ),
-) -> Result<((Index, Index), Seen, Answer), ApiError> {
+    (gather, shape): (&impl Fn(&Tables) -> T, &impl Fn(T) -> Answer),
+) -> ApiResult<((Index, Index), Seen, Answer)> {
     let (indexes, seen, gathered) = {
         let tables = app.view.catalog().read();
         let index = tables.index_of(topics);
@@ -183,7 +148,7 @@ async fn look<T: Shown>(
         if let Some(answer) = app.kept.get(point, index) {
             return Ok((indexes, seen, answer));
         }
-        (indexes, seen, gather(&tables)?)
+        (indexes, seen, gather(&tables))
     };
     let size = gathered.size();
     let mut room = pin!(app.offload.room(client, size));
@@ -194,7 +159,7 @@ async fn look<T: Shown>(
         app.kept.clear();
         room.await?
     };
-    let mut answer = app.offload.run(size.saturating_mul(effort), || shape(gathered)).await?;
+    let mut answer = app.offload.run(size.saturating_mul(effort), || shape(gathered)).await;
     if let Some(room) = room {
         answer.body = room.shrunk_to(answer.body.len()).of(answer.body);
     }
@@ -202,7 +167,7 @@ async fn look<T: Shown>(
 }
 
 /// Builds a response with all the headers of a read.
-pub(super) fn respond(asked: &ReadRequest, index: Index, answer: Answer) -> Response {
+pub(super) fn respond(asked: &ApiRequest, index: Index, answer: Answer) -> Response {
     let packed = asked.takes_gzip.then(|| answer.packed()).flatten();
     let gzip = packed.is_some().then(|| HeaderValue::from_static("gzip"));
     let is_either = is_worth_it(answer.body.len());

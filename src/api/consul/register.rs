@@ -2,19 +2,20 @@
 
 use std::{convert::Infallible, sync::Arc};
 
-use axum::extract::{FromRequestParts, Path, State};
+use axum::extract::{FromRequestParts, Path};
 use bytes::Bytes;
 use http::{StatusCode, request::Parts};
 use serde::Deserialize;
 
-use super::read::ReadRequest;
+use super::codec::decode;
 use crate::{
     agent::register::{Refused, Terms},
     api::{
         auth::{Caller, Denied, Level, Resource},
-        error::ApiError,
+        error::{ApiError, ApiResult},
         owner::token,
         params::Params,
+        request::ApiRequest,
         state::App,
     },
     definition::{CheckDefinition, DecodeError, ServiceDefinition, decode_json},
@@ -58,30 +59,28 @@ fn undecodable(error: &DecodeError, status: &str) -> ApiError {
 /// Registration options from the query and the headers.
 #[derive(Debug)]
 pub(in crate::api) struct Wishes {
+    app: Arc<App>,
     replaces_checks: bool,
     token: u64,
     caller: Caller,
 }
 
-impl<S: Sync> FromRequestParts<S> for Wishes {
+impl FromRequestParts<Arc<App>> for Wishes {
     type Rejection = Infallible;
 
-    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Infallible> {
+    async fn from_request_parts(parts: &mut Parts, app: &Arc<App>) -> Result<Self, Infallible> {
         let params = Params::parse(parts.uri.query());
         let replaces = params.get("replace-existing-checks");
         let replaces_checks = replaces.is_some_and(|v| v.is_empty() || v == "true");
         let caller = Caller::of(&parts.extensions);
         let token = caller.owner().unwrap_or_else(|| token(&params, &parts.headers));
-        Ok(Self { replaces_checks, token, caller })
+        Ok(Self { app: Arc::clone(app), replaces_checks, token, caller })
     }
 }
 
 /// `PUT /v1/agent/service/register`.
-pub(super) async fn service(
-    State(app): State<Arc<App>>,
-    Wishes { replaces_checks, token, caller }: Wishes,
-    body: Bytes,
-) -> Result<(), ApiError> {
+pub(super) async fn service(options: Wishes, body: Bytes) -> ApiResult<()> {
+    let Wishes { app, replaces_checks, token, caller } = options;
     let terms = Terms { replaces_checks, respects_owner: false, token };
     let definition = register(&app, &caller, body, terms).await?;
     if replaces_checks && let Some(id) = definition.instance_id() {
@@ -92,25 +91,18 @@ pub(super) async fn service(
 }
 
 /// `PUT /v1/rollcall/register`: registers an instance unless its id belongs to another owner.
-pub(in crate::api) async fn owned(
-    State(app): State<Arc<App>>,
-    Wishes { token, caller, .. }: Wishes,
-    body: Bytes,
-) -> Result<(), ApiError> {
+pub(in crate::api) async fn owned(options: Wishes, body: Bytes) -> ApiResult<()> {
+    let Wishes { app, token, caller, .. } = options;
     let terms = Terms { replaces_checks: true, respects_owner: true, token };
     register(&app, &caller, body, terms).await.map(drop)
 }
 
 /// `PUT /v1/rollcall/undo/:id`: restores an instance that was deregistered for being critical.
-pub(in crate::api) async fn undo(
-    State(app): State<Arc<App>>,
-    Path(id): Path<String>,
-    caller: Caller,
-) -> Result<(), ApiError> {
-    if let Some(tombstone) = app.view.store.read().tombstone(&id) {
-        caller.require(Level::Write, Resource::Services, &tombstone.service.name)?;
+pub(in crate::api) async fn undo(Path(id): Path<String>, asked: ApiRequest) -> ApiResult<()> {
+    if let Some(tombstone) = asked.app.view.store.read().tombstone(&id) {
+        asked.caller.require(Level::Write, Resource::Services, &tombstone.service.name)?;
     }
-    Ok(app.view.agent.undo(&id).await?)
+    Ok(asked.app.view.agent.undo(&id).await?)
 }
 
 async fn register(
@@ -118,7 +110,7 @@ async fn register(
     caller: &Caller,
     body: Bytes,
     terms: Terms,
-) -> Result<Box<ServiceDefinition>, ApiError> {
+) -> ApiResult<Box<ServiceDefinition>> {
     const STATUS: &str = "Status for checks must 'passing', 'warning', 'critical'";
     let definition: Box<ServiceDefinition> =
         decode_json(&body).map_err(|error| undecodable(&error, STATUS))?;
@@ -148,21 +140,14 @@ fn require_to_register(
 }
 
 /// `PUT /v1/agent/service/deregister/:id`.
-pub(super) async fn deregister(
-    State(app): State<Arc<App>>,
-    Path(id): Path<String>,
-    caller: Caller,
-) -> Result<(), ApiError> {
-    caller.require_own_instance(&app.view, &id)?;
-    Ok(app.view.agent.deregister(&id).await?)
+pub(super) async fn deregister(Path(id): Path<String>, asked: ApiRequest) -> ApiResult<()> {
+    asked.caller.require_own_instance(&asked.app.view, &id)?;
+    Ok(asked.app.view.agent.deregister(&id).await?)
 }
 
 /// `PUT /v1/agent/check/register`.
-pub(super) async fn check(
-    State(app): State<Arc<App>>,
-    caller: Caller,
-    body: Bytes,
-) -> Result<(), ApiError> {
+pub(super) async fn check(asked: ApiRequest, body: Bytes) -> ApiResult<()> {
+    let ApiRequest { app, caller, .. } = asked;
     let definition: CheckDefinition =
         decode_json(&body).map_err(|error| undecodable(&error, "Bad check status"))?;
     drop(body);
@@ -174,46 +159,30 @@ pub(super) async fn check(
 }
 
 /// `PUT /v1/agent/check/deregister/:id`.
-pub(super) async fn deregister_check(
-    State(app): State<Arc<App>>,
-    Path(id): Path<String>,
-    caller: Caller,
-) -> Result<(), ApiError> {
-    caller.require_own_check(&app.view, &id)?;
-    Ok(app.view.agent.deregister_check(&id).await?)
+pub(super) async fn deregister_check(Path(id): Path<String>, asked: ApiRequest) -> ApiResult<()> {
+    asked.caller.require_own_check(&asked.app.view, &id)?;
+    Ok(asked.app.view.agent.deregister_check(&id).await?)
 }
 
 /// `PUT /v1/agent/check/pass/:id`.
-pub(super) async fn pass(
-    State(app): State<Arc<App>>,
-    Path(id): Path<String>,
-    asked: ReadRequest,
-) -> Result<(), ApiError> {
-    speak(&app, &id, &asked, Health::Passing).await
+pub(super) async fn pass(Path(id): Path<String>, asked: ApiRequest) -> ApiResult<()> {
+    speak(&id, &asked, Health::Passing).await
 }
 
 /// `PUT /v1/agent/check/warn/:id`.
-pub(super) async fn warn(
-    State(app): State<Arc<App>>,
-    Path(id): Path<String>,
-    asked: ReadRequest,
-) -> Result<(), ApiError> {
-    speak(&app, &id, &asked, Health::Warning).await
+pub(super) async fn warn(Path(id): Path<String>, asked: ApiRequest) -> ApiResult<()> {
+    speak(&id, &asked, Health::Warning).await
 }
 
 /// `PUT /v1/agent/check/fail/:id`.
-pub(super) async fn fail(
-    State(app): State<Arc<App>>,
-    Path(id): Path<String>,
-    asked: ReadRequest,
-) -> Result<(), ApiError> {
-    speak(&app, &id, &asked, Health::Critical).await
+pub(super) async fn fail(Path(id): Path<String>, asked: ApiRequest) -> ApiResult<()> {
+    speak(&id, &asked, Health::Critical).await
 }
 
-async fn speak(app: &App, id: &str, asked: &ReadRequest, status: Health) -> Result<(), ApiError> {
-    asked.caller.require_own_check(&app.view, id)?;
+async fn speak(id: &str, asked: &ApiRequest, status: Health) -> ApiResult<()> {
+    asked.caller.require_own_check(&asked.app.view, id)?;
     let note = asked.params.get("note").unwrap_or_default();
-    Ok(app.view.agent.heartbeats.record(id, status, note).await?)
+    Ok(asked.app.view.agent.heartbeats.record(id, status, note).await?)
 }
 
 /// A result reported for a check.
@@ -226,22 +195,16 @@ struct CheckUpdate {
 
 /// `PUT /v1/agent/check/update/:id`.
 pub(super) async fn update(
-    State(app): State<Arc<App>>,
     Path(id): Path<String>,
-    caller: Caller,
+    asked: ApiRequest,
     body: Bytes,
-) -> Result<(), ApiError> {
-    caller.require_own_check(&app.view, &id)?;
-    let output: CheckUpdate =
-        decode_json(&body).map_err(|error| ApiError::bad(error.to_string()))?;
-    let status = match Health::from(&*output.status) {
-        Health::Other => return Err(strange(&output.status)),
-        Health::Critical if output.status.is_empty() => return Err(strange("")),
-        status @ (Health::Passing | Health::Warning | Health::Critical) => status,
-    };
-    Ok(app.view.agent.heartbeats.record(&id, status, &output.output).await?)
-}
-
-fn strange(status: &str) -> ApiError {
-    ApiError::bad(format!("Invalid check status: '{status}'"))
+) -> ApiResult<()> {
+    asked.caller.require_own_check(&asked.app.view, &id)?;
+    let output: CheckUpdate = decode(&body)?;
+    let status = Health::from(&*output.status);
+    // A missing status would be taken for critical.
+    if status == Health::Other || output.status.is_empty() {
+        return Err(ApiError::bad(format!("Invalid check status: '{}'", output.status)));
+    }
+    Ok(asked.app.view.agent.heartbeats.record(&id, status, &output.output).await?)
 }

@@ -1,18 +1,21 @@
 //! The catalog as a list of targets for Prometheus' `http_sd`.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::collections::BTreeMap;
 
-use axum::{extract::State, response::Response};
 use serde::Serialize;
 
 use super::{
     choice::Choice,
     filter::field,
-    read::{ReadRequest, read},
+    read::read,
     shape::{self, Entry, Placed},
 };
 use crate::{
-    api::{blocking::Answer, error::ApiError, state::App},
+    api::{
+        blocking::Answer,
+        error::{ApiError, ApiResult},
+        request::ApiRequest,
+    },
     model::limits::{self, MAX_SELECTORS},
     store::{Tables, Topic, folded, row::Health},
 };
@@ -26,11 +29,8 @@ struct Group {
     labels: BTreeMap<String, String>,
 }
 
-pub(super) async fn targets(
-    State(app): State<Arc<App>>,
-    asked: ReadRequest,
-) -> Result<Response, ApiError> {
-    let choice = Choice::of(&app, &asked, field::SERVICE_ENTRY)?;
+pub(super) async fn targets(asked: ApiRequest) -> ApiResult {
+    let choice = Choice::of(&asked, field::SERVICE_ENTRY)?;
     let healths: Vec<_> = asked.params.all("health").collect();
     if let Some(other) = healths.iter().find(|health| !HEALTHS.contains(health)) {
         let text = format!("`health` must be passing, warning or critical, not {other:?}");
@@ -41,13 +41,13 @@ pub(super) async fn targets(
     names.dedup();
     limits::count("`service` parameters", names.len(), MAX_SELECTORS)?;
     let gather = |tables: &Tables| {
-        Ok(if names.is_empty() {
+        if names.is_empty() {
             choice.entries(tables, tables.services())
         } else {
             choice.entries(tables, names.iter().flat_map(|name| tables.service(name)))
-        })
+        }
     };
-    read(&app, &asked, &[Topic::Catalog, Topic::Checks], gather, |rows: Vec<Entry>| {
+    read(&asked, &[Topic::Catalog, Topic::Checks], gather, |rows: Vec<Entry>| {
         let is_wanted = |row: &&Entry| {
             choice.has_tags(&row.placed.service)
                 && (healths.is_empty() || healths.contains(&health(row)))
@@ -55,7 +55,7 @@ pub(super) async fn targets(
                     || choice.filter.matches(&shape::entry(row, &choice.datacenter)))
         };
         let groups: Vec<_> = rows.iter().filter(is_wanted).map(group).collect();
-        Ok(Answer::json(&asked.params, &groups))
+        Answer::json(&asked.params, &groups)
     })
     .await
 }

@@ -3,12 +3,8 @@
 use std::{sync::Arc, time::Duration};
 
 use arcstr::ArcStr;
-use axum::{
-    extract::{Path, State},
-    response::Response,
-};
+use axum::extract::Path;
 use bytes::Bytes;
-use http::StatusCode;
 use serde::{
     Deserialize, Deserializer, Serialize,
     de::{Error, Visitor},
@@ -18,15 +14,15 @@ use uuid::Uuid;
 
 use super::{
     codec::{decode, json},
-    read::{ReadRequest, read},
+    read::read,
 };
 use crate::{
     agent::ALIVE,
     api::{
         auth::{Caller, Denied, Level, Resource},
         blocking::Answer,
-        error::ApiError,
-        state::App,
+        error::{ApiError, ApiResult},
+        request::ApiRequest,
     },
     model::duration::Period,
     store::{
@@ -173,13 +169,13 @@ fn checks(
 }
 
 impl Wanted {
-    fn into_row(self, own_node: &ArcStr) -> Result<row::Session, ApiError> {
+    fn into_row(self, own_node: &ArcStr) -> ApiResult<row::Session> {
         let behavior = match &*self.behavior {
             "" | "release" => Behavior::Release,
             "delete" => Behavior::Delete,
             other => {
                 let text = format!("Invalid Behavior setting '{other}'");
-                return Err(ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, text));
+                return Err(ApiError::internal(text));
             }
         };
         let (node_checks, checks) = checks(self.node_checks, self.checks);
@@ -198,11 +194,8 @@ impl Wanted {
     }
 }
 
-pub(super) async fn create(
-    State(app): State<Arc<App>>,
-    asked: ReadRequest,
-    body: Bytes,
-) -> Result<Response, ApiError> {
+pub(super) async fn create(asked: ApiRequest, body: Bytes) -> ApiResult {
+    let app = &*asked.app;
     asked.params.validate_read()?;
     let is_blank = body.trim_ascii().is_empty();
     let wanted: Option<Wanted> = if is_blank { None } else { decode(&body)? };
@@ -221,18 +214,6 @@ pub(super) async fn create(
     Ok(json(&asked.params, &json!({ "ID": id })))
 }
 
-fn missing() -> ApiError {
-    ApiError::bad("Missing session")
-}
-
-pub(super) async fn missing_id() -> ApiError {
-    missing()
-}
-
-pub(super) async fn missing_node() -> ApiError {
-    ApiError::bad("Missing node name")
-}
-
 /// Requires write on the session with this id, if there is one.
 fn require_session(caller: &Caller, tables: &Tables, id: &str) -> Result<(), Denied> {
     let session = tables.session(id);
@@ -240,11 +221,7 @@ fn require_session(caller: &Caller, tables: &Tables, id: &str) -> Result<(), Den
         .map_or(Ok(()), |session| caller.require(Level::Write, Resource::Sessions, &session.node))
 }
 
-pub(super) async fn destroy(
-    State(app): State<Arc<App>>,
-    Path(id): Path<String>,
-    asked: ReadRequest,
-) -> Result<Response, ApiError> {
+pub(super) async fn destroy(Path(id): Path<String>, asked: ApiRequest) -> ApiResult {
     asked.params.validate_read()?;
     let destroy = |tx: &mut crate::store::Tx<'_>| {
         require_session(&asked.caller, tx, &id)?;
@@ -255,73 +232,55 @@ pub(super) async fn destroy(
         Ok::<_, ApiError>(true)
     };
     let (removal, fence) = (Removal::Session(id.as_str().into()), Fence::default());
-    let done = app.view.catalog().transact_removal(&removal, &fence, destroy).await?;
+    let done = asked.app.view.catalog().transact_removal(&removal, &fence, destroy).await?;
     Ok(json(&asked.params, &done.unfenced()))
 }
 
-pub(super) async fn renew(
-    State(app): State<Arc<App>>,
-    Path(id): Path<String>,
-    asked: ReadRequest,
-) -> Result<Response, ApiError> {
+pub(super) async fn renew(Path(id): Path<String>, asked: ApiRequest) -> ApiResult {
     asked.params.validate_read()?;
-    let catalog = app.view.catalog();
+    let catalog = asked.app.view.catalog();
     // The session may have been created or destroyed at another daemon just now.
     catalog.catch_up().await?;
     if asked.caller.is_checked() {
         require_session(&asked.caller, &catalog.read(), &id)?;
     }
     // Not 404, which would tell the client that its locks are lost.
-    let stopping = |why: Stopping| ApiError::new(StatusCode::SERVICE_UNAVAILABLE, why.to_string());
+    let stopping = |why: Stopping| ApiError::unavailable(why.to_string());
     let renewed = if catalog.is_mirror() {
         catalog.renew_lease(&id).await?
     } else {
-        app.view.leases.renew(&id).await.map_err(stopping)?
+        asked.app.view.leases.renew(&id).await.map_err(stopping)?
     };
     match renewed {
         Some(session) => Ok(json(&asked.params, &[Shown::from(&*session)])),
-        None => Err(ApiError::new(StatusCode::NOT_FOUND, format!("Session id '{id}' not found"))),
+        None => Err(ApiError::not_found(format!("Session id '{id}' not found"))),
     }
 }
 
-pub(super) async fn info(
-    State(app): State<Arc<App>>,
-    Path(id): Path<String>,
-    asked: ReadRequest,
-) -> Result<Response, ApiError> {
-    shown(&app, &asked, |tables| tables.session(&id).into_iter().cloned().collect()).await
+pub(super) async fn info(Path(id): Path<String>, asked: ApiRequest) -> ApiResult {
+    shown(&asked, |tables| tables.session(&id).into_iter().cloned().collect()).await
 }
 
-pub(super) async fn of_node(
-    State(app): State<Arc<App>>,
-    Path(node): Path<String>,
-    asked: ReadRequest,
-) -> Result<Response, ApiError> {
-    shown(&app, &asked, |tables| tables.sessions_bound_to(&node, &ArcStr::new()).cloned().collect())
-        .await
+pub(super) async fn of_node(Path(node): Path<String>, asked: ApiRequest) -> ApiResult {
+    shown(&asked, |tables| tables.sessions_bound_to(&node, &ArcStr::new()).cloned().collect()).await
 }
 
-pub(super) async fn list(
-    State(app): State<Arc<App>>,
-    asked: ReadRequest,
-) -> Result<Response, ApiError> {
-    shown(&app, &asked, |tables| tables.sessions().cloned().collect()).await
+pub(super) async fn list(asked: ApiRequest) -> ApiResult {
+    shown(&asked, |tables| tables.sessions().cloned().collect()).await
 }
 
 async fn shown(
-    app: &App,
-    asked: &ReadRequest,
+    asked: &ApiRequest,
     select: impl Fn(&Tables) -> Vec<Arc<row::Session>>,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let gather = |tables: &Tables| {
         let mut sessions = select(tables);
         sessions.retain(|session| asked.caller.reads(Resource::Sessions, &session.node));
-        Ok(sessions)
+        sessions
     };
-    read(app, asked, &[Topic::Sessions], gather, |sessions: Vec<Arc<row::Session>>| {
+    read(asked, &[Topic::Sessions], gather, |sessions: Vec<Arc<row::Session>>| {
         let shown: Vec<_> = sessions.iter().map(|session| Shown::from(&**session)).collect();
-        let answer = Answer::json(&asked.params, &shown);
-        Ok(if shown.is_empty() { answer.absent() } else { answer })
+        Answer::json(&asked.params, &shown).absent_if(shown.is_empty())
     })
     .await
 }

@@ -2,9 +2,7 @@
 //!
 //! Raft and autopilot respond as in a cluster of one; Consul's API for ACLs is disabled.
 
-use std::sync::Arc;
-
-use axum::{body::Bytes, extract::State, response::Response};
+use axum::{body::Bytes, response::Response};
 use http::{Method, StatusCode};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -12,15 +10,14 @@ use serde_json::json;
 use super::{
     agent::own::{leader_address, own_node},
     codec::{decode, json as respond},
-    read::ReadRequest,
 };
 use crate::{
     agent::{CONSUL, CONSUL_VERSION},
     api::{
         auth::rule::{OPERATE, PUBLIC, READ_OPERATOR},
-        error::ApiError,
+        error::{ApiError, ApiResult},
+        request::ApiRequest,
         route::{Methods, Routes, get, on, put},
-        state::App,
     },
     store::{Tables, Tx, row::Note},
 };
@@ -29,12 +26,13 @@ use crate::{
 const AUTOPILOT: &str = "autopilot";
 
 pub(super) fn routes() -> Routes {
+    let autopilot = get(READ_OPERATOR, autopilot).on(Method::PUT, OPERATE, set_autopilot);
     Routes::new()
         .route("/v1/operator/raft/configuration", get(READ_OPERATOR, raft))
         .route("/v1/operator/raft/peer", on(Method::DELETE, OPERATE, alone))
         .route("/v1/operator/raft/transfer-leader", on(Method::POST, OPERATE, alone))
         .route("/v1/operator/keyring", keyring())
-        .route("/v1/operator/autopilot/configuration", autopilot_routes())
+        .route("/v1/operator/autopilot/configuration", autopilot)
         .route("/v1/operator/autopilot/health", get(READ_OPERATOR, autopilot_health))
         .route("/v1/operator/usage", get(READ_OPERATOR, usage))
         .unsupported("/v1/acl/{*rest}", no_acl)
@@ -47,7 +45,7 @@ fn no_acl() -> ApiError {
 
 async fn alone() -> ApiError {
     let text = "there is only one server, which cannot be removed or replaced as the leader";
-    ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, text)
+    ApiError::internal(text)
 }
 
 fn keyring() -> Methods {
@@ -56,25 +54,22 @@ fn keyring() -> Methods {
 }
 
 async fn no_keyring() -> ApiError {
-    ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, "gossip and its keyring are not supported")
+    ApiError::internal("gossip and its keyring are not supported")
 }
 
-async fn raft(State(app): State<Arc<App>>, asked: ReadRequest) -> Response {
-    let node = own_node(&app);
+async fn raft(asked: ApiRequest) -> Response {
+    let app = &*asked.app;
+    let node = own_node(app);
     let server = json!({
         "ID": &*node.id,
         "Node": &*node.name,
-        "Address": leader_address(&app),
+        "Address": leader_address(app),
         "Leader": true,
         "ProtocolVersion": "3",
         "Voter": true,
         "LastIndex": app.view.catalog().read().index(),
     });
     respond(&asked.params, &json!({ "Servers": [server], "Index": 0 }))
-}
-
-fn autopilot_routes() -> Methods {
-    get(READ_OPERATOR, autopilot).on(Method::PUT, OPERATE, set_autopilot)
 }
 
 /// Autopilot's configuration, which is stored but has no effect.
@@ -115,15 +110,11 @@ fn kept_autopilot(tables: &Tables) -> Autopilot {
     note.and_then(|note| serde_json::from_str(&note.text).ok()).unwrap_or_default()
 }
 
-async fn autopilot(State(app): State<Arc<App>>, asked: ReadRequest) -> Response {
-    respond(&asked.params, &kept_autopilot(&app.view.catalog().read()))
+async fn autopilot(asked: ApiRequest) -> Response {
+    respond(&asked.params, &kept_autopilot(&asked.app.view.catalog().read()))
 }
 
-async fn set_autopilot(
-    State(app): State<Arc<App>>,
-    asked: ReadRequest,
-    body: Bytes,
-) -> Result<Response, ApiError> {
+async fn set_autopilot(asked: ApiRequest, body: Bytes) -> ApiResult {
     let given: Autopilot = decode(&body)?;
     let cas = asked.params.get("cas").filter(|cas| !cas.is_empty());
     let cas = cas.map(|_| asked.params.number("cas")).transpose()?;
@@ -140,16 +131,17 @@ async fn set_autopilot(
         }
         Ok(true)
     };
-    let is_done = app.view.catalog().transact(change).await?;
+    let is_done = asked.app.view.catalog().transact(change).await?;
     Ok(respond(&asked.params, &is_done))
 }
 
-async fn autopilot_health(State(app): State<Arc<App>>, asked: ReadRequest) -> Response {
-    let node = own_node(&app);
+async fn autopilot_health(asked: ApiRequest) -> Response {
+    let app = &*asked.app;
+    let node = own_node(app);
     let server = json!({
         "ID": &*node.id,
         "Name": &*node.name,
-        "Address": leader_address(&app),
+        "Address": leader_address(app),
         "SerfStatus": "alive",
         "Version": CONSUL_VERSION,
         "Leader": true,
@@ -164,13 +156,13 @@ async fn autopilot_health(State(app): State<Arc<App>>, asked: ReadRequest) -> Re
     respond(&asked.params, &health)
 }
 
-async fn usage(State(app): State<Arc<App>>, asked: ReadRequest) -> Response {
-    let tables = app.view.catalog().read();
+async fn usage(asked: ApiRequest) -> Response {
+    let tables = asked.app.view.catalog().read();
     let instances = tables.services().count();
     let own = tables.service(CONSUL).count();
     let usage = json!({
         "Usage": {
-            app.datacenter(): {
+            asked.app.datacenter(): {
                 "Nodes": tables.nodes().count(),
                 "Services": tables.service_names().count(),
                 "ServiceInstances": instances,

@@ -1,11 +1,6 @@
 //! Transactions: several operations that are applied together or not at all.
 
-use std::sync::Arc;
-
-use axum::{
-    extract::State,
-    response::{IntoResponse as _, Response},
-};
+use axum::response::IntoResponse as _;
 use bytes::Bytes;
 use http::{HeaderName, HeaderValue, StatusCode};
 use serde::{Deserialize, Serialize, Serializer};
@@ -15,14 +10,13 @@ use super::{
     codec::{consistency, decode, json},
     consistency::Staleness,
     kv::KvPair,
-    read::ReadRequest,
 };
 use crate::{
     api::{
         auth::{Caller, Denied},
-        error::ApiError,
+        error::{ApiError, ApiResult},
         offload::Shown,
-        state::App,
+        request::ApiRequest,
         view::DaemonView,
     },
     store::{
@@ -213,12 +207,8 @@ async fn write(
     Ok((results, before))
 }
 
-pub(super) async fn commit(
-    State(app): State<Arc<App>>,
-    asked: ReadRequest,
-    body: Bytes,
-) -> Result<Response, ApiError> {
-    let params = &asked.params;
+pub(super) async fn commit(asked: ApiRequest, body: Bytes) -> ApiResult {
+    let ApiRequest { app, params, .. } = &asked;
     params.validate_read()?;
     let ops: Option<Vec<Op>> = decode(&body).map_err(|api_error| {
         ApiError::bad(format!("Failed to parse body: {}", api_error.text()))

@@ -142,42 +142,16 @@ fn reverse(name: &Name) -> Option<Scope<'static>> {
     };
     let digits = parts.iter().rev().map(|part| u8::from_str_radix(part, radix).ok());
     let digits: Vec<u8> = digits.collect::<Option<_>>()?;
-    let address = match radix {
-        10 => ipv4(&digits)?,
-        _ => ipv6(&digits)?,
-    };
-    Some(Scope::Reverse(Name::from_labels([zone.as_str(), "arpa"]).ok()?, address.whole()))
-}
-
-/// The result of parsing the digits of a reverse name.
-enum Read {
-    Whole(IpAddr),
-    Beginning,
-}
-
-impl Read {
-    const fn whole(self) -> Option<IpAddr> {
-        match self {
-            Self::Whole(address) => Some(address),
-            Self::Beginning => None,
-        }
-    }
-}
-
-fn ipv4(octets: &[u8]) -> Option<Read> {
-    match <[u8; 4]>::try_from(octets) {
-        Ok(octets) => Some(Read::Whole(octets.into())),
-        Err(_) => (octets.len() < 4).then_some(Read::Beginning),
-    }
-}
-
-fn ipv6(nibbles: &[u8]) -> Option<Read> {
-    if nibbles.len() > 32 || nibbles.iter().any(|nibble| *nibble > 0xf) {
+    let (length, width) = if radix == 10 { (4, 8) } else { (32, 4) };
+    if digits.len() > length || digits.iter().any(|digit| u32::from(*digit) >> width != 0) {
         return None;
     }
-    if nibbles.len() < 32 {
-        return Some(Read::Beginning);
-    }
-    let bits = nibbles.iter().fold(0, |bits: u128, nibble| bits << 4 | u128::from(*nibble));
-    Some(Read::Whole(bits.to_be_bytes().into()))
+    let bits = digits.iter().fold(0, |bits: u128, digit| bits << width | u128::from(*digit));
+    let address = match radix {
+        // With fewer digits it is only the beginning of an address, which has names below it.
+        _ if digits.len() < length => None,
+        10 => Some(Ipv4Addr::from_bits(u32::try_from(bits).ok()?).into()),
+        _ => Some(Ipv6Addr::from_bits(bits).into()),
+    };
+    Some(Scope::Reverse(Name::from_labels([zone.as_str(), "arpa"]).ok()?, address))
 }

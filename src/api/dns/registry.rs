@@ -80,7 +80,7 @@ const fn health(status: row::Health) -> Health {
     }
 }
 
-fn weight(weight: u32) -> u16 {
+pub(super) fn weight(weight: u32) -> u16 {
     u16::try_from(weight).unwrap_or(u16::MAX)
 }
 

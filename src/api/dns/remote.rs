@@ -22,6 +22,7 @@ use super::{
     Answered, Directory, Health, Incoming, Instance, Node, Zone,
     answer::answer,
     name::{self, Scope, Subject},
+    registry::weight,
 };
 use crate::{
     api::auth::{Access, Permitted},
@@ -238,7 +239,7 @@ impl Entry {
             _ => Health::Critical,
         });
         let weights = service.weights.unwrap_or(Weights { passing: 1, warning: 1 });
-        let weight = |weight| u16::try_from(weight).unwrap_or(u16::MAX);
+
         Some(Instance {
             node: node.node(),
             address,

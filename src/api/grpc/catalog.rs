@@ -7,7 +7,7 @@ use crate::{
 };
 
 /// The ways to read a name as a service and an instance. Both parts may contain slashes.
-fn splits(name: &str) -> impl Iterator<Item = (&str, &str)> {
+pub(super) fn splits(name: &str) -> impl Iterator<Item = (&str, &str)> {
     name.match_indices('/').map(|(at, _)| (&name[..at], &name[at + 1..]))
 }
 

@@ -10,13 +10,10 @@
 //! process receives everything that this one remembers. A client that has fallen behind receives an
 //! event `missed` with the number of lost events, and continues with the oldest one available.
 
-use std::{
-    collections::VecDeque, convert::Infallible, fmt, str::FromStr, sync::Arc, time::Duration,
-};
+use std::{collections::VecDeque, convert::Infallible, fmt, sync::Arc, time::Duration};
 
 use axum::{
     Json,
-    extract::{RawQuery, State},
     response::{
         IntoResponse as _, Response,
         sse::{self, KeepAlive, Sse},
@@ -31,8 +28,8 @@ use crate::{
     api::{
         accept::{self, Range},
         auth::Caller,
-        error::ApiError,
-        params::Params,
+        error::ApiResult,
+        request::ApiRequest,
         state::App,
         view::DaemonView,
     },
@@ -84,13 +81,8 @@ pub struct Missed {
 }
 
 /// Lists the events, or streams them to a client that asks for a stream.
-pub(super) async fn list(
-    State(app): State<Arc<App>>,
-    RawQuery(query): RawQuery,
-    caller: Caller,
-    headers: HeaderMap,
-) -> Result<Response, ApiError> {
-    let params = Params::parse(query.as_deref());
+pub(super) async fn list(asked: ApiRequest, headers: HeaderMap) -> ApiResult {
+    let ApiRequest { app, caller, params, .. } = asked;
     let after = params.has("after").then(|| params.number("after")).transpose()?;
     if wants_stream(&headers) {
         // The header takes precedence: it is updated with every reconnect, while the query stays
@@ -149,24 +141,15 @@ impl Cursor {
     /// The sequence number to continue after for a client that has seen the event with this id.
     /// Zero if the id is invalid or from another process.
     fn seen(id: &HeaderValue, boot: Timestamp) -> u64 {
-        let cursor = id.to_str().ok().and_then(|id| id.parse::<Self>().ok());
-        cursor.filter(|cursor| cursor.boot == boot).map_or(0, |cursor| cursor.sequence)
+        let parts = id.to_str().ok().and_then(|id| id.split_once('-'));
+        let own = parts.filter(|(millis, _)| millis.parse() == Ok(boot.millis()));
+        own.and_then(|(_, sequence)| sequence.parse().ok()).unwrap_or(0)
     }
 }
 
 impl fmt::Display for Cursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}-{}", self.boot.millis(), self.sequence)
-    }
-}
-
-impl FromStr for Cursor {
-    type Err = ();
-
-    fn from_str(text: &str) -> Result<Self, ()> {
-        let (boot, sequence) = text.split_once('-').ok_or(())?;
-        let boot = Timestamp::from_millis(boot.parse().map_err(drop)?);
-        Ok(Self { boot, sequence: sequence.parse().map_err(drop)? })
     }
 }
 

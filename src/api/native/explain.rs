@@ -4,12 +4,7 @@
 //! from the event log, and what would change the verdict from the judge itself. Whatever keeps a
 //! status from following the probes reports this in [`holding`].
 
-use std::sync::Arc;
-
-use axum::{
-    Json,
-    extract::{Path, State},
-};
+use axum::{Json, extract::Path};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -17,7 +12,7 @@ use super::{
     probe::{Attempt, code},
 };
 use crate::{
-    api::{auth::Caller, error::ApiError, state::App, view::DaemonView},
+    api::{error::ApiResult, request::ApiRequest, view::DaemonView},
     judge::{Machine, Maintenance, Step},
     model::{
         Reason,
@@ -161,10 +156,10 @@ pub struct Ahead {
 
 /// `GET /v1/rollcall/explain/:id`: explains the check with this id, or all checks of an instance.
 pub(super) async fn explain(
-    State(app): State<Arc<App>>,
     Path(id): Path<String>,
-    caller: Caller,
-) -> Result<Json<Vec<Explanation>>, ApiError> {
+    asked: ApiRequest,
+) -> ApiResult<Json<Vec<Explanation>>> {
+    let ApiRequest { app, caller, .. } = asked;
     if let Some(explained) = shared::elsewhere(&app.view, &caller, &id)? {
         return Ok(Json(explained));
     }

@@ -5,11 +5,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use axum::{
-    Json,
-    extract::{RawQuery, State},
-    response::{IntoResponse as _, Response},
-};
+use axum::{Json, extract::State, response::IntoResponse as _};
 use bytes::Bytes;
 use http::StatusCode;
 use serde::{Deserialize, Serialize};
@@ -20,8 +16,9 @@ use super::replay;
 use crate::{
     api::{
         auth::{Caller, Level, Resource},
-        error::ApiError,
+        error::{ApiError, ApiResult},
         params::Params,
+        request::ApiRequest,
         state::App,
     },
     judge::{
@@ -95,32 +92,22 @@ struct Webhook {
     metadata: Option<BTreeMap<String, String>>,
 }
 
-pub(super) async fn ask(
-    State(app): State<Arc<App>>,
-    caller: Caller,
-    RawQuery(query): RawQuery,
-) -> Result<Response, ApiError> {
-    let question = Question::parse(Params::parse(query.as_deref()).iter());
+pub(super) async fn ask(State(app): State<Arc<App>>, caller: Caller, params: Params) -> ApiResult {
+    let question = Question::parse(params.iter());
     answer(&app, &caller, question.map_err(ApiError::bad)?).await
 }
 
-pub(super) async fn webhook(
-    State(app): State<Arc<App>>,
-    caller: Caller,
-    RawQuery(query): RawQuery,
-    body: Bytes,
-) -> Result<Response, ApiError> {
+pub(super) async fn webhook(asked: ApiRequest, body: Bytes) -> ApiResult {
     let Webhook { name, metadata } = serde_json::from_slice(&body)
         .map_err(|error| ApiError::bad(format!("not the body of Flagger's webhook: {error}")))?;
-    let params = Params::parse(query.as_deref());
     let defaults = name.as_deref().map(|name| ("service", name)).into_iter();
     let metadata = metadata.iter().flatten().map(|(name, text)| (&**name, &**text));
-    let all = defaults.chain([("expect", "go")]).chain(params.iter()).chain(metadata);
+    let all = defaults.chain([("expect", "go")]).chain(asked.params.iter()).chain(metadata);
     let question = Question::parse(all).map_err(ApiError::bad)?;
-    answer(&app, &caller, question).await
+    answer(&asked.app, &asked.caller, question).await
 }
 
-async fn answer(app: &App, caller: &Caller, question: Question) -> Result<Response, ApiError> {
+async fn answer(app: &App, caller: &Caller, question: Question) -> ApiResult {
     caller.require(Level::Read, Resource::Services, question.service.as_str())?;
     let expect = question.expect;
     let report = match question.window {
@@ -142,11 +129,11 @@ async fn answer(app: &App, caller: &Caller, question: Question) -> Result<Respon
 }
 
 /// Gathers the results that are to come.
-async fn watch(app: &App, question: &Question, time: Duration) -> Result<Samples, ApiError> {
+async fn watch(app: &App, question: &Question, time: Duration) -> ApiResult<Samples> {
     let (service, check_table) = (&question.service, &app.view.check_table);
     if !check_table.has_service(service) {
         let text = format!("this daemon has no service {:?}", service.as_str());
-        return Err(ApiError::new(StatusCode::NOT_FOUND, text));
+        return Err(ApiError::not_found(text));
     }
     let entries = check_table.watch_results(service);
     let mut entries = entries.ok_or_else(|| ApiError::too_many(Duration::from_secs(10)))?;
@@ -156,7 +143,7 @@ async fn watch(app: &App, question: &Question, time: Duration) -> Result<Samples
         tokio::select! {
             () = &mut end => return Ok(samples),
             () = app.stop.cancelled() => {
-                return Err(ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "the daemon is stopping"));
+                return Err(ApiError::unavailable("the daemon is stopping"));
             }
             Some(entry) = entries.recv() => {
                 if let Some(group) = question.group_of(&entry.subject) {

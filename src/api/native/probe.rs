@@ -1,16 +1,17 @@
 //! Probe results in the wire format, and probes on request.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
-use axum::{
-    Json,
-    extract::{Path, State},
-};
+use axum::{Json, extract::Path};
 use serde::{Deserialize, Serialize};
 
 use super::explain::find;
 use crate::{
-    api::{auth::Caller, error::ApiError, on_demand::Busy, state::App},
+    api::{
+        error::{ApiError, ApiResult},
+        on_demand::Busy,
+        request::ApiRequest,
+    },
     model::{self, Answer, Observation, Outcome, Phase, Reason},
     probe::Target,
 };
@@ -89,12 +90,8 @@ const BUSY: Duration = Duration::from_secs(1);
 
 /// `PUT /v1/rollcall/probe/:id`: probes the target of a check once, as the check defines it and
 /// from this daemon. The result is not recorded.
-pub(super) async fn now(
-    State(app): State<Arc<App>>,
-    Path(id): Path<String>,
-    caller: Caller,
-) -> Result<Json<Report>, ApiError> {
-    let found = find::to_probe(&app.view, &caller, &id)?;
+pub(super) async fn now(Path(id): Path<String>, asked: ApiRequest) -> ApiResult<Json<Report>> {
+    let found = find::to_probe(&asked.app.view, &asked.caller, &id)?;
     let [check] = &found[..] else {
         let ids: Vec<_> = found.iter().map(|check| check.key().to_string()).collect();
         let text =
@@ -109,8 +106,9 @@ pub(super) async fn now(
         );
         return Err(ApiError::bad(text));
     }
-    let asked = app.view.on_demand.ask(&check.target, check.definition.schedule.timeout).await;
-    let observation = asked.map_err(|Busy| ApiError::too_many(BUSY))?;
+    let probed =
+        asked.app.view.on_demand.ask(&check.target, check.definition.schedule.timeout).await;
+    let observation = probed.map_err(|Busy| ApiError::too_many(BUSY))?;
     Ok(Json(Report::of(&check.target, &observation)))
 }
 

@@ -1,20 +1,15 @@
 //! The transitions that a service's recorded results give with other thresholds.
 
-use std::sync::Arc;
-
-use axum::{
-    Json,
-    extract::{RawQuery, State},
-};
-use http::StatusCode;
+use axum::Json;
 use serde::{Deserialize, Serialize};
 use tokio::{sync::Semaphore, task::spawn_blocking};
 
 use crate::{
     api::{
-        auth::{Caller, Level, Resource},
-        error::ApiError,
+        auth::{Level, Resource},
+        error::{ApiError, ApiResult},
         params::Params,
+        request::ApiRequest,
         state::App,
     },
     judge::ThresholdError,
@@ -75,12 +70,8 @@ pub(crate) struct Transition {
     pub(crate) detection_seconds: Option<f64>,
 }
 
-pub(super) async fn run(
-    State(app): State<Arc<App>>,
-    caller: Caller,
-    RawQuery(query): RawQuery,
-) -> Result<Json<Report>, ApiError> {
-    let params = Params::parse(query.as_deref());
+pub(super) async fn run(asked: ApiRequest) -> ApiResult<Json<Report>> {
+    let ApiRequest { app, caller, params, .. } = asked;
     let service = params.get("service").unwrap_or_default().parse::<ServiceName>();
     let service = service.map_err(|error| ApiError::bad(format!("invalid `service`: {error}")))?;
     caller.require(Level::Read, Resource::Services, service.as_str())?;
@@ -101,7 +92,7 @@ pub(super) async fn run(
     report.await?.map(Json).map_err(|error| ApiError::bad(error.to_string()))
 }
 
-fn overrides(params: &Params) -> Result<Overrides, ApiError> {
+fn overrides(params: &Params) -> ApiResult<Overrides> {
     let mut overrides = Overrides::default();
     for (name, text) in params.iter() {
         let threshold = match name {
@@ -122,12 +113,12 @@ pub(super) async fn with_entries<T: Send + 'static>(
     app: &App,
     service: &ServiceName,
     work: impl FnOnce(Vec<Entry>) -> T + Send + 'static,
-) -> Result<T, ApiError> {
+) -> ApiResult<T> {
     let turn = TURNS.acquire().await;
     let entries = app.view.check_table.recorder().entries(service).ok_or_else(|| {
         let name = service.as_str();
         let text = format!("{name:?} is not recorded; add it to `recording.services`");
-        ApiError::new(StatusCode::NOT_FOUND, text)
+        ApiError::not_found(text)
     })?;
     let done = spawn_blocking(move || {
         let _turn = turn;

@@ -2,21 +2,18 @@
 
 use std::{net::Ipv4Addr, sync::Arc};
 
-use axum::{
-    Extension,
-    extract::State,
-    response::{IntoResponse as _, Response},
-};
+use axum::{Extension, extract::State, response::IntoResponse as _};
 use bytes::Bytes;
 use http::header;
 
-use crate::api::{error::ApiError, peer::Peer, state::App};
+use crate::api::{
+    error::{ApiError, ApiResult},
+    peer::Peer,
+    state::App,
+};
 
 /// Answers with the state at one index, once that is on disk.
-pub(super) async fn save(
-    State(app): State<Arc<App>>,
-    peer: Option<Extension<Peer>>,
-) -> Result<Response, ApiError> {
+pub(super) async fn save(State(app): State<Arc<App>>, peer: Option<Extension<Peer>>) -> ApiResult {
     let store = &app.view.store;
     let file = loop {
         // The size is not known beforehand.

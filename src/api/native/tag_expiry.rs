@@ -1,18 +1,9 @@
 //! The tags and metadata that expire, and when.
 
-use std::sync::Arc;
-
-use axum::{
-    Json,
-    extract::{RawQuery, State},
-};
+use axum::Json;
 use serde::{Deserialize, Serialize};
 
-use crate::api::{
-    auth::{Caller, Resource},
-    params::Params,
-    state::App,
-};
+use crate::api::{auth::Resource, request::ApiRequest};
 
 pub(crate) const PATH: &str = "/v1/rollcall/tag-expiry";
 
@@ -41,16 +32,12 @@ pub(crate) struct Item {
     pub(crate) expired: bool,
 }
 
-pub(super) async fn list(
-    State(app): State<Arc<App>>,
-    caller: Caller,
-    RawQuery(query): RawQuery,
-) -> Json<Report> {
-    let (params, config) = (Params::parse(query.as_deref()), app.view.tag_expiry.config());
-    let mut all = app.view.tag_expiry.expiring(&config).await;
+pub(super) async fn list(asked: ApiRequest) -> Json<Report> {
+    let config = asked.app.view.tag_expiry.config();
+    let mut all = asked.app.view.tag_expiry.expiring(&config).await;
     all.retain(|one| {
-        params.get("service").is_none_or(|name| name == &*one.row.name)
-            && caller.reads(Resource::Services, &one.row.name)
+        asked.params.get("service").is_none_or(|name| name == &*one.row.name)
+            && asked.caller.reads(Resource::Services, &one.row.name)
     });
     let items = all.iter().flat_map(|one| {
         one.items.iter().map(|item| Item {

@@ -1,9 +1,6 @@
 //! The web page, without a browser; `tests/browser` has one.
 
-use axum::{
-    extract::RawQuery,
-    response::{IntoResponse, Response},
-};
+use axum::response::{IntoResponse, Response};
 use regex::Regex;
 
 use super::*;
@@ -189,7 +186,7 @@ async fn a_service_that_is_not_visible_leaves_no_trace() {
     let access = auth::Access::new(Some(&policy), &[]);
     let caller = access.identify(None, &http::HeaderMap::new(), &http::Extensions::new()).unwrap();
     let reader = || Directory::new(Arc::clone(&app), caller.clone());
-    let query = |text: &str| RawQuery(Some(text.to_owned()));
+    let query = |text: &str| crate::api::web::filter::Filter::parse(Some(text)).unwrap();
     let (_, page) = read(overview::show(reader(), query("")).await).await;
     assert!(page.contains("1 service, 1 instance") && page.contains("1 service is up"), "{page}");
     assert!(!page.contains("shop") && !page.contains("zoo"), "{page}");

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use askama::Template;
 use axum::{
-    extract::{RawQuery, State},
+    extract::State,
     response::{IntoResponse as _, Response},
 };
 use http::header;
@@ -57,18 +57,16 @@ pub(super) fn address(view: &DaemonView, service: &ServiceName) -> String {
 /// The badge of any service that the caller may see.
 pub(in crate::api) async fn of_visible(
     directory: Directory,
-    RawQuery(query): RawQuery,
+    filter: Filter,
 ) -> Result<Response, Problem> {
-    let filter = Filter::parse(query.as_deref())?;
     render(directory.view(), &directory.service(filter.get("service"))?, &filter)
 }
 
 /// The badge of a service on the status page.
 pub(super) async fn of_public(
     State(app): State<Arc<App>>,
-    RawQuery(query): RawQuery,
+    filter: Filter,
 ) -> Result<Response, Problem> {
-    let filter = Filter::parse(query.as_deref())?;
     let name = filter.get("service");
     let service = name.parse().ok().filter(|_| app.view.reload.status_page.load().shows(name));
     let missing = || Problem::not_found(format!("The status page has no service “{name}”."));

@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use arcstr::ArcStr;
 use askama::Template;
-use axum::{extract::RawQuery, response::Response};
+use axum::response::Response;
 
 use super::{
     Directory,
     filter::{Choice, Filter, Pager},
     format::{self, Moment},
-    page::{self, Frame, Problem},
+    page::{self, Frame},
 };
 use crate::{
     agent::{NODE_MAINTENANCE, SERVICE_MAINTENANCE},
@@ -59,12 +59,8 @@ struct CheckRow {
     ownership: Option<Ownership>,
 }
 
-pub(in crate::api) async fn show(
-    directory: Directory,
-    RawQuery(query): RawQuery,
-) -> Result<Response, Problem> {
-    let filter = Filter::parse(query.as_deref())?;
-    Ok(directory.offload_catalog(|| render(&directory, &filter)).await)
+pub(in crate::api) async fn show(directory: Directory, filter: Filter) -> Response {
+    directory.offload_catalog(|| render(&directory, &filter)).await
 }
 
 fn render(directory: &Directory, filter: &Filter) -> Response {

@@ -1,6 +1,6 @@
 //! The services and instances that the caller of a page may see and operate.
 
-use std::{convert::Infallible, fmt, sync::Arc};
+use std::{convert::Infallible, sync::Arc};
 
 use axum::extract::FromRequestParts;
 use http::request::Parts;
@@ -21,15 +21,10 @@ use crate::{
 const INSTANCE_COST: usize = 32;
 
 /// The check table, as far as one caller may see it. What is hidden looks as if it did not exist.
+#[derive(Debug)]
 pub(in crate::api) struct Directory {
     app: Arc<App>,
     caller: Caller,
-}
-
-impl fmt::Debug for Directory {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Directory").finish_non_exhaustive()
-    }
 }
 
 impl FromRequestParts<Arc<App>> for Directory {

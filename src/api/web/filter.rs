@@ -1,5 +1,7 @@
 //! What the query of a list asks for, and links to its variations.
 
+use axum::extract::FromRequestParts;
+use http::request::Parts;
 use url::form_urlencoded;
 
 use super::{
@@ -27,7 +29,7 @@ pub(super) const WINDOWS: [(Window, &str, &str); 3] = [
 
 /// The query of a list. An empty text does not filter.
 #[derive(Debug)]
-pub(super) struct Filter {
+pub(in crate::api) struct Filter {
     params: Params,
     pub(super) search: String,
     lower_case_search: String,
@@ -54,8 +56,16 @@ pub(super) struct Pager {
     pub(super) next: Option<String>,
 }
 
+impl<S: Sync> FromRequestParts<S> for Filter {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {
+        Self::parse(parts.uri.query())
+    }
+}
+
 impl Filter {
-    pub(super) fn parse(query: Option<&str>) -> Result<Self, Problem> {
+    pub(in crate::api) fn parse(query: Option<&str>) -> Result<Self, Problem> {
         let params = Params::parse(query);
         let text = |name| params.get(name).unwrap_or_default().trim().to_owned();
         let (search, status) = (text("q"), text("status"));

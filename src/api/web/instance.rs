@@ -1,7 +1,7 @@
 //! The page of an instance: all that `explain` knows of each of its checks, and the buttons.
 
 use askama::Template;
-use axum::{extract::RawQuery, response::Response};
+use axum::response::Response;
 
 use super::{
     Directory, action,
@@ -73,10 +73,9 @@ struct AttemptRow {
 
 pub(in crate::api) async fn show(
     directory: Directory,
-    RawQuery(query): RawQuery,
+    filter: Filter,
 ) -> Result<Response, Problem> {
-    let (view, filter) = (directory.view(), Filter::parse(query.as_deref())?);
-    let id = filter.get("id");
+    let (view, id) = (directory.view(), filter.get("id"));
     let frame = Frame { notice: action::notice(&filter), ..Frame::new(view, id) };
     let mut listed = directory.instance(id)?;
     listed.checks.sort_by_cached_key(|check| {

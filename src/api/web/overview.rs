@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use askama::Template;
-use axum::{extract::RawQuery, response::Response};
+use axum::response::Response;
 use tokio::time::Instant;
 
 use super::{
@@ -141,9 +141,8 @@ fn suggest<'a>(suggestions: &mut BTreeSet<String>, texts: impl IntoIterator<Item
 
 pub(in crate::api) async fn show(
     directory: Directory,
-    RawQuery(query): RawQuery,
+    filter: Filter,
 ) -> Result<Response, Problem> {
-    let filter = Filter::parse(query.as_deref())?;
     let response = directory.offload(|| render(&directory, &filter)).await;
     directory.view().agent.flushed().await;
     response

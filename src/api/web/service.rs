@@ -1,7 +1,7 @@
 //! The page of a service: its availability, its instances and its last transitions.
 
 use askama::Template;
-use axum::{extract::RawQuery, response::Response};
+use axum::response::Response;
 
 use super::{
     Directory, action, badge,
@@ -46,9 +46,8 @@ struct ServicePage<'a> {
 
 pub(in crate::api) async fn show(
     directory: Directory,
-    RawQuery(query): RawQuery,
+    filter: Filter,
 ) -> Result<Response, Problem> {
-    let filter = Filter::parse(query.as_deref())?;
     let name = directory.service(filter.get("name"))?;
     let response = directory.offload(|| render(&directory, &name, &filter)).await;
     directory.view().agent.flushed().await;

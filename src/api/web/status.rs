@@ -36,6 +36,7 @@ pub(super) async fn show(
     RawQuery(query): RawQuery,
 ) -> Result<Response, Problem> {
     let (view, config) = (&app.view, app.view.reload.status_page.load());
+    // Before the query is parsed, so that a page that is off answers the same to all.
     if !config.is_enabled() {
         return Err(Problem::not_found("There is no status page: status_page.services is empty."));
     }

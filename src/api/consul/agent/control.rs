@@ -5,7 +5,7 @@ use std::{convert::Infallible, net::IpAddr, sync::Arc};
 use axum::{
     body::Body,
     extract::{Path, State},
-    response::{IntoResponse as _, Response},
+    response::IntoResponse as _,
 };
 use futures_util::{StreamExt as _, stream};
 use http::{StatusCode, header};
@@ -14,8 +14,8 @@ use tracing::Level;
 use crate::{
     api::{
         auth::rule::{OPERATE, READ_OPERATOR},
-        consul::{missing_node, read::ReadRequest},
-        error::ApiError,
+        error::{ApiError, ApiResult},
+        request::ApiRequest,
         route::{Routes, get, put},
         state::App,
     },
@@ -25,16 +25,12 @@ use crate::{
 
 pub(super) fn routes() -> Routes {
     Routes::new()
+        .route("/v1/agent/force-leave/{*node}", put(OPERATE, force_leave))
+        .or_missing("Missing node name")
         .route("/v1/agent/leave", put(OPERATE, leave))
         .route("/v1/agent/reload", put(OPERATE, reload))
         .route("/v1/agent/join/{*address}", put(OPERATE, join))
-        .route("/v1/agent/force-leave/", put(OPERATE, missing_node))
-        .route("/v1/agent/force-leave/{*node}", put(OPERATE, force_leave))
         .route("/v1/agent/monitor", get(READ_OPERATOR, monitor))
-}
-
-fn failed(text: impl Into<String>) -> ApiError {
-    ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, text)
 }
 
 /// Stops the daemon, as a signal would. A cluster then removes its node.
@@ -45,25 +41,22 @@ async fn leave(State(app): State<Arc<App>>) {
     app.view.leave.cancel();
 }
 
-async fn reload(State(app): State<Arc<App>>) -> Result<(), ApiError> {
-    app.view.reload.reload().await.map(drop).map_err(failed)
+async fn reload(State(app): State<Arc<App>>) -> ApiResult<()> {
+    app.view.reload.reload().await.map(drop).map_err(ApiError::internal)
 }
 
 /// Succeeds only for our own address, since there are no other members to join.
-async fn join(State(app): State<Arc<App>>, Path(address): Path<String>) -> Result<(), ApiError> {
+async fn join(State(app): State<Arc<App>>, Path(address): Path<String>) -> ApiResult<()> {
     let own = app.view.node_address;
     let is_own = address.parse() == Ok(own)
         || address.parse().is_ok_and(|address: std::net::SocketAddr| address.ip() == own)
         || address.parse().is_ok_and(|ip: IpAddr| ip.is_loopback() && own.is_loopback());
-    if is_own { Ok(()) } else { Err(failed("join is not supported")) }
+    if is_own { Ok(()) } else { Err(ApiError::internal("join is not supported")) }
 }
 
 /// Removes a node from the catalog, unless it is that of a living daemon.
-async fn force_leave(
-    State(app): State<Arc<App>>,
-    Path(name): Path<String>,
-) -> Result<(), ApiError> {
-    let unknown = || failed(format!("agent: No node found with name '{name}'"));
+async fn force_leave(State(app): State<Arc<App>>, Path(name): Path<String>) -> ApiResult<()> {
+    let unknown = || ApiError::internal(format!("agent: No node found with name '{name}'"));
     if let Some(cluster) = &app.view.cluster {
         cluster.catalog.catch_up().await?;
         let node = cluster.catalog.read().node(&name).map(|node| node.name.clone());
@@ -96,21 +89,21 @@ fn level(word: &str) -> Option<Level> {
 }
 
 /// Streams the log until the client disconnects or the daemon stops.
-async fn monitor(State(app): State<Arc<App>>, asked: ReadRequest) -> Result<Response, ApiError> {
+async fn monitor(asked: ApiRequest) -> ApiResult {
     let word = asked.params.get("loglevel").filter(|level| !level.is_empty()).unwrap_or("info");
     let Some(level) = level(word) else {
         return Err(ApiError::bad(format!("Unknown log level: {word}")));
     };
     let wants_json = asked.params.get("logjson").is_some_and(|v| !matches!(v, "false" | "0"));
     let form = if wants_json { Form::Json } else { Form::Text };
-    let Some(listener) = app.view.log.listen(level, form) else {
+    let Some(listener) = asked.app.view.log.listen(level, form) else {
         let text = "too many clients are streaming the log; try again later";
         return Err(ApiError::new(StatusCode::TOO_MANY_REQUESTS, text));
     };
     let lines = stream::unfold(listener, async |mut listener| {
         Some((Ok::<_, Infallible>(listener.next().await), listener))
     });
-    let lines = lines.take_until(app.stop.clone().cancelled_owned());
+    let lines = lines.take_until(asked.app.stop.clone().cancelled_owned());
     let kind = [(header::CONTENT_TYPE, "text/plain; charset=utf-8")];
     Ok((kind, Body::from_stream(lines)).into_response())
 }

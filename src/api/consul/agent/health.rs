@@ -3,10 +3,8 @@
 //! It is the published health, so that a mass failure does not take out everything at once here
 //! either.
 
-use std::sync::Arc;
-
 use axum::{
-    extract::{Path, State},
+    extract::Path,
     response::{IntoResponse as _, Response},
 };
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
@@ -18,12 +16,12 @@ use crate::{
         auth::{Level, Resource},
         consul::{
             codec::encode,
-            read::ReadRequest,
             shape::{self, Entry, Told},
             wire::ServiceHealth,
         },
-        error::ApiError,
+        error::ApiResult,
         offload::Shown as _,
+        request::ApiRequest,
         state::App,
     },
     store::row::Health,
@@ -35,14 +33,14 @@ const MAINTENANCE: &str = "maintenance";
 const RANKS: [&str; 4] = ["passing", "warning", "critical", MAINTENANCE];
 
 pub(super) async fn by_id(
-    State(app): State<Arc<App>>,
     Path(id): Path<String>,
-    asked: ReadRequest,
+    asked: ApiRequest,
     headers: HeaderMap,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
+    let app = &*asked.app;
     let is_text = wants_text(&asked, &headers);
     let node = &app.view.node_name;
-    let mut found = local_health(&app, |tables| Vec::from_iter(tables.instance(node, &id))).await;
+    let mut found = local_health(app, |tables| Vec::from_iter(tables.instance(node, &id))).await;
     let Some(entry) = found.pop() else {
         let health = ServiceHealth { aggregated_status: "critical", service: None, checks: None };
         let reason = format!("ServiceId {id} not found");
@@ -50,7 +48,7 @@ pub(super) async fn by_id(
     };
     asked.caller.require(Level::Read, Resource::Services, &entry.placed.service.name)?;
     let answer = || {
-        let health = health(&app, &entry, &asked.caller);
+        let health = health(app, &entry, &asked.caller);
         let status = health.aggregated_status;
         told(code(status), status.to_owned(), is_text, encode(&asked.params, &health))
     };
@@ -58,15 +56,15 @@ pub(super) async fn by_id(
 }
 
 pub(super) async fn by_name(
-    State(app): State<Arc<App>>,
     Path(name): Path<String>,
-    asked: ReadRequest,
+    asked: ApiRequest,
     headers: HeaderMap,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
+    let app = &*asked.app;
     let is_text = wants_text(&asked, &headers);
     asked.caller.require(Level::Read, Resource::Services, &name)?;
     let services =
-        local_health(&app, |tables| tables.service(&name).filter(|row| row.name == name).collect())
+        local_health(app, |tables| tables.service(&name).filter(|row| row.name == name).collect())
             .await;
     if services.is_empty() {
         let reason = format!("ServiceName {name} Not Found");
@@ -74,7 +72,7 @@ pub(super) async fn by_name(
     }
     shape::limit_repetition(&services)?;
     let answer = || {
-        let all: Vec<_> = services.iter().map(|entry| health(&app, entry, &asked.caller)).collect();
+        let all: Vec<_> = services.iter().map(|entry| health(app, entry, &asked.caller)).collect();
         let worst = all.iter().map(|health| health.aggregated_status).max_by_key(|s| rank(s));
         let worst = worst.unwrap_or(RANKS[0]);
         told(code(worst), worst.to_owned(), is_text, encode(&asked.params, &all))
@@ -115,7 +113,7 @@ fn code(status: &str) -> StatusCode {
     }
 }
 
-fn wants_text(asked: &ReadRequest, headers: &HeaderMap) -> bool {
+fn wants_text(asked: &ApiRequest, headers: &HeaderMap) -> bool {
     let accept = headers.get(header::ACCEPT).and_then(|accept| accept.to_str().ok());
     asked.params.get("format") == Some("text")
         || accept.is_some_and(|accept| accept.starts_with("text/plain"))

@@ -2,7 +2,7 @@
 
 use std::{net::SocketAddr, sync::Arc};
 
-use axum::{extract::State, response::Response};
+use axum::response::Response;
 use http::{HeaderMap, header};
 use serde_json::{Value, json};
 
@@ -18,10 +18,10 @@ use crate::{
             codec::{filter_of, json},
             coordinate,
             filter::field,
-            read::ReadRequest,
         },
-        error::ApiError,
+        error::ApiResult,
         exposition,
+        request::ApiRequest,
         route::{Routes, get},
         state::App,
     },
@@ -55,21 +55,22 @@ pub(in crate::api::consul) fn own_node(app: &App) -> Arc<Node> {
     node.unwrap_or_default()
 }
 
-async fn leader(State(app): State<Arc<App>>, asked: ReadRequest) -> Result<Response, ApiError> {
+async fn leader(asked: ApiRequest) -> ApiResult {
     asked.params.validate_read()?;
-    Ok(json(&asked.params, &leader_address(&app)))
+    Ok(json(&asked.params, &leader_address(&asked.app)))
 }
 
-async fn peers(State(app): State<Arc<App>>, asked: ReadRequest) -> Result<Response, ApiError> {
+async fn peers(asked: ApiRequest) -> ApiResult {
     asked.params.validate_read()?;
-    Ok(json(&asked.params, &[leader_address(&app)]))
+    Ok(json(&asked.params, &[leader_address(&asked.app)]))
 }
 
-async fn members(State(app): State<Arc<App>>, asked: ReadRequest) -> Result<Response, ApiError> {
+async fn members(asked: ApiRequest) -> ApiResult {
+    let app = &*asked.app;
     let filter = filter_of(&asked.params, field::MEMBER)?;
     let mut members = match &app.view.cluster {
         Some(cluster) => super::members::all(cluster, app.datacenter()),
-        None => vec![member(&own_node(&app), app.datacenter())],
+        None => vec![member(&own_node(app), app.datacenter())],
     };
     let name = |member: &Value| member["Name"].as_str().unwrap_or_default().to_owned();
     members.retain(|member| asked.caller.reads(Resource::Nodes, &name(member)));
@@ -83,8 +84,9 @@ async fn members(State(app): State<Arc<App>>, asked: ReadRequest) -> Result<Resp
     Ok(json(&asked.params, &members))
 }
 
-async fn own(State(app): State<Arc<App>>, asked: ReadRequest) -> Response {
-    let node = own_node(&app);
+async fn own(asked: ApiRequest) -> Response {
+    let app = &*asked.app;
+    let node = own_node(app);
     let own = json!({
         "Config": {
             "Datacenter": app.datacenter(),
@@ -96,13 +98,13 @@ async fn own(State(app): State<Arc<App>>, asked: ReadRequest) -> Response {
             "Version": CONSUL_VERSION,
             "BuildDate": BUILD_DATE,
         },
-        "DebugConfig": debug_config(&app, &node),
-        "Coord": coordinate::own(&app),
+        "DebugConfig": debug_config(app, &node),
+        "Coord": coordinate::own(app),
         "Member": match &app.view.cluster {
             Some(cluster) => super::members::own(cluster, app.datacenter()),
             None => member(&node, app.datacenter()),
         },
-        "Stats": stats(&app),
+        "Stats": stats(app),
         "Meta": node.meta.clone().unwrap_or_default(),
         "xDS": {},
     });
@@ -171,7 +173,7 @@ fn stats(app: &App) -> Value {
     })
 }
 
-async fn version(asked: ReadRequest) -> Response {
+async fn version(asked: ApiRequest) -> Response {
     let version = json!({
         "SHA": build::REVISION,
         "BuildDate": BUILD_DATE,
@@ -181,12 +183,12 @@ async fn version(asked: ReadRequest) -> Response {
     json(&asked.params, &version)
 }
 
-async fn host(State(app): State<Arc<App>>, asked: ReadRequest) -> Response {
+async fn host(asked: ApiRequest) -> Response {
     let host = json!({
         "Memory": {},
         "CPU": [],
         "Host": {
-            "hostname": &*app.view.node_name,
+            "hostname": &*asked.app.view.node_name,
             "os": std::env::consts::OS,
             "kernelArch": std::env::consts::ARCH,
         },
@@ -198,16 +200,16 @@ async fn host(State(app): State<Arc<App>>, asked: ReadRequest) -> Response {
 }
 
 /// The daemon's metrics: all of them in Prometheus's format, only a few counts in Consul's.
-async fn metrics(State(app): State<Arc<App>>, asked: ReadRequest, headers: HeaderMap) -> Response {
+async fn metrics(asked: ApiRequest, headers: HeaderMap) -> Response {
     let accept = headers.get(header::ACCEPT).and_then(|accept| accept.to_str().ok());
     let wants_text = |accept: &str| {
         accept.contains("application/openmetrics-text") || accept.contains("text/plain; version=")
     };
     if asked.params.get("format") == Some("prometheus") || accept.is_some_and(wants_text) {
-        return exposition::answer(&app.view, &headers);
+        return exposition::answer(&asked.app.view, &headers);
     }
     let gauge = |name: &str, value: usize, labels: Value| json!({ "Name": name, "Value": value, "Labels": labels });
-    let tables = app.view.store.read();
+    let tables = asked.app.view.store.read();
     let of_status = |status: &str| tables.each_check().filter(|row| row.status() == status).count();
     let mut gauges = vec![
         gauge("consul.state.nodes", tables.nodes().count(), json!({})),

@@ -1,12 +1,7 @@
 //! A single instance. A request that names a content hash blocks until the instance's hash differs.
 
-use std::sync::Arc;
-
-use axum::{
-    extract::{Path, State},
-    response::Response,
-};
-use http::{HeaderName, HeaderValue, StatusCode};
+use axum::extract::Path;
+use http::{HeaderName, HeaderValue};
 use tokio::time::{Instant, sleep_until};
 
 use super::local::settled;
@@ -15,31 +10,27 @@ use crate::{
         auth::{Level, Resource},
         consul::{
             codec::{encode, json},
-            read::ReadRequest,
             shape,
         },
-        error::ApiError,
-        state::App,
+        error::{ApiError, ApiResult},
+        request::ApiRequest,
     },
     model::clock,
     store::{Topic, folded},
 };
 
-pub(super) async fn service(
-    State(app): State<Arc<App>>,
-    Path(id): Path<String>,
-    asked: ReadRequest,
-) -> Result<Response, ApiError> {
+pub(super) async fn service(Path(id): Path<String>, asked: ApiRequest) -> ApiResult {
+    let app = &*asked.app;
     let known = asked.params.get("hash").unwrap_or_default();
     let deadline = Instant::now() + asked.params.wait(clock::now().millis().unsigned_abs())?;
     let node = &app.view.node_name;
     let mut listener = app.view.store.listen(&[Topic::Node(folded(node).into())]);
     let mut place = None;
     loop {
-        let row = settled(&app, |tables| tables.instance(node, &id).cloned()).await;
+        let row = settled(app, |tables| tables.instance(node, &id).cloned()).await;
         let Some(row) = row.filter(|row| row.origin.is_local()) else {
             let text = format!("unknown service ID: {id}");
-            return Err(ApiError::new(StatusCode::NOT_FOUND, text));
+            return Err(ApiError::not_found(text));
         };
         asked.caller.require(Level::Read, Resource::Services, &row.name)?;
         let mut shown = shape::agent_service(&row, app.datacenter());

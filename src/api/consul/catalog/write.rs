@@ -7,8 +7,7 @@
 use std::{net::IpAddr, sync::Arc};
 
 use arcstr::ArcStr;
-use axum::{body::Bytes, extract::State, response::Response};
-use http::StatusCode;
+use axum::body::Bytes;
 use serde_json::Value;
 
 use super::{
@@ -18,11 +17,9 @@ use super::{
 use crate::{
     api::{
         auth::{Caller, Denied, Level, Resource},
-        consul::{
-            codec::{decode, json},
-            read::ReadRequest,
-        },
-        error::ApiError,
+        consul::codec::{decode, json},
+        error::{ApiError, ApiResult},
+        request::ApiRequest,
         state::App,
     },
     definition::{mesh, validate_meta},
@@ -37,13 +34,10 @@ use crate::{
     },
 };
 
-pub(in crate::api::consul) async fn register(
-    State(app): State<Arc<App>>,
-    asked: ReadRequest,
-    body: Bytes,
-) -> Result<Response, ApiError> {
+pub(in crate::api::consul) async fn register(asked: ApiRequest, body: Bytes) -> ApiResult {
+    let app = &*asked.app;
     let registration: Registration = decode(&body)?;
-    validate_datacenter(&app, &registration.datacenter)?;
+    validate_datacenter(app, &registration.datacenter)?;
     let registration = validated(registration)?;
     let own = &app.view.node_name;
     let written = app.view.catalog().transact(|tx| {
@@ -58,13 +52,10 @@ pub(in crate::api::consul) async fn register(
     Ok(json(&asked.params, &true))
 }
 
-pub(in crate::api::consul) async fn deregister(
-    State(app): State<Arc<App>>,
-    asked: ReadRequest,
-    body: Bytes,
-) -> Result<Response, ApiError> {
+pub(in crate::api::consul) async fn deregister(asked: ApiRequest, body: Bytes) -> ApiResult {
+    let app = &*asked.app;
     let wanted: Deregistration = decode(&body)?;
-    validate_datacenter(&app, &wanted.datacenter)?;
+    validate_datacenter(app, &wanted.datacenter)?;
     if wanted.node.is_empty() {
         return Err(refused("Must provide node"));
     }
@@ -117,16 +108,16 @@ fn require_to_deregister(
 
 /// Consul answers every rejected catalog write with 500.
 fn refused(text: impl Into<String>) -> ApiError {
-    ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, text)
+    ApiError::internal(text)
 }
 
-fn validate_datacenter(app: &App, datacenter: &str) -> Result<(), ApiError> {
+fn validate_datacenter(app: &App, datacenter: &str) -> ApiResult<()> {
     let is_ours = datacenter.is_empty() || datacenter == app.datacenter();
     if is_ours { Ok(()) } else { Err(refused("No path to datacenter")) }
 }
 
 /// Validates a registration and fills in its defaults.
-fn validated(mut registration: Registration) -> Result<Registration, ApiError> {
+fn validated(mut registration: Registration) -> ApiResult<Registration> {
     if registration.node.is_empty() {
         return Err(refused("Must provide node"));
     }
@@ -162,7 +153,7 @@ fn validated(mut registration: Registration) -> Result<Registration, ApiError> {
     Ok(registration)
 }
 
-fn put(tx: &mut Tx<'_>, own: &str, registration: &Registration) -> Result<(), ApiError> {
+fn put(tx: &mut Tx<'_>, own: &str, registration: &Registration) -> ApiResult<()> {
     let Registration { service, checks, .. } = registration;
     let name = put_node(tx, own, registration)?;
     if let Some(service) = service {
@@ -181,7 +172,7 @@ fn put(tx: &mut Tx<'_>, own: &str, registration: &Registration) -> Result<(), Ap
 /// Writes a node and returns its name as stored. An existing node is left unchanged if it is ours
 /// or if `SkipNodeUpdate` is set. As in Consul, a missing one is created even then, without an
 /// address.
-fn put_node(tx: &mut Tx<'_>, own: &str, registration: &Registration) -> Result<ArcStr, ApiError> {
+fn put_node(tx: &mut Tx<'_>, own: &str, registration: &Registration) -> ApiResult<ArcStr> {
     let Registration { id, node: name, address, .. } = registration;
     let existing = tx.node(name).cloned();
     if let Some(existing) = &existing
@@ -226,12 +217,7 @@ fn map(given: &std::collections::BTreeMap<String, String>) -> Map {
 
 /// Writes an instance. If the agent is responsible for it, only its tags can change, and only with
 /// `EnableTagOverride`.
-fn put_service(
-    tx: &mut Tx<'_>,
-    own: &str,
-    node: &ArcStr,
-    given: &body::Service,
-) -> Result<(), ApiError> {
+fn put_service(tx: &mut Tx<'_>, own: &str, node: &ArcStr, given: &body::Service) -> ApiResult<()> {
     let tags: Arc<[ArcStr]> = given.tags.iter().map(|tag| tag.as_str().into()).collect();
     if let Some(existing) = kept::service(tx, own, node, &given.id) {
         tx.put_limited(kept::tagged(&existing, tags))?;
@@ -284,12 +270,7 @@ fn something(given: Option<&Value>) -> Option<Value> {
     given.filter(|value| value.as_object().is_some_and(|object| !object.is_empty())).cloned()
 }
 
-fn put_check(
-    tx: &mut Tx<'_>,
-    own: &str,
-    node: &ArcStr,
-    given: &body::Check,
-) -> Result<(), ApiError> {
+fn put_check(tx: &mut Tx<'_>, own: &str, node: &ArcStr, given: &body::Check) -> ApiResult<()> {
     if kept::check(tx, own, node, &given.id).is_some() {
         return Ok(());
     }

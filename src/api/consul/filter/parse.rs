@@ -6,7 +6,7 @@ use regex::RegexBuilder;
 use serde_json::Value;
 
 use super::{
-    Error, Expression, Match, Test, Wanted,
+    Error, Expression, Match, Test,
     field::{Fields, Kind},
     scan::{Operand, Scanner},
 };
@@ -48,8 +48,7 @@ pub(super) fn parse(text: &str, fields: Fields) -> Result<Expression, Error> {
 
 impl Parser<'_> {
     fn any(&mut self) -> Result<Expression, Error> {
-        let first = self.all()?;
-        let mut terms = vec![first];
+        let mut terms = vec![self.all()?];
         while self.scanner.word("or") {
             terms.push(self.all()?);
         }
@@ -57,8 +56,7 @@ impl Parser<'_> {
     }
 
     fn all(&mut self) -> Result<Expression, Error> {
-        let first = self.negation()?;
-        let mut terms = vec![first];
+        let mut terms = vec![self.negation()?];
         while self.scanner.word("and") {
             terms.push(self.negation()?);
         }
@@ -66,11 +64,11 @@ impl Parser<'_> {
     }
 
     fn negation(&mut self) -> Result<Expression, Error> {
-        let mut wanted = Wanted::Holds;
+        let mut wanted = true;
         let mut last = None;
         let mut place = self.scanner.next_place();
         while self.scanner.word("not") {
-            wanted = wanted.reversed();
+            wanted = !wanted;
             last = Some(place);
             place = self.scanner.next_place();
         }
@@ -79,14 +77,11 @@ impl Parser<'_> {
             // As in `not in ServiceTags`, the last one may itself be a value.
             self.scanner.return_to(place);
             if let Ok(comparison) = self.comparison() {
-                (term, wanted) = (Ok(comparison), wanted.reversed());
+                (term, wanted) = (Ok(comparison), !wanted);
             }
         }
         let term = term?;
-        Ok(match wanted {
-            Wanted::Holds => term,
-            Wanted::Fails => Expression::Not(Box::new(term)),
-        })
+        Ok(if wanted { term } else { Expression::Not(Box::new(term)) })
     }
 
     fn term(&mut self) -> Result<Expression, Error> {
@@ -123,7 +118,7 @@ impl Parser<'_> {
         let Some(path) = path else {
             return Err(fault(format!("expected a field, found the value {name:?}")));
         };
-        let (kind, keyed) = resolve(self.fields, &path).map_err(fault)?;
+        let (kind, is_keyed) = resolve(self.fields, &path).map_err(fault)?;
         let test = test(operator, kind, &name, &value).map_err(fault)?;
         if matches!(test, Test::Matches(_)) {
             self.patterns += 1;
@@ -132,21 +127,21 @@ impl Parser<'_> {
                 return Err(self.scanner.fault(at, problem));
             }
         }
-        let absent = matches!(test, Test::IsEmpty)
-            || matches!(keyed, Keyed::No) && test.holds(&kind.blank());
+        let absent = matches!(test, Test::IsEmpty) || !is_keyed && test.holds(&kind.blank());
         Ok(Expression::Match(Match { path, test, wanted, absent }))
     }
 
-    fn operator(&mut self) -> Result<(Operator, Wanted), Error> {
+    /// An operator, and `false` if it is negated.
+    fn operator(&mut self) -> Result<(Operator, bool), Error> {
         let scanner = &mut self.scanner;
         if scanner.symbol("==") {
-            return Ok((Operator::Equal, Wanted::Holds));
+            return Ok((Operator::Equal, true));
         }
         if scanner.symbol("!=") {
-            return Ok((Operator::Equal, Wanted::Fails));
+            return Ok((Operator::Equal, false));
         }
         let is = scanner.word("is");
-        let wanted = if scanner.word("not") { Wanted::Fails } else { Wanted::Holds };
+        let wanted = !scanner.word("not");
         if is {
             let found = scanner.word("empty").then_some((Operator::IsEmpty, wanted));
             return found.ok_or_else(|| scanner.unexpected("empty"));
@@ -158,9 +153,7 @@ impl Parser<'_> {
         ];
         match words.into_iter().find(|(word, _)| scanner.word(word)) {
             Some((_, operator)) => Ok((operator, wanted)),
-            None if wanted == Wanted::Fails => {
-                Err(scanner.unexpected("'in', 'contains' or 'matches'"))
-            }
+            None if !wanted => Err(scanner.unexpected("'in', 'contains' or 'matches'")),
             None => {
                 let expected =
                     "an operator (==, !=, in, contains, matches, is empty, or a negated one)";
@@ -170,28 +163,13 @@ impl Parser<'_> {
     }
 }
 
-impl Wanted {
-    fn reversed(self) -> Self {
-        match self {
-            Self::Holds => Self::Fails,
-            Self::Fails => Self::Holds,
-        }
-    }
-}
-
 fn one_or(mut terms: Vec<Expression>, many: fn(Vec<Expression>) -> Expression) -> Expression {
     if terms.len() == 1 { terms.remove(0) } else { many(terms) }
 }
 
-/// Whether the path to a field goes through a map key, which may be absent.
-#[derive(Debug, Clone, Copy)]
-enum Keyed {
-    Yes,
-    No,
-}
-
-fn resolve(fields: Fields, path: &[String]) -> Result<(Kind, Keyed), String> {
-    let (mut kind, mut keyed) = (Kind::Object(fields), Keyed::No);
+/// The type of a field, and whether its path goes through a map key, which may be absent.
+fn resolve(fields: Fields, path: &[String]) -> Result<(Kind, bool), String> {
+    let (mut kind, mut is_keyed) = (Kind::Object(fields), false);
     for (n, step) in path.iter().enumerate() {
         let refused = || format!("Selector {:?} is not valid", path[..=n].join("."));
         kind = match kind {
@@ -202,13 +180,13 @@ fn resolve(fields: Fields, path: &[String]) -> Result<(Kind, Keyed), String> {
                 }
             }
             Kind::Map(inner) => {
-                keyed = Keyed::Yes;
+                is_keyed = true;
                 *inner
             }
             Kind::Text | Kind::Number | Kind::Flag | Kind::Texts => return Err(refused()),
         };
     }
-    Ok((kind, keyed))
+    Ok((kind, is_keyed))
 }
 
 fn names(fields: Fields) -> String {

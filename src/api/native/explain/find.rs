@@ -2,12 +2,10 @@
 
 use std::sync::Arc;
 
-use http::StatusCode;
-
 use crate::{
     api::{
         auth::{Caller, Level, Resource},
-        error::ApiError,
+        error::{ApiError, ApiResult},
         view::DaemonView,
     },
     model::{CheckKey, ServiceName, spelling},
@@ -26,7 +24,7 @@ pub(in crate::api::native) fn checks(
     view: &DaemonView,
     caller: &Caller,
     id: &str,
-) -> Result<Vec<Arc<Check>>, ApiError> {
+) -> ApiResult<Vec<Arc<Check>>> {
     let registry = &view.check_table;
     let found = match by_key(registry, id).or_else(|| by_consul_id(registry, id)) {
         Some(check) => vec![check],
@@ -43,7 +41,7 @@ pub(in crate::api::native) fn to_probe(
     view: &DaemonView,
     caller: &Caller,
     id: &str,
-) -> Result<Vec<Arc<Check>>, ApiError> {
+) -> ApiResult<Vec<Arc<Check>>> {
     let found = checks(view, caller, id)?;
     for check in &found {
         caller.require(Level::Write, Resource::Probes, check.service.as_str())?;
@@ -89,7 +87,7 @@ fn unknown(view: &DaemonView, caller: &Caller, id: &str) -> ApiError {
         ids => format!("; {what} {ids}"),
     };
     let text = format!("no check or instance has the id {id:?}{hint}");
-    ApiError::new(StatusCode::NOT_FOUND, text)
+    ApiError::not_found(text)
 }
 
 /// Similar ids, the most likely first.

@@ -2,7 +2,7 @@
 
 use super::{Explanation, Holding, Observed, Published, Thresholds};
 use crate::{
-    api::{auth::Caller, error::ApiError, view::DaemonView},
+    api::{auth::Caller, error::ApiResult, view::DaemonView},
     cluster::shared::Ownership,
     judge::quorum::Vote,
     monitor::{
@@ -46,7 +46,7 @@ pub(super) fn elsewhere(
     view: &DaemonView,
     caller: &Caller,
     id: &str,
-) -> Result<Option<Vec<Explanation>>, ApiError> {
+) -> ApiResult<Option<Vec<Explanation>>> {
     let splits = id.match_indices(':').map(|(at, _)| (&id[..at], Some(&id[at + 1..])));
     let found = [(id, None)].into_iter().chain(splits).find_map(|(instance, wanted)| {
         let mut found = view.shared.as_ref()?.registration(instance)?;
