@@ -53,10 +53,10 @@ use self::{audit::Audit, identities::Identities};
 
 /// Who may use the API. Clones share their state, and follow reloads. By default, everybody may.
 #[derive(Debug, Clone, Default)]
-pub struct Access(Arc<Shared>);
+pub struct Access(Arc<AccessState>);
 
 #[derive(Debug, Default)]
-struct Shared {
+struct AccessState {
     /// `None` if access control is off.
     identities: Option<ArcSwap<Identities>>,
     hosts: ArcSwap<Vec<AllowedHost>>,
@@ -66,7 +66,7 @@ struct Shared {
 impl Access {
     /// Enforces a policy, if there is one, and lets browsers use these further host names.
     pub(crate) fn new(policy: Option<&Policy>, hosts: &[AllowedHost]) -> Self {
-        Self(Arc::new(Shared {
+        Self(Arc::new(AccessState {
             identities: policy.map(|policy| ArcSwap::from_pointee(Identities::new(policy, None))),
             hosts: ArcSwap::from_pointee(hosts.to_vec()),
             audit: Audit::default(),

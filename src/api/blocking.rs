@@ -10,7 +10,7 @@ use bytes::Bytes;
 use http::{HeaderValue, StatusCode};
 
 use super::{
-    clients::{Clients, Held},
+    clients::{Clients, Slot},
     error::{ApiError, ApiResult},
     gzip::{Packed, is_worth_it},
     limits::Limits,
@@ -19,7 +19,7 @@ use crate::{model::limits::Exceeded, runtime::metrics, store::Index};
 
 /// Maximum size of all cached responses, in bytes. When it is exceeded, all are dropped. A single one
 /// that is larger is not cached: it would keep its memory from others for as long as nobody asks.
-const KEPT_BYTES: usize = 32 * 1024 * 1024;
+const MAX_CACHED_BYTES: usize = 32 * 1024 * 1024;
 
 /// An encoded response.
 #[derive(Debug, Clone)]
@@ -67,43 +67,43 @@ impl Answer {
 
 /// Cached responses, by their cache keys.
 #[derive(Debug, Default)]
-pub(super) struct ResponseCache(Mutex<Shelf>);
+pub(super) struct ResponseCache(Mutex<CachedAnswers>);
 
 #[derive(Debug, Default)]
-struct Shelf {
+struct CachedAnswers {
     answers: HashMap<String, (Index, Answer), foldhash::fast::RandomState>,
     bytes: usize,
 }
 
 impl ResponseCache {
-    pub(super) fn get(&self, point: &str, index: Index) -> Option<Answer> {
-        let kept = self.lock();
-        let (at, answer) = kept.answers.get(point)?;
+    pub(super) fn get(&self, key: &str, index: Index) -> Option<Answer> {
+        let entries = self.lock();
+        let (at, answer) = entries.answers.get(key)?;
         (*at == index).then(|| answer.clone())
     }
 
-    pub(super) fn put(&self, point: &str, index: Index, answer: &Answer) {
+    pub(super) fn put(&self, key: &str, index: Index, answer: &Answer) {
         // The compressed form has at most half the size.
-        let size = |answer: &Answer| answer.body.len() * 3 / 2 + point.len();
-        if size(answer) > KEPT_BYTES {
+        let size = |answer: &Answer| answer.body.len() * 3 / 2 + key.len();
+        if size(answer) > MAX_CACHED_BYTES {
             return;
         }
-        let mut kept = self.lock();
-        kept.bytes += size(answer);
-        if kept.bytes > KEPT_BYTES {
-            *kept = Shelf { bytes: size(answer), ..Shelf::default() };
+        let mut entries = self.lock();
+        entries.bytes += size(answer);
+        if entries.bytes > MAX_CACHED_BYTES {
+            *entries = CachedAnswers { bytes: size(answer), ..CachedAnswers::default() };
         }
         let answer = Answer { packed: Some(Packed::default()), ..answer.clone() };
-        if let Some((_, old)) = kept.answers.insert(point.to_owned(), (index, answer)) {
-            kept.bytes = kept.bytes.saturating_sub(size(&old));
+        if let Some((_, old)) = entries.answers.insert(key.to_owned(), (index, answer)) {
+            entries.bytes = entries.bytes.saturating_sub(size(&old));
         }
     }
 
     pub(super) fn clear(&self) {
-        *self.lock() = Shelf::default();
+        *self.lock() = CachedAnswers::default();
     }
 
-    fn lock(&self) -> MutexGuard<'_, Shelf> {
+    fn lock(&self) -> MutexGuard<'_, CachedAnswers> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -121,7 +121,7 @@ pub(super) struct Waiters {
 #[derive(Debug)]
 pub(super) struct WaiterPermit<'a> {
     waiters: &'a Waiters,
-    _held: Held,
+    _slot: Slot,
 }
 
 impl Waiters {
@@ -133,7 +133,7 @@ impl Waiters {
 
     /// Takes a slot for a request that is about to block.
     pub(super) fn enter(&self, client: IpAddr) -> ApiResult<WaiterPermit<'_>> {
-        let held = self.clients.give(client, |all, own| {
+        let slot = self.clients.give(client, |all, own| {
             let (limit, whose, most) = if all >= self.most {
                 ("all", "all clients", self.most)
             } else if own >= self.most_per_client {
@@ -147,7 +147,7 @@ impl Waiters {
             Err(ApiError::new(StatusCode::TOO_MANY_REQUESTS, text).closing())
         })?;
         self.metrics.blocking_queries.inc();
-        Ok(WaiterPermit { waiters: self, _held: held })
+        Ok(WaiterPermit { waiters: self, _slot: slot })
     }
 }
 
@@ -163,10 +163,10 @@ mod tests {
 
     #[test]
     fn a_response_larger_than_the_cache_is_not_cached() {
-        let kept = ResponseCache::default();
-        for (name, size) in [("small", 1 << 20), ("huge", KEPT_BYTES)] {
-            kept.put(name, 1, &Answer::raw(vec![0; size].into()));
+        let entries = ResponseCache::default();
+        for (name, size) in [("small", 1 << 20), ("huge", MAX_CACHED_BYTES)] {
+            entries.put(name, 1, &Answer::raw(vec![0; size].into()));
         }
-        assert!(kept.get("small", 1).is_some() && kept.get("huge", 1).is_none());
+        assert!(entries.get("small", 1).is_some() && entries.get("huge", 1).is_none());
     }
 }

@@ -19,7 +19,7 @@ struct Counts<K> {
 
 /// One of them, held until dropped.
 #[derive(Debug)]
-pub(super) struct Held<K: Eq + Hash = IpAddr> {
+pub(super) struct Slot<K: Eq + Hash = IpAddr> {
     clients: Clients<K>,
     client: K,
 }
@@ -37,12 +37,12 @@ impl<K: Clone + Eq + Hash> Clients<K> {
         &self,
         client: K,
         validate: impl FnOnce(u32, u32) -> Result<(), E>,
-    ) -> Result<Held<K>, E> {
+    ) -> Result<Slot<K>, E> {
         let mut counts = self.lock();
         validate(counts.all, counts.each.get(&client).copied().unwrap_or_default())?;
         *counts.each.entry(client.clone()).or_default() += 1;
         counts.all += 1;
-        Ok(Held { clients: self.clone(), client })
+        Ok(Slot { clients: self.clone(), client })
     }
 }
 
@@ -52,7 +52,7 @@ impl<K> Clients<K> {
     }
 }
 
-impl<K: Eq + Hash> Drop for Held<K> {
+impl<K: Eq + Hash> Drop for Slot<K> {
     fn drop(&mut self) {
         let mut counts = self.clients.lock();
         counts.all -= 1;

@@ -107,11 +107,11 @@ impl Health for Answers {
             calls: Arc::clone(&self.calls),
             _place: place,
         };
-        let told = stream::unfold(watcher, async |mut watcher| {
+        let messages = stream::unfold(watcher, async |mut watcher| {
             let status = watcher.next().await;
             Some((Ok(message(status)), watcher))
         });
-        Ok(Response::new(self.calls.until_ended(caller, told)))
+        Ok(Response::new(self.calls.until_ended(caller, messages)))
     }
 }
 

@@ -89,12 +89,12 @@ impl Answer {
 /// Remembered responses, and requests in progress.
 #[derive(Debug, Default)]
 pub(super) struct Answers {
-    kept: Mutex<Kept>,
+    cache: Mutex<ReplayCache>,
     hasher: RandomState,
 }
 
 #[derive(Debug, Default)]
-struct Kept {
+struct ReplayCache {
     entries: HashMap<Name, Entry>,
     /// Answered requests, oldest first.
     order: VecDeque<(Instant, Name)>,
@@ -141,12 +141,12 @@ struct Running {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        let mut kept = self.answers.lock();
+        let mut cache = self.answers.lock();
         // Another request may have taken over the name.
-        if kept.entries.get(&self.name).is_some_and(|entry| entry.request == self.request) {
+        if cache.entries.get(&self.name).is_some_and(|entry| entry.request == self.request) {
             match self.answer.take() {
-                Some(answer) => kept.keep(&self.name, answer),
-                None => kept.forget(&self.name),
+                Some(answer) => cache.insert(&self.name, answer),
+                None => cache.forget(&self.name),
             }
         }
     }
@@ -156,6 +156,7 @@ impl Running {
     /// Records the response, if it may be replayed.
     async fn answered(mut self, response: Response) -> Response {
         let (status, size) = (response.status(), response.body().size_hint().exact());
+        // A repetition may succeed where these have failed, so they are not replayed.
         let is_final = !status.is_server_error() && status != StatusCode::TOO_MANY_REQUESTS;
         // The permission may be granted before the next attempt.
         let is_denied = response.extensions().get::<Denied>().is_some();
@@ -174,11 +175,11 @@ impl Running {
 
 impl Answers {
     fn begin(self: &Arc<Self>, name: &Name, request: u64) -> Begun {
-        let mut kept = self.lock();
-        kept.forget_before(Instant::now());
-        match kept.entries.get(name) {
+        let mut cache = self.lock();
+        cache.forget_before(Instant::now());
+        match cache.entries.get(name) {
             Some(entry) if entry.request != request && name.is_key => return Begun::Taken,
-            Some(entry) if entry.request != request => kept.forget(name),
+            Some(entry) if entry.request != request => cache.forget(name),
             Some(Entry { state: Stage::Done(answer), .. }) => {
                 return Begun::Again(Arc::clone(answer));
             }
@@ -186,18 +187,18 @@ impl Answers {
             None => {}
         }
         let (ended, end) = watch::channel(());
-        kept.entries.insert(name.clone(), Entry { request, state: Stage::Running(end) });
+        cache.entries.insert(name.clone(), Entry { request, state: Stage::Running(end) });
         let (answers, name) = (Arc::clone(self), name.clone());
         Begun::First(Running { answers, name, request, answer: None, _ended: ended })
     }
 
-    fn lock(&self) -> MutexGuard<'_, Kept> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, ReplayCache> {
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Kept {
-    fn keep(&mut self, name: &Name, answer: Arc<Answer>) {
+impl ReplayCache {
+    fn insert(&mut self, name: &Name, answer: Arc<Answer>) {
         let Some(entry) = self.entries.get_mut(name) else { return };
         self.bytes += answer.body.len();
         entry.state = Stage::Done(answer);
@@ -243,6 +244,7 @@ pub(super) fn idempotent<'a>(
             once(answers, name, request, route).unwrap_or_else(ApiError::into_response).boxed()
         }
         Ok(Some(name)) => {
+            // The id now stands for this write, so the same registration must run again.
             answers.lock().forget(&name);
             tasks::finish(write(route, request)).boxed()
         }
@@ -303,6 +305,7 @@ async fn once(answers: &Arc<Answers>, name: Name, request: Request, route: Route
             }
         }
     };
+    // The body was read for the hash.
     let request = Request::from_parts(head, Body::from(body));
     Ok(tasks::finish(async move { running.answered(write(route, request).await).await }).await)
 }
@@ -331,8 +334,8 @@ mod tests {
         assert!(matches!(answers.begin(&name("1"), 0), Begun::Again(_)));
         assert!(matches!(answers.begin(&name("running"), 0), Begun::Wait(_)));
         assert!(matches!(answers.begin(&name("0"), 0), Begun::First(_)));
-        let kept = answers.lock();
-        assert_eq!((kept.order.len(), kept.bytes), (MAX_ANSWERS, MAX_ANSWERS));
+        let cache = answers.lock();
+        assert_eq!((cache.order.len(), cache.bytes), (MAX_ANSWERS, MAX_ANSWERS));
     }
 
     #[tokio::test(start_paused = true)]

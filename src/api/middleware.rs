@@ -123,6 +123,7 @@ async fn guard(app: Arc<App>, mut request: Request, route: Route) -> Response {
             (api_error.into_response(), false)
         }
     };
+    // A client that is still sending would see a broken connection instead of the 413.
     if let Some(rest) = rest
         && response.status() == StatusCode::PAYLOAD_TOO_LARGE
     {

@@ -19,7 +19,7 @@ use prometheus::IntCounter;
 use self::rate::Rate;
 use super::{
     auth::Caller,
-    clients::{Clients, Held},
+    clients::{Clients, Slot},
     error::ApiError,
     limits::{Limits, nonzero},
     peer::Peer,
@@ -90,7 +90,7 @@ struct Allowance {
 /// The place of a running request, held until dropped.
 #[derive(Debug, Default)]
 pub(super) struct Permit {
-    _held: Option<Held<Client>>,
+    _slot: Option<Slot<Client>>,
 }
 
 /// A request beyond a limit.
@@ -132,6 +132,7 @@ impl Limiter {
         let kind = Kind::of(handler, request.method());
         let allowance = self.allowance(&client, kind);
         let can_block = handler.starts_with("/v1/") && !handler.starts_with("/v1/rollcall/");
+        // Blocking queries count towards `max_waiters`, not towards the running requests.
         if kind == Kind::Read && can_block && request.uri().query().is_some_and(kind::is_blocking) {
             return allowance.take(&client).map(|()| Permit::default());
         }
@@ -177,7 +178,7 @@ const fn default_concurrency(kind: Kind) -> Option<NonZeroU32> {
 impl Allowance {
     /// Concurrency comes first, so that a request refused for it takes nothing from the rate.
     fn enter(&self, client: &Client) -> Result<Permit, Overloaded> {
-        let held = self.concurrent.map(|most| {
+        let slot = self.concurrent.map(|most| {
             self.running.give(client.clone(), |_, own| {
                 if own < most.get() {
                     return Ok(());
@@ -186,7 +187,7 @@ impl Allowance {
                 Err(Overloaded { retry_after: BUSY_RETRY })
             })
         });
-        let permit = Permit { _held: held.transpose()? };
+        let permit = Permit { _slot: slot.transpose()? };
         self.take(client).map(|()| permit)
     }
 

@@ -39,7 +39,7 @@ use tower::{Service, ServiceExt as _};
 use tracing::{debug, error, warn};
 
 use super::{
-    clients::{Clients, Held},
+    clients::{Clients, Slot},
     error::{ApiError, ApiResult},
     grpc,
     limits::Limits,
@@ -231,6 +231,7 @@ where
             drop(permit);
         });
     }
+    // New clients are refused at once, instead of waiting in a queue that nobody reads.
     drop(listener);
     while let Some(ended) = connections.join_next().await {
         report(ended);
@@ -247,7 +248,7 @@ struct ConnectionLimit {
 }
 
 /// The place of one connection.
-type ConnectionPermit = (OwnedSemaphorePermit, Held);
+type ConnectionPermit = (OwnedSemaphorePermit, Slot);
 
 impl ConnectionLimit {
     fn new(limits: &Limits, metrics: &Metrics, refusal: &'static [u8]) -> Self {
@@ -261,15 +262,15 @@ impl ConnectionLimit {
 
     /// Whether another connection of this client leaves enough room for others. If not, the client
     /// is told, unless it does not listen.
-    fn admit(&self, client: IpAddr, stream: &TcpStream) -> Option<Held> {
+    fn admit(&self, client: IpAddr, stream: &TcpStream) -> Option<Slot> {
         let free = self.free.available_permits();
         let fits = |_, own| if own as usize <= free { Ok(()) } else { Err(()) };
-        let held = self.clients.give(client, fits).ok();
-        if held.is_none() {
+        let slot = self.clients.give(client, fits).ok();
+        if slot.is_none() {
             self.refused.inc();
             drop(SockRef::from(stream).send(self.refusal));
         }
-        held
+        slot
     }
 }
 
@@ -282,12 +283,12 @@ async fn accept(
     match listener.accept().await {
         Ok((stream, address)) => {
             let client = address.ip().to_canonical();
-            let held = room.admit(client, &stream)?;
+            let slot = room.admit(client, &stream)?;
             if let Err(error) = prepare(&stream) {
                 debug!(%error, "Cannot set connection options");
                 return None;
             }
-            Some((stream, Peer(client), (free, held)))
+            Some((stream, Peer(client), (free, slot)))
         }
         Err(error) if is_one_connections(&error) => None,
         Err(error) => {

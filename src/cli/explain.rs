@@ -72,11 +72,11 @@ fn show(explained: &Explanation, now: Timestamp, colour: bool) -> String {
     let mut text = format!("{}\n\n", verdict(explained, now, colour));
     let holding =
         explained.holding.iter().filter(|h| !["owner", "quorum", "vote"].contains(&&*h.source));
-    let is_here = said_by(explained, "owner").next().is_none();
+    let is_here = holds_of(explained, "owner").next().is_none();
     let stats = [
         ("probe", vec![asked(explained)]),
         ("published", vec![published(explained, now)]),
-        ("votes", said_by(explained, "vote").map(str::to_owned).collect()),
+        ("votes", holds_of(explained, "vote").map(str::to_owned).collect()),
         ("held by", holding.map(|h| format!("{}: {}", h.source, h.text)).collect()),
         ("next", is_here.then(|| next(explained)).into_iter().collect()),
         ("certificate", certificate(explained, now)),
@@ -104,12 +104,13 @@ fn verdict(explained: &Explanation, now: Timestamp, colour: bool) -> String {
 }
 
 /// What one source of holds says.
-fn said_by<'a>(explained: &'a Explanation, source: &'a str) -> impl Iterator<Item = &'a str> {
+fn holds_of<'a>(explained: &'a Explanation, source: &'a str) -> impl Iterator<Item = &'a str> {
     explained.holding.iter().filter(move |h| h.source == source).map(|h| h.text.as_str())
 }
 
 fn because(explained: &Explanation) -> String {
-    let shared: Vec<_> = said_by(explained, "quorum").chain(said_by(explained, "owner")).collect();
+    let shared: Vec<_> =
+        holds_of(explained, "quorum").chain(holds_of(explained, "owner")).collect();
     if !shared.is_empty() {
         return shared.join("; ");
     }
@@ -181,7 +182,7 @@ fn in_a_row(n: u32, what: &str) -> String {
 fn last(explained: &Explanation) -> String {
     let observed = &explained.observed;
     let Some(reason) = &observed.reason else { return String::new() };
-    let detail = observed.detail.as_deref().map(|detail| said(detail, &explained.target));
+    let detail = observed.detail.as_deref().map(|detail| message(detail, &explained.target));
     let attempt = explained.attempts.last().filter(|last| last.reason.as_ref() == Some(reason));
     let peer = attempt.and_then(|last| last.probe.peer.as_deref());
     let by = peer.map(|peer| format!(" ({peer})")).unwrap_or_default();
@@ -189,7 +190,7 @@ fn last(explained: &Explanation) -> String {
 }
 
 /// A detail on one line, without the target, which is shown elsewhere.
-fn said(detail: &str, target: &str) -> String {
+fn message(detail: &str, target: &str) -> String {
     let what = detail.split_once(&format!("{target}: ")).map_or(detail, |(_, what)| what);
     what.replace('\n', " ")
 }
@@ -227,9 +228,11 @@ fn asked(explained: &Explanation) -> String {
 
 fn published(explained: &Explanation, now: Timestamp) -> String {
     match &explained.published {
-        Some(told) if told.judged => format!("{} since {}", told.status, moment(&told.since, now)),
-        Some(told) => {
-            format!("{} (initial status) since {}", told.status, moment(&told.since, now))
+        Some(published) if published.judged => {
+            format!("{} since {}", published.status, moment(&published.since, now))
+        }
+        Some(published) => {
+            format!("{} (initial status) since {}", published.status, moment(&published.since, now))
         }
         None => "nothing".to_owned(),
     }

@@ -144,11 +144,11 @@ fn current(check: &Check) -> &str {
 
 /// The status, with markers such as `stale` and `flapping`.
 fn marked(check: &Check) -> String {
-    let told = check.published.as_ref().map(|status| format!("published {status}"));
+    let published = check.published.as_ref().map(|status| format!("published {status}"));
     let marks: Vec<String> = [
         check.stale.then(|| "stale".to_owned()),
         check.flapping.then(|| "flapping".to_owned()),
-        told,
+        published,
     ]
     .into_iter()
     .flatten()
@@ -228,7 +228,7 @@ mod tests {
             ..check("http", "critical")
         };
         let old = Check { stale: true, ..check("old", "passing") };
-        let told = Check {
+        let published = Check {
             published: Some("passing".to_owned()),
             flapping: true,
             ..check("told", "critical")
@@ -242,7 +242,7 @@ mod tests {
             instances,
         };
         vec![
-            service("redis", vec![instance("redis-1", "critical", vec![refused, told])]),
+            service("redis", vec![instance("redis-1", "critical", vec![refused, published])]),
             service(
                 "web",
                 vec![

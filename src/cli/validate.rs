@@ -92,10 +92,10 @@ fn lacking(config: &Settings, obstacle: impl Fn(&Definition) -> Option<String>) 
     let rows = rows(config);
     let (row, obstacle) = rows.iter().find_map(|row| Some((row, obstacle(row.definition)?)))?;
     let (check, service) = (&row.definition.id, row.service);
-    let told = format!("the check `{check}` of `{service}` cannot run on this host: {obstacle}");
+    let message = format!("the check `{check}` of `{service}` cannot run on this host: {obstacle}");
     let help =
         "this applies to the user running this command; the daemon may have other privileges";
-    Some(Problem::warning(told).help(help))
+    Some(Problem::warning(message).help(help))
 }
 
 /// A check of a service, with the number of instances it applies to.
@@ -360,9 +360,9 @@ mod tests {
         let Accepted { config, .. } =
             Inputs { path: Some(file), ..Inputs::default() }.load().unwrap();
         let refused = |_: &Definition| Some("no right".to_owned());
-        let told = Report::new(lacking(&config, refused).into_iter().collect()).to_string();
-        assert!(told.contains("`a` of `web` cannot run on this host: no right"), "{told}");
-        assert!(!told.contains("`b`"), "{told}");
+        let message = Report::new(lacking(&config, refused).into_iter().collect()).to_string();
+        assert!(message.contains("`a` of `web` cannot run on this host: no right"), "{message}");
+        assert!(!message.contains("`b`"), "{message}");
         assert_eq!(lacking(&config, |_| None), None);
     }
 }

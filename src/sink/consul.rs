@@ -149,7 +149,7 @@ impl Writer {
                 break;
             }
             if !self.commit(&fence, batch, attempts).await? {
-                lock.doubt();
+                lock.invalidate();
                 break;
             }
         }
@@ -169,6 +169,7 @@ impl Writer {
             let began = Instant::now();
             let refusals = transact(&self.api, operations).await?;
             self.metrics.latency.observe(began.elapsed().as_secs_f64());
+            // The first operation is the fence.
             if refusals.iter().any(|refusal| refusal.op_index == 0) {
                 return Ok(false);
             }
@@ -177,6 +178,7 @@ impl Writer {
                 let own = next..next + write.operations.len();
                 next = own.end;
                 let refusal = refusals.iter().find(|refusal| own.contains(&refusal.op_index));
+                // One refusal undoes the whole transaction, so the other writes are sent again.
                 if refusal.is_none() && !refusals.is_empty() {
                     return true;
                 }

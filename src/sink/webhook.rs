@@ -162,9 +162,9 @@ impl Poster {
             return;
         }
         let subject = Subject::new(service, key);
-        let told = self.delivery.outbox().latest(&subject).cloned();
+        let posted = self.delivery.outbox().latest(&subject).cloned();
         // What has been announced is followed to its end, also if the filter has changed.
-        if told.is_none()
+        if posted.is_none()
             && (!self.wants(service) || (*from, *to) == (Status::Unknown, Status::Passing))
         {
             return;
@@ -177,10 +177,10 @@ impl Poster {
             None => self.observed.cluster.is_some() && key.instance.as_str().contains('/'),
         };
         // Other daemons may have posted about a shared check since this one did.
-        if is_shared || told.as_ref().is_none_or(|told| told.to != to.as_str()) {
+        if is_shared || posted.as_ref().is_none_or(|posted| posted.to != to.as_str()) {
             let mut body = (self.encode)(&event);
-            if let Some(told) = told.filter(|told| !is_shared && told.to != from.as_str()) {
-                body["from"] = told.to.as_str().into();
+            if let Some(posted) = posted.filter(|posted| !is_shared && posted.to != from.as_str()) {
+                body["from"] = posted.to.as_str().into();
             }
             self.delivery.outbox().skip_to(event.sequence.saturating_sub(1));
             self.post(subject, body, is_shared);
@@ -210,14 +210,15 @@ impl Poster {
         let mut catalog = Catalog::new();
         for subject in subjects {
             let Some((service, key)) = subject.parse() else { continue };
-            let told = self.delivery.outbox().latest(&subject).cloned();
-            let may_be_shared = told.as_ref().is_none_or(|told| told.is_shared);
+            let posted = self.delivery.outbox().latest(&subject).cloned();
+            let may_be_shared = posted.as_ref().is_none_or(|posted| posted.is_shared);
             let found = self.find((&service, &key), may_be_shared, snapshot, &mut catalog);
-            let Some(to) = self.difference(&subject, told.as_deref(), &found, review) else {
+            let Some(to) = self.difference(&subject, posted.as_deref(), &found, review) else {
                 continue;
             };
             if before.get(&subject) == Some(&to) {
-                let from = told.as_ref().map_or(Status::Passing.as_str(), |told| told.to.as_str());
+                let from =
+                    posted.as_ref().map_or(Status::Passing.as_str(), |posted| posted.to.as_str());
                 let mut body = self.describe(service, key, &found);
                 (body["from"], body["to"]) = (from.into(), to.into());
                 let is_shared = match &found {
@@ -269,7 +270,7 @@ impl Poster {
     fn difference(
         &self,
         subject: &Subject,
-        told: Option<&Change>,
+        posted: Option<&Change>,
         found: &Found,
         review: &mut Review,
     ) -> Option<&'static str> {
@@ -280,7 +281,7 @@ impl Poster {
             }
             Found::Gone => {
                 review.late.remove(subject);
-                return told.map(|_| REMOVED);
+                return posted.map(|_| REMOVED);
             }
             Found::Here(_, Condition { evidence: Evidence::Overdue, .. }) => {
                 (Status::Unknown, true)
@@ -288,7 +289,7 @@ impl Poster {
             Found::Here(_, condition) => (condition.status, true),
             Found::Elsewhere(status) => (*status, false),
         };
-        let known = told.map_or(Status::Passing.as_str(), |told| told.to.as_str());
+        let known = posted.map_or(Status::Passing.as_str(), |posted| posted.to.as_str());
         let (is_same, is_waiting) =
             (known == status.as_str(), self.delivery.outbox().is_waiting(subject));
         if !is_here && is_waiting {

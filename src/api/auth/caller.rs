@@ -163,8 +163,9 @@ impl Caller {
         if self.reads(resource, name) {
             return Err(self.lacks(level, &what));
         }
-        let told = self.lacks(level, &format!("{} for this request", resource.key())).to_string();
-        Err(Denied(Arc::new(Reason { told, logged: self.lacks(level, &what).to_string() })))
+        let message =
+            self.lacks(level, &format!("{} for this request", resource.key())).to_string();
+        Err(Denied(Arc::new(Reason { message, logged: self.lacks(level, &what).to_string() })))
     }
 
     /// Requires a permission on all names with this prefix.
@@ -212,13 +213,13 @@ pub(in crate::api) struct Denied(Arc<Reason>);
 
 #[derive(Debug)]
 struct Reason {
-    told: String,
+    message: String,
     logged: String,
 }
 
 impl Denied {
-    fn new(told: String) -> Self {
-        Self(Arc::new(Reason { logged: told.clone(), told }))
+    fn new(message: String) -> Self {
+        Self(Arc::new(Reason { logged: message.clone(), message }))
     }
 
     pub(super) fn because(reason: &str) -> Self {
@@ -237,7 +238,7 @@ impl Denied {
 
 impl fmt::Display for Denied {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0.told)
+        f.write_str(&self.0.message)
     }
 }
 

@@ -41,7 +41,7 @@ pub(in crate::api) struct Gate {
 }
 
 /// What has to be known of a request to refuse it, once its handler has taken it.
-struct Asked {
+struct RequestSummary {
     caller: Caller,
     client: Option<IpAddr>,
     method: Method,
@@ -86,7 +86,7 @@ impl Gate {
     }
 
     /// The request and its rule, unless there is nothing to check.
-    fn guarded(&self, request: &Request) -> Option<(Asked, Rule)> {
+    fn guarded(&self, request: &Request) -> Option<(RequestSummary, Rule)> {
         let extensions = request.extensions();
         let (caller, is_browser) = (Caller::of(extensions), is_browser(request.headers()));
         if !caller.is_checked() && !is_browser {
@@ -97,10 +97,10 @@ impl Gate {
         let rule = self.rules.of(route.as_str(), method).filter(|rule| *rule != PUBLIC)?;
         let client = extensions.get::<Peer>().map(|peer| peer.0);
         let (method, route) = (method.clone(), route.clone());
-        Some((Asked { caller, client, method, route, is_browser }, rule))
+        Some((RequestSummary { caller, client, method, route, is_browser }, rule))
     }
 
-    fn admit(&self, asked: &Asked, rule: Rule, request: &Request) -> Result<(), Refusal> {
+    fn admit(&self, asked: &RequestSummary, rule: Rule, request: &Request) -> Result<(), Refusal> {
         if asked.is_browser {
             let allowed = self.access.0.hosts.load();
             let is_read = asked.method.is_safe() && rule.level == Level::Read;
@@ -111,7 +111,12 @@ impl Gate {
     }
 
     /// Refuses a request whose body has not been read.
-    async fn turn_away(&self, asked: Asked, request: Request, refusal: Refusal) -> Response {
+    async fn turn_away(
+        &self,
+        asked: RequestSummary,
+        request: Request,
+        refusal: Refusal,
+    ) -> Response {
         let has_body = !request.body().is_end_stream();
         // Who has asked first whether to send the body has not sent it.
         if !request.headers().contains_key(header::EXPECT) {
@@ -126,7 +131,7 @@ impl Gate {
 
     /// Waits for the handler, until the caller is revoked. A write is not cut off: it fails by itself
     /// if it has not happened by then.
-    async fn attend(&self, asked: Asked, work: BoxFuture<'_, Response>) -> Response {
+    async fn attend(&self, asked: RequestSummary, work: BoxFuture<'_, Response>) -> Response {
         let mut response = tokio::select! {
             biased;
             response = work => response,
@@ -143,13 +148,14 @@ impl Gate {
         if let Some(policy) = response.headers_mut().get_mut(&DEFAULT_POLICY) {
             *policy = HeaderValue::from_static("deny");
         }
+        // Only a stream can outlast the permissions that it began with.
         if response.body().size_hint().exact().is_some() {
             return response;
         }
         response.map(|body| until_revoked(body, asked.caller))
     }
 
-    async fn refuse(&self, asked: &Asked, refusal: Refusal) -> Response {
+    async fn refuse(&self, asked: &RequestSummary, refusal: Refusal) -> Response {
         let (Refusal::Site(denied) | Refusal::Caller(denied)) = &refusal;
         // Not the path, which may hold anything, even a token.
         let request = format!("{} {}", asked.method, asked.route.as_str());
@@ -158,6 +164,7 @@ impl Gate {
         }
         let mut response = ApiError::from(denied.clone()).into_response();
         let is_nameless = matches!(refusal, Refusal::Caller(_)) && asked.caller.name().is_none();
+        // A browser asks its user for credentials only after a 401 with a challenge.
         if asked.is_browser && is_nameless {
             *response.status_mut() = StatusCode::UNAUTHORIZED;
             response.headers_mut().insert(header::WWW_AUTHENTICATE, CHALLENGE);

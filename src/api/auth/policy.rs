@@ -79,6 +79,7 @@ impl Policy {
 fn digest(token: &Token) -> Result<Digest, String> {
     match (&token.token_file, token.sha256) {
         (Some(path), None) => Digest::of_file(path),
+        // An empty token counts as none, so this entry could never match.
         (None, Some(digest)) if digest == Digest::of(b"") => {
             Err("this is the hash of an empty token".to_owned())
         }

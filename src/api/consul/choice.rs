@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::{
     codec::filter_of,
     filter::{Filter, field::Fields},
-    shape::{Entry, Placed, Told},
+    shape::{Entry, OwnedCheck, Placed},
 };
 use crate::{
     api::{
@@ -134,20 +134,21 @@ impl Choice {
         &self,
         tables: &Tables,
         checks: impl Iterator<Item = CheckRef<'a>>,
-    ) -> Vec<Told> {
-        let mut told = Vec::new();
+    ) -> Vec<OwnedCheck> {
+        let mut selected = Vec::new();
         let mut last: Option<(&str, bool)> = None;
         for check in checks {
+            // Consecutive checks are mostly on one node, which is then looked up once.
             let is_asked_for = match last {
                 Some((node, is_asked_for)) if *node == *check.node => is_asked_for,
                 _ => tables.node(&check.node).is_some_and(|node| self.has_node(node)),
             };
             last = Some((&check.packed.node, is_asked_for));
             if is_asked_for && self.caller.reads_check(check) {
-                told.push(check.into());
+                selected.push(check.into());
             }
         }
-        told
+        selected
     }
 }
 

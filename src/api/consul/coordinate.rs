@@ -67,7 +67,7 @@ fn reported<'a>(tables: &'a Tables, own: &str) -> Option<&'a Arc<Coordinate>> {
 }
 
 /// Our own node's default coordinate, unless one has been reported.
-fn unsaid(tables: &Tables, own: &ArcStr) -> Option<Arc<Coordinate>> {
+fn unreported(tables: &Tables, own: &ArcStr) -> Option<Arc<Coordinate>> {
     let is_unreported = tables.node(own).is_some() && reported(tables, own).is_none();
     is_unreported.then(|| origin(own))
 }
@@ -75,17 +75,17 @@ fn unsaid(tables: &Tables, own: &ArcStr) -> Option<Arc<Coordinate>> {
 /// All coordinates in the order of nodes, including our own node's.
 fn all(tables: &Tables, own: &ArcStr) -> Vec<Arc<Coordinate>> {
     let mut all: Vec<_> = tables.coordinates().cloned().collect();
-    if let Some(unsaid) = unsaid(tables, own) {
+    if let Some(unreported) = unreported(tables, own) {
         let place = all.partition_point(|existing| folded(&existing.node) < folded(own));
-        all.insert(place, unsaid);
+        all.insert(place, unreported);
     }
     all
 }
 
 /// All coordinates of one node.
 fn of(tables: &Tables, node: &str, own: &ArcStr) -> Vec<Arc<Coordinate>> {
-    let unsaid = unsaid(tables, own).filter(|_| folded(node) == folded(own));
-    unsaid.into_iter().chain(tables.coordinates_of(node).cloned()).collect()
+    let unreported = unreported(tables, own).filter(|_| folded(node) == folded(own));
+    unreported.into_iter().chain(tables.coordinates_of(node).cloned()).collect()
 }
 
 /// Drops the coordinates that the caller may not read, and those of other segments if the request

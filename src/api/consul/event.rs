@@ -110,6 +110,7 @@ pub(super) async fn list(asked: ApiRequest) -> ApiResult {
     let mut changed = app.fired.changed.subscribe();
     let mut place = None;
     loop {
+        // Before the list is read, so that an event in between ends the wait.
         changed.mark_unchanged();
         let mut events = app.fired.list(name);
         events.retain(|event| asked.caller.reads(Resource::Events, &event.name));

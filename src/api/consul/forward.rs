@@ -135,6 +135,7 @@ async fn read(request: Request) -> ApiResult<(Parts, Bytes)> {
 async fn forward(app: &App, name: &str, request: Request) -> ApiResult {
     let (head, body) = read(request).await?;
     let remote = app.view.datacenters.others.get(name);
+    // A request is forwarded only once, so that it cannot loop between data centres.
     let remote = remote.filter(|_| !head.headers.contains_key(FORWARDED));
     let remote = remote.ok_or_else(|| ApiError::internal("No path to datacenter"))?;
     let params = Params::parse(head.uri.query());

@@ -6,7 +6,7 @@ use super::{
     choice::{Choice, in_mesh},
     filter::field,
     read::read,
-    shape::{self, Entry, Told},
+    shape::{self, Entry, OwnedCheck},
 };
 use crate::{
     api::{blocking::Answer, error::ApiResult, request::ApiRequest},
@@ -58,7 +58,7 @@ pub(super) async fn checks(Path(name): Path<String>, asked: ApiRequest) -> ApiRe
         let checks = tables.checked_service(&name).flat_map(Checked::checks);
         (tables.service(&name).next().is_some(), choice.checks(tables, checks))
     };
-    read(&asked, &topics, gather, |found| by_id(&asked, &choice, found)).await
+    read(&asked, &topics, gather, |(exists, rows)| by_id(&asked, &choice, exists, rows)).await
 }
 
 pub(super) async fn node(Path(name): Path<String>, asked: ApiRequest) -> ApiResult {
@@ -67,7 +67,7 @@ pub(super) async fn node(Path(name): Path<String>, asked: ApiRequest) -> ApiResu
     let gather = |tables: &Tables| {
         (tables.node(&name).is_some(), choice.checks(tables, tables.each_check_on(&name)))
     };
-    read(&asked, &topics, gather, |found| by_id(&asked, &choice, found)).await
+    read(&asked, &topics, gather, |(exists, rows)| by_id(&asked, &choice, exists, rows)).await
 }
 
 pub(super) async fn state(Path(state): Path<String>, asked: ApiRequest) -> ApiResult {
@@ -85,17 +85,17 @@ pub(super) async fn state(Path(state): Path<String>, asked: ApiRequest) -> ApiRe
     .await
 }
 
-/// The checks of a service or node, given with whether that exists.
-fn by_id(asked: &ApiRequest, choice: &Choice, (exists, mut rows): (bool, Vec<Told>)) -> Answer {
+/// The checks of a service or node, which may not exist.
+fn by_id(asked: &ApiRequest, choice: &Choice, exists: bool, mut rows: Vec<OwnedCheck>) -> Answer {
     rows.sort_by_cached_key(id);
     list(asked, choice, rows).absent_if(!exists)
 }
 
-fn id(row: &Told) -> String {
+fn id(row: &OwnedCheck) -> String {
     row.view().id().into_owned()
 }
 
-fn list(asked: &ApiRequest, choice: &Choice, mut rows: Vec<Told>) -> Answer {
+fn list(asked: &ApiRequest, choice: &Choice, mut rows: Vec<OwnedCheck>) -> Answer {
     if let Err(exceeded) = shape::limit_repetition(&rows) {
         return Answer::refused(&exceeded);
     }

@@ -133,6 +133,7 @@ async fn keys(asked: &ApiRequest, prefix: &ArcStr) -> ApiResult {
         let mut keys: Vec<ArcStr> = Vec::new();
         for pair in readable(tables, asked, prefix) {
             let cut = up_to(&pair.key, prefix.len(), separator);
+            // Keys are sorted, so equal beginnings are next to each other.
             if keys.last().is_none_or(|last| **last != *cut) {
                 keys.push(cut.into());
             }

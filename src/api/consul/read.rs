@@ -24,14 +24,13 @@ use crate::{
         offload::Shown,
         params::Params,
         request::ApiRequest,
-        state::App,
     },
     model::clock,
     store::{Index, Seen, Tables, Topic},
 };
 
 /// Parameters that do not affect the content of a response.
-const BESIDE_THE_POINT: &[&str] =
+const NOT_IN_CACHE_KEY: &[&str] =
     &["index", "wait", "token", "stale", "consistent", "leader", "cached", "max_stale", "dc"];
 
 impl ApiRequest {
@@ -44,12 +43,13 @@ impl ApiRequest {
     /// so `Cache-Control` is otherwise ignored.
     fn validate(&self) -> ApiResult<()> {
         self.params.validate_read()?;
-        let Some(wishes) = &self.cache_control else { return Ok(()) };
-        let wishes = wishes.to_str().unwrap_or_default().to_ascii_lowercase();
-        let is_wrong = wishes.split(',').any(|wish| match wish.trim().split_once('=') {
-            Some(("max-age" | "stale-if-error", seconds)) => seconds.parse::<u64>().is_err(),
-            Some(_) | None => false,
-        });
+        let Some(directives) = &self.cache_control else { return Ok(()) };
+        let directives = directives.to_str().unwrap_or_default().to_ascii_lowercase();
+        let is_wrong =
+            directives.split(',').any(|directive| match directive.trim().split_once('=') {
+                Some(("max-age" | "stale-if-error", seconds)) => seconds.parse::<u64>().is_err(),
+                Some(_) | None => false,
+            });
         if is_wrong { Err(ApiError::bad("Invalid Cache-Control header.")) } else { Ok(()) }
     }
 
@@ -64,18 +64,18 @@ impl ApiRequest {
     }
 
     /// The cache key: identical for all requests of one caller with the same response at the same index.
-    fn point(&self) -> String {
-        let mut point = self.path.clone();
+    fn cache_key(&self) -> String {
+        let mut cache_key = self.path.clone();
         if let Some(caller) = self.caller.cache_key() {
-            point.extend(["\0#", itoa::Buffer::new().format(caller)]);
+            cache_key.extend(["\0#", itoa::Buffer::new().format(caller)]);
         }
-        for (name, value) in self.params.iter().filter(|(name, _)| !BESIDE_THE_POINT.contains(name))
+        for (name, value) in self.params.iter().filter(|(name, _)| !NOT_IN_CACHE_KEY.contains(name))
         {
             // Prefixed with their lengths, since they may contain any character. Writing to a
             // `String` cannot fail.
-            write!(point, "\0{},{}:{name}{value}", name.len(), value.len()).ok();
+            write!(cache_key, "\0{},{}:{name}{value}", name.len(), value.len()).ok();
         }
-        point
+        cache_key
     }
 }
 
@@ -91,7 +91,7 @@ pub(super) async fn read<T: Shown>(
     let known = asked.params.number("index")?;
     let wait = asked.params.wait(clock::now().millis().unsigned_abs())?;
     let deadline = Instant::now() + wait;
-    let (point, effort) = (asked.point(), asked.effort());
+    let cache_key = asked.cache_key();
     let (app, catalog) = (&*asked.app, asked.app.view.catalog());
     let mut staleness = Staleness::prepare(catalog, &asked.params, known).await?;
     // Whoever watches a lock must learn that this daemon cannot tell any more.
@@ -101,15 +101,17 @@ pub(super) async fn read<T: Shown>(
     let mut was_absent = false;
     loop {
         let ((index, shown), seen, answer) =
-            look(app, (&point, effort, asked.client()), topics, (&gather, &shape)).await?;
+            look(asked, &cache_key, topics, &gather, &shape).await?;
         let newest = seen.index;
         // The response has not changed since its own index, so nothing later needs to be on disk.
         if !catalog.settled(Seen { index: shown.min(newest), ..seen }).await {
             continue;
         }
+        // Only a response from the cache has a slot for its compressed form.
         if answer.packed.is_none() {
-            app.kept.put(&point, index, &answer);
+            app.cache.put(&cache_key, index, &answer);
         }
+        // An index from the future would never be reached, so that client is answered at once.
         let is_news = known == 0 || index > known || known > newest.max(1);
         let stays_absent = was_absent && answer.absent;
         let is_over = Instant::now() >= deadline || app.stop.is_cancelled();
@@ -136,30 +138,32 @@ pub(super) async fn read<T: Shown>(
 
 /// The current response, its index with the one to be shown, and the state of the store it reflects.
 async fn look<T: Shown>(
-    app: &App,
-    (point, effort, client): (&str, usize, IpAddr),
+    asked: &ApiRequest,
+    cache_key: &str,
     topics: &[Topic],
-    (gather, shape): (&impl Fn(&Tables) -> T, &impl Fn(T) -> Answer),
+    gather: &impl Fn(&Tables) -> T,
+    shape: &impl Fn(T) -> Answer,
 ) -> ApiResult<((Index, Index), Seen, Answer)> {
+    let app = &*asked.app;
     let (indexes, seen, gathered) = {
         let tables = app.view.catalog().read();
         let index = tables.index_of(topics);
         let (indexes, seen) = ((index, tables.shown_index_of(topics)), tables.seen());
-        if let Some(answer) = app.kept.get(point, index) {
+        if let Some(answer) = app.cache.get(cache_key, index) {
             return Ok((indexes, seen, answer));
         }
         (indexes, seen, gather(&tables))
     };
     let size = gathered.size();
-    let mut room = pin!(app.offload.room(client, size));
+    let mut room = pin!(app.offload.room(asked.client(), size));
     let room = if let Some(room) = room.as_mut().now_or_never() {
         room?
     } else {
         // Cached responses keep their room, and nothing else may ever free it.
-        app.kept.clear();
+        app.cache.clear();
         room.await?
     };
-    let mut answer = app.offload.run(size.saturating_mul(effort), || shape(gathered)).await;
+    let mut answer = app.offload.run(size.saturating_mul(asked.effort()), || shape(gathered)).await;
     if let Some(room) = room {
         answer.body = room.shrunk_to(answer.body.len()).of(answer.body);
     }

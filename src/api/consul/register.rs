@@ -58,14 +58,14 @@ fn undecodable(error: &DecodeError, status: &str) -> ApiError {
 
 /// Registration options from the query and the headers.
 #[derive(Debug)]
-pub(in crate::api) struct Wishes {
+pub(in crate::api) struct RegisterOptions {
     app: Arc<App>,
     replaces_checks: bool,
     token: u64,
     caller: Caller,
 }
 
-impl FromRequestParts<Arc<App>> for Wishes {
+impl FromRequestParts<Arc<App>> for RegisterOptions {
     type Rejection = Infallible;
 
     async fn from_request_parts(parts: &mut Parts, app: &Arc<App>) -> Result<Self, Infallible> {
@@ -79,8 +79,8 @@ impl FromRequestParts<Arc<App>> for Wishes {
 }
 
 /// `PUT /v1/agent/service/register`.
-pub(super) async fn service(options: Wishes, body: Bytes) -> ApiResult<()> {
-    let Wishes { app, replaces_checks, token, caller } = options;
+pub(super) async fn service(options: RegisterOptions, body: Bytes) -> ApiResult<()> {
+    let RegisterOptions { app, replaces_checks, token, caller } = options;
     let terms = Terms { replaces_checks, respects_owner: false, token };
     let definition = register(&app, &caller, body, terms).await?;
     if replaces_checks && let Some(id) = definition.instance_id() {
@@ -91,8 +91,8 @@ pub(super) async fn service(options: Wishes, body: Bytes) -> ApiResult<()> {
 }
 
 /// `PUT /v1/rollcall/register`: registers an instance unless its id belongs to another owner.
-pub(in crate::api) async fn owned(options: Wishes, body: Bytes) -> ApiResult<()> {
-    let Wishes { app, token, caller, .. } = options;
+pub(in crate::api) async fn owned(options: RegisterOptions, body: Bytes) -> ApiResult<()> {
+    let RegisterOptions { app, token, caller, .. } = options;
     let terms = Terms { replaces_checks: true, respects_owner: true, token };
     register(&app, &caller, body, terms).await.map(drop)
 }
@@ -166,20 +166,20 @@ pub(super) async fn deregister_check(Path(id): Path<String>, asked: ApiRequest) 
 
 /// `PUT /v1/agent/check/pass/:id`.
 pub(super) async fn pass(Path(id): Path<String>, asked: ApiRequest) -> ApiResult<()> {
-    speak(&id, &asked, Health::Passing).await
+    heartbeat(&id, &asked, Health::Passing).await
 }
 
 /// `PUT /v1/agent/check/warn/:id`.
 pub(super) async fn warn(Path(id): Path<String>, asked: ApiRequest) -> ApiResult<()> {
-    speak(&id, &asked, Health::Warning).await
+    heartbeat(&id, &asked, Health::Warning).await
 }
 
 /// `PUT /v1/agent/check/fail/:id`.
 pub(super) async fn fail(Path(id): Path<String>, asked: ApiRequest) -> ApiResult<()> {
-    speak(&id, &asked, Health::Critical).await
+    heartbeat(&id, &asked, Health::Critical).await
 }
 
-async fn speak(id: &str, asked: &ApiRequest, status: Health) -> ApiResult<()> {
+async fn heartbeat(id: &str, asked: &ApiRequest, status: Health) -> ApiResult<()> {
     asked.caller.require_own_check(&asked.app.view, id)?;
     let note = asked.params.get("note").unwrap_or_default();
     Ok(asked.app.view.agent.heartbeats.record(id, status, note).await?)

@@ -19,18 +19,18 @@ use crate::{
 
 /// A check with its instance, unless it belongs to a node.
 #[derive(Debug)]
-pub(super) struct Told {
+pub(super) struct OwnedCheck {
     pub(super) check: PackedCheck,
     pub(super) service: Option<row::Service>,
 }
 
-impl Told {
+impl OwnedCheck {
     pub(super) fn view(&self) -> CheckRef<'_> {
         self.check.of(self.service.as_ref())
     }
 }
 
-impl From<CheckRef<'_>> for Told {
+impl From<CheckRef<'_>> for OwnedCheck {
     fn from(check: CheckRef<'_>) -> Self {
         Self { check: check.packed.clone(), service: check.instance.cloned() }
     }
@@ -48,13 +48,13 @@ pub(super) struct Placed {
 pub(super) struct Entry {
     pub(super) placed: Placed,
     of_node: Arc<NodeChecks>,
-    own: Vec<Told>,
+    own: Vec<OwnedCheck>,
 }
 
 /// The checks of a node itself, which the entries of its instances share.
 #[derive(Debug)]
 struct NodeChecks {
-    all: Vec<Told>,
+    all: Vec<OwnedCheck>,
     are_passing: bool,
     /// The [size](Shown::size) of the node and these checks.
     size: usize,
@@ -67,8 +67,8 @@ impl Entry {
         instances: Vec<Placed>,
         wanted: fn(&CheckRef<'_>) -> bool,
     ) -> Vec<Self> {
-        let checks = |node: &str, id: &str| -> Vec<Told> {
-            tables.checks_of(node, id).filter(wanted).map(Told::from).collect()
+        let checks = |node: &str, id: &str| -> Vec<OwnedCheck> {
+            tables.checks_of(node, id).filter(wanted).map(OwnedCheck::from).collect()
         };
         let mut nodes = HashMap::<_, _, foldhash::fast::RandomState>::default();
         let entry = |placed: Placed| {
@@ -85,7 +85,7 @@ impl Entry {
     }
 
     /// The checks of the node, and then those of the instance.
-    pub(super) fn checks(&self) -> impl Iterator<Item = &Told> {
+    pub(super) fn checks(&self) -> impl Iterator<Item = &OwnedCheck> {
         self.of_node.all.iter().chain(&self.own)
     }
 
@@ -95,11 +95,11 @@ impl Entry {
     }
 }
 
-fn are_passing(checks: &[Told]) -> bool {
+fn are_passing(checks: &[OwnedCheck]) -> bool {
     checks.iter().all(|one| one.check.status == Health::Passing)
 }
 
-impl Shown for Told {
+impl Shown for OwnedCheck {
     fn size(&self) -> usize {
         self.check.size() + self.service.as_ref().map_or(0, |service| service.tags.size())
     }
@@ -123,7 +123,7 @@ pub(super) trait Repeats {
     fn repeated(&self) -> usize;
 }
 
-impl Repeats for Told {
+impl Repeats for OwnedCheck {
     fn repeated(&self) -> usize {
         self.service.as_ref().map_or(0, |row| row.tags.size().saturating_sub(FREELY_REPEATED))
     }
@@ -137,7 +137,7 @@ impl Repeats for Placed {
 
 impl Repeats for Entry {
     fn repeated(&self) -> usize {
-        let tags = self.own.first().map_or(0, Told::repeated) * self.own.len();
+        let tags = self.own.first().map_or(0, OwnedCheck::repeated) * self.own.len();
         self.of_node.size.saturating_sub(FREELY_REPEATED) + tags
     }
 }
@@ -244,8 +244,8 @@ pub(super) fn agent_service<'a>(row: &'a row::Service, datacenter: &'a str) -> A
     }
 }
 
-pub(super) fn check(row: &Told) -> HealthCheck<'_> {
-    let Told { check, service } = row;
+pub(super) fn check(row: &OwnedCheck) -> HealthCheck<'_> {
+    let OwnedCheck { check, service } = row;
     HealthCheck {
         node: &check.node,
         check_id: row.view().id(),
@@ -267,7 +267,7 @@ pub(super) fn check(row: &Told) -> HealthCheck<'_> {
 }
 
 /// A check as the agent endpoints show it: without indexes.
-pub(super) fn agent_check(row: &Told) -> HealthCheck<'_> {
+pub(super) fn agent_check(row: &OwnedCheck) -> HealthCheck<'_> {
     HealthCheck { create_index: 0, modify_index: 0, ..check(row) }
 }
 

@@ -105,13 +105,13 @@ impl Default for Autopilot {
     }
 }
 
-fn kept_autopilot(tables: &Tables) -> Autopilot {
+fn stored_autopilot(tables: &Tables) -> Autopilot {
     let note = tables.note(AUTOPILOT);
     note.and_then(|note| serde_json::from_str(&note.text).ok()).unwrap_or_default()
 }
 
 async fn autopilot(asked: ApiRequest) -> Response {
-    respond(&asked.params, &kept_autopilot(&asked.app.view.catalog().read()))
+    respond(&asked.params, &stored_autopilot(&asked.app.view.catalog().read()))
 }
 
 async fn set_autopilot(asked: ApiRequest, body: Bytes) -> ApiResult {
@@ -119,7 +119,7 @@ async fn set_autopilot(asked: ApiRequest, body: Bytes) -> ApiResult {
     let cas = asked.params.get("cas").filter(|cas| !cas.is_empty());
     let cas = cas.map(|_| asked.params.number("cas")).transpose()?;
     let change = |tx: &mut Tx<'_>| {
-        let existing = kept_autopilot(tx);
+        let existing = stored_autopilot(tx);
         if cas.is_some_and(|cas| cas != existing.modify_index) {
             return Ok::<_, ApiError>(false);
         }

@@ -85,9 +85,11 @@ pub fn answer(zone: &Zone, directory: &dyn Directory, asking: Incoming<'_>) -> O
     let header: &[u8; HEADER] = asking.query.first_chunk()?;
     let [_, _, flags, _, questions @ ..] = header;
     let is_answer = flags & 0x80 != 0;
+    // Two servers that answered responses could keep each other busy for ever.
     if is_answer {
         return None;
     }
+    // These bits are the opcode, and zero is a standard query.
     if flags & 0x78 != 0 {
         return Some(refuse(header, ResponseCode::NotImp));
     }

@@ -138,6 +138,7 @@ pub async fn udp(socket: UdpSocket, responder: Responder, stop: CancellationToke
                     Response::Later(message) => waiting.push(async move { (message.await, path) }),
                 }
             }
+            // Too long, or from port 0, to which nothing can be sent.
             Ok(_) => {}
             // Network errors caused by responses to other clients.
             Err(error) if is_one_clients(&error) => {}

@@ -21,7 +21,7 @@ pub(super) struct Heartbeats {
     calls: Arc<Calls>,
     request: Extensions,
     /// When the last heartbeat of each check was recorded; `None` while one is being recorded.
-    heard: HashMap<String, Option<Instant>>,
+    recorded_at: HashMap<String, Option<Instant>>,
     _place: OwnedSemaphorePermit,
 }
 
@@ -29,7 +29,7 @@ impl Heartbeats {
     pub(super) const CALL: &'static str = "rollcall.v1.Registry/Heartbeat";
 
     pub(super) fn new(calls: Arc<Calls>, request: Extensions, place: OwnedSemaphorePermit) -> Self {
-        Self { calls, request, heard: HashMap::new(), _place: place }
+        Self { calls, request, recorded_at: HashMap::new(), _place: place }
     }
 
     /// Records and answers each heartbeat, until one is refused.
@@ -42,7 +42,7 @@ impl Heartbeats {
             let check_id = heartbeat.check_id.clone();
             if let Err(refused) = this.record(heartbeat).await {
                 // A refusal says nothing about the sender's health.
-                this.heard.clear();
+                this.recorded_at.clear();
                 return Err(refused);
             }
             Ok(Some((pb::HeartbeatResponse { check_id }, (this, incoming))))
@@ -61,13 +61,13 @@ impl Heartbeats {
             pb::Health::Critical => Health::Critical,
             pb::Health::Unspecified => return Err(Status::invalid_argument("health is required")),
         };
-        self.heard.insert(id.clone(), None);
+        self.recorded_at.insert(id.clone(), None);
         let agent = Arc::clone(&self.calls.view.agent);
         let work = async move {
             agent.heartbeats.record(&heartbeat.check_id, status, &heartbeat.output).await
         };
         write(&self.calls, &self.request, Self::CALL, work).await?;
-        self.heard.insert(id, Some(Instant::now()));
+        self.recorded_at.insert(id, Some(Instant::now()));
         Ok(())
     }
 }
@@ -77,8 +77,8 @@ impl Drop for Heartbeats {
         if self.calls.stop.is_cancelled() || Caller::of(&self.request).is_revoked() {
             return;
         }
-        for (id, heard) in &self.heard {
-            self.calls.view.agent.heartbeats.suspect(id, heard.unwrap_or_else(Instant::now));
+        for (id, last) in &self.recorded_at {
+            self.calls.view.agent.heartbeats.suspect(id, last.unwrap_or_else(Instant::now));
         }
     }
 }

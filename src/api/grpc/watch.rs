@@ -138,6 +138,8 @@ impl Watch {
             let joined = at.replaying.iter().flat_map(|delta| rows(delta));
             at.members.extend(joined.filter(|row| self.lists(row)).filter_map(Owner::of));
             let touched = at.touched(at.replaying.iter().flat_map(|delta| rows(delta)));
+            // The subscription has the deltas of all services. The listener ends the pause as soon
+            // as this one changes.
             if touched.is_empty() {
                 at.replaying.clear();
                 drop(timeout(FOREIGN_PAUSE, self.listener.changed()).await);

@@ -2,7 +2,7 @@
 //!
 //! A client that acts on an event may look at the registry next. An event is therefore sent only
 //! once its status has been published, unless that fails or takes longer than a second
-//! ([`News::told`](crate::monitor::checks::DirtySet::published)).
+//! ([`DirtySet::published`](crate::monitor::checks::DirtySet::published)).
 //!
 //! The stream is `text/event-stream`. Every event carries its [`Cursor`] as its id, so a client that
 //! reconnects with `Last-Event-ID` continues where it left off. Sequence numbers start again with
@@ -158,7 +158,7 @@ struct Reader {
     app: Arc<App>,
     caller: Caller,
     /// The last sequence number that has been sent or reported as missed.
-    told: u64,
+    sent: u64,
     /// The last sequence number when the stream began. The log may no longer hold that event.
     last: u64,
     /// The last sequence number that has been waited for. All events up to it are in the registry.
@@ -168,7 +168,7 @@ struct Reader {
 }
 
 /// An item of a stream.
-enum Told {
+enum Item {
     Event(Arc<events::Event>),
     Missed(u64),
 }
@@ -179,23 +179,23 @@ fn stream_from(app: Arc<App>, caller: Caller, after: Option<u64>) -> Response {
     let after = after.map_or(last, |after| since_restart(log, after));
     let (past, coming) = log.follow(after);
     let stop = app.stop.clone().cancelled_owned();
-    let reader = Reader { app, caller, told: after, last, published: 0, past: past.into(), coming };
+    let reader = Reader { app, caller, sent: after, last, published: 0, past: past.into(), coming };
     // Clients do not treat an id alone as an event, but continue from it if the connection is lost
     // before the first event.
     let cursor = stream::iter([Ok(sse::Event::default().id(reader.place().to_string()))]);
-    Sse::new(cursor.chain(told(reader)).take_until(stop))
+    Sse::new(cursor.chain(messages(reader)).take_until(stop))
         .keep_alive(KeepAlive::new().interval(HEARTBEAT).text("alive"))
         .into_response()
 }
 
-fn told(reader: Reader) -> impl Stream<Item = Result<sse::Event, Infallible>> {
+fn messages(reader: Reader) -> impl Stream<Item = Result<sse::Event, Infallible>> {
     stream::unfold(reader, async |mut reader| {
         let event = match reader.next_readable().await? {
-            Told::Event(event) => sse::Event::default()
+            Item::Event(event) => sse::Event::default()
                 .id(reader.place().to_string())
                 .event("transition")
                 .data(json(&Event::of(&event))),
-            Told::Missed(missed) => {
+            Item::Missed(missed) => {
                 sse::Event::default().event("missed").data(json(&Missed { missed }))
             }
         };
@@ -209,44 +209,44 @@ fn json(value: &impl Serialize) -> String {
 
 impl Reader {
     fn place(&self) -> Cursor {
-        Cursor { boot: self.app.view.started, sequence: self.told }
+        Cursor { boot: self.app.view.started, sequence: self.sent }
     }
 
     /// The next item that the caller may see.
-    async fn next_readable(&mut self) -> Option<Told> {
+    async fn next_readable(&mut self) -> Option<Item> {
         loop {
             match self.next().await? {
-                Told::Event(event) if !is_for(&self.caller, &self.app.view, &event) => {}
-                told @ (Told::Event(_) | Told::Missed(_)) => return Some(told),
+                Item::Event(event) if !is_for(&self.caller, &self.app.view, &event) => {}
+                item @ (Item::Event(_) | Item::Missed(_)) => return Some(item),
             }
         }
     }
 
     /// The next event. If events were lost before it, their number comes first.
-    async fn next(&mut self) -> Option<Told> {
+    async fn next(&mut self) -> Option<Item> {
         let event = match self.past.pop_front() {
             Some(event) => event,
-            None if self.told < self.last => return Some(self.skip_to(self.last)),
+            None if self.sent < self.last => return Some(self.skip_to(self.last)),
             None => self.coming().await?,
         };
         let before = event.sequence - 1;
-        if self.told < before {
+        if self.sent < before {
             self.past.push_front(event);
             return Some(self.skip_to(before));
         }
-        self.told = event.sequence;
+        self.sent = event.sequence;
         if event.sequence > self.published {
             let last = self.app.view.events.last();
             self.app.view.agent.flushed().await;
             self.published = last;
         }
-        Some(Told::Event(event))
+        Some(Item::Event(event))
     }
 
-    fn skip_to(&mut self, sequence: u64) -> Told {
-        let missed = sequence - self.told;
-        self.told = sequence;
-        Told::Missed(missed)
+    fn skip_to(&mut self, sequence: u64) -> Item {
+        let missed = sequence - self.sent;
+        self.sent = sequence;
+        Item::Missed(missed)
     }
 
     async fn coming(&mut self) -> Option<Arc<events::Event>> {

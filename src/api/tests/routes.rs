@@ -120,7 +120,7 @@ async fn a_client_that_asks_too_much_is_told_when_to_come_back() {
     let router = rig.router();
     let ask = async |uri: &str, ip: [u8; 4]| {
         let mut request = Request::get(uri).body(Body::empty()).unwrap();
-        request.extensions_mut().insert(super::super::peer::Peer(ip.into()));
+        request.extensions_mut().insert(peer::Peer(ip.into()));
         answered(router.clone(), request).await
     };
     assert_eq!(ask("/", [10, 0, 0, 1]).await.status, 200);
@@ -146,7 +146,7 @@ async fn signs_of_life_are_taken_also_from_a_client_that_asks_too_much() {
     let router = rig.router();
     let put = async |uri: &str, body: &'static str| {
         let mut request = Request::put(uri).body(Body::from(body)).unwrap();
-        request.extensions_mut().insert(super::super::peer::Peer([127, 0, 0, 1].into()));
+        request.extensions_mut().insert(peer::Peer([127, 0, 0, 1].into()));
         answered(router.clone(), request).await.status.as_u16()
     };
     assert_eq!(put("/v1/kv/a", "x").await, 200);

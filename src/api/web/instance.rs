@@ -133,7 +133,9 @@ impl CheckCard {
                 .as_deref()
                 .filter(|_| current.is_some())
                 .map(|at| Moment::parse(at, now)),
-            published_since: published.as_ref().map(|told| Moment::parse(&told.since, now)),
+            published_since: published
+                .as_ref()
+                .map(|published| Moment::parse(&published.since, now)),
             published_output: output
                 .filter(|output| !output.is_empty() && Some(*output) != observed.detail.as_ref())
                 .cloned(),

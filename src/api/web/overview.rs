@@ -200,8 +200,8 @@ fn warnings(view: &DaemonView) -> Vec<String> {
         (report.confidence == Confidence::Doubtful)
             .then_some("targets that do not respond are not published as critical")
     };
-    let doubt = effect.map(|effect| format!("The daemon doubts itself{symptoms}: {effect}."));
+    let self_health = effect.map(|effect| format!("The daemon doubts itself{symptoms}: {effect}."));
     let reason = view.check_table.node_maintenance();
     let maintenance = reason.map(|reason| format!("The whole node is in maintenance: {reason}"));
-    doubt.into_iter().chain(maintenance).collect()
+    self_health.into_iter().chain(maintenance).collect()
 }

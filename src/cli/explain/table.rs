@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Explanation, Timestamp, age, millis, said, short};
+use super::{Explanation, Timestamp, age, message, millis, short};
 use crate::{
     api::native::Attempt,
     cli::columns::{aligned, cut, or_dash},
@@ -48,7 +48,7 @@ pub(super) fn transitions(explained: &Explanation, now: Timestamp) -> String {
     let header = ["  AT", "AGO", "FROM", "TO", "REASON", "DETAIL"];
     let rows = explained.transitions.iter().map(|event| {
         let detail =
-            event.detail.as_deref().map(|text| cut(said(text, &explained.target), MAX_DETAIL));
+            event.detail.as_deref().map(|text| cut(message(text, &explained.target), MAX_DETAIL));
         vec![
             format!("  {}", short(&event.at, now)),
             age(&event.at, now).unwrap_or_default(),
@@ -75,8 +75,8 @@ fn phases(explained: &Explanation) -> Vec<(Phase, &'static str)> {
 
 fn detail(attempt: &Attempt, target: &str) -> String {
     let asks = attempt.ask_again_seconds.map(|wait| format!("asks to retry after {wait}s"));
-    let said = attempt.detail.as_deref().map(|detail| said(detail, target));
-    cut(said.into_iter().chain(asks).collect::<Vec<_>>().join("; "), MAX_DETAIL)
+    let message = attempt.detail.as_deref().map(|detail| message(detail, target));
+    cut(message.into_iter().chain(asks).collect::<Vec<_>>().join("; "), MAX_DETAIL)
 }
 
 fn latest(n: usize, many: &str, one: &str) -> String {

@@ -163,6 +163,7 @@ impl Ledger {
                 |known| (known.since_ms, known.daemon.clone()),
             );
             let alert = Arc::new(Alert { daemon, since_ms, ..alert });
+            // Not `||`: it must leave both sets.
             let was_withheld =
                 self.restored.remove(&alert.labels) | self.suspended.remove(&alert.labels);
             if was_withheld || known.is_none() {

@@ -88,6 +88,7 @@ impl Peer {
 impl Receiver<Alert> for Peer {
     async fn send(&self, batch: &[Arc<Alert>]) -> Result<(), Error> {
         let mut result = self.post(batch).await;
+        // The alerts had the wrong times for its clock, so they are sent again with the right ones.
         if result == Ok(true) && !batch.is_empty() {
             result = self.post(batch).await;
         }

@@ -50,7 +50,7 @@ impl Lock {
     }
 
     /// Notes that the fence has failed.
-    pub(super) const fn doubt(&mut self) {
+    pub(super) const fn invalidate(&mut self) {
         self.is_held = None;
     }
 

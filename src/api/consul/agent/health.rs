@@ -16,7 +16,7 @@ use crate::{
         auth::{Level, Resource},
         consul::{
             codec::encode,
-            shape::{self, Entry, Told},
+            shape::{self, Entry, OwnedCheck},
             wire::ServiceHealth,
         },
         error::ApiResult,
@@ -44,13 +44,18 @@ pub(super) async fn by_id(
     let Some(entry) = found.pop() else {
         let health = ServiceHealth { aggregated_status: "critical", service: None, checks: None };
         let reason = format!("ServiceId {id} not found");
-        return Ok(told(StatusCode::NOT_FOUND, reason, is_text, encode(&asked.params, &health)));
+        return Ok(with_reason(
+            StatusCode::NOT_FOUND,
+            reason,
+            is_text,
+            encode(&asked.params, &health),
+        ));
     };
     asked.caller.require(Level::Read, Resource::Services, &entry.placed.service.name)?;
     let answer = || {
         let health = health(app, &entry, &asked.caller);
         let status = health.aggregated_status;
-        told(code(status), status.to_owned(), is_text, encode(&asked.params, &health))
+        with_reason(code(status), status.to_owned(), is_text, encode(&asked.params, &health))
     };
     Ok(app.offload.run(entry.size(), answer).await)
 }
@@ -68,14 +73,14 @@ pub(super) async fn by_name(
             .await;
     if services.is_empty() {
         let reason = format!("ServiceName {name} Not Found");
-        return Ok(told(StatusCode::NOT_FOUND, reason, is_text, b"[]".to_vec()));
+        return Ok(with_reason(StatusCode::NOT_FOUND, reason, is_text, b"[]".to_vec()));
     }
     shape::limit_repetition(&services)?;
     let answer = || {
         let all: Vec<_> = services.iter().map(|entry| health(app, entry, &asked.caller)).collect();
         let worst = all.iter().map(|health| health.aggregated_status).max_by_key(|s| rank(s));
         let worst = worst.unwrap_or(RANKS[0]);
-        told(code(worst), worst.to_owned(), is_text, encode(&asked.params, &all))
+        with_reason(code(worst), worst.to_owned(), is_text, encode(&asked.params, &all))
     };
     Ok(app.offload.run(services.size(), answer).await)
 }
@@ -88,7 +93,7 @@ fn health<'a>(
 ) -> ServiceHealth<'a> {
     let sees_node = caller.reads(Resource::Nodes, &entry.placed.node.name);
     let visible = entry.checks().filter(|check| sees_node || check.service.is_some());
-    let status = |told: &Told| match (&*told.view().id(), &told.check.status) {
+    let status = |row: &OwnedCheck| match (&*row.view().id(), &row.check.status) {
         (id, _) if id == NODE_MAINTENANCE || id.starts_with(SERVICE_MAINTENANCE) => MAINTENANCE,
         (_, Health::Passing) => "passing",
         (_, Health::Warning) => "warning",
@@ -120,7 +125,7 @@ fn wants_text(asked: &ApiRequest, headers: &HeaderMap) -> bool {
 }
 
 /// Builds a response with the reason as a header, and also as the body if the client wants text.
-fn told(status: StatusCode, reason: String, is_text: bool, json: Vec<u8>) -> Response {
+fn with_reason(status: StatusCode, reason: String, is_text: bool, json: Vec<u8>) -> Response {
     const REASON: HeaderName = HeaderName::from_static("x-consul-reason");
     let kind = if is_text { "text/plain; charset=utf-8" } else { "application/json" };
     let kind = [(header::CONTENT_TYPE, HeaderValue::from_static(kind))];

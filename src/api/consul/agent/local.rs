@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::{
     api::{
         auth::{Caller, Resource},
-        consul::shape::{Entry, Placed, Told},
+        consul::shape::{Entry, OwnedCheck, Placed},
         state::App,
     },
     store::{Tables, row::Service},
@@ -51,15 +51,15 @@ pub(super) async fn local_health(
 }
 
 /// The checks registered here that the caller may read, with their latest results, published or not.
-pub(super) async fn local_checks(app: &App, caller: &Caller) -> Vec<Told> {
+pub(super) async fn local_checks(app: &App, caller: &Caller) -> Vec<OwnedCheck> {
     let mut checks: Vec<_> = settled(app, |tables| {
         let rows = tables.each_check_on(&app.view.node_name).filter(|row| row.origin.is_local());
-        rows.filter(|row| caller.reads_check(*row)).map(Told::from).collect()
+        rows.filter(|row| caller.reads_check(*row)).map(OwnedCheck::from).collect()
     })
     .await;
-    for told in &mut checks {
-        if let Some((status, output)) = app.view.agent.publisher.freshest(told.view()) {
-            told.check.set_result(status, &output);
+    for row in &mut checks {
+        if let Some((status, output)) = app.view.agent.publisher.freshest(row.view()) {
+            row.check.set_result(status, &output);
         }
     }
     app.view.agent.flushed().await;

@@ -34,7 +34,7 @@ pub(super) fn all(case: &Case<'_>) -> Vec<Holding> {
         maintenance,
         brake,
         flapping,
-        doubt,
+        self_health,
         back_off,
         stale,
         inconclusive,
@@ -107,7 +107,7 @@ fn flapping(case: &Case<'_>) -> Option<Holding> {
 }
 
 /// The daemon doubts itself.
-fn doubt(case: &Case<'_>) -> Option<Holding> {
+fn self_health(case: &Case<'_>) -> Option<Holding> {
     let report = case.view.self_health.report(Instant::now());
     let symptoms: Vec<_> = report.symptoms.iter().map(Symptom::as_str).collect();
     let colon = if symptoms.is_empty() { "" } else { ": " };
@@ -207,7 +207,7 @@ fn publishing(case: &Case<'_>) -> Option<Holding> {
     // The votes tell why the verdict of a shared check is not its status.
     let is_outvoted =
         case.stats.verdict.as_str() != case.stats.status.as_str() && case.check.slot.is_shared();
-    if is_held || is_outvoted || is_told(case.stats.verdict, row) {
+    if is_held || is_outvoted || is_published(case.stats.verdict, row) {
         return None;
     }
     let verdict = case.stats.verdict;
@@ -221,7 +221,7 @@ fn publishing(case: &Case<'_>) -> Option<Holding> {
     ))
 }
 
-fn is_told(verdict: Verdict, row: &row::Check) -> bool {
+fn is_published(verdict: Verdict, row: &row::Check) -> bool {
     match verdict {
         Verdict::Unknown => true,
         Verdict::Passing => row.status == Health::Passing,
