@@ -11,7 +11,7 @@ use super::alert::{
 use crate::{
     model::{Outcome, clock::Timestamp},
     monitor::checks::{Check, NODE_INSTANCE, discovered},
-    sink::Alerting,
+    sink::AlertingConfig,
 };
 
 /// The settings that all alerts of a daemon are made with.
@@ -26,7 +26,7 @@ pub(super) struct Template {
 }
 
 impl Template {
-    pub(super) fn new(config: &Alerting, node_name: &str, is_in_cluster: bool) -> Self {
+    pub(super) fn new(config: &AlertingConfig, node_name: &str, is_in_cluster: bool) -> Self {
         let mut labels = BTreeMap::from([("job".to_owned(), "rollcall".to_owned())]);
         labels.extend(config.labels.clone());
         let own = labels.remove(DAEMON);
@@ -48,7 +48,7 @@ impl Template {
         set("service_name", check.service.as_str());
         set("check", check.definition.id.as_str());
         if name != CERTIFICATE {
-            set("protocol", check.definition.probe.protocol().as_str());
+            set("protocol", check.definition.probe.probe_type().as_str());
         }
         if let Some(namespace) = meta(discovered::NAMESPACE) {
             set(discovered::NAMESPACE, namespace);
@@ -69,7 +69,7 @@ impl Template {
             "Target {} of service {} is failing its {} check {}.",
             check.instance,
             check.service,
-            check.definition.probe.protocol().as_str(),
+            check.definition.probe.probe_type().as_str(),
             check.definition.id,
         );
         let alert = self.alert(TARGET_DOWN, check, description, now);
@@ -85,7 +85,7 @@ impl Template {
     ) -> Alert {
         let description = format!(
             "{down} of {total} targets of {} check {} of service {} are critical, such as {}.",
-            check.definition.probe.protocol().as_str(),
+            check.definition.probe.probe_type().as_str(),
             check.definition.id,
             check.service,
             check.instance,
@@ -96,7 +96,7 @@ impl Template {
     pub(super) fn check_unknown(&self, check: &Check, count: usize, now: Timestamp) -> Alert {
         let description = format!(
             "The {} check {} of service {} has no recent result for {count} of its targets, such as {}.",
-            check.definition.probe.protocol().as_str(),
+            check.definition.probe.probe_type().as_str(),
             check.definition.id,
             check.service,
             check.instance,
@@ -146,7 +146,7 @@ impl Template {
             ("runbook_url", Some(format!("{}/{name}.md", self.runbook_base))),
             (
                 "address",
-                check.definition.probe.protocol().uses_network().then(|| address.to_string()),
+                check.definition.probe.probe_type().uses_network().then(|| address.to_string()),
             ),
             ("reason", reason.map(|reason| reason.as_str().to_owned())),
             ("detail", stats.detail.map(String::from)),
