@@ -1,5 +1,4 @@
-//! What is done to the daemon's own registrations from time to time. Each part is one loop that never
-//! returns.
+//! What is done to the daemon's own registrations from time to time. Each part is one loop.
 
 mod reap;
 mod stale;

@@ -151,7 +151,7 @@ impl Agent {
 
     /// Deregisters instances that have been critical for too long, until `stop`.
     pub async fn reap(self: Arc<Self>, stop: CancellationToken) {
-        stop.run_until_cancelled(Reaper::of(&self).run()).await;
+        Reaper::of(&self).run(stop).await;
     }
 
     /// Marks checks as they become stale, until `stop`.

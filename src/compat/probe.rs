@@ -346,3 +346,9 @@ pub fn parse_url(text: &str) -> Result<(Spec, Endpoint), UrlError> {
 pub const fn type_word(protocol: Protocol) -> &'static str {
     consul_type(protocol.own())
 }
+
+impl From<exec::Spec> for Spec {
+    fn from(spec: exec::Spec) -> Self {
+        Self::Exec(spec)
+    }
+}

@@ -210,7 +210,7 @@ impl Core {
         let sweeper = Sweeper { node: agent.node().clone(), catalog: Arc::clone(&self.catalog) };
         tasks.spawn("uptime", Arc::clone(&agent.ttl_clock).run(end.clone()));
         tasks.spawn_until(end, "sweeper", sweeper.run());
-        tasks.spawn_until(end, "reaper", Reaper::of(agent).run());
+        tasks.spawn("reaper", Reaper::of(agent).run(end.clone()));
         tasks.spawn_until(end, "tags", Arc::clone(&self.tag_expiry).run());
         tasks.spawn_until(end, "stale", Arc::clone(&agent.stale).run());
         self.readiness.send_replace(Readiness::Starting);

@@ -53,7 +53,8 @@ impl Api {
         path: String,
     ) -> impl Stream<Item = Result<T, String>> {
         stream::unfold((0, Duration::ZERO), move |(index, pause): (u64, Duration)| {
-            let (api, call) = (Arc::clone(&self), blocking_query(&path, index, WAIT));
+            let wait = if index == 0 { Duration::ZERO } else { WAIT };
+            let (api, call) = (Arc::clone(&self), blocking_query(&path, index, wait));
             async move {
                 sleep(pause).await;
                 api.0.ready().await;
@@ -90,14 +91,9 @@ impl Api {
 /// A query, which ends in a parameter, that is answered when its index is beyond this one or after
 /// `wait`; at once if the index is 0.
 pub(crate) fn blocking_query(path: &str, index: u64, wait: Duration) -> Call {
-    if index == 0 {
-        return Call::get(path.to_owned(), TIMEOUT);
-    }
+    let blocking = (index > 0).then(|| format!("&index={index}&wait={}ms", wait.as_millis()));
     // Consul adds up to a sixteenth, to spread its answers.
-    Call::get(
-        format!("{path}&index={index}&wait={}ms", wait.as_millis()),
-        wait + wait / 16 + TIMEOUT,
-    )
+    Call::get([path, &blocking.unwrap_or_default()].concat(), wait + wait / 16 + TIMEOUT)
 }
 
 /// The index of an answer.

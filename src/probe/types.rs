@@ -1,7 +1,11 @@
 //! The list of probe types. Each is described by the [`Traits`] in its own file.
 //!
-//! To add one, write that file, and add a line to `probe_types!` and to `Target::attempt`. The compiler
-//! asks for the latter.
+//! To add one, write that file and add a line to `probe_types!`; the compiler then asks for
+//! `Target::attempt` and `ProbeSpec::tls_mut`. Its short form also goes into the table in
+//! `daemon/config/reference.rs`.
+//!
+//! Unless it overrides that, a type is shown as `host:port` (`words.rs`), and keeps neither a connection
+//! nor a TLS session between probes (`target_cache.rs`).
 
 use std::{fmt, time::Duration};
 

@@ -93,6 +93,7 @@ impl Source for Catalog {
     type Contents = Listing;
 
     const WHAT: &str = "Consul's catalog";
+    const IS_VOLATILE: bool = true;
 
     async fn changed(&mut self) {
         self.update = self.updates.next().await;
@@ -106,7 +107,7 @@ impl Source for Catalog {
         };
         let problem = self.nodes.problem.as_ref().or(self.checks.problem.as_ref());
         let problem = problem.map(|problem| format!("{}: {problem}", self.name));
-        Reading { is_new: is_list && self.is_live(), problem }
+        Reading { is_new: is_list && self.is_live(), is_due: false, problem }
     }
 
     fn instances(&mut self, listing: &Listing) -> Vec<Discovered> {

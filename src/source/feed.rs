@@ -26,6 +26,10 @@ pub(crate) trait Source: Send + 'static {
     /// Each change is a write. More than this many are applied as one, and ask for no early probe.
     const MOST_CHANGES: usize = 64;
 
+    /// Whether the contents change all the time in what matters to no instance. Then the copy is only
+    /// written when instances change.
+    const IS_VOLATILE: bool = false;
+
     /// Waits until there is a reason to read. Must be cancel-safe.
     fn changed(&mut self) -> impl Future<Output = ()> + Send;
 
@@ -42,8 +46,10 @@ pub(crate) trait Source: Send + 'static {
 /// How an attempt to read has gone.
 #[derive(Debug)]
 pub(crate) struct Reading {
-    /// Whether the contents are complete, and their instances may be others than before.
+    /// Whether the contents are complete, and may be others than before.
     pub(crate) is_new: bool,
+    /// Whether their instances are to be applied even if they are not new.
+    pub(crate) is_due: bool,
     /// Why some of them may be out of date.
     pub(crate) problem: Option<String>,
 }
@@ -82,9 +88,7 @@ impl Feed {
             if is_due {
                 let own = self.share(source.instances(&contents));
                 let changes = differ.changes_or_reset(own, S::MOST_CHANGES);
-                // Contents may change all the time in what matters to no instance. Those that other
-                // daemons probe now do matter.
-                if is_new && (!changes.is_empty() || self.sharding.is_some()) {
+                if is_new && !(S::IS_VOLATILE && changes.is_empty()) {
                     self.save(&contents).await;
                 }
                 (is_due, is_new) = (false, false);
@@ -100,7 +104,8 @@ impl Feed {
             tokio::select! {
                 () = source.changed() => {
                     let reading = source.read(&mut contents).await;
-                    (is_due, is_new) = (is_due || reading.is_new, reading.is_new);
+                    is_new = reading.is_new;
+                    is_due |= is_new || reading.is_due;
                     if reading.problem.is_some() && !is_due {
                         self.listed.send_replace(true);
                     }
@@ -165,7 +170,7 @@ mod tests {
 
         async fn read(&mut self, contents: &mut Vec<String>) -> Reading {
             let problem = self.0.borrow().clone().map(|ids| *contents = ids).err();
-            Reading { is_new: problem.is_none(), problem }
+            Reading { is_new: problem.is_none(), is_due: false, problem }
         }
 
         fn instances(&mut self, contents: &Vec<String>) -> Vec<Discovered> {

@@ -76,9 +76,10 @@ impl Source for Targets {
 
     async fn read(&mut self, contents: &mut Contents) -> Reading {
         let (new, problem) = self.reader.read(contents).await;
-        let is_new = new != *contents || !self.has_listed;
+        let is_new = new != *contents;
         *contents = new;
-        Reading { is_new, problem }
+        // Without a copy, even an empty first list replaces what the registry has.
+        Reading { is_new, is_due: !self.has_listed, problem }
     }
 
     fn instances(&mut self, contents: &Contents) -> Vec<Discovered> {

@@ -386,3 +386,10 @@ const _: () = {
     let _ = (rollcall::registry::Registry::news, rollcall::probe::Probe::aside);
     let _ = (rollcall::probe::egress::Policy::vet, rollcall::model::Schedule::vet);
 };
+
+#[test]
+fn a_program_converts_to_the_released_enum() {
+    use rollcall::probe::{Protocol, Spec, exec};
+
+    assert_eq!(Spec::from(exec::Spec::default()).protocol(), Protocol::Exec);
+}

@@ -18,6 +18,7 @@ use std::{borrow::Cow, collections::BTreeMap, sync::Arc, time::Duration};
 
 use arcstr::ArcStr;
 use tokio::time::{Instant, MissedTickBehavior, interval};
+use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use super::StaleMarker;
@@ -78,13 +79,13 @@ impl Reaper {
         }
     }
 
-    pub(crate) async fn run(self) {
+    /// A round that has begun is finished at `stop`, so that every deregistration is reported.
+    pub(crate) async fn run(self, stop: CancellationToken) {
         let started = clock::now();
         let mut ages = Ages::new(Instant::now(), started);
         let mut ticks = interval(EVERY);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        loop {
-            ticks.tick().await;
+        while stop.run_until_cancelled(ticks.tick()).await.is_some() {
             if ages.look(Instant::now(), clock::now()) {
                 warn!("The wall clock was changed; critical checks count as critical from now on");
             }

@@ -149,6 +149,8 @@ pub(super) struct Owner {
     is_draining: bool,
 
     slots: Vec<Share>,
+    /// How many of them it may claim: all, but for simulations, which are faster with few.
+    claimable: usize,
     /// The index of the catalog and the version of the board that have been looked at.
     index: Index,
     seen: u64,
@@ -194,6 +196,7 @@ impl Owner {
             },
             is_draining: false,
             slots: Slot::all().map(|_| Share::default()).collect(),
+            claimable: slots::SLOTS.into(),
             index: 0,
             seen: 0,
             outdated: BTreeSet::new(),
@@ -261,7 +264,7 @@ impl Owner {
     }
 
     fn all_slots(&self) -> impl Iterator<Item = Slot> + use<> {
-        Slot::all().take(self.slots.len())
+        Slot::all().take(self.claimable)
     }
 
     fn lease_time(&self) -> Duration {

@@ -72,12 +72,14 @@ macro_rules! needs_restart {
 }
 
 /// Each entry is `key: Type = default, Applied, problems;`. The default may be left out, and so may
-/// `problems` if the type is no [`Section`]. The `copied` keys are settings as they are; from the
-/// `resolved` ones, loading makes the `derived` settings.
+/// `problems` if the type is no [`Section`]. A key is a setting as it is, unless its entry ends in
+/// `=> derived`: then it is no field of [`Settings`], and loading makes the `derived` ones from it.
 macro_rules! settings {
     (
-        copied { $($(#[$meta:meta])* $key:ident: $type:ty $(= $default:expr)?, $applied:ident $(, $problems:ident)?;)+ }
-        resolved { $($(#[$rmeta:meta])* $rkey:ident: $rtype:ty $(= $rdefault:expr)?, $rapplied:ident;)+ }
+        keys { $(
+            $(#[$meta:meta])*
+            $key:ident: $type:ty $(= $default:expr)?, $applied:ident $(, $problems:ident)? $(=> $only_read:ident)?;
+        )+ }
         derived { $($(#[$dmeta:meta])* $derived:ident: $dtype:ty,)+ }
     ) => {
         /// The configuration file. Every key has a default.
@@ -85,27 +87,23 @@ macro_rules! settings {
         #[serde(deny_unknown_fields, default)]
         #[schemars(title = "The configuration of rollcall")]
         pub(crate) struct ConfigFile {
-            $($(#[$rmeta])* pub(crate) $rkey: $rtype,)+
             $($(#[$meta])* pub(crate) $key: $type,)+
         }
 
         impl Default for ConfigFile {
             fn default() -> Self {
-                Self { $($key: or_default!($($default)?),)+ $($rkey: or_default!($($rdefault)?),)+ }
+                Self { $($key: or_default!($($default)?),)+ }
             }
         }
 
         /// The validated configuration.
         #[derive(Debug, Clone, PartialEq)]
         pub(crate) struct Settings {
-            $(pub(crate) $key: $type,)+
+            $($(#[cfg(false)] #[doc = stringify!($only_read)])? pub(crate) $key: $type,)+
             $($(#[$dmeta])* pub(crate) $derived: $dtype,)+
         }
 
-        pub(super) const KEYS: &[(&str, Applied)] = &[
-            $((stringify!($rkey), Applied::$rapplied),)+
-            $((stringify!($key), Applied::$applied),)+
-        ];
+        pub(super) const KEYS: &[(&str, Applied)] = &[$((stringify!($key), Applied::$applied),)+];
 
         impl ConfigFile {
             /// What each section finds wrong with itself.
@@ -116,13 +114,15 @@ macro_rules! settings {
 
         impl Settings {
             fn copied(file: ConfigFile) -> Self {
-                Self { $($key: file.$key,)+ $($derived: Default::default(),)+ }
+                Self {
+                    $($(#[cfg(false)] #[doc = stringify!($only_read)])? $key: file.$key,)+
+                    $($derived: Default::default(),)+
+                }
             }
 
             /// The keys that differ in the `new` settings, but are only read at startup.
             pub(crate) fn needing_restart(&self, new: &Self) -> Vec<&'static str> {
                 let all = [
-                    $((stringify!($rkey), needs_restart!($rapplied, self.$rkey != new.$rkey)),)+
                     $((stringify!($key), needs_restart!($applied, self.$key != new.$key)),)+
                     ("auth", self.auth.is_some() != new.auth.is_some()),
                     ("log.format", self.log.format != new.log.format),
@@ -186,7 +186,9 @@ fn host_name() -> String {
 }
 
 settings! {
-    copied {
+    keys {
+        /// The name of this node in the API. Default: the host name.
+        node_name: Option<String>, Restart => derived;
         /// The name of this data centre, of lower-case letters, digits, `-` and `_`.
         datacenter: String = DATACENTER.to_owned(), Restart;
         /// Other data centres by their names, to which `?dc=` and DNS names such as
@@ -203,6 +205,9 @@ settings! {
         /// Allows listening on addresses other than loopback without `tls` or without `auth`. Without
         /// `auth`, anyone who can reach the port can read and change everything.
         insecure: bool, Reload;
+        /// Access control by tokens, client certificates and roles. Default: off, so that whoever
+        /// reaches a port may do everything.
+        auth: Option<api::auth::Config>, Partly => derived;
         /// Host names under which browsers may use the HTTP API and the page, besides IP addresses,
         /// `localhost` and `node_name`. `*.example.com` stands for all names below that domain. Other
         /// programs may use any name.
@@ -234,6 +239,11 @@ settings! {
         metrics: metrics::Config, Restart, problems;
         /// The public status page.
         status_page: api::StatusPage, Reload;
+        /// The modules of `blackbox_exporter`, and its `/probe` endpoint.
+        blackbox: api::blackbox::Settings, Reload => derived;
+        /// How long the daemon may take to shut down. It uses the time to finish pending requests and
+        /// to save its state. At most 1h.
+        grace_period: Period = Period::from_secs(10), Restart => derived;
         /// How many status changes the API remembers; at most 1,000,000.
         #[schemars(range(max = 1_000_000))]
         event_history: usize = 1000, Restart;
@@ -246,8 +256,24 @@ settings! {
         tag_expiry: tag_expiry::Config, Reload, problems;
         /// What to discover in a Kubernetes cluster.
         kubernetes: kubernetes::Config, Restart, problems;
+        /// Whether to reload by itself within five seconds when this file, one of `service_files`, or a
+        /// file that a check names (a token, a certificate) has changed. Default: true if
+        /// `kubernetes.enabled` is, otherwise false.
+        watch_files: Option<bool>, Restart => derived;
         /// Where `services` and some other keys are fetched from. Default: none.
         remote_config: Option<RemoteConfig>, Restart;
+        /// Files with Consul service definitions (JSON or HCL), or directories of them, to read in
+        /// addition to this file. Paths are relative to this file's folder. Those of files may contain
+        /// the wildcards `*`, `?`, `[]` and `**`, which do not match hidden names.
+        service_files: Vec<String>, Reload => derived;
+        /// Settings that all checks below share: any key of a check except `id`, `name`, `notes`,
+        /// `address`, `port` and the protocol. Does not apply to checks from `service_files`. Default: none.
+        #[schemars(with = "CheckDefaults")]
+        check_defaults: Option<CheckEntry>, Reload => derived;
+        /// The services, their instances and their checks.
+        services: Vec<ServiceEntry>, Reload => derived;
+        /// Lists of targets in files or at URLs, and their checks.
+        discovery: Vec<discovery::Discovery>, Restart => derived;
         /// The URLs of all Alertmanagers that the daemon itself sends alerts to, such as
         /// `http://alertmanager:9093`; not that of a load balancer.
         alertmanagers: Vec<String>, Restart;
@@ -257,34 +283,6 @@ settings! {
         webhooks: Vec<sink::WebhookConfig>, Restart, problems;
         /// Where traces are sent, and how many.
         traces: traces::Config, Restart, problems;
-    }
-    resolved {
-        /// The name of this node in the API. Default: the host name.
-        node_name: Option<String>, Restart;
-        /// Access control by tokens, client certificates and roles. Default: off, so that whoever
-        /// reaches a port may do everything.
-        auth: Option<api::auth::Config>, Partly;
-        /// The modules of `blackbox_exporter`, and its `/probe` endpoint.
-        blackbox: api::blackbox::Settings, Reload;
-        /// How long the daemon may take to shut down. It uses the time to finish pending requests and
-        /// to save its state. At most 1h.
-        grace_period: Period = Period::from_secs(10), Restart;
-        /// Whether to reload by itself within five seconds when this file, one of `service_files`, or a
-        /// file that a check names (a token, a certificate) has changed. Default: true if
-        /// `kubernetes.enabled` is, otherwise false.
-        watch_files: Option<bool>, Restart;
-        /// Files with Consul service definitions (JSON or HCL), or directories of them, to read in
-        /// addition to this file. Paths are relative to this file's folder. Those of files may contain
-        /// the wildcards `*`, `?`, `[]` and `**`, which do not match hidden names.
-        service_files: Vec<String>, Reload;
-        /// Settings that all checks below share: any key of a check except `id`, `name`, `notes`,
-        /// `address`, `port` and the protocol. Does not apply to checks from `service_files`. Default: none.
-        #[schemars(with = "CheckDefaults")]
-        check_defaults: Option<CheckEntry>, Reload;
-        /// The services, their instances and their checks.
-        services: Vec<ServiceEntry>, Reload;
-        /// Lists of targets in files or at URLs, and their checks.
-        discovery: Vec<discovery::Discovery>, Restart;
     }
     derived {
         node_name: String,

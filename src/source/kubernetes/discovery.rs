@@ -84,7 +84,7 @@ impl Source for Objects {
     }
 
     async fn read(&mut self, (): &mut ()) -> Reading {
-        Reading { is_new: true, problem: None }
+        Reading { is_new: false, is_due: true, problem: None }
     }
 
     fn instances(&mut self, (): &()) -> Vec<Discovered> {

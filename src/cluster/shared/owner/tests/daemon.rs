@@ -68,7 +68,7 @@ impl Daemon {
         context.holds.configure(off, damping::Config { suppress: u32::MAX, ..Default::default() });
         let (mut owner, mirror) =
             (Owner::new(Arc::clone(&context), now, first_round), etcd::catalog());
-        owner.slots.truncate(SLOTS);
+        owner.claimable = SLOTS;
         owner.handle(now, Event::Configured(Arc::clone(configured)));
         owner.handle(now, Event::Listed(&mirror.read()));
         Self {
