@@ -1,5 +1,6 @@
 # Example Alertmanager configuration for the alerts of rollcall. Replace the URLs of the
-# receivers by your pager, ticket system, chat and dead man's switch.
+# receivers by your pager, ticket system, chat and dead man's switch. README.md shows how to
+# send to Slack, PagerDuty and mail instead.
 #
 #   amtool check-config alertmanager.yml
 #   amtool config routes --config.file=alertmanager.yml        (prints the tree)
@@ -8,6 +9,10 @@
 
 global:
   resolve_timeout: 5m
+
+# Relative to this file.
+templates:
+  - alertmanager.tmpl
 
 route:
   receiver: default
@@ -145,6 +150,51 @@ inhibit_rules:
     equal: [job]
 
 receivers:
+  # Settings for Slack, PagerDuty and mail, which the receivers below can take over:
+  #
+  #   - name: page
+  #     slack_configs:
+  #       - <<: *slack
+  #         api_url: https://hooks.slack.com/services/T000/B000/XXXX
+  #
+  # No route leads here, so leave the placeholders. The name comes last, since check.sh wants a
+  # route for each receiver that begins with one.
+  - slack_configs:
+      - api_url: http://127.0.0.1:9099/unused
+        <<: &slack
+          send_resolved: true
+          username: rollcall
+          color: '{{ template "rollcall.slack.color" . }}'
+          title: '{{ template "rollcall.title" . }}'
+          fallback: '{{ template "rollcall.title" . }}'
+          text: '{{ template "rollcall.slack.text" . }}'
+          mrkdwn_in: [text]
+    pagerduty_configs:
+      - routing_key: unused
+        <<: &pagerduty
+          send_resolved: true
+          description: '{{ template "rollcall.pagerduty.summary" . }}'
+          severity: '{{ template "rollcall.severity" . }}'
+          source: '{{ template "rollcall.pagerduty.source" . }}'
+          # By default these two list every alert, and a large group loses all its details.
+          details:
+            firing: '{{ template "rollcall.text" . }}'
+            resolved: ""
+          links:
+            - { text: Runbook, href: '{{ template "rollcall.runbook" . }}' }
+            - { text: Details, href: '{{ template "rollcall.source" . }}' }
+    email_configs:
+      - to: unused@example.org
+        from: unused@example.org
+        smarthost: 127.0.0.1:9099
+        <<: &mail
+          send_resolved: true
+          headers:
+            Subject: '{{ template "rollcall.title" . }}'
+          text: '{{ template "rollcall.mail.text" . }}'
+          html: ""
+    name: formats
+
   # Whatever carries no severity that a route knows. Nothing shipped here ends up here;
   # watch it, for it shows a rule that forgot its severity.
   - name: default

@@ -38,6 +38,7 @@ consul      default  60    Consul's clients, and a real Consul
 live        default  60    nginx, Redis, gRPC, gunicorn, MariaDB, Prometheus, Alertmanager, blackbox_exporter
 catalog     default  100   the tests of Consul's API again, with the catalog in etcd
 browser     default  80    the web page in Chromium
+messages    default  40    the templates for Slack, PagerDuty and mail, in Alertmanager
 demo        default  20    deploy/demo
 crash       default  40    kills, power cuts, failing and full disks
 systemd     default  30    the unit, under a systemd in a container
@@ -128,6 +129,11 @@ stage_kubernetes() { tests/kubernetes/run.sh "$binary"; }
 stage_drill() {
     needs_namespace
     tests/drill/run.sh target/debug/rollcall
+}
+
+stage_messages() {
+    needs_namespace
+    tests/netns.sh --strict tests/messages.py
 }
 
 # Snapshot tests find their files by this. Cargo must not see it, or it builds `ring` again.

@@ -65,7 +65,9 @@ services:
   alertmanager:
     image: prom/alertmanager
     # Its receivers are placeholders at 127.0.0.1:9099; replace them, or see its log complain.
-    volumes: ["../../alerts/alertmanager.yml:/etc/alertmanager/alertmanager.yml:ro"]
+    volumes:
+      - ../../alerts/alertmanager.yml:/etc/alertmanager/alertmanager.yml:ro
+      - ../../alerts/alertmanager.tmpl:/etc/alertmanager/alertmanager.tmpl:ro
     ports: ["127.0.0.1:9093:9093"]
     restart: unless-stopped
 

@@ -1,0 +1,406 @@
+#!/usr/bin/env python3
+"""Has a real Alertmanager send the shipped messages to stand-ins for Slack, PagerDuty and mail.
+
+    tests/netns.sh tests/messages.py [--show] [--alertmanager PROGRAM]
+
+The configuration is alerts/alertmanager.yml with the example of alerts/README.md, and shorter waits.
+"""
+
+import argparse
+import email
+import email.policy
+import json
+import re
+import shutil
+import socketserver
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+import urllib.parse
+import urllib.request
+from collections.abc import Callable
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+from typing import Any
+
+ALERTS = Path(__file__).resolve().parent.parent / "alerts"
+API, HTTP, SMTP = "127.0.0.1:9093", 9099, 2525
+KEY = "0123456789abcdef" * 2
+START = datetime.now(UTC).replace(microsecond=0) - timedelta(hours=2)
+SINCE = f"{START:%Y-%m-%d %H:%M:%S} UTC"
+RUNBOOKS = "https://git.example.org/runbooks"
+PAGE = "https://rollcall.example.org/ui/service?name=web"
+PROMETHEUS = "http://prometheus.example.org:9090"
+REFUSED = "Connection refused (os error 111)"
+MARKUP = (
+    "<!channel> <@U1> @here <https://evil.example|x> http://evil.example www.evil.example"
+    " `<b>a&b</b>\r\nBcc: x@evil.example\u202e"
+)
+
+Json = dict[str, Any]
+
+
+@dataclass
+class Message:
+    service: str
+    title: str
+    text: str
+    links: list[str]
+    level: str = ""
+
+
+messages: list[Message] = []
+refusals: list[str] = []
+
+
+def require(condition: object, complaint: str) -> None:
+    if not condition:
+        raise AssertionError(complaint)
+
+
+# --- The receivers ----------------------------------------------------------------------------
+
+
+def slack(body: bytes) -> Message:
+    """An incoming webhook. Also refuses what Slack would turn into a mention or a stray link."""
+    post = json.loads(body)
+    (part,) = post["attachments"]
+    title, text = part["title"], part["text"]
+    require(not post.get("link_names"), "link_names is set")
+    require(0 < len(title) <= 1024 and part["fallback"] == title, "title or fallback")
+    require(0 < len(text) <= 4000, f"a text of {len(text)} characters")
+    require(part["color"] in ("good", "warning", "danger"), "color")
+    require(part["title_link"], "a host name in a title without a link would become one")
+    require(not re.search(r"[<>&@]|://", title), f"markup in {title!r}")
+    link = r"<(https?://[^\s<>|]+)\|(?:Runbook|Details)>"
+    rest = re.sub(link, "", text)
+    markup = re.search(r"[<>]|&(?!amp;|lt;|gt;)|@\w|://|\w\.[a-z]{2}", rest)
+    require(not markup, f"markup {markup} in {text!r}")
+    require(all(line.count("`") % 2 == 0 for line in rest.split("\n")), "open code span")
+    shown = re.sub("[`*\u200b]", "", text)
+    shown = shown.replace("&lt;", "<").replace("&gt;", ">").replace("&amp;", "&")
+    return Message("slack", title, shown, re.findall(link, text), part["color"])
+
+
+def pagerduty(body: bytes) -> Message:
+    """The Events API v2."""
+    require(len(body) <= 512_000, f"an event of {len(body)} bytes")
+    event = json.loads(body)
+    payload = event["payload"]
+    require(event["routing_key"] == KEY, "routing_key")
+    require(0 < len(event["dedup_key"]) <= 255, "dedup_key")
+    require(0 < len(payload["summary"]) <= 1024, "summary")
+    require(0 < len(payload["source"]) <= 255, "source")
+    require(payload["severity"] in ("critical", "error", "warning", "info"), "severity")
+    action = "resolve" if payload["summary"].startswith("[resolved]") else "trigger"
+    require(event["event_action"] == action, "event_action")
+    links = [link["href"] for link in event.get("links", [])]
+    require(all(re.match(r"https?://\S+$", link) for link in links), f"links {links}")
+    text = payload["custom_details"]["firing"]
+    require(re.match(r"(Since|From) [-: \w]+(?<!:)(\n|$)", text), "details might be YAML")
+    return Message("pagerduty", payload["summary"], text, links, payload["severity"])
+
+
+def mail(data: bytes) -> Message:
+    """RFC 5322, with plain text only."""
+    require(all(len(line) <= 998 for line in data.split(b"\r\n")), "a line of over 998 bytes")
+    letter = email.message_from_bytes(data, policy=email.policy.default)
+    require(all(letter[name] for name in ("From", "To", "Date", "Subject")), "a header is missing")
+    require("Bcc" not in letter, "a target has added a header")
+    parts = [part for part in letter.walk() if not part.is_multipart()]
+    require([part.get_content_type() for part in parts] == ["text/plain"], "not only plain text")
+    text = parts[0].get_content().replace("\r\n", "\n")
+    require(text.startswith(f"{letter['Subject']}\n"), "the subject is not the first line")
+    links = re.findall(r"(?m)^(?:Runbook|Details): (https?://\S+)$", text)
+    return Message("mail", str(letter["Subject"]), text, links)
+
+
+def accept(receiver: Callable[[bytes], Message], body: bytes) -> bool:
+    try:
+        message = receiver(body)
+        stray = re.search("<no value>|%!|[\r\u202e]", message.title + message.text)
+        require(not stray and "\n" not in message.title, f"stray characters in {message}")
+    except (AssertionError, LookupError, TypeError, ValueError) as error:
+        refusals.append(f"{receiver.__name__} refuses: {error!r}")
+        return False
+    messages.append(message)
+    return True
+
+
+class Http(BaseHTTPRequestHandler):
+    def do_POST(self) -> None:
+        body = self.rfile.read(int(self.headers["Content-Length"]))
+        receiver, status = {"/slack": (slack, 200), "/v2/enqueue": (pagerduty, 202)}[self.path]
+        self.send_response(status if accept(receiver, body) else 400)
+        self.end_headers()
+        self.wfile.write(b"ok")
+
+    def log_message(self, *_: object) -> None:
+        pass
+
+
+class Smtp(socketserver.StreamRequestHandler):
+    def handle(self) -> None:
+        self.wfile.write(b"220 sink\r\n")
+        for line in self.rfile:
+            answer = b"221 bye" if line.startswith(b"QUIT") else b"250 ok"
+            if line.startswith(b"DATA"):
+                self.wfile.write(b"354 go on\r\n")
+                data = b""
+                while (row := self.rfile.readline()) not in (b".\r\n", b""):
+                    data += row.removeprefix(b".")
+                answer = answer if accept(mail, data) else b"554 refused"
+            self.wfile.write(answer + b"\r\n")
+
+
+class HttpServer(ThreadingHTTPServer):
+    request_queue_size = 128
+
+
+class SmtpServer(socketserver.ThreadingTCPServer):
+    request_queue_size = 128
+    daemon_threads = True
+
+
+# --- Alertmanager -----------------------------------------------------------------------------
+
+
+def replace(pattern: str, new: str, text: str, times: int = 1) -> str:
+    text, count = re.subn(pattern, new, text)
+    require(count == times, f"{pattern} occurs {count} times, not {times}")
+    return text
+
+
+def configuration() -> str:
+    readme = (ALERTS / "README.md").read_text()
+    (example,) = re.findall(r"(?s)```yaml\n  - name: page\n(.*?)```", readme)
+    example = replace(r"https://hooks\S+", f"http://127.0.0.1:{HTTP}/slack", example)
+    example = replace(r"YOUR-\S+", KEY, example)
+    example = replace(r"smtp\.example\S+", f"127.0.0.1:{SMTP}", example)
+    text = (ALERTS / "alertmanager.yml").read_text()
+    text = replace(r"    webhook_configs:\n.*\n +send_resolved: true\n", example, text, 4)
+    stand_ins = f"  pagerduty_url: http://127.0.0.1:{HTTP}/v2/enqueue\n  smtp_require_tls: false\n"
+    text = replace(r"(?m)^global:\n", f"global:\n{stand_ins}", text)
+    return re.sub(r"(group_wait|group_interval): \w+", r"\1: 400ms", text)
+
+
+def post(alerts: list[Json]) -> None:
+    headers = {"Content-Type": "application/json"}
+    request = urllib.request.Request(
+        f"http://{API}/api/v2/alerts", json.dumps(alerts).encode(), headers
+    )
+    urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=30).close()
+
+
+def wait(what: str, condition: Callable[[], object]) -> None:
+    deadline = time.monotonic() + 20
+    while not condition():
+        require(not refusals, "\n".join(refusals[:3]))
+        require(time.monotonic() < deadline, f"no {what}")
+        time.sleep(0.05)
+
+
+def is_ready() -> bool:
+    try:
+        post([])
+    except OSError:
+        return False
+    return True
+
+
+def expect(title: str, *texts: str, links: list[str] | None = None) -> dict[str, Message]:
+    """Waits for a message to each service whose title has `title`, and checks what it says."""
+
+    def found() -> dict[str, Message]:
+        return {message.service: message for message in messages if title in message.title}
+
+    wait(f"message to every service with the title {title!r}", lambda: len(found()) == 3)
+    latest = found()
+    for message in latest.values():
+        for text in texts:
+            require(text in message.text, f"{text!r} is not in {message}")
+        require(links is None or message.links == links, f"{links} are not the links of {message}")
+    print(f"ok    {title}")
+    return latest
+
+
+# --- The alerts -------------------------------------------------------------------------------
+
+
+def direct(service: str, target: str = "", **annotations: str) -> Json:
+    """A page, or the ticket for a target, as src/sink/alertmanager/rules.rs makes them."""
+    name = "RollcallTargetDown" if target else "RollcallCheckDown"
+    labels = {"alertname": name, "severity": "critical", "job": "rollcall", "daemon": "a"}
+    labels |= {"service_name": service, "check": "http", "protocol": "http"}
+    why = f"3 of 3 targets of http check http of service {service} are critical, such as web-1."
+    if target:
+        labels |= {"target": target, "severity": "warning"}
+        why = f"Target {target} of service {service} is failing its http check http."
+    said = {"description": why, "runbook_url": f"{RUNBOOKS}/{name}.md", "detail": REFUSED}
+    said |= {"reason": "connection_refused", "address": "10.0.0.1:8080", **annotations}
+    return {
+        "labels": labels,
+        "annotations": said,
+        "startsAt": START.isoformat(),
+        "generatorURL": PAGE,
+    }
+
+
+def ended(alert: Json, seconds: float) -> Json:
+    return alert | {"endsAt": (START + timedelta(seconds=seconds)).isoformat()}
+
+
+def page() -> None:
+    alert = direct("web")
+    post([alert])
+    evidence = "Evidence from 10.0.0.1:8080: connection_refused"
+    links = [f"{RUNBOOKS}/RollcallCheckDown.md", PAGE]
+    title = "[critical] web is down (check http)"
+    got = expect(title, f"Since {SINCE}", "Why: 3 of 3", evidence, REFUSED, links=links)
+    require((got["slack"].level, got["pagerduty"].level) == ("danger", "critical"), "severity")
+    require(REFUSED in got["pagerduty"].title, "no evidence in PagerDuty's summary")
+    post([ended(alert, 303.2)])
+    got = expect("[resolved] web was down for 5m3s (check http)", f"From {SINCE} to", "Was: 3 of")
+    require(got["slack"].level == "good", "colour of the end")
+
+
+def tickets() -> None:
+    first, second = direct("db", "db-1"), direct("db", "db-2", reason="timeout", detail="silent")
+    first["startsAt"] = (START + timedelta(seconds=30)).isoformat()
+    post([first, second])
+    got = expect("[warning] 2 targets of db are down", SINCE, "db-2 timeout", "silent")
+    require((got["slack"].level, got["pagerduty"].level) == ("warning", "warning"), "severity")
+    post([ended(first, 60)])
+    got = expect("[warning] db-2 of db is down", "Resolved since the last message: 1")
+    require(all("db-1" not in it.text for it in got.values()), "a resolved target is listed")
+
+
+def rules() -> None:
+    """Every shipped rule, with the link that Prometheus would give it."""
+    expected = {}
+    alerts = []
+    for path in sorted(ALERTS.glob("*.yml")):
+        for rule in path.read_text().split("- alert: ")[1:]:
+            name = rule.split()[0]
+            severity, summary = (
+                re.findall(f" {key}: (.*)", rule)[0] for key in ("severity", "summary")
+            )
+            if severity not in ("critical", "warning") or name in expected:
+                continue
+            # Labels of its own keep it from being muted by another.
+            labels = {"alertname": name, "severity": severity, "job": name}
+            labels |= {"service_name": name, "check": "c", "namespace": "shop"}
+            labels |= {"target": "t"} if name == "RollcallTargetDown" else {}
+            said = {"summary": summary, "description": f"About {name}."}
+            said["runbook_url"] = f"docs/runbooks/{name}.md"
+            query = urllib.parse.quote_plus(rule.split("expr:")[1].split("labels:")[0])
+            link = f"{PROMETHEUS}/graph?g0.expr={query}&g0.tab=1"
+            alerts.append({"labels": labels, "annotations": said, "generatorURL": link})
+            is_outage = name in ("RollcallCheckDown", "RollcallTargetDown")
+            rest = " is down (check c)" if is_outage else f" (check c): {summary.rstrip('.')}"
+            short = link if len(link) <= 290 else f"{PROMETHEUS}/alerts?search={name}"
+            expected[name] = (f"shop/{name}{rest}", short)
+    require(len(expected) > 30, "the rules were not found")
+    post(alerts)
+    for name, (title, link) in expected.items():
+        expect(title, f"Why: About {name}.", links=[link])
+
+
+def sparse() -> None:
+    """Alerts about no service, and one with nothing but a name."""
+    name = {"alertname": "BlackboxCertExpiry"}
+    post(
+        [
+            {
+                "labels": name | {"instance": f"https://{host}.example", "severity": "critical"},
+                "annotations": {"summary": "It expires.", "description": f"In {days} days."},
+            }
+            for host, days in (("a", 2), ("b", 3))
+        ]
+        + [{"labels": {"alertname": "Bare"}}]
+    )
+    expect("[critical] It expires (2 alerts)", "In 2 days.", "https://b.example (In 3 days.)")
+    expect("[warning] Bare", "Since ", links=[])
+
+
+def markup() -> None:
+    alert = direct("markup", MARKUP, detail=MARKUP, address=MARKUP, reason=MARKUP)
+    alert["annotations"]["runbook_url"] = "https://a.example/|x> <!channel>"
+    post([alert | {"generatorURL": "javascript:alert(1)"}])
+    expect(" of markup is down", "<!channel> <@U1> @here", "<b>a&b</b> Bcc: x@evil", links=[])
+
+
+def longest() -> None:
+    """Every field too long, in the characters that grow most when escaped or encoded."""
+    for count, fill in enumerate(("&", "\U0001f525", "="), start=11):
+        long, url = fill * 2000, "https://" + "x" * 282
+        alerts: list[Json] = []
+        for n in range(count):
+            said = dict.fromkeys(("description", "reason", "detail", "address"), f"{n}{long}")
+            alert: Json = direct(long, f"{n}{long}", runbook_url=url, **said) | {
+                "generatorURL": url
+            }
+            alert["labels"]["check"] = long
+            alerts.append(alert)
+        labels = {
+            "alertname": "Long",
+            "target": long,
+            "service_name": long,
+            "check": f"é{count}{long}",
+        }
+        post([*alerts, {"labels": labels, "annotations": {"summary": long}}])
+        expect(f"[warning] {count} targets of ", f"and {count - 10} more", links=[url, url])
+        expect(f"(check é{count}")
+
+
+def thousands() -> None:
+    alerts = [direct("fleet", f"fleet-{n:04}") for n in range(10_000)]
+    post(alerts)
+    title = "[warning] 10,000 targets of fleet are down (check http)"
+    got = expect(title, "fleet-0009 connection_refused\nand 9,990 more", REFUSED)
+    require(all(len(it.text) < 1500 for it in got.values()), "a long message")
+    # A flush may fall into the post, and split the ends over two messages.
+    post([ended(alert, 3903) for alert in alerts])
+    expect(" down for 1h5m3s (check http)", "fleet-")
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--show", action="store_true", help="print every message")
+    parser.add_argument("--alertmanager", default="prometheus-alertmanager")
+    options = parser.parse_args()
+    if not shutil.which(options.alertmanager):
+        print(f"NOT INSTALLED: {options.alertmanager}")
+        return 77
+    for server in (HttpServer(("127.0.0.1", HTTP), Http), SmtpServer(("127.0.0.1", SMTP), Smtp)):
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+    with tempfile.TemporaryDirectory() as folder:
+        Path(folder, "alertmanager.yml").write_text(configuration())
+        shutil.copy(ALERTS / "alertmanager.tmpl", folder)
+        command = [options.alertmanager, f"--config.file={folder}/alertmanager.yml"]
+        command += [f"--storage.path={folder}", "--cluster.listen-address=", "--log.level=warn"]
+        command += [f"--web.listen-address={API}", f"--web.external-url=http://{API}"]
+        alertmanager = subprocess.Popen(command)
+        try:
+            wait("Alertmanager", lambda: alertmanager.poll() is not None or is_ready())
+            require(alertmanager.poll() is None, "Alertmanager does not start")
+            for scene in (page, tickets, rules, sparse, markup, longest, thousands):
+                scene()
+            require(not refusals, "\n".join(refusals[:3]))
+        except AssertionError as error:
+            print(f"FAIL  {error}", *(f"  last: {it}" for it in messages[-3:]), sep="\n")
+            return 1
+        finally:
+            alertmanager.kill()
+            alertmanager.wait()
+            for message in messages if options.show else []:
+                print(f"\n--- {message.service}\n{message.title}\n{message.text}")
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
