@@ -65,6 +65,11 @@ pub fn http(data: &[u8]) {
         .map(|(json, form)| target(&ProbeSpec::Http(http::HttpSpec { form, ..settings(json) })))
     });
     let [which, size, response @ ..] = data else { return };
+    // As a body too, which spares the fuzzer the head.
+    for found in http::components::failing(response).components {
+        let text = [found.name, found.status, found.message.unwrap_or_default()].concat();
+        assert!(text.bytes().all(|byte| matches!(byte, b' '..=b'~')), "{text:?}");
+    }
     let target = &TARGETS[usize::from(*which) % TARGETS.len()];
     compare(target, response, *size, |target, pieces, trace| {
         let probe = target.over_http().expect("an HTTP check");

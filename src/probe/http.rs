@@ -13,6 +13,7 @@
 
 mod auth;
 mod body;
+pub(crate) mod components;
 mod content;
 mod cookies;
 mod exchange;
@@ -26,6 +27,7 @@ mod kept;
 mod proxy;
 mod redirect;
 mod repair;
+mod reported;
 mod request;
 mod retry_after;
 mod session;
@@ -46,13 +48,15 @@ use ::url::Url;
 use tracing::debug;
 
 pub(crate) use self::{
-    auth::AuthSpec, expected::ExpectedHeaders, request::Headers, traceparent::Ids,
+    auth::AuthSpec, expected::ExpectedHeaders, reported::components_first, request::Headers,
+    traceparent::Ids,
 };
 pub(super) use self::{
     auth::CredentialSource,
     exchange::{Reader, Received},
     guard::{Allowance, Guarded},
     kept::{Idle, IdleConnection},
+    reported::url_before,
     session::{Connection, open_idle},
     unix::connect as connect_unix,
     whole::{Download, Response, Summary, download},

@@ -5,6 +5,7 @@
 use super::{
     Kind, Target, exec,
     fault::{self, Fault},
+    http,
     trace::Trace,
 };
 use crate::model::Answer;
@@ -60,13 +61,19 @@ impl Target {
     /// What was probed and what went wrong, safe to display.
     pub(super) fn detail(&self, fault: &Fault, trace: &Trace) -> Box<str> {
         let url = self.url();
+        let note = trace.ids.as_deref().map(|ids| format!("; trace {}", ids.trace()));
+        let note = note.unwrap_or_default();
+        let room = fault::DETAIL_LEN - note.len();
         let text = match &self.probe.0 {
             Kind::Http(probe) => {
                 if let Some(text) = probe.answered(&url, fault, trace) {
                     return text.into();
                 }
                 let detail = probe.secrets().hide(&fault.detail);
-                format!("{} {url}: {detail}", probe.spec().method.as_str())
+                let method = probe.spec().method.as_str();
+                let url =
+                    http::url_before(&detail, url, room.saturating_sub(method.len() + " : ".len()));
+                format!("{method} {url}: {detail}")
             }
             Kind::Grpc(probe) => {
                 let fault = Fault { detail: probe.secrets().hide(&fault.detail), ..*fault };
@@ -77,8 +84,6 @@ impl Target {
             Kind::Malformed(_) => format!("cannot probe `{url}`: {}", fault.detail),
             _ => format!("{} {url}: {}", self.probe_type().traits().label, fault.detail),
         };
-        let note = trace.ids.as_deref().map(|ids| format!("; trace {}", ids.trace()));
-        let note = note.unwrap_or_default();
-        (fault::printable(text.as_bytes(), fault::DETAIL_LEN - note.len()) + &note).into()
+        (fault::printable(text.as_bytes(), room) + &note).into()
     }
 }

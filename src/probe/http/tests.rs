@@ -19,6 +19,7 @@ use crate::{
 };
 
 mod bodies;
+mod components;
 mod dialect;
 mod echoes;
 mod frames;

@@ -3,7 +3,8 @@
 use std::fmt::Write;
 
 use super::{
-    HttpSpec, Probe, content, exchange::Received, head::is_redirect, json, request, retry_after,
+    HttpSpec, Probe, components, content, exchange::Received, head::is_redirect, json, reported,
+    request, retry_after,
 };
 use crate::{
     model::{Answer, Phase, Reason, clock},
@@ -159,11 +160,15 @@ fn judge_body(spec: &HttpSpec, body: &[u8], is_cut: bool) -> Result<(), String> 
     Err(unmet)
 }
 
+/// Adds the failing components that a body names, or else its beginning.
 fn append_body(detail: &mut String, body: &[u8]) {
+    let text = content::text(body);
     if body.is_empty() {
         detail.push_str("; no body");
+    } else if let Some(named) = reported::describe(&components::failing(&text)) {
+        detail.push_str(&named);
     } else {
-        write!(detail, "; body: \"{}\"", printable(content::text(body).trim_ascii(), SHOWN_BODY))
+        write!(detail, "; body: \"{}\"", printable(text.trim_ascii(), SHOWN_BODY))
             .expect("a String takes every write");
     }
 }

@@ -44,6 +44,7 @@ async fn answer_to(
     let response = Response::builder();
     let (response, body) = match parts.uri.path() {
         "/down" => (response.status(503).header("Retry-After", "30"), "down".to_owned()),
+        "/spring" => (response.status(503), components::long_spring()),
         "/away" => (response.status(302).header("Location", "/"), String::new()),
         "/encoded" => (response.header("Content-Encoding", "br"), "x".to_owned()),
         "/many" => {

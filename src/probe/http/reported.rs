@@ -1,0 +1,109 @@
+//! Words the failing components of a target, and keeps them in view where a detail is cut.
+
+use std::borrow::Cow;
+
+use super::components::{Component, Failing, MAX_MESSAGE};
+use crate::probe::fault::printable;
+
+/// What stands before the components in a detail.
+const MARK: &str = "; reports: ";
+
+/// Maximum number of components that a detail names.
+const MAX_NAMED: usize = 3;
+
+/// Maximum length of the list, in bytes. With a short URL, a status and a trace ID, it fills a detail.
+const MAX_LIST: usize = 130;
+
+/// Messages and URLs are not cut shorter than this to make room, in bytes.
+const MIN_MESSAGE: usize = 20;
+const MIN_URL: usize = 24;
+
+/// The end of a detail, such as `; reports: redis: DOWN (connection refused) and 3 more`; `None`
+/// without components. Messages are cut before a name is left out.
+pub(super) fn describe(failing: &Failing) -> Option<String> {
+    let total = failing.components.len() + failing.more;
+    let list = |named: usize, room: usize| {
+        let shown: Vec<_> = failing.components[..named].iter().map(|it| one(it, room)).collect();
+        match total - named {
+            0 => shown.join(", "),
+            more => format!("{} and {more} more", shown.join(", ")),
+        }
+    };
+    (1..=failing.components.len().min(MAX_NAMED))
+        .rev()
+        .flat_map(|named| (MIN_MESSAGE..=MAX_MESSAGE).rev().step_by(8).map(move |it| (named, it)))
+        .map(|(named, room)| list(named, room))
+        .find(|text| text.len() <= MAX_LIST)
+        .map(|text| format!("{MARK}{text}"))
+}
+
+fn one(Component { name, status, message }: &Component, room: usize) -> String {
+    match message {
+        Some(message) => format!("{name}: {status} ({})", printable(message.as_bytes(), room)),
+        None => format!("{name}: {status}"),
+    }
+}
+
+/// What stands before the components in a detail, and the rest. A quoted body names none, whatever
+/// it says.
+fn split(detail: &str) -> Option<(&str, &str)> {
+    let is_quoted = |before: &str| before.contains("; body: \"") || before.contains(" Output: ");
+    detail.split_once(MARK).filter(|(before, _)| !is_quoted(before))
+}
+
+/// The URL to show before a detail, if the two have `room` bytes: it gives way to components.
+pub(in crate::probe) fn url_before(detail: &str, url: String, room: usize) -> String {
+    if split(detail).is_none() {
+        return url;
+    }
+    printable(url.as_bytes(), room.saturating_sub(detail.len()).max(MIN_URL))
+}
+
+/// The detail of a check of this protocol, for a column that shows only its beginning: with the
+/// components first, if it names any.
+pub(crate) fn components_first<'a>(protocol: &str, detail: &'a str) -> Cow<'a, str> {
+    match split(detail).filter(|_| protocol == "http") {
+        Some((before, components)) => format!("{components}; {before}").into(),
+        None => detail.into(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn described(count: usize, name: &str, message: &str, more: usize) -> String {
+        let component = |n| Component {
+            name: format!("{name}{n}"),
+            status: "OUT_OF_SERVICE".to_owned(),
+            message: Some(message.to_owned()).filter(|text| !text.is_empty()),
+        };
+        let text = describe(&Failing { components: (0..count).map(component).collect(), more });
+        text.unwrap().strip_prefix(MARK).unwrap().replace("OUT_OF_SERVICE", "OUT")
+    }
+
+    #[test]
+    fn a_list_is_short_and_counts_what_it_leaves_out() {
+        assert_eq!(describe(&Failing::default()), None);
+        assert_eq!(described(1, "db", "refused", 0), "db0: OUT (refused)");
+        assert_eq!(described(6, "db", "", 0), "db0: OUT, db1: OUT, db2: OUT and 3 more");
+        let (long, cut) = ("x".repeat(MAX_MESSAGE), "x".repeat(33));
+        assert_eq!(described(1, "db", &long, 0), format!("db0: OUT ({long})"));
+        assert_eq!(
+            described(2, "db", &long, 0),
+            format!("db0: OUT ({cut}...), db1: OUT ({cut}...)")
+        );
+        let longest = described(10, &"n".repeat(59), &long, 99_999);
+        assert!(longest.ends_with("...) and 100008 more"), "{longest}");
+    }
+
+    #[test]
+    fn only_components_are_moved_to_the_front() {
+        let named = "GET http://h/: 503; reports: db: DOWN";
+        assert_eq!(components_first("http", named), "db: DOWN; GET http://h/: 503");
+        assert_eq!(components_first("exec", named), named);
+        for other in ["503", "503; body: \"; reports: db\"", "503 Output: ; reports: db"] {
+            assert_eq!(components_first("http", other), other);
+        }
+    }
+}
