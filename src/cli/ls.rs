@@ -7,6 +7,7 @@ use clap::ValueEnum as _;
 use crate::{
     api::native::{self, Check, Instance, Service},
     model::clock,
+    probe::http::components_first,
     runtime::printable,
 };
 
@@ -162,7 +163,9 @@ fn marked(check: &Check) -> String {
 fn reason(check: &Check, instance: &Instance) -> String {
     let text = match (&check.reason, &check.detail, &instance.maintenance) {
         (_, _, Some(operator)) => operator.clone(),
-        (Some(reason), Some(detail), None) => format!("{reason}: {detail}").replace('\n', " "),
+        (Some(reason), Some(detail), None) => {
+            format!("{reason}: {}", components_first(&check.protocol, detail)).replace('\n', " ")
+        }
         (Some(reason), None, None) => reason.clone(),
         (None, _, None) => String::new(),
     };
@@ -272,6 +275,18 @@ mod tests {
 
             2 services, 4 instances, 6 checks: 2 critical, 1 maintenance, 1 passing, 2 unknown
         "]].assert_eq(&table(&services(), now(), false));
+    }
+
+    #[test]
+    fn a_component_is_in_view() {
+        let detail = "GET http://10.0.0.1:8080/actuator/health: 503 Service Unavailable; \
+                      expected 200-299; reports: redis: DOWN (Unable to connect to Redis)";
+        let (reason, detail) = (Some("status".into()), Some(detail.into()));
+        let mut services = services();
+        services[0].instances[0].checks =
+            vec![Check { reason, detail, ..check("http", "critical") }];
+        let text = table(&services, now(), false);
+        assert!(text.contains(" status: redis: DOWN (Unable to connect to Redis); GET "), "{text}");
     }
 
     #[test]

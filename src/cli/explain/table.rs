@@ -7,7 +7,7 @@ use crate::{
     api::native::Attempt,
     cli::columns::{aligned, cut, or_dash},
     model::Phase,
-    probe::ProbeType,
+    probe::{ProbeType, http::components_first},
 };
 
 /// Maximum length of the last column, in characters; `--json` shows the full text.
@@ -32,7 +32,7 @@ pub(super) fn attempts(explained: &Explanation, now: Timestamp) -> String {
         row.extend(phases.iter().map(|(phase, _)| or_dash(spent(phase), millis)));
         row.push(or_dash(attempt.probe.code.as_deref(), str::to_owned));
         row.push(or_dash(attempt.probe.peer.as_deref(), str::to_owned));
-        row.push(detail(attempt, &explained.target));
+        row.push(detail(attempt, explained));
         row
     });
     let title = latest(explained.attempts.len(), "attempts", "attempt");
@@ -47,8 +47,7 @@ pub(super) fn transitions(explained: &Explanation, now: Timestamp) -> String {
     }
     let header = ["  AT", "AGO", "FROM", "TO", "REASON", "DETAIL"];
     let rows = explained.transitions.iter().map(|event| {
-        let detail =
-            event.detail.as_deref().map(|text| cut(message(text, &explained.target), MAX_DETAIL));
+        let detail = event.detail.as_deref().map(|text| cut(gist(text, explained), MAX_DETAIL));
         vec![
             format!("  {}", short(&event.at, now)),
             age(&event.at, now).unwrap_or_default(),
@@ -73,12 +72,17 @@ fn phases(explained: &Explanation) -> Vec<(Phase, &'static str)> {
     all.iter().filter(|(phase, _)| spent.contains(phase.as_str())).copied().collect()
 }
 
-fn detail(attempt: &Attempt, target: &str) -> String {
+fn detail(attempt: &Attempt, explained: &Explanation) -> String {
     let asks = attempt.ask_again_seconds.map(|wait| format!("asks to retry after {wait}s"));
-    let message = attempt.detail.as_deref().map(|detail| message(detail, target));
+    let message = attempt.detail.as_deref().map(|detail| gist(detail, explained));
     cut(message.into_iter().chain(asks).collect::<Vec<_>>().join("; "), MAX_DETAIL)
 }
 
 fn latest(n: usize, many: &str, one: &str) -> String {
     if n == 1 { format!("last {one}") } else { format!("last {n} {many}") }
+}
+
+/// A detail with what matters most at its beginning.
+fn gist(detail: &str, explained: &Explanation) -> String {
+    components_first(&explained.protocol, &message(detail, &explained.target)).into_owned()
 }

@@ -163,6 +163,19 @@ fn the_arithmetic_of_thresholds_is_in_the_first_line() {
 }
 
 #[test]
+fn a_component_is_in_view_in_the_verdict_and_in_both_tables() {
+    let redis = "redis: DOWN (Unable to connect to Redis)";
+    let mut check = critical();
+    let status = "503 Service Unavailable; expected 200-299";
+    let detail = Some(format!("GET {}: {status}; reports: {redis}", check.target));
+    check.observed.detail.clone_from(&detail);
+    check.attempts[2].detail.clone_from(&detail);
+    check.transitions[0].detail = detail;
+    let text = show(&check, now(), false);
+    assert_eq!(text.matches(redis).count(), 3, "{text}");
+}
+
+#[test]
 fn a_terminal_gets_the_status_in_colour() {
     let mut check = critical();
     check.observed.stale = true;
