@@ -1,9 +1,9 @@
 //! The HTTP, gRPC and DNS listeners and everything they serve.
 //!
-//! Handlers read from the [`DaemonView`] and never probe themselves; a probe requested by a client runs
+//! Handlers read from the `DaemonView` and never probe themselves; a probe requested by a client runs
 //! through [`OnDemand`], which the daemon provides. They change state only through the agent
 //! (registrations with this daemon), the store (entries that others are responsible for) and the
-//! daemon's own controls ([`ReloadHandle`], [`DaemonView::leave`]).
+//! daemon's own controls ([`ReloadHandle`], `DaemonView::leave`).
 //!
 //! [`serve::http`] and [`serve::grpc`] each run one listener until told to stop.
 

@@ -1,6 +1,6 @@
 //! The composition root: creates the parts, runs them, and stops them in order.
 //!
-//! [`Daemon::open`] opens everything that can fail (data directory, listeners) before anything
+//! `Daemon::open` opens everything that can fail (data directory, listeners) before anything
 //! runs; [`Daemon::run`] runs until a signal or a fault. Shutdown follows the flow of data:
 //! readiness turns false, no new probes start and those in flight finish or are cancelled at the
 //! end of the grace period, and the state is saved. The listeners close last, so that readiness

@@ -285,23 +285,23 @@ impl Reloader {
                     request.answer(self.reload(&parts).await);
                 }
                 () = sleep_until(settle_at), if parts.reconciler().owes() => {
-                    if settle(parts.reconciler()).await {
-                        self.note_outcome(&parts);
-                    }
+                    self.settle(&parts).await;
                     settle_at = Instant::now() + OWED;
                 }
                 _ = ticks.tick(), if self.files.is_some() => {
                     self.follow_files(&parts).await;
                 }
-                Some(is_new) = next_attempt(self.remote.as_mut()) => {
-                    if is_new {
-                        self.follow_remote(&parts).await;
-                    }
-                }
+                Some(()) = next_version(self.remote.as_mut()) => self.follow_remote(&parts).await,
                 Some(own) = next_share(self.sharded.as_mut()) => {
                     count(parts.metrics(), parts.reconciler().configure(own).await);
                 }
             }
+        }
+    }
+
+    async fn settle(&mut self, parts: &Reloaded) {
+        if settle(parts.reconciler()).await {
+            self.note_outcome(parts);
         }
     }
 
@@ -383,8 +383,11 @@ async fn load(inputs: Inputs) -> Result<Accepted, Rejected> {
     }
 }
 
-async fn next_attempt(remote: Option<&mut Remote>) -> Option<bool> {
-    remote?.next_attempt().await
+/// Waits until another version of the remote configuration has been fetched.
+async fn next_version(remote: Option<&mut Remote>) -> Option<()> {
+    let remote = remote?;
+    while !remote.next_attempt().await? {}
+    Some(())
 }
 
 /// Waits until the daemon's share of the configured instances may have changed, and returns it.

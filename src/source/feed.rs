@@ -91,13 +91,7 @@ impl Feed {
                 if is_new && !(S::IS_VOLATILE && changes.is_empty()) {
                     self.save(&contents).await;
                 }
-                (is_due, is_new) = (false, false);
-                for change in changes {
-                    is_due |= !apply(change).await;
-                }
-                if is_due {
-                    differ.forget();
-                }
+                (is_due, is_new) = (!apply_all(changes, &mut differ, &apply).await, false);
                 source.applied(!is_due);
                 self.listed.send_replace(true);
             }
@@ -138,6 +132,22 @@ impl Feed {
             warn!(source = self.id.0, %error, "Cannot save the list of targets");
         }
     }
+}
+
+/// Returns whether all is stored. If not, the next list is applied as a whole.
+async fn apply_all<F: Future<Output = bool>>(
+    changes: Vec<Change>,
+    differ: &mut Differ,
+    apply: &impl Fn(Change) -> F,
+) -> bool {
+    let mut is_stored = true;
+    for change in changes {
+        is_stored &= apply(change).await;
+    }
+    if !is_stored {
+        differ.forget();
+    }
+    is_stored
 }
 
 async fn resharded(sharding: Option<&mut watch::Receiver<Option<Sharding>>>) -> Option<()> {

@@ -85,11 +85,16 @@ impl Driver {
             if next_review <= Instant::now() {
                 next_review = self.review();
             }
-            let requests =
-                self.owner.step(Instant::now(), &shared.board.borrow(), &shared.catalog.read());
-            for request in requests {
-                self.carry_out(request).await;
-            }
+            self.step().await;
+        }
+    }
+
+    async fn step(&mut self) {
+        let shared = &self.shared;
+        let requests =
+            self.owner.step(Instant::now(), &shared.board.borrow(), &shared.catalog.read());
+        for request in requests {
+            self.carry_out(request).await;
         }
     }
 

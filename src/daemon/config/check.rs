@@ -168,7 +168,7 @@ fn by_one_protocol(schema: &mut Schema) {
     schema.insert("oneOf".to_owned(), options.into());
 }
 
-/// The schema of `check_defaults`: a [`CheckEntry`] without the keys that cannot be shared.
+/// The schema of `check_defaults`: a `CheckEntry` without the keys that cannot be shared.
 #[derive(Debug)]
 pub struct CheckDefaults;
 

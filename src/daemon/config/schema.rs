@@ -13,7 +13,7 @@ use crate::probe::ProbeType;
 
 const DEFS: &str = "#/$defs/";
 
-/// The JSON Schema (draft 2020-12) of [`ConfigFile`], for editors.
+/// The JSON Schema (draft 2020-12) of `ConfigFile`, for editors.
 pub fn schema() -> Value {
     let mut root = schemars::schema_for!(ConfigFile).to_value();
     simplify(&mut root);
