@@ -26,6 +26,7 @@ mod explain;
 mod file;
 mod gate;
 mod import;
+mod incidents;
 mod init;
 mod kv;
 mod lock;
@@ -96,6 +97,8 @@ enum Command {
     Ls(ls::Args),
     /// Explain why a check has its status, and what would change it.
     Explain(explain::Args),
+    /// List outages with their causes, or show one of them.
+    Incidents(incidents::Args),
     /// Show status changes as they happen.
     Watch(watch::Args),
     /// Compare a canary's error rate and latency with its baseline's, and decide about the release.
@@ -216,6 +219,7 @@ impl Command {
             Self::Probe(args) => asynchronously(probe::run(args, out)),
             Self::Ls(args) => asynchronously(ls::run(args, out)),
             Self::Explain(args) => asynchronously(explain::run(args, out)),
+            Self::Incidents(args) => asynchronously(incidents::run(args, out)),
             Self::Watch(args) => asynchronously(watch::run(args, out)),
             Self::Gate(args) => return Ok(gate::run(&args, out)),
             Self::Replay(args) => asynchronously(replay::run(args, out)),

@@ -26,6 +26,7 @@ pub mod config;
 mod core;
 mod dns;
 mod filters;
+mod incidents;
 #[cfg(feature = "kubernetes")]
 mod kubernetes;
 mod listeners;
@@ -201,6 +202,7 @@ impl Daemon {
         let mut tasks = Tasks::default();
         let (mut core, commands) = Core::new(&config, store).await?;
         sinks::start(&mut core, &config, &reloader, &stops.listening, &mut tasks).await?;
+        incidents::start(&core, &config.data_dir, &stops.listening, &mut tasks).await;
         let listeners = bound.ok().map(|bound| listeners::described(&config, bound));
         let Receivers { probed, pushed, heartbeats, sessions } = commands;
         let pulse = core.start_scheduler(&config, probed, &stops, &mut tasks)?;

@@ -31,6 +31,7 @@ use crate::model::{Outcome, Status, closed_set};
 
 mod ahead;
 pub(crate) mod canary_analysis;
+pub(crate) mod incident;
 pub mod policy;
 pub(crate) mod quorum;
 pub mod self_health;

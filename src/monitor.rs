@@ -34,6 +34,7 @@ pub(crate) mod availability;
 pub mod checks;
 pub(crate) mod cluster;
 pub mod events;
+pub(crate) mod incidents;
 pub mod recording;
 pub mod state;
 

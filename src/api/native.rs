@@ -35,6 +35,7 @@ use crate::{
 mod events;
 mod explain;
 pub(crate) mod gate;
+pub(crate) mod incidents;
 mod probe;
 pub(crate) mod replay;
 mod self_health;
@@ -168,6 +169,8 @@ pub(super) fn routes() -> Routes {
                 gate::webhook,
             ),
         )
+        .route(incidents::PATH, get(rule::READ_SERVICES, incidents::list))
+        .route(&format!("{}/{{id}}", incidents::PATH), get(rule::READ_SERVICES, incidents::show))
         .route(replay::PATH, get(rule::READ_SERVICES, replay::run))
         .route(tag_expiry::PATH, get(rule::READ_SERVICES, tag_expiry::list))
         .route(SELF, get(rule::READ_OPERATOR, self_health::show))

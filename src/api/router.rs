@@ -109,6 +109,7 @@ async fn index(State(app): State<Arc<App>>, headers: HeaderMap) -> Response {
         ("/v1/rollcall/explain/ID", "why a check or an instance has its status"),
         ("/v1/rollcall/probe/ID", "PUT or POST: probe a target now, without affecting its status"),
         (native::EVENTS, "recent status changes; live with Accept: text/event-stream"),
+        (native::incidents::PATH, "outages and their causes; ?open, ?service="),
         (native::SELF, "the daemon's own health: score, symptoms, resources, anchors"),
         (native::SNAPSHOT, "a backup of the registry, for `rollcall snapshot restore`"),
         (native::gate::PATH, "compares a canary with its baseline; POST: Flagger's webhook"),

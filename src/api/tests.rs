@@ -32,6 +32,7 @@ use crate::{
             Check, CheckSpec, CheckTable, Command, CommandSenders, Definition, Instance,
             Registration, checkpoint::Checkpoint,
         },
+        incidents::Local,
     },
     probe::{self, Probe},
     runtime::{log::Streams, tasks::Tasks},
@@ -52,6 +53,7 @@ mod filter;
 mod fired;
 mod grpc;
 mod idempotency;
+mod incidents;
 mod index;
 mod kv;
 mod limits;
@@ -235,6 +237,12 @@ impl Rig {
         self.view.agent.publish_now(dirty.take_changed()).now_or_never().unwrap().unwrap();
         dirty.done();
         self.settle();
+    }
+
+    /// Derives the incidents from the statuses as they are.
+    fn derive_incidents(&self) {
+        let population = Local::new(Arc::clone(&self.view.check_table));
+        self.view.incidents.update(&population, false, &self.view.metrics.incidents);
     }
 
     fn pass(&self, instance: &str) {

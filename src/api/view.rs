@@ -12,7 +12,7 @@ use crate::{
     cluster::{Cluster, shared::SharedChecks},
     judge::self_health::SelfHealth,
     model::clock::Timestamp,
-    monitor::{checks::CheckTable, events},
+    monitor::{checks::CheckTable, events, incidents::Incidents},
     outbound::datacenters::Datacenters,
     runtime::{log::Streams, metrics},
     store::{Store, Tables, expiry::Renewer},
@@ -36,6 +36,7 @@ pub(crate) struct DaemonView {
     pub(crate) check_table: Arc<CheckTable>,
     /// Recent transitions.
     pub(crate) events: events::Log,
+    pub(crate) incidents: Incidents,
     /// Live streams of the daemon's own log.
     pub(crate) log: Streams,
     /// Metrics about the daemon itself.

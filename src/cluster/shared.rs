@@ -18,12 +18,12 @@ mod announcer;
 mod board;
 mod driver;
 mod owner;
+mod population;
 mod slots;
 mod subject;
 mod view;
 mod voter;
 
-pub(crate) use self::view::Ownership;
 use self::{
     announcer::Announcer,
     board::{Board, Keys},
@@ -31,6 +31,7 @@ use self::{
     subject::Configured,
     voter::Voter,
 };
+pub(crate) use self::{population::Catalog, view::Ownership};
 use super::{Cluster, Config, Connection};
 use crate::{
     agent::{

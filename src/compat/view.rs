@@ -17,7 +17,7 @@ use crate::{
     },
     judge::self_health::SelfHealth,
     model::clock::Timestamp,
-    monitor::{checks::CheckTable, events},
+    monitor::{checks::CheckTable, events, incidents::Incidents},
     runtime::{log::Streams, metrics},
     store::{Store, expiry::Renewer},
 };
@@ -86,6 +86,7 @@ impl From<View> for DaemonView {
             access: view.access,
             tracer: view.tracer,
             started: view.started,
+            incidents: Incidents::default(),
             listeners: None,
             datacenters: Arc::default(),
             cluster: None,

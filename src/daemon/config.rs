@@ -17,6 +17,7 @@ pub mod budget;
 pub mod check;
 mod consul;
 mod crowd;
+mod dependencies;
 mod destination;
 pub mod detection_time;
 pub mod discovery;
@@ -159,6 +160,7 @@ fn assemble(
         let context = consul::Context { expand_env: inputs.expand_env, node_address };
         consul::read_all(&mut reader, &mut roll, &paths, context);
         limits::validate(&mut reader, &roll);
+        roll.validate_dependencies(&mut reader);
         let means = budget::Means::read();
         crowd::warn(&mut reader, &roll, file.scheduler.per_host_limit_of(means.files));
         budget::judge(&mut reader, &root, &roll, (&file.scheduler, &means));

@@ -48,7 +48,10 @@ use ::url::Url;
 use tracing::debug;
 
 pub(crate) use self::{
-    auth::AuthSpec, expected::ExpectedHeaders, reported::components_first, request::Headers,
+    auth::AuthSpec,
+    expected::ExpectedHeaders,
+    reported::{components_first, reported_components},
+    request::Headers,
     traceparent::Ids,
 };
 pub(super) use self::{

@@ -15,6 +15,7 @@ pub mod catalogue;
 pub(crate) mod cluster;
 mod daemon;
 pub(crate) mod histogram;
+pub(crate) mod incidents;
 pub(crate) mod kubernetes;
 pub(crate) mod outbound;
 pub(crate) mod process;

@@ -23,6 +23,7 @@ mod explain;
 mod exposed;
 mod fixture;
 mod hostile;
+mod incidents;
 mod limits;
 mod lock;
 mod public_api;

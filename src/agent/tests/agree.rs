@@ -294,7 +294,7 @@ proptest! {
         runtime.block_on(async {
             let (mut rig, mut config) = (Rig::new().await.without_guard(), Vec::new());
             for step in steps {
-                rig = take(rig, step, &mut config).await;
+                rig = Box::pin(take(rig, step, &mut config)).await;
                 rig.publish().await;
                 let (asked, rows) = outline(&rig);
                 prop_assert_eq!(asked, rows);

@@ -46,6 +46,8 @@ const PATHS: &[&str] = &[
     "/v1/operator/autopilot/configuration",
     "/v1/rollcall/services",
     "/v1/rollcall/explain/",
+    "/v1/rollcall/incidents",
+    "/v1/rollcall/incidents/",
     "/v1/rollcall/recheck/",
 ];
 

@@ -11,6 +11,7 @@ use serde::Deserialize;
 use super::{
     HashMap, HashSet,
     check::{self, CheckDefaults, CheckEntry, Common, Defined, head},
+    dependencies::Dependencies,
     destination,
     diagnostic::{Location, Problem},
     read::{Fidelity, Reader, Reading},
@@ -42,6 +43,10 @@ pub(crate) struct ServiceEntry {
     /// Metadata of all instances. An instance's own values take precedence.
     #[serde(default)]
     pub(crate) meta: BTreeMap<String, String>,
+    /// The names of the services that this one needs. While one of them is down, failures of this
+    /// service belong to its [incident](incidents.md#dependencies).
+    #[serde(default)]
+    pub(crate) depends_on: Vec<ServiceNameText>,
     /// The instances of the service. Default: one for each host and port that its checks name.
     #[serde(default)]
     #[schemars(with = "Vec<WrittenInstance>")]
@@ -141,6 +146,7 @@ pub(super) struct Roll {
     pub empty: Vec<(ServiceName, Location)>,
     instances: HashMap<InstanceId, usize>,
     services: HashMap<ServiceName, Location>,
+    dependencies: Dependencies,
     /// The number of checks that services have given to their instances.
     checks: usize,
 }
@@ -190,6 +196,11 @@ impl Roll {
         Some(&mut self.registrations[index].checks)
     }
 
+    /// Call it once all services have been read.
+    pub(super) fn validate_dependencies(&self, reader: &mut Reader<'_>) {
+        self.dependencies.validate(reader, &self.services);
+    }
+
     fn claim(&mut self, reader: &mut Reader<'_>, name: &ServiceName, location: Location) {
         match self.services.get(name) {
             None => {
@@ -220,12 +231,16 @@ pub(super) fn service(
     let common = Common { defaults: &defaults, ..common };
     let name_place =
         reader.place(&node.get("name").map_or_else(|| head(&node), |n| n.span.clone()));
+    let declared = node.get("depends_on").map(|list| reader.place(&list.span));
     let service = reader.read::<ServiceEntry>(node);
     let mut checks = read_checks(reader, &checks, common);
     let has_target = |defined: &mut Defined| instances.is_empty() && defined.target.host.is_some();
     let aimed: Vec<_> = checks.extract_if(.., has_target).collect();
     let shared = define(reader, &Checks::default(), checks);
-    let service = service.map(|reading| reading.value);
+    let mut service = service.map(|reading| reading.value);
+    if let (Some(service), Some(at)) = (&mut service, declared) {
+        roll.dependencies.read(reader, service, at);
+    }
     let name = service.as_ref().map(|service| service.name.get().clone());
     if let Some(name) = &name {
         if instances.is_empty() && aimed.is_empty() {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::{Check, CheckTable, Graces, Instance, InstanceChecks, InstanceView, State};
 use crate::{
     judge,
-    model::{InstanceId, ServiceName, Status},
+    model::{InstanceId, ServiceName, Status, compact::Pairs},
 };
 
 /// Instances per slice. Nothing can be registered while a slice is looked at.
@@ -29,6 +29,17 @@ impl<'a> InstanceRef<'a> {
             return &self.held.checks()[0].service;
         };
         &instance.service
+    }
+
+    pub(crate) fn meta(self) -> &'a Pairs {
+        let InstanceChecks::Unchecked(_, instance) = self.held else {
+            return &self.held.checks()[0].meta;
+        };
+        &instance.meta
+    }
+
+    pub(crate) fn checks(self) -> &'a [Arc<Check>] {
+        self.held.checks()
     }
 
     pub(crate) fn to_instance(self) -> Instance {

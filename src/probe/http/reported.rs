@@ -1,6 +1,6 @@
 //! Words the failing components of a target, and keeps them in view where a detail is cut.
 
-use std::borrow::Cow;
+use std::{borrow::Cow, mem};
 
 use super::components::{Component, Failing, MAX_MESSAGE};
 use crate::probe::fault::printable;
@@ -68,6 +68,36 @@ pub(crate) fn components_first<'a>(protocol: &str, detail: &'a str) -> Cow<'a, s
     }
 }
 
+/// The components that the detail of a check of this protocol names: each name, and its whole report.
+pub(crate) fn reported_components(protocol: &str, detail: &str) -> Vec<(String, String)> {
+    let Some((_, list)) = split(detail).filter(|_| protocol == "http") else { return Vec::new() };
+    let (mut reports, mut start, mut depth) = (Vec::new(), 0, 0_usize);
+    let mut end = list.len();
+    for (at, byte) in list.bytes().enumerate() {
+        match byte {
+            b'(' => depth += 1,
+            // A message that was cut may have lost its own closing brackets.
+            b')' if list[..at].ends_with("...") => depth = 0,
+            b')' => depth = depth.saturating_sub(1),
+            b',' if depth == 0 => reports.push(&list[mem::replace(&mut start, at + 1)..at]),
+            b';' | b' ' if depth == 0 && (byte == b';' || is_rest(&list[at..])) => {
+                end = at;
+                break;
+            }
+            _ => {}
+        }
+    }
+    reports.push(&list[start..end]);
+    let named = |report: &str| Some((report.split_once(": ")?.0.to_owned(), report.to_owned()));
+    reports.into_iter().map(str::trim).filter_map(named).collect()
+}
+
+/// Whether a text begins with the count of the components that are not named.
+fn is_rest(text: &str) -> bool {
+    let after = text.strip_prefix(" and ").map(|it| it.trim_start_matches(char::is_numeric));
+    after.is_some_and(|it| it.starts_with(" more"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -95,6 +125,21 @@ mod tests {
         );
         let longest = described(10, &"n".repeat(59), &long, 99_999);
         assert!(longest.ends_with("...) and 100008 more"), "{longest}");
+    }
+
+    #[test]
+    fn components_are_read_back_from_a_detail() {
+        let read = |list: &str| {
+            let all = reported_components("http", &format!("GET http://h/: 503{MARK}{list}"));
+            all.into_iter().map(|(name, report)| format!("{name}={report}")).collect::<Vec<_>>()
+        };
+        assert_eq!(read("db: DOWN; trace 0a"), ["db=db: DOWN"]);
+        assert_eq!(
+            read("db: DOWN (a, b: (c); d), ü: DOWN (f(x...), q: fail and 3 more; trace 0a"),
+            ["db=db: DOWN (a, b: (c); d)", "ü=ü: DOWN (f(x...)", "q=q: fail"]
+        );
+        assert_eq!(reported_components("exec", "1; reports: db: DOWN"), []);
+        assert_eq!(reported_components("http", "503; body: \"; reports: db: DOWN\""), []);
     }
 
     #[test]

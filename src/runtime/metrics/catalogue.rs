@@ -337,6 +337,13 @@ families! {
     DNS_DURATION = "rollcall_dns_request_duration_seconds" Histogram Process ["transport"]
         "Time to answer a DNS query, excluding the network.";
 
+    INCIDENTS_OPEN = "rollcall_incidents_open" Gauge Process []
+        "Incidents that have not ended. In a cluster, every daemon counts all of them.";
+    INCIDENTS = "rollcall_incidents_total" Counter Process []
+        "Incidents that have opened, including those that were later merged into another.";
+    DEPENDENCY_PROBLEMS = "rollcall_dependency_problems" Gauge Process ["problem"]
+        "Declared dependencies that are ignored: sets of services that depend on each other (cycle), and names of no service (unknown).";
+
     SERIES = "rollcall_series" Gauge Process ["metric"]
         "Series in this response, by metric; only metrics that grow with the number of checks or targets.";
     SERIES_DROPPED = "rollcall_series_dropped_total" Counter Process ["metric"]

@@ -18,7 +18,10 @@ use crate::{
     probe::ProbeType,
 };
 
-use super::{catalogue, process, registry::Registry, self_health::SelfHealthMetrics, text::Writer};
+use super::{
+    catalogue, incidents::IncidentMetrics, process, registry::Registry,
+    self_health::SelfHealthMetrics, text::Writer,
+};
 
 /// Fine-grained around the usual ticks, to show delays beyond those that the tick itself causes.
 const LAG_BUCKETS: [f64; 18] = [
@@ -138,6 +141,7 @@ pub struct Daemon {
     pub doubt: SelfHealthMetrics,
     /// Series that were dropped, by family.
     pub series_dropped: IntCounterVec,
+    pub(crate) incidents: IncidentMetrics,
 }
 
 impl Daemon {
@@ -199,6 +203,7 @@ impl Daemon {
             dns_requests: r.counters(&catalogue::DNS_REQUESTS),
             dns_duration: r.histograms(&catalogue::DNS_DURATION, &DNS_BUCKETS),
             doubt: SelfHealthMetrics::register(r),
+            incidents: IncidentMetrics::register(r),
             series_dropped: r.counters(&catalogue::SERIES_DROPPED),
             registry,
             started: clock::now(),

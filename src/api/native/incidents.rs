@@ -1,0 +1,173 @@
+//! Incidents, as far as the caller may read their services.
+
+use std::cmp::Reverse;
+
+use arcstr::ArcStr;
+use axum::{Json, extract::Path};
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    api::{
+        auth::Resource,
+        error::{ApiError, ApiResult},
+        request::ApiRequest,
+    },
+    judge::incident::{self, Member, Millis},
+    model::clock::{self, Timestamp},
+};
+
+pub(crate) const PATH: &str = "/v1/rollcall/incidents";
+
+/// How many incidents a list has unless `limit` says otherwise.
+const DEFAULT_LIMIT: usize = 100;
+
+/// Most services of each incident in a list.
+const MAX_LISTED: usize = 20;
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Report {
+    /// The open ones first, then the latest first.
+    pub(crate) incidents: Vec<Incident>,
+    /// How many more there are beyond the limit.
+    pub(crate) more: usize,
+    pub(crate) dependency_problems: Vec<Statement>,
+    /// Whether they stand still, because etcd cannot be reached.
+    pub(crate) stale: bool,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Incident {
+    pub(crate) id: String,
+    /// The ids of the incidents that have turned out to be this one.
+    pub(crate) merged: Vec<String>,
+    /// `open`, `ended`, or `closed` once there can be no relapse.
+    pub(crate) status: String,
+    pub(crate) began: String,
+    pub(crate) ended: Option<String>,
+    pub(crate) duration_seconds: f64,
+    pub(crate) relapses: u32,
+    pub(crate) cause: Vec<Statement>,
+    /// Those that follow no dependency first.
+    pub(crate) services: Vec<Service>,
+    pub(crate) more_services: usize,
+    pub(crate) timeline: Vec<Entry>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Statement {
+    pub(crate) kind: String,
+    pub(crate) text: String,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Service {
+    pub(crate) name: String,
+    pub(crate) since: String,
+    pub(crate) ended: Option<String>,
+    pub(crate) failing: usize,
+    pub(crate) most_failing: usize,
+    pub(crate) total: usize,
+    /// The declared dependency whose outage it belongs to.
+    pub(crate) follows: Option<String>,
+    /// The first of the failing instances, and what a probe of one has found.
+    pub(crate) instances: Vec<String>,
+    pub(crate) detail: String,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Entry {
+    pub(crate) at: String,
+    pub(crate) service: String,
+    pub(crate) event: String,
+}
+
+pub(super) async fn list(asked: ApiRequest) -> ApiResult<Json<Report>> {
+    let (only_open, service) = (asked.params.flag("open")?, asked.params.get("service"));
+    let limit = match asked.params.number("limit")? {
+        0 => DEFAULT_LIMIT,
+        limit => usize::try_from(limit).unwrap_or(usize::MAX),
+    };
+    let reads = |name: &str| asked.caller.reads(Resource::Services, name);
+    let is_wanted = |incident: &&incident::Incident| match service {
+        _ if only_open && incident.ended.is_some() => false,
+        Some(name) => reads(name) && incident.services.contains_key(name),
+        None => incident.services.keys().any(|name| reads(name)),
+    };
+    let present = asked.app.view.incidents.present();
+    let mut all: Vec<_> = present.history.incidents().filter(is_wanted).collect();
+    all.sort_by_key(|it| (it.ended.is_some(), Reverse(it.began), it.id.as_str()));
+    let shown = all.iter().take(limit).filter_map(|incident| incident.restricted(reads));
+    let problems =
+        present.problems.iter().filter(|it| it.services().iter().all(|name| reads(name)));
+    let problems =
+        problems.map(|it| Statement { kind: it.kind().to_owned(), text: it.to_string() });
+    Ok(Json(Report {
+        incidents: shown.map(|incident| Incident::of(&incident, MAX_LISTED)).collect(),
+        more: all.len().saturating_sub(limit),
+        dependency_problems: problems.collect(),
+        stale: present.is_stale,
+    }))
+}
+
+pub(super) async fn show(Path(id): Path<String>, asked: ApiRequest) -> ApiResult<Json<Incident>> {
+    let present = asked.app.view.incidents.present();
+    let found = present.history.incidents().find(|incident| incident.is_known_as(&id));
+    let shown =
+        found.and_then(|it| it.restricted(|name| asked.caller.reads(Resource::Services, name)));
+    let shown = shown.ok_or_else(|| ApiError::not_found(format!("unknown incident {id:?}")))?;
+    Ok(Json(Incident::of(&shown, usize::MAX)))
+}
+
+fn moment(at: Millis) -> String {
+    Timestamp::from_millis(at).to_string()
+}
+
+impl Incident {
+    fn of(incident: &incident::Incident, most_services: usize) -> Self {
+        let mut services: Vec<_> = incident.services.iter().collect();
+        services.sort_by_key(|(_, member)| member.dependency.is_some());
+        let status = match incident.ended {
+            None => "open",
+            Some(_) if incident.is_closed => "closed",
+            Some(_) => "ended",
+        };
+        let end = incident.ended.map_or_else(clock::now, Timestamp::from_millis);
+        let cause = incident.cause().into_iter();
+        let timeline = incident.timeline.iter().map(|entry| Entry {
+            at: moment(entry.at),
+            service: entry.service.to_string(),
+            event: entry.step.as_str().to_owned(),
+        });
+        Self {
+            id: incident.id.clone(),
+            merged: incident.merged.clone(),
+            status: status.to_owned(),
+            began: moment(incident.began),
+            ended: incident.ended.map(moment),
+            duration_seconds: end.since(Timestamp::from_millis(incident.began)).as_secs_f64(),
+            relapses: incident.relapses,
+            cause: cause
+                .map(|it| Statement { kind: it.kind.as_str().to_owned(), text: it.text })
+                .collect(),
+            more_services: services.len().saturating_sub(most_services) + incident.omitted,
+            services: services.into_iter().take(most_services).map(Service::of).collect(),
+            timeline: timeline.collect(),
+        }
+    }
+}
+
+impl Service {
+    fn of((name, member): (&ArcStr, &Member)) -> Self {
+        Self {
+            name: name.to_string(),
+            since: moment(member.since),
+            ended: member.ended.map(moment),
+            failing: member.failing,
+            most_failing: member.peak,
+            total: member.description.total,
+            follows: member.dependency.as_ref().map(ToString::to_string),
+            instances: member.description.instances.iter().map(ToString::to_string).collect(),
+            detail: member.description.detail.clone(),
+        }
+    }
+}

@@ -1,0 +1,26 @@
+//! An incident that two teams have in common.
+
+use super::*;
+
+#[tokio::test]
+async fn an_incident_shows_only_the_services_that_the_caller_may_read() {
+    let guarded = Guarded::new().await;
+    let path = native::incidents::PATH;
+    let theirs = guarded.get("admin", &format!("{path}?service=vault")).await.json();
+    let theirs = format!("{path}/{}", theirs["incidents"][0]["id"].as_str().unwrap());
+    assert_eq!(guarded.get("web", &theirs).await.status, 404);
+
+    let web = ("web web-2 http http://10.0.0.1/", "vault,vault-new");
+    guarded.rig.register_depending(&[web, ("vault vault-2 http http://10.0.0.2/", "")]).await;
+    guarded.rig.view.check_table.remove(&"vault-1".parse().unwrap());
+    guarded.rig.derive_incidents();
+    let whole = guarded.get("admin", path).await.json();
+    assert_eq!(whole["incidents"][0]["cause"][0]["text"], "vault went down; web depends on it");
+    assert_eq!(whole["dependency_problems"][0]["kind"], "unknown");
+    for uri in [path, &theirs] {
+        let part = guarded.get("web", uri).await.body;
+        assert!(part.contains("\"web-2\"") && !part.contains("vault"), "{part}");
+    }
+    let asked = guarded.get("web", &format!("{path}?service=vault")).await.json();
+    assert_eq!(asked["incidents"], json!([]));
+}

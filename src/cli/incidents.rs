@@ -1,0 +1,122 @@
+//! `rollcall incidents`: outages and their causes.
+
+use std::{io::Write, num::NonZeroU32};
+
+use super::{
+    Exit,
+    client::{Call, Client, escape, path_with},
+    columns::{cut, table, time},
+    print_json,
+};
+use crate::{
+    api::native::incidents::{Incident, PATH, Report},
+    runtime::printable,
+};
+
+/// Most services that a row of the list names.
+const MAX_NAMED: usize = 3;
+
+/// Most characters of a cause in the list, and of a detail.
+const MAX_CELL: usize = 120;
+
+/// Arguments of `rollcall incidents`.
+#[derive(Debug, clap::Args)]
+pub(super) struct Args {
+    #[command(flatten)]
+    client: Client,
+    /// Show this incident with all its evidence, its services and its timeline.
+    #[arg(conflicts_with_all = ["service", "open", "limit"])]
+    id: Option<String>,
+    /// List only the incidents of this service.
+    #[arg(long, value_name = "NAME")]
+    service: Option<String>,
+    /// List only the incidents that have not ended.
+    #[arg(long)]
+    open: bool,
+    /// List at most this many.
+    #[arg(long, value_name = "N", default_value = "20")]
+    limit: NonZeroU32,
+    /// Print JSON.
+    #[arg(long)]
+    json: bool,
+}
+
+pub(super) async fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit> {
+    if let Some(id) = &args.id {
+        let path = format!("{PATH}/{}", escape(id));
+        let incident: Incident = args.client.call(&Call::get(&path)).await?.json()?;
+        return if args.json { print_json(out, &incident) } else { show(incident, out) };
+    }
+    let (open, limit) = (args.open.then(|| true.to_string()), Some(args.limit.to_string()));
+    let path = path_with(PATH, [("service", args.service), ("open", open), ("limit", limit)]);
+    let report: Report = args.client.call(&Call::get(&path)).await?.json()?;
+    if args.json { print_json(out, &report) } else { list(&report, out) }
+}
+
+fn list(report: &Report, out: &mut impl Write) -> anyhow::Result<Exit> {
+    if report.incidents.is_empty() {
+        writeln!(out, "no incidents")?;
+    } else {
+        let header = ["ID", "STATUS", "BEGAN", "LASTED", "SERVICES", "CAUSE"];
+        write!(out, "{}", table(header, report.incidents.iter().map(row)))?;
+    }
+    if report.more > 0 {
+        writeln!(out, "and {} more; raise --limit to see them", report.more)?;
+    }
+    if report.stale {
+        writeln!(out, "warning: etcd cannot be reached, so this list is out of date")?;
+    }
+    for problem in &report.dependency_problems {
+        writeln!(out, "warning: {}", printable::line(&problem.text))?;
+    }
+    Ok(Exit::Ok)
+}
+
+fn row(incident: &Incident) -> [String; 6] {
+    let named: Vec<_> = incident.services.iter().take(MAX_NAMED).map(|it| &*it.name).collect();
+    let services = match incident.services.len() - named.len() + incident.more_services {
+        0 => named.join(", "),
+        more => format!("{} and {more} more", named.join(", ")),
+    };
+    let cause = incident.cause.first().map(|it| cut(it.text.clone(), MAX_CELL)).unwrap_or_default();
+    let (id, status) = (incident.id.clone(), incident.status.clone());
+    [id, status, seconds(&incident.began), lasted(incident), services, cause]
+}
+
+fn show(incident: Incident, out: &mut impl Write) -> anyhow::Result<Exit> {
+    let Incident { id, status, began, relapses, .. } = &incident;
+    write!(
+        out,
+        "incident {id} is {status}: began {}, lasted {}",
+        seconds(began),
+        lasted(&incident)
+    )?;
+    match relapses {
+        0 => writeln!(out, "\n")?,
+        _ => writeln!(out, ", relapses: {relapses}\n")?,
+    }
+    for statement in &incident.cause {
+        writeln!(out, "  {}", printable::line(&statement.text))?;
+    }
+    let services = incident.services.into_iter().map(|it| {
+        let most = format!("{} of {}", it.most_failing, it.total);
+        let follows = it.follows.unwrap_or_else(|| "-".to_owned());
+        [it.name, it.failing.to_string(), most, follows, cut(it.detail, MAX_CELL)]
+    });
+    write!(out, "\n{}", table(["SERVICE", "FAILING", "AT WORST", "FOLLOWS", "DETAIL"], services))?;
+    if incident.more_services > 0 {
+        writeln!(out, "and {} more", incident.more_services)?;
+    }
+    let timeline = incident.timeline.into_iter().map(|it| [seconds(&it.at), it.service, it.event]);
+    write!(out, "\n{}", table(["TIME", "SERVICE", "EVENT"], timeline))?;
+    Ok(Exit::Ok)
+}
+
+fn lasted(incident: &Incident) -> String {
+    time(incident.duration_seconds.round())
+}
+
+/// A timestamp of the API without its milliseconds.
+fn seconds(at: &str) -> String {
+    at.split_once('.').map_or_else(|| at.to_owned(), |(whole, _)| format!("{whole}Z"))
+}

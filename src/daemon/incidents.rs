@@ -1,0 +1,41 @@
+//! Starts the task that derives incidents.
+
+use std::{path::Path, sync::Arc};
+
+use tokio_util::sync::CancellationToken;
+
+use super::core::Core;
+use crate::{
+    api::Readiness,
+    cluster::shared::Catalog,
+    monitor::incidents::{Local, population::Population},
+    runtime::tasks::Tasks,
+};
+
+/// Call it before the API is served, so that the saved incidents are never missing from it.
+pub(super) async fn start(
+    core: &Core,
+    data_dir: &Path,
+    stop: &CancellationToken,
+    tasks: &mut Tasks,
+) {
+    core.incidents.load(data_dir).await;
+    let population: Arc<dyn Population> = if core.shared.is_some() {
+        Arc::new(Catalog::new(Arc::clone(&core.catalog)))
+    } else {
+        Arc::new(Local::new(Arc::clone(&core.check_table)))
+    };
+    let (incidents, metrics) = (core.incidents.clone(), core.metrics.incidents.clone());
+    let (mut readiness, directory, stop) =
+        (core.readiness.subscribe(), data_dir.to_owned(), stop.clone());
+    tasks.spawn("incidents", async move {
+        let following = async {
+            let is_early = |now: &Readiness| matches!(now, Readiness::Recalling | Readiness::Resuming);
+            if readiness.wait_for(|now| !is_early(now)).await.is_ok() {
+                incidents.follow(population, &metrics).await;
+            }
+        };
+        // The saver is first, so that it knows the state that was loaded.
+        tokio::join!(biased; incidents.save(&directory, &stop), stop.run_until_cancelled(following));
+    });
+}

@@ -1,0 +1,186 @@
+//! Words the evidence for the cause of an incident. Every statement is a fact that was observed.
+
+use std::{cmp::Reverse, collections::BTreeMap};
+
+use arcstr::ArcStr;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    Description, Incident, Member,
+    sample::{Counts, Failing, KEYS},
+};
+
+/// Most statements of a cause.
+const MAX_EVIDENCE: usize = 10;
+
+/// Most components of a service, and most dependents, that are named.
+const MAX_NAMED: usize = 3;
+
+/// What a statement is about.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Kind {
+    /// A host, node or zone where several services fail and nothing passes.
+    Place,
+    /// Many services that have failed together.
+    Widespread,
+    Dependency,
+    /// A component that targets report as failing.
+    Component,
+    /// What the failing instances of a service have and the passing ones lack.
+    Attribute,
+    /// How many instances fail, and for what reason.
+    Failure,
+}
+
+impl Kind {
+    pub(crate) const fn as_str(self) -> &'static str {
+        match self {
+            Self::Place => "place",
+            Self::Widespread => "widespread",
+            Self::Dependency => "dependency",
+            Self::Component => "component",
+            Self::Attribute => "attribute",
+            Self::Failure => "failure",
+        }
+    }
+}
+
+/// One statement of a cause.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Fact {
+    pub(crate) kind: Kind,
+    pub(crate) text: String,
+}
+
+impl Fact {
+    /// The text up to what a target has written about a component, which may differ at every probe.
+    fn gist(&self) -> &str {
+        self.text.split(" (").next().unwrap_or_default()
+    }
+}
+
+impl Member {
+    /// Takes in how the service fails now. While it recovers, the description stays.
+    pub(super) fn update(&mut self, service: &str, failing: &Failing, counts: Counts) {
+        self.failing = failing.count;
+        self.peak = self.peak.max(failing.count);
+        let old = &self.description;
+        if failing.count < old.failing || (failing.count == old.failing && failing.is_undescribed) {
+            return;
+        }
+        let total = failing.count + counts.passing + counts.unknown;
+        let mut facts = components(service, failing);
+        facts.extend(attributes(service, failing));
+        facts.push(failure(service, failing, total));
+        let is_same = old.facts.iter().map(Fact::gist).eq(facts.iter().map(Fact::gist));
+        if !is_same || old.failing != failing.count || old.instances != failing.instances {
+            let (instances, detail) = (failing.instances.clone(), failing.detail.clone());
+            self.description =
+                Description { failing: failing.count, total, instances, detail, facts };
+        }
+    }
+}
+
+fn components(service: &str, failing: &Failing) -> Vec<Fact> {
+    let mut all: Vec<_> = failing.components.values().collect();
+    all.sort_by_key(|(count, _)| Reverse(*count));
+    let fact = |(count, report): &(usize, String)| {
+        let (who, ending) = share(*count, failing.count, "failing instance");
+        Fact { kind: Kind::Component, text: format!("{who} of {service} report{ending} {report}") }
+    };
+    all.into_iter().take(MAX_NAMED).map(fact).collect()
+}
+
+fn attributes(service: &str, failing: &Failing) -> Vec<Fact> {
+    let Failing { count, common, others, .. } = failing;
+    // One instance always differs in something. And until most others have been probed, it is only
+    // known which failed first.
+    if *count < 2 || others.confirmed * 2 <= others.count {
+        return Vec::new();
+    }
+    let fact = |(index, key): (usize, &&str)| {
+        let value = common[index].as_ref().filter(|_| !others.shares[index])?;
+        let which = match &others.common[index] {
+            Some(other) => format!("with {key}={other}"),
+            None => "without it".to_owned(),
+        };
+        let (passing, verb) = (others.count, if others.count == 1 { "passes" } else { "pass" });
+        let text = format!(
+            "all {count} failing instances of {service} have {key}={value}; \
+             the {passing} {which} {verb}"
+        );
+        Some(Fact { kind: Kind::Attribute, text })
+    };
+    KEYS.iter().enumerate().rev().filter_map(fact).collect()
+}
+
+fn failure(service: &str, failing: &Failing, total: usize) -> Fact {
+    let (who, ending) = share(failing.count, total, "instance");
+    let reason = failing.reason.map(|reason| format!(" with {reason}")).unwrap_or_default();
+    Fact { kind: Kind::Failure, text: format!("{who} of {service} fail{ending}{reason}") }
+}
+
+/// The subject of a sentence about some of a number of things, and the ending of its verb.
+fn share(count: usize, total: usize, noun: &str) -> (String, &'static str) {
+    let subject = match total {
+        1 => format!("the only {noun}"),
+        _ if count == total => format!("all {total} {noun}s"),
+        _ => format!("{count} of {total} {noun}s"),
+    };
+    (subject, if count == 1 { "s" } else { "" })
+}
+
+/// Such as `a, b and c`, or `a, b and 7 more`.
+pub(super) fn list(names: &[ArcStr], most: usize) -> String {
+    match names {
+        _ if names.len() > most => {
+            format!("{} and {} more", names[..most].join(", "), names.len() - most)
+        }
+        [rest @ .., last] if !rest.is_empty() => format!("{} and {last}", rest.join(", ")),
+        _ => names.concat(),
+    }
+}
+
+impl Incident {
+    /// The evidence, with what explains most first.
+    pub(crate) fn cause(&self) -> Vec<Fact> {
+        let (independent, dependent): (Vec<_>, Vec<_>) =
+            self.services.iter().partition(|(_, member)| member.dependency.is_none());
+        let overall = match &self.place {
+            Some(place) => Some(Fact { kind: Kind::Place, text: place.text.clone() }),
+            None => (self.is_widespread && independent.len() > 1).then(|| {
+                let count = self.services.len() + self.omitted;
+                let text = format!("{count} services fail; no common cause is known");
+                Fact { kind: Kind::Widespread, text }
+            }),
+        };
+        let own = independent.iter().flat_map(|(name, member)| {
+            let outlasted = member.outlasted.as_ref().map(|dependency| Fact {
+                kind: Kind::Dependency,
+                text: format!("{name} still fails although {dependency} has recovered"),
+            });
+            outlasted.into_iter().chain(member.description.facts.iter().cloned())
+        });
+        let reported = dependent.iter().flat_map(|(_, member)| &member.description.facts);
+        let reported = reported.filter(|fact| fact.kind == Kind::Component).cloned();
+        let all = overall.into_iter().chain(self.dependencies()).chain(own).chain(reported);
+        all.take(MAX_EVIDENCE).collect()
+    }
+
+    /// One statement for each service that others have followed, the first of a chain first.
+    fn dependencies(&self) -> Vec<Fact> {
+        let mut dependents = BTreeMap::<(bool, &ArcStr), Vec<ArcStr>>::new();
+        for (name, member) in &self.services {
+            let Some(dependency) = &member.dependency else { continue };
+            let follows = self.services.get(dependency).is_some_and(|it| it.dependency.is_some());
+            dependents.entry((follows, dependency)).or_default().push(name.clone());
+        }
+        let fact = |((_, dependency), names): ((bool, &ArcStr), Vec<ArcStr>)| {
+            let verb = if names.len() == 1 { "depends" } else { "depend" };
+            let text = format!("{dependency} went down; {} {verb} on it", list(&names, MAX_NAMED));
+            Fact { kind: Kind::Dependency, text }
+        };
+        dependents.into_iter().take(MAX_EVIDENCE / 2).map(fact).collect()
+    }
+}

@@ -1,0 +1,135 @@
+//! Decides which of the failing services belong together.
+
+use std::collections::{BTreeMap, HashMap};
+
+use arcstr::ArcStr;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    Incident, Member, Millis, Sample,
+    place::{self, Place},
+};
+
+/// How far apart failures of one outage may be noticed.
+pub(super) const TOGETHER: Millis = 60_000;
+
+/// How long a dependent may go on failing after its dependency has recovered.
+const GRACE: Millis = 30_000;
+
+/// After how long it has an incident of its own even without a further failed probe.
+pub(super) const MAX_GRACE: Millis = 120_000;
+
+/// A time in which no instance of a service passed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Outage {
+    pub(super) since: Millis,
+    pub(super) until: Option<Millis>,
+}
+
+/// The latest part of each service in an incident that is not closed, with the index of that.
+pub(super) type Memberships<'a> = HashMap<&'a ArcStr, (usize, &'a Member)>;
+
+/// Without the parts that had ended by `horizon`.
+pub(super) fn memberships(incidents: &[Incident], horizon: Millis) -> Memberships<'_> {
+    let mut all = Memberships::new();
+    for (index, incident) in incidents.iter().enumerate() {
+        for (name, member) in &incident.services {
+            let end = |member: &Member| member.ended.unwrap_or(Millis::MAX);
+            if end(member) > horizon
+                && all.get(name).is_none_or(|(_, known)| end(known) <= end(member))
+            {
+                all.insert(name, (index, member));
+            }
+        }
+    }
+    all
+}
+
+/// Failing services that belong in one incident.
+#[derive(Debug, Default)]
+pub(super) struct Group {
+    /// The services that the others depend on. One that has just recovered is not among `services`.
+    pub(super) roots: Vec<ArcStr>,
+    /// Each with the dependency that it follows.
+    pub(super) services: Vec<(ArcStr, Option<ArcStr>)>,
+    pub(super) place: Option<Place>,
+}
+
+/// What groups are made from.
+#[derive(Debug)]
+pub(super) struct Situation<'a> {
+    pub(super) sample: &'a Sample,
+    pub(super) outages: &'a BTreeMap<ArcStr, Outage>,
+    pub(super) memberships: &'a Memberships<'a>,
+}
+
+impl<'a> Situation<'a> {
+    /// Every failing service is in exactly one.
+    pub(super) fn groups(&self) -> Vec<Group> {
+        let failing = || self.sample.failing.keys();
+        let follows: HashMap<_, _> =
+            failing().filter_map(|name| Some((name, self.dependency_of(name)?))).collect();
+        let (mut roots, mut by_root) = (HashMap::new(), BTreeMap::<&ArcStr, Group>::new());
+        for name in failing() {
+            let root = root_of(name, &follows, &mut roots);
+            let dependency = follows.get(name).copied().cloned();
+            let new = || Group { roots: vec![root.clone()], ..Group::default() };
+            by_root.entry(root).or_insert_with(new).services.push((name.clone(), dependency));
+        }
+        let independent = failing().filter(|name| !follows.contains_key(name));
+        let independent = independent.map(|name| (name, self.since(name))).collect();
+        let mut groups = Vec::new();
+        for place in place::find(self.sample, &independent) {
+            let parts = place.services.iter().filter_map(|name| by_root.remove(name));
+            let services = parts.flat_map(|part| part.services).collect();
+            groups.push(Group { roots: place.services.clone(), services, place: Some(place) });
+        }
+        groups.extend(by_root.into_values());
+        groups
+    }
+
+    fn ongoing(&self, service: &ArcStr) -> Option<&'a Member> {
+        self.memberships.get(service).map(|(_, member)| *member).filter(|it| it.ended.is_none())
+    }
+
+    /// Since when a failing service has failed without a pause.
+    fn since(&self, service: &ArcStr) -> Millis {
+        self.ongoing(service).map_or(self.sample.failing[service].first.0, |member| member.since)
+    }
+
+    /// The dependency whose outage explains the failure of a service. There is only one, so that a
+    /// common dependent does not join two unrelated outages.
+    fn dependency_of(&self, service: &ArcStr) -> Option<&'a ArcStr> {
+        let ongoing = self.ongoing(service);
+        if ongoing.is_some_and(|member| member.outlasted.is_some()) {
+            return None;
+        }
+        let (since, last_failed) = (self.since(service), self.sample.failing[service].last_failed);
+        let present = ongoing.and_then(|member| member.dependency.as_ref());
+        let ranked = |name: &'a ArcStr| {
+            let outage = self.outages.get(name)?;
+            let is_in_grace = |until: Millis| {
+                since.max(last_failed.unwrap_or(since)) < until + GRACE
+                    && self.memberships.contains_key(name)
+            };
+            let explains = since + TOGETHER >= outage.since && outage.until.is_none_or(is_in_grace);
+            explains.then_some((outage.until.is_some(), present != Some(name), outage.since, name))
+        };
+        self.sample.declared.get(service)?.iter().filter_map(ranked).min().map(|(.., name)| name)
+    }
+}
+
+/// The end of a chain of dependencies, which has no cycle. `known` keeps long chains cheap.
+fn root_of<'a>(
+    service: &'a ArcStr,
+    follows: &HashMap<&'a ArcStr, &'a ArcStr>,
+    known: &mut HashMap<&'a ArcStr, &'a ArcStr>,
+) -> &'a ArcStr {
+    let (mut root, mut path) = (service, Vec::new());
+    while let Some(&next) = known.get(root).or_else(|| follows.get(root)) {
+        path.push(root);
+        root = next;
+    }
+    known.extend(path.into_iter().map(|name| (name, root)));
+    root
+}

@@ -1,0 +1,366 @@
+//! Opens, continues, ends and forgets incidents, from one sample to the next.
+
+use std::{
+    collections::{BTreeMap, HashMap, HashSet},
+    mem,
+    sync::Arc,
+};
+
+use arcstr::ArcStr;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    Entry, Incident, Millis, PlaceEvidence, Sample, Step,
+    dependencies::Problem,
+    grouping::{self, Group, MAX_GRACE, Outage, Situation},
+};
+use crate::model::hash;
+
+/// For how long after its end a failure of the same service continues an incident.
+const RELAPSE: Millis = 5 * 60_000;
+
+/// Most incidents that open within [`BURST_TIME`] and go on. Further failures share one.
+const MAX_BURST: usize = 5;
+const BURST_TIME: Millis = 2 * 60_000;
+
+/// Most incidents that are not closed. Further failures share one.
+const MAX_ACTIVE: usize = 500;
+
+/// For how many days after its end an incident is kept.
+const KEPT_DAYS: Millis = 30;
+
+/// Most closed incidents, and most services in all of them together. The oldest are dropped.
+const MAX_CLOSED: usize = 1000;
+const MAX_CLOSED_SERVICES: usize = 10_000;
+
+/// Most services that a closed incident keeps.
+const MAX_SERVICES: usize = 100;
+
+/// All incidents.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct History {
+    /// Those that are not closed, in the order of their opening.
+    active: Vec<Incident>,
+    /// In the order of their closing.
+    closed: Vec<Arc<Incident>>,
+    /// The services that are down, or have been within [`MAX_GRACE`].
+    outages: BTreeMap<ArcStr, Outage>,
+}
+
+/// What a sample has shown besides the incidents.
+#[derive(Debug)]
+pub(crate) struct Findings {
+    /// How many incidents it has opened.
+    pub(crate) opened: usize,
+    pub(crate) problems: Vec<Problem>,
+}
+
+/// Where a service is before a sample is applied.
+#[derive(Debug, Clone, Copy)]
+struct Position {
+    incident: usize,
+    is_failing: bool,
+    is_dependent: bool,
+}
+
+/// A sample that is being applied.
+#[derive(Debug)]
+struct Round<'a> {
+    sample: &'a Sample,
+    now: Millis,
+    positions: HashMap<ArcStr, Position>,
+}
+
+impl History {
+    /// All incidents, in no particular order.
+    pub(crate) fn incidents(&self) -> impl Iterator<Item = &Incident> {
+        self.active.iter().chain(self.closed.iter().map(Arc::as_ref))
+    }
+
+    /// Whether any incident can still change.
+    pub(crate) const fn is_active(&self) -> bool {
+        !self.active.is_empty()
+    }
+
+    /// Applies a sample. While the daemon `is_starting`, a service that is missing or has instances
+    /// without a status is not taken to have recovered.
+    pub(crate) fn observe(
+        &mut self,
+        mut sample: Sample,
+        now: Millis,
+        is_starting: bool,
+    ) -> Findings {
+        let problems = sample.vet_dependencies();
+        self.close(now);
+        self.end_recovered(&sample, now, is_starting);
+        self.track_outages(&sample, now, is_starting);
+        let memberships = grouping::memberships(&self.active, now - RELAPSE);
+        let situation =
+            Situation { sample: &sample, outages: &self.outages, memberships: &memberships };
+        let groups = situation.groups();
+        let positions = memberships.into_iter().map(|(name, (incident, member))| {
+            let (is_failing, is_dependent) = (member.ended.is_none(), member.dependency.is_some());
+            (name.clone(), Position { incident, is_failing, is_dependent })
+        });
+        let round = Round { sample: &sample, now, positions: positions.collect() };
+        let before = self.active.len();
+        self.assign(groups, &round);
+        self.active.retain(|incident| !incident.services.is_empty());
+        for incident in &mut self.active {
+            let ends = incident.services.values().map(|member| member.ended);
+            let ended = ends.reduce(|a, b| Some(a?.max(b?))).flatten();
+            incident.relapses += u32::from(incident.ended.is_some() && ended.is_none());
+            incident.ended = ended;
+        }
+        Findings { opened: self.active.len().saturating_sub(before), problems }
+    }
+
+    fn end_recovered(&mut self, sample: &Sample, now: Millis, is_starting: bool) {
+        for incident in &mut self.active {
+            let ongoing = incident.services.iter().filter(|(_, member)| member.ended.is_none());
+            let ends = ongoing
+                .filter_map(|(name, _)| Some((name.clone(), end_of(sample, name, is_starting)?)));
+            for (name, step) in ends.collect::<Vec<_>>() {
+                incident.end(&name, step, now);
+            }
+        }
+    }
+
+    fn track_outages(&mut self, sample: &Sample, now: Millis, is_starting: bool) {
+        for (name, outage) in &mut self.outages {
+            if sample.counts_of(name).passing > 0 || end_of(sample, name, is_starting).is_some() {
+                outage.until.get_or_insert(now);
+            }
+        }
+        // Just after a start, dependents have not had the time to be probed.
+        let is_recent = |until| is_starting || now < until + MAX_GRACE;
+        self.outages.retain(|_, outage| outage.until.is_none_or(is_recent));
+        for (name, failing) in &sample.failing {
+            let counts = sample.counts_of(name);
+            if counts.passing + counts.unknown == 0 {
+                let new = Outage { since: failing.latest, until: None };
+                self.outages.entry(name.clone()).or_insert(new).until = None;
+            }
+        }
+    }
+
+    /// Puts each group into the incident of its roots, or into a new one.
+    fn assign(&mut self, groups: Vec<Group>, round: &Round<'_>) {
+        let (mut known, mut new) = (Vec::new(), Vec::new());
+        for group in groups {
+            let incidents = group.roots.iter().filter_map(|root| round.incident_of(root));
+            match incidents.min_by_key(|index| (self.active[*index].began, *index)) {
+                Some(index) => known.push((index, group)),
+                None => new.push(group),
+            }
+        }
+        if self.is_burst(&new, round) {
+            let services = new.into_iter().flat_map(|group| group.services).collect();
+            known.push((self.widespread(round.now), Group { services, ..Group::default() }));
+        } else {
+            known.extend(new.into_iter().map(|group| (self.open(round.now, false), group)));
+        }
+        let mut emptied = BTreeMap::new();
+        for (index, group) in &known {
+            self.name_after(*index, group, round);
+            let joining = round.joining(group);
+            for (name, dependency) in &group.services {
+                let from = self.put(*index, (name, dependency.as_ref()), &joining, round);
+                emptied.extend(from.map(|from| (from, *index)));
+            }
+        }
+        emptied.retain(|from, _| self.active[*from].services.is_empty());
+        for (from, into) in emptied {
+            let Incident { id, merged, began, .. } = mem::take(&mut self.active[from]);
+            self.active[into].merge(began, id);
+            for id in merged {
+                self.active[into].merge(Millis::MAX, id);
+            }
+        }
+        self.explain(&known);
+    }
+
+    /// Whether these groups would be too many new incidents.
+    fn is_burst(&self, new: &[Group], round: &Round<'_>) -> bool {
+        // The incidents of dependents that failed first are about to be merged.
+        let services = new.iter().flat_map(|group| &group.services);
+        let positions = services.filter_map(|(name, _)| round.positions.get(name));
+        let merging: HashSet<_> =
+            positions.filter(|it| it.is_failing).map(|it| it.incident).collect();
+        let recent = self.active.iter().enumerate().filter(|(index, incident)| {
+            incident.ended.is_none()
+                && round.now < incident.opened + BURST_TIME
+                && !merging.contains(index)
+        });
+        !new.is_empty()
+            && (recent.count() + new.len() > MAX_BURST
+                || self.active.len() + new.len() > MAX_ACTIVE)
+    }
+
+    /// The incident that takes a burst.
+    fn widespread(&mut self, now: Millis) -> usize {
+        let is_full = self.active.len() >= MAX_ACTIVE;
+        let takes = |it: &Incident| it.is_widespread && (is_full || now < it.opened + BURST_TIME);
+        self.active.iter().rposition(takes).unwrap_or_else(|| self.open(now, true))
+    }
+
+    fn open(&mut self, now: Millis, is_widespread: bool) -> usize {
+        self.active.push(Incident { opened: now, is_widespread, ..Incident::default() });
+        self.active.len() - 1
+    }
+
+    /// Gives an incident the id and the beginning of the first failure that is new to it, unless it
+    /// began earlier.
+    fn name_after(&mut self, index: usize, group: &Group, round: &Round<'_>) {
+        let id = |name: &str, stamp: Millis| {
+            format!("{:010x}", hash::check(name, &stamp.to_string()) >> 24)
+        };
+        let new = group.services.iter().filter_map(|(name, dependency)| {
+            let (since, stamp) = round.sample.failing[name].first;
+            let since = match round.positions.get(name).filter(|it| it.is_failing) {
+                None => since,
+                Some(it) if it.is_dependent && dependency.is_none() => round.now,
+                Some(_) => return None,
+            };
+            Some((since, id(name, stamp), name, stamp))
+        });
+        let new = new.filter(|(_, _, name, _)| !self.active[index].services.contains_key(*name));
+        let Some((since, mut first, name, mut stamp)) = new.min() else { return };
+        if self.active[index].precedes(since, &first) {
+            return;
+        }
+        while self.incidents().any(|incident| incident.is_known_as(&first)) {
+            stamp += 1;
+            first = id(name, stamp);
+        }
+        self.active[index].merge(since, first);
+    }
+
+    /// Puts a failing service into an incident. Returns the incident that it was taken out of.
+    fn put(
+        &mut self,
+        index: usize,
+        (name, dependency): (&ArcStr, Option<&ArcStr>),
+        joining: &HashSet<usize>,
+        round: &Round<'_>,
+    ) -> Option<usize> {
+        let Round { sample, now, .. } = *round;
+        let position = round.positions.get(name).filter(|it| it.is_failing);
+        let is_elsewhere = |incident: usize| incident != index && !joining.contains(&incident);
+        let (mut since, mut outlasted, mut left) = (sample.failing[name].first.0, None, None);
+        match position {
+            // It stays a part of the outage that has explained it so far.
+            Some(it) if it.is_dependent && (dependency.is_none() || is_elsewhere(it.incident)) => {
+                let from = &mut self.active[it.incident];
+                let former = from.services.get(name).and_then(|member| member.dependency.clone());
+                let has_recovered = |name: &ArcStr| sample.counts_of(name).passing > 0;
+                outlasted = former.filter(|former| dependency.is_none() && has_recovered(former));
+                from.end(name, Step::Moved, now);
+                since = now;
+            }
+            Some(it) if it.incident != index => {
+                self.transfer(name, it.incident, index);
+                left = Some(it.incident);
+            }
+            Some(_) | None => {}
+        }
+        let incident = &mut self.active[index];
+        let begins = incident.services.get(name).is_none_or(|member| member.ended.is_some());
+        let member = incident.services.entry(name.clone()).or_default();
+        if begins {
+            member.since = since.max(member.ended.take().unwrap_or(since));
+            (member.outlasted, member.description.failing) = (outlasted, 0);
+            member.description.facts.clear();
+        }
+        member.dependency = dependency.cloned();
+        member.update(name, &sample.failing[name], sample.counts_of(name));
+        if begins {
+            let entry = Entry { at: member.since, service: name.clone(), step: Step::Failed };
+            incident.note(entry);
+        }
+        left
+    }
+
+    /// Moves a service with its past, as if it had always been in the other incident.
+    fn transfer(&mut self, name: &ArcStr, from: usize, to: usize) {
+        let from = &mut self.active[from];
+        let member = from.services.remove_entry(name);
+        let entries: Vec<_> = from.timeline.extract_if(.., |it| it.service == *name).collect();
+        self.active[to].services.extend(member);
+        for entry in entries {
+            self.active[to].note(entry);
+        }
+    }
+
+    /// Gives each incident the evidence of a place that has all its independent services.
+    fn explain(&mut self, groups: &[(usize, Group)]) {
+        let mut independent = HashMap::new();
+        for (index, group) in groups {
+            let incident = &mut self.active[*index];
+            let count = *independent.entry(*index).or_insert_with(|| {
+                incident.services.values().filter(|member| member.dependency.is_none()).count()
+            });
+            incident.place.take_if(|known| known.services < count);
+            let Some(place) = group.place.as_ref().filter(|it| it.services.len() == count) else {
+                continue;
+            };
+            // While it recovers, the evidence stays.
+            if incident.place.as_ref().is_none_or(|known| known.instances < place.instances)
+                && let Some(evidence) = &place.evidence
+            {
+                let (text, instances) = (evidence.clone(), place.instances);
+                incident.place = Some(PlaceEvidence { text, instances, services: count });
+            }
+        }
+    }
+
+    /// Closes the incidents that can have no relapse any more, and forgets old ones.
+    fn close(&mut self, now: Millis) {
+        let is_over = |it: &mut Incident| it.ended.is_some_and(|ended| now >= ended + RELAPSE);
+        for mut incident in self.active.extract_if(.., is_over) {
+            let mut services: Vec<_> = mem::take(&mut incident.services).into_iter().collect();
+            services.sort_by_key(|(_, member)| (member.dependency.is_some(), member.since));
+            incident.omitted = services.len().saturating_sub(MAX_SERVICES);
+            incident.services = services.into_iter().take(MAX_SERVICES).collect();
+            incident.is_closed = true;
+            self.closed.push(Arc::new(incident));
+        }
+        let oldest = now - KEPT_DAYS * 86_400_000;
+        self.closed.retain(|incident| incident.ended >= Some(oldest));
+        let mut services = 0;
+        let kept = self.closed.iter().rev().take(MAX_CLOSED).take_while(|incident| {
+            services += incident.services.len();
+            services <= MAX_CLOSED_SERVICES
+        });
+        let surplus = self.closed.len() - kept.count();
+        self.closed.drain(..surplus);
+    }
+}
+
+impl Round<'_> {
+    /// The incidents in which a service of a group has so far failed by itself. Its dependents go where
+    /// it goes.
+    fn joining(&self, group: &Group) -> HashSet<usize> {
+        let positions = group.services.iter().filter_map(|(name, _)| self.positions.get(name));
+        positions.filter(|it| it.is_failing && !it.is_dependent).map(|it| it.incident).collect()
+    }
+
+    /// The incident that the root of a group continues. A service that now fails by itself does not
+    /// continue the outage of its dependency.
+    fn incident_of(&self, root: &ArcStr) -> Option<usize> {
+        let position = self.positions.get(root)?;
+        let is_own = !position.is_dependent || !self.sample.failing.contains_key(root);
+        is_own.then_some(position.incident)
+    }
+}
+
+/// How the failure of a service has ended; `None` if it has not, or that is not known yet.
+fn end_of(sample: &Sample, service: &str, is_starting: bool) -> Option<Step> {
+    match sample.counts.get(service) {
+        _ if sample.failing.contains_key(service) => None,
+        None => (!is_starting).then_some(Step::Removed),
+        Some(counts) if counts.unknown > 0 && (is_starting || counts.passing == 0) => None,
+        Some(counts) if counts.passing > 0 => Some(Step::Recovered),
+        Some(_) => Some(Step::Removed),
+    }
+}

@@ -1,0 +1,223 @@
+//! What fails at one moment, summed up by service.
+//!
+//! A sample takes two passes over the instances: [`Sample::count`] for all, then, if any fail,
+//! [`Sample::compare`] for those that pass. So it holds nothing for each instance.
+
+use std::collections::{BTreeMap, HashMap};
+
+use arcstr::ArcStr;
+
+use super::{
+    Millis,
+    dependencies::{self, Declared},
+};
+use crate::model::Reason;
+
+/// The names of [`Attributes`]. The first [`PLACES`] say where an instance runs.
+pub(super) const KEYS: [&str; 4] = ["host", "node", "zone", "version"];
+pub(super) const PLACES: usize = 3;
+
+/// Most failing instances of a service that are named.
+const MAX_INSTANCES: usize = 10;
+
+/// Most bytes of a detail, or of an attribute's value, that are kept.
+const MAX_TEXT: usize = 256;
+
+/// Most different components of a service that are counted.
+const MAX_COMPONENTS: usize = 32;
+
+/// The host, node, zone and version of an instance, as far as it has them.
+pub(crate) type Attributes = [Option<ArcStr>; 4];
+
+/// What is known of an instance.
+#[derive(Debug)]
+pub(crate) enum State {
+    /// It is usable, perhaps with a warning.
+    Passing,
+    Failing(Box<Failure>),
+    Unknown,
+    Maintenance,
+}
+
+/// A critical instance.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Failure {
+    pub(crate) instance: ArcStr,
+    pub(crate) since: Millis,
+    /// Like `since`, but the same for all daemons even where that is only an estimate.
+    pub(crate) stamp: Millis,
+    /// When its last failed probe started, if that is known.
+    pub(crate) last_failed: Option<Millis>,
+    /// Whether its last result says nothing about the failure.
+    pub(crate) is_undescribed: bool,
+    pub(crate) reason: Option<Reason>,
+    pub(crate) detail: String,
+    /// The failing components that it reports: each name, and the whole report of it.
+    pub(crate) components: Vec<(String, String)>,
+    pub(crate) attributes: Attributes,
+}
+
+/// All services at one moment.
+#[derive(Debug, Default)]
+pub(crate) struct Sample {
+    pub(super) counts: HashMap<ArcStr, Counts>,
+    pub(super) failing: BTreeMap<ArcStr, Failing>,
+    pub(super) declared: Declared,
+    /// Whether any instance passes at a place where one fails, by the index of its key and its value.
+    pub(super) passes_at: [HashMap<ArcStr, bool>; PLACES],
+    /// For each kind of place, the latest success of an instance that has one.
+    pub(super) last_passed: [Option<Millis>; PLACES],
+}
+
+/// The instances of a service that do not fail.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Counts {
+    pub(super) passing: usize,
+    pub(super) unknown: usize,
+}
+
+/// The failing instances of a service.
+#[derive(Debug, Default)]
+pub(super) struct Failing {
+    pub(super) count: usize,
+    /// When the first began to fail, and its stamp.
+    pub(super) first: (Millis, Millis),
+    /// When the last began to fail.
+    pub(super) latest: Millis,
+    pub(super) last_failed: Option<Millis>,
+    pub(super) is_undescribed: bool,
+    /// Whether any has responded, which shows that its host is up.
+    pub(super) has_responded: bool,
+    pub(super) instances: Vec<ArcStr>,
+    pub(super) detail: String,
+    /// The reason and the attributes that all have.
+    pub(super) reason: Option<Reason>,
+    pub(super) common: Attributes,
+    /// By name: how many report it, and the report of the first.
+    pub(super) components: BTreeMap<String, (usize, String)>,
+    /// The passing instances of the service.
+    pub(super) others: Others,
+}
+
+/// How the passing instances of a service differ from the failing ones.
+#[derive(Debug, Default)]
+pub(super) struct Others {
+    pub(super) count: usize,
+    /// How many have passed a probe since the first failure. The rest may be about to fail.
+    pub(super) confirmed: usize,
+    /// Whether any has the attribute that all the failing have.
+    pub(super) shares: [bool; 4],
+    pub(super) common: Attributes,
+}
+
+impl Failure {
+    /// The failure of an instance with two critical checks: the one that says more, since the first
+    /// of them failed.
+    pub(crate) fn with(self, other: Self) -> Self {
+        let (since, stamp) = (self.since, self.stamp).min((other.since, other.stamp));
+        let last_failed = self.last_failed.max(other.last_failed);
+        let says = |it: &Self| (!it.components.is_empty(), !it.is_undescribed);
+        Self { since, stamp, last_failed, ..if says(&other) > says(&self) { other } else { self } }
+    }
+}
+
+impl Sample {
+    /// Adds an instance, with the value of its metadata key `depends_on`.
+    pub(crate) fn count(&mut self, service: &ArcStr, depends_on: Option<&str>, state: State) {
+        if let Some(list) = depends_on {
+            dependencies::declare(&mut self.declared, service, list);
+        }
+        let counts = self.counts.entry(service.clone()).or_default();
+        match state {
+            State::Passing => counts.passing += 1,
+            State::Unknown => counts.unknown += 1,
+            State::Maintenance => {}
+            State::Failing(failure) => {
+                let failing = self.failing.entry(service.clone()).or_default();
+                if failing.count == 0 {
+                    for (places, value) in self.passes_at.iter_mut().zip(&failure.attributes) {
+                        places.extend(value.clone().map(|value| (value, false)));
+                    }
+                }
+                failing.add(*failure);
+            }
+        }
+    }
+
+    pub(crate) fn has_failures(&self) -> bool {
+        !self.failing.is_empty()
+    }
+
+    /// Adds what a passing instance is like, and when it last passed a probe. Call it after all have
+    /// been counted.
+    pub(crate) fn compare(&mut self, service: &str, attributes: &Attributes, passed: Millis) {
+        for (key, value) in attributes.iter().enumerate().take(PLACES) {
+            let Some(value) = value else { continue };
+            self.last_passed[key] = self.last_passed[key].max(Some(passed));
+            if let Some(passes) = self.passes_at[key].get_mut(value) {
+                *passes = true;
+            }
+        }
+        let Some(Failing { others, common, first, .. }) = self.failing.get_mut(service) else {
+            return;
+        };
+        narrow(&mut others.common, attributes, others.count);
+        others.count += 1;
+        others.confirmed += usize::from(passed >= first.0);
+        for (key, shares) in others.shares.iter_mut().enumerate() {
+            *shares |= attributes[key] == common[key];
+        }
+    }
+
+    pub(super) fn counts_of(&self, service: &str) -> Counts {
+        self.counts.get(service).copied().unwrap_or_default()
+    }
+}
+
+impl Failing {
+    fn add(&mut self, failure: Failure) {
+        let Failure { instance, since, stamp, reason, detail, components, .. } = failure;
+        if self.count == 0 {
+            (self.first, self.reason) = ((since, stamp), reason);
+            shorten(&detail).clone_into(&mut self.detail);
+        }
+        narrow(&mut self.common, &failure.attributes, self.count);
+        self.count += 1;
+        self.first = self.first.min((since, stamp));
+        self.latest = self.latest.max(since);
+        self.last_failed = self.last_failed.max(failure.last_failed);
+        self.is_undescribed |= failure.is_undescribed;
+        self.has_responded |= !components.is_empty() || reason.is_some_and(is_response);
+        self.reason = self.reason.filter(|_| self.reason == reason);
+        if self.instances.len() < MAX_INSTANCES {
+            self.instances.push(instance);
+        }
+        for (name, report) in components {
+            if self.components.len() < MAX_COMPONENTS || self.components.contains_key(&name) {
+                self.components.entry(name).or_insert((0, report)).0 += 1;
+            }
+        }
+    }
+}
+
+/// Keeps of what `seen` instances have in common that which one more has too.
+fn narrow(common: &mut Attributes, next: &Attributes, seen: usize) {
+    for (common, next) in common.iter_mut().zip(next) {
+        if seen == 0 {
+            *common = next.clone().filter(|value| value.len() <= MAX_TEXT);
+        } else if common != next {
+            *common = None;
+        }
+    }
+}
+
+fn is_response(reason: Reason) -> bool {
+    use Reason::{ConnectionRefused, ConnectionReset, Dns, TimeoutConnect, TimeoutResponse};
+    let silences = [Dns, ConnectionRefused, ConnectionReset, TimeoutConnect, TimeoutResponse];
+    !silences.contains(&reason) && !matches!(reason, Reason::Unreachable | Reason::TimeoutTls)
+}
+
+fn shorten(text: &str) -> &str {
+    let end = (0..=MAX_TEXT.min(text.len())).rfind(|end| text.is_char_boundary(*end));
+    &text[..end.unwrap_or(0)]
+}

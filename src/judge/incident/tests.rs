@@ -1,0 +1,417 @@
+//! Outages that are played second by second.
+
+use std::collections::BTreeMap;
+
+use super::{
+    History, Incident, Millis, Sample,
+    dependencies::Problem,
+    sample::{Attributes, Failure, State},
+};
+use crate::model::Reason;
+
+const DAY: Millis = 86_400_000;
+
+#[derive(Debug, Clone, Default)]
+struct Instance {
+    service: String,
+    attributes: Attributes,
+    depends_on: Option<String>,
+    failure: Option<Failure>,
+    is_unknown: bool,
+}
+
+/// Instances that are probed at every sample, unless `probed` says when they last were.
+#[derive(Debug, Clone, Default)]
+struct World {
+    instances: BTreeMap<String, Instance>,
+    history: History,
+    problems: Vec<Problem>,
+    now: Millis,
+    probed: Option<Millis>,
+    is_starting: bool,
+}
+
+impl World {
+    /// Each line is an id such as `web-1`, and pairs such as `zone=a` or `needs=db,redis`.
+    fn of(lines: &[impl AsRef<str>]) -> Self {
+        let instance = |line: &str| {
+            let id = line.split(' ').next().unwrap();
+            let get = |key: &str| line.split(' ').find_map(|word| word.strip_prefix(key));
+            let instance = Instance {
+                service: id.rsplit_once('-').unwrap().0.to_owned(),
+                attributes: ["host=", "node=", "zone=", "version="]
+                    .map(|it| get(it).map(Into::into)),
+                depends_on: get("needs=").map(Into::into),
+                ..Instance::default()
+            };
+            (id.to_owned(), instance)
+        };
+        let instances = lines.iter().map(|line| instance(line.as_ref())).collect();
+        Self { instances, now: 20_000 * DAY, ..Self::default() }
+    }
+
+    /// Two services of two instances, which need Redis.
+    fn shop() -> Self {
+        let needing = ["api-1", "api-2", "web-1", "web-2"].map(|id| format!("{id} needs=redis"));
+        Self::of(&[&needing[..], &["redis-1".to_owned(), "mail-1".to_owned()]].concat())
+    }
+
+    fn each(&mut self, prefixes: &str, change: impl Fn(&str, &mut Instance)) -> &mut Self {
+        for (id, instance) in &mut self.instances {
+            if prefixes.split(' ').any(|prefix| id.starts_with(prefix)) {
+                change(id, instance);
+            }
+        }
+        self
+    }
+
+    fn fail_as(&mut self, prefixes: &str, how: &Failure) -> &mut Self {
+        let since = self.now;
+        self.each(prefixes, |id, instance| {
+            instance.failure =
+                Some(Failure { instance: id.into(), since, stamp: since, ..how.clone() });
+        })
+    }
+
+    fn fail(&mut self, prefixes: &str) -> &mut Self {
+        self.fail_as(
+            prefixes,
+            &Failure { reason: Some(Reason::TimeoutConnect), ..Failure::default() },
+        )
+    }
+
+    fn report(&mut self, prefixes: &str, name: &str) -> &mut Self {
+        let components = vec![(name.to_owned(), format!("{name}: DOWN (refused)"))];
+        self.fail_as(
+            prefixes,
+            &Failure { reason: Some(Reason::Status), components, ..Failure::default() },
+        )
+    }
+
+    fn heal(&mut self, prefixes: &str) -> &mut Self {
+        self.each(prefixes, |_, instance| instance.failure = None)
+    }
+
+    /// Takes a sample every second.
+    fn wait(&mut self, seconds: u32) -> &mut Self {
+        for _ in 0..seconds {
+            self.now += 1000;
+            self.problems =
+                self.history.observe(self.sample(), self.now, self.is_starting).problems;
+        }
+        self
+    }
+
+    fn skip(&mut self, time: Millis) -> &mut Self {
+        self.now += time;
+        self.wait(1)
+    }
+
+    fn sample(&self) -> Sample {
+        let (mut sample, probed) = (Sample::default(), self.probed.unwrap_or(self.now));
+        for Instance { service, attributes, depends_on, failure, is_unknown } in
+            self.instances.values()
+        {
+            let state = match failure.clone() {
+                _ if *is_unknown => State::Unknown,
+                None => State::Passing,
+                Some(failure) => {
+                    let (attributes, last_failed) = (attributes.clone(), Some(probed));
+                    State::Failing(Box::new(Failure { last_failed, attributes, ..failure }))
+                }
+            };
+            sample.count(&service.as_str().into(), depends_on.as_deref(), state);
+        }
+        for passing in self.instances.values().filter(|it| it.failure.is_none() && !it.is_unknown) {
+            sample.compare(&passing.service, &passing.attributes, probed);
+        }
+        sample
+    }
+
+    fn incidents(&self) -> Vec<&Incident> {
+        let mut all: Vec<_> = self.history.incidents().collect();
+        all.sort_by_key(|it| (it.began, it.services.keys().next()));
+        all
+    }
+
+    /// The services of each incident, in brackets if it has ended.
+    fn shown(&self) -> Vec<String> {
+        let line = |incident: &Incident| {
+            let names = incident.services.keys().cloned().collect::<Vec<_>>().join(" ");
+            if incident.ended.is_some() { format!("({names})") } else { names }
+        };
+        self.incidents().into_iter().map(line).collect()
+    }
+
+    fn cause(&self, index: usize) -> Vec<String> {
+        cause(self.incidents()[index])
+    }
+}
+
+fn cause(incident: &Incident) -> Vec<String> {
+    incident.cause().into_iter().map(|fact| fact.text).collect()
+}
+
+fn timeline(incident: &Incident) -> Vec<String> {
+    let line = |it: &super::Entry| {
+        format!("{} {} {}", (it.at - incident.began) / 1000, it.service, it.step.as_str())
+    };
+    incident.timeline.iter().map(line).collect()
+}
+
+#[test]
+fn dependents_belong_to_the_incident_of_their_dependency() {
+    let mut world = World::shop();
+    world.fail("redis").wait(2).report("api web", "redis").wait(600);
+    assert_eq!(world.shown(), ["api redis web"]);
+    let expected = [
+        "redis went down; api and web depend on it",
+        "the only instance of redis fails with timeout_connect",
+        "all 2 failing instances of api report redis: DOWN (refused)",
+        "all 2 failing instances of web report redis: DOWN (refused)",
+    ];
+    assert_eq!(world.cause(0), expected);
+    world.heal("redis").wait(10).heal("api web-1").wait(10).heal("web").wait(1);
+    assert_eq!(world.shown(), ["(api redis web)"]);
+    assert_eq!(world.cause(0), expected, "a recovery does not rewrite it");
+    assert_eq!(
+        timeline(world.incidents()[0]).join(", "),
+        "0 redis failed, 2 api failed, 2 web failed, \
+         603 redis recovered, 613 api recovered, 623 web recovered"
+    );
+}
+
+#[test]
+fn dependents_that_fail_first_are_merged_under_the_first_id() {
+    let mut world = World::shop();
+    world.fail("web").wait(2).fail("api").wait(5);
+    let ids: Vec<_> = world.incidents().iter().map(|it| it.id.clone()).collect();
+    assert_eq!(world.shown(), ["web", "api"]);
+    world.fail("redis").wait(1);
+    assert_eq!(world.shown(), ["api redis web"]);
+    let incident = world.incidents()[0];
+    assert!(incident.id == ids[0] && incident.is_known_as(&ids[1]), "{incident:?}");
+    assert_eq!(timeline(incident), ["0 web failed", "2 api failed", "7 redis failed"]);
+
+    // A daemon that sees all of it at once.
+    let mut late = World { history: History::default(), ..world.clone() };
+    assert_eq!(late.wait(1).incidents()[0].id, ids[0]);
+}
+
+#[test]
+fn a_dependency_is_not_blamed_for_what_it_cannot_have_caused() {
+    let mut world = World::shop();
+    world.fail("web").wait(61).fail("redis").wait(5);
+    assert_eq!(world.shown(), ["web", "redis"], "web failed long before");
+
+    let mut world = World::of(&["web-1 needs=redis", "redis-1", "redis-2"]);
+    world.fail("redis-1").wait(1).fail("web").wait(5);
+    assert_eq!(world.shown(), ["redis", "web"], "redis is not down");
+
+    let mut world = World::shop();
+    world.fail("redis web").wait(5).heal("redis web").wait(60).fail("web").wait(1);
+    assert_eq!(world.shown(), ["(redis web)", "web"], "redis has recovered");
+}
+
+#[test]
+fn a_dependent_that_stays_down_gets_its_own_incident() {
+    let mut world = World::shop();
+    world.fail("redis api web").wait(100).heal("redis api").wait(29);
+    assert_eq!(world.shown(), ["api redis web"]);
+    world.wait(3);
+    assert_eq!(world.shown(), ["(api redis web)", "web"]);
+    assert_eq!(world.cause(1)[0], "web still fails although redis has recovered");
+    assert_ne!(world.incidents()[0].id, world.incidents()[1].id);
+    world.fail("redis").wait(5);
+    assert_eq!(world.shown(), ["api redis web", "web"], "it is known to have a fault of its own");
+}
+
+#[test]
+fn a_dependent_that_is_not_probed_again_gets_more_time() {
+    let mut world = World::shop();
+    world.fail("redis web").wait(100).probed = Some(world.now);
+    assert_eq!(world.heal("redis").wait(119).shown(), ["redis web"]);
+    assert_eq!(world.wait(3).shown(), ["(redis web)", "web"]);
+}
+
+#[test]
+fn a_chain_leads_to_its_root_and_splits_where_it_stays_down() {
+    let mut world = World::of(&["web-1 needs=api", "api-1 needs=db", "db-1"]);
+    world.fail("web").wait(1).fail("api").wait(1).fail("db").wait(1);
+    assert_eq!(world.shown(), ["api db web"]);
+    assert_eq!(
+        world.cause(0)[..2],
+        ["db went down; api depends on it", "api went down; web depends on it"]
+    );
+    assert_eq!(world.heal("db").wait(40).shown(), ["(api db web)", "api web"]);
+}
+
+#[test]
+fn unrelated_outages_stay_two() {
+    let mut world = World::of(&["web-1 needs=db,redis", "db-1", "redis-1"]);
+    world.fail("db").wait(1).fail("redis web").wait(5);
+    assert_eq!(world.shown(), ["db web", "redis"]);
+    assert_eq!(world.heal("db").wait(5).shown(), ["(db web)", "redis web"]);
+
+    // One host for everything says nothing, and neither does the same name of a component.
+    let mut world = World::of(&["a-1 host=h", "a-2 host=h", "b-1 host=h", "b-2 host=h"]);
+    assert_eq!(world.fail("a b").wait(5).shown(), ["a", "b"]);
+    assert_eq!(world.report("a b", "redis").wait(5).shown(), ["a", "b"]);
+    assert_eq!(world.cause(1)[0], "all 2 failing instances of b report redis: DOWN (refused)");
+}
+
+#[test]
+fn flapping_is_one_incident() {
+    let mut world = World::shop();
+    for _ in 0..80 {
+        world.fail("redis").wait(2).fail("web").wait(3).heal("redis").wait(2).heal("web").wait(50);
+    }
+    let incident = world.incidents()[0].clone();
+    assert_eq!(world.shown(), ["(redis web)"]);
+    assert_eq!((incident.relapses, incident.timeline.len()), (79, 100));
+    assert_eq!(timeline(&incident)[0], "0 redis failed");
+    world.wait(300).fail("redis").wait(1);
+    assert_eq!(world.shown(), ["(redis web)", "redis"]);
+    assert!(world.incidents()[0].is_closed && world.incidents()[0].id == incident.id);
+}
+
+#[test]
+fn what_only_the_failing_have_is_named_once_the_others_have_passed() {
+    let line = |n: usize| format!("web-{n} zone={} version={}", n % 2, 1 + usize::from(n < 4));
+    let mut world = World::of(&(0..10).map(line).collect::<Vec<_>>());
+    world.probed = Some(world.now - 1);
+    world.fail("web-0 web-2").wait(1);
+    assert_eq!(world.cause(0), ["2 of 10 instances of web fail with timeout_connect"]);
+    world.fail("web-1 web-3").probed = None;
+    assert_eq!(
+        world.wait(1).cause(0),
+        [
+            "all 4 failing instances of web have version=2; the 6 with version=1 pass",
+            "4 of 10 instances of web fail with timeout_connect"
+        ]
+    );
+    assert_eq!(world.fail("web-4").wait(1).cause(0).len(), 1, "now they have nothing in common");
+}
+
+#[test]
+fn a_place_where_nothing_passes_joins_its_services() {
+    let lines =
+        ["a-1 host=h zone=z", "a-2 host=i zone=z", "b-1 host=h zone=z", "b-2 host=i zone=z"];
+    let mut world = World::of(&lines);
+    world.fail("a-1").wait(3).probed = Some(world.now - 1);
+    assert_eq!(world.fail("b-1").wait(1).shown(), ["a b"]);
+    assert!(!world.cause(0)[0].contains("host"), "nothing else has passed since");
+    world.probed = None;
+    let expected = "2 instances of 2 services fail at host=h; none passes there";
+    assert_eq!(world.wait(1).cause(0)[0], expected);
+    assert!(world.incidents()[0].services.values().all(|it| it.dependency.is_none()));
+    assert_eq!(world.heal("a").wait(1).heal("b").wait(1).cause(0)[0], expected);
+
+    assert_eq!(
+        World::of(&lines).report("a-1 b-1", "db").wait(1).shown(),
+        ["a", "b"],
+        "they respond"
+    );
+    assert_eq!(World::of(&lines).fail("a-1").wait(61).fail("b-1").wait(1).shown(), ["a", "b"]);
+    let mut world = World::of(&[&lines[..], &["c-1 host=h"]].concat());
+    assert_eq!(world.fail("a-1 b-1").wait(1).shown(), ["a", "b"], "c passes there");
+}
+
+#[test]
+fn ten_thousand_failures_are_a_handful_of_incidents() {
+    let lines: Vec<_> = (0..10_000).map(|n| format!("s{n:04}-1 host=h{}", n / 2)).collect();
+    let mut world = World::of(&lines);
+    for prefixes in ["s0000", "s0002 s0004", "s1 s2 s3 s4 s5 s6 s7 s8 s9", "s01 s02", "s"] {
+        let since = world.now;
+        world.each(prefixes, |id, instance| {
+            let new = Failure { instance: id.into(), since, stamp: since, ..Failure::default() };
+            instance.failure.get_or_insert(new);
+        });
+        world.wait(1);
+    }
+    let sizes =
+        |world: &World| world.incidents().iter().map(|it| it.services.len()).collect::<Vec<_>>();
+    assert_eq!(sizes(&world), [1, 1, 1, 9997]);
+    assert_eq!(world.cause(3)[0], "9997 services fail; no common cause is known");
+    world.heal("s").wait(1).skip(300_000);
+    assert_eq!((sizes(&world)[3], world.incidents()[3].omitted), (100, 9897));
+    assert!(serde_json::to_vec(&world.history).unwrap().len() < 100_000);
+}
+
+#[test]
+fn many_dependents_that_fail_first_end_up_with_their_dependency() {
+    let needing = (0..50).map(|n| format!("s{n:02}-1 needs=db"));
+    let mut world = World::of(&needing.chain(["db-1".to_owned()]).collect::<Vec<_>>());
+    world.fail("s00 s01").wait(1).fail("s1 s2").wait(1).fail("db").wait(1).fail("s3").wait(1);
+    assert_eq!(world.incidents().len(), 1);
+    assert_eq!(world.cause(0)[0], "db went down; s00, s01, s10 and 29 more depend on it");
+}
+
+#[test]
+fn a_restart_neither_ends_nor_repeats_an_incident() {
+    let mut world = World::shop();
+    world.fail("redis web").wait(5);
+    let (before, instances) = (world.history.clone(), std::mem::take(&mut world.instances));
+    world.history = serde_json::from_slice(&serde_json::to_vec(&before).unwrap()).unwrap();
+    world.is_starting = true;
+    world.skip(DAY).instances = instances;
+    world.each("redis web", |_, it| it.is_unknown = true).wait(5);
+    world.each("web", |_, it| it.is_unknown = false).wait(5);
+    world.each("redis", |_, it| it.is_unknown = false).wait(5);
+    assert_eq!(world.history, before);
+
+    world.is_starting = false;
+    world.instances.clear();
+    assert_eq!(world.wait(1).shown(), ["(redis web)"]);
+    assert!(timeline(world.incidents()[0])[3].ends_with("web removed"));
+}
+
+#[test]
+fn the_history_is_bounded_in_time_and_in_number() {
+    let mut world = World::of(&["web-1"]);
+    for _ in 0..1010 {
+        world.fail("web").wait(1).heal("web").wait(1).skip(300_000);
+    }
+    assert_eq!(world.incidents().len(), 1000);
+    assert_eq!(world.skip(30 * DAY - 400_000).incidents().len(), 1);
+    assert_eq!(world.skip(100_000).incidents().len(), 0);
+}
+
+#[test]
+fn cycles_and_unknown_names_are_reported_and_ignored() {
+    let lines = ["a-1 needs=b", "b-1 needs=c,,db", "c-1 needs=a", "d-1 needs=d,a,nil", "db-1"];
+    let mut world = World::of(&lines);
+    world.fail("a b c d-").wait(1);
+    let problems: Vec<_> = world.problems.iter().map(ToString::to_string).collect();
+    assert_eq!(
+        problems,
+        [
+            "a, b and c depend on each other",
+            "d depends on itself",
+            "d depends on nil, which is no known service"
+        ]
+    );
+    assert_eq!(world.shown(), ["a d", "b", "c"]);
+}
+
+#[test]
+fn a_long_chain_is_one_incident() {
+    let lines: Vec<_> = (0..5000).map(|n| format!("s{n}-1 needs=s{}", n + 1)).collect();
+    let mut world = World::of(&lines);
+    world.fail("s").wait(1);
+    assert_eq!((world.incidents().len(), world.problems.len()), (1, 1));
+    assert_eq!(world.cause(0)[0], "s4999 went down; s4998 depends on it");
+}
+
+#[test]
+fn a_restricted_incident_names_no_other_service() {
+    let mut world = World::shop();
+    world.fail("redis api web").wait(1).heal("redis api").wait(40);
+    for incident in world.incidents() {
+        assert_eq!(incident.restricted(|name| name == "mail"), None);
+        let part = incident.restricted(|name| name == "web").unwrap();
+        assert_eq!(cause(&part), ["all 2 instances of web fail with timeout_connect"]);
+        let all = format!("{part:?}");
+        assert!(!all.contains("redis") && !all.contains("api"), "{all}");
+    }
+}

@@ -1,0 +1,172 @@
+//! The incidents of a daemon, and the task that keeps them up to date and on disk.
+//!
+//! They are derived by `judge::incident` from samples of a [`Population`]; probes know nothing of
+//! them. Whoever tells people of incidents reads [`Incidents::present`], and waits on
+//! [`Incidents::changes`].
+
+use std::{collections::BTreeSet, panic::resume_unwind, path::Path, sync::Arc, time::Duration};
+
+use tokio::{
+    sync::watch,
+    task::spawn_blocking,
+    time::{Instant, sleep},
+};
+use tokio_util::sync::CancellationToken;
+use tracing::warn;
+
+mod file;
+mod local;
+pub(crate) mod population;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use self::local::Local;
+use self::population::Population;
+use crate::{
+    judge::incident::{History, dependencies::Problem},
+    model::clock,
+    runtime::metrics::{incidents::IncidentMetrics, set_count},
+};
+
+/// How often the population is asked whether it has changed.
+const TICK: Duration = Duration::from_secs(1);
+
+/// How often one that has not is sampled, with and without incidents: these also change with time.
+const WHILE_ACTIVE: Duration = Duration::from_secs(3);
+const AT_REST: Duration = Duration::from_secs(30);
+
+/// The pause after a sample is this many times its duration, but one stall must not cause a long one.
+const SHARE: u32 = 20;
+const MAX_PAUSE: Duration = Duration::from_secs(10);
+
+/// How long sources, clients and probes have after a start to say what there is.
+const STARTUP: Duration = Duration::from_secs(60);
+
+/// The shortest time between two writes of the file.
+const SAVE_PAUSE: Duration = Duration::from_secs(5);
+
+/// Most problems of dependencies that are shown.
+const MAX_PROBLEMS: usize = 1000;
+
+/// The incidents at one moment.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Present {
+    pub(crate) history: Arc<History>,
+    pub(crate) problems: Vec<Problem>,
+    /// Whether they stand still, because the catalog of a cluster is out of date.
+    pub(crate) is_stale: bool,
+}
+
+/// A handle to the incidents. Clones share them.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Incidents(watch::Sender<Arc<Present>>);
+
+impl Incidents {
+    pub(crate) fn present(&self) -> Arc<Present> {
+        Arc::clone(&self.0.borrow())
+    }
+
+    /// Tells whenever [`Self::present`] has changed. A slow reader skips states.
+    pub(crate) fn changes(&self) -> watch::Receiver<Arc<Present>> {
+        self.0.subscribe()
+    }
+
+    /// Continues from the incidents in a data directory.
+    pub(crate) async fn load(&self, directory: &Path) {
+        let directory = directory.to_owned();
+        let history = Arc::new(blocking(move || file::load(&directory)).await);
+        self.publish(Present { history, ..Present::default() });
+    }
+
+    /// Writes every change to a data directory, until `stop`.
+    pub(crate) async fn save(&self, directory: &Path, stop: &CancellationToken) {
+        let mut changes = self.changes();
+        let (mut saved, mut has_failed) = (Arc::clone(&changes.borrow().history), false);
+        loop {
+            let is_last = stop.is_cancelled();
+            let history = Arc::clone(&changes.borrow_and_update().history);
+            if !Arc::ptr_eq(&history, &saved) {
+                let (copy, directory) = (Arc::clone(&history), directory.to_owned());
+                let result = blocking(move || file::save(&copy, &directory)).await;
+                match &result {
+                    Ok(()) => saved = history,
+                    Err(_) if has_failed => {}
+                    Err(error) => warn!(%error, file = file::NAME, "Cannot save the incidents"),
+                }
+                has_failed = result.is_err();
+                stop.run_until_cancelled(sleep(SAVE_PAUSE)).await;
+            } else if !is_last {
+                stop.run_until_cancelled(changes.changed()).await;
+            }
+            if is_last {
+                return;
+            }
+        }
+    }
+
+    /// Samples a population again and again. Never returns.
+    pub(crate) async fn follow(&self, population: Arc<dyn Population>, metrics: &IncidentMetrics) {
+        let (mut first, mut logged) = (None, BTreeSet::new());
+        loop {
+            let began = Instant::now();
+            if population.is_stale() {
+                self.publish(Present { is_stale: true, ..Present::clone(&self.present()) });
+                sleep(TICK).await;
+                continue;
+            }
+            let is_starting = first.get_or_insert(began).elapsed() < STARTUP;
+            let (own, population_now, metrics) =
+                (self.clone(), Arc::clone(&population), metrics.clone());
+            blocking(move || own.update(&*population_now, is_starting, &metrics)).await;
+            let present = self.present();
+            if !is_starting {
+                for problem in present.problems.iter().filter(|it| !logged.contains(*it)) {
+                    warn!(%problem, "A dependency is ignored");
+                }
+                logged = present.problems.iter().cloned().collect();
+            }
+            let patience = if present.history.is_active() { WHILE_ACTIVE } else { AT_REST };
+            sleep((began.elapsed() * SHARE).clamp(TICK, MAX_PAUSE)).await;
+            while !population.has_changed() && !population.is_stale() && began.elapsed() < patience
+            {
+                sleep(TICK).await;
+            }
+        }
+    }
+
+    /// Takes one sample and applies it. It blocks for as long as that takes.
+    pub(crate) fn update(
+        &self,
+        population: &dyn Population,
+        is_starting: bool,
+        metrics: &IncidentMetrics,
+    ) {
+        let before = Arc::clone(&self.present().history);
+        let mut history = History::clone(&before);
+        let sample = population::sample(population);
+        let findings = history.observe(sample, clock::now().millis(), is_starting);
+        let mut problems = findings.problems;
+        metrics.opened.inc_by(findings.opened as u64);
+        set_count(&metrics.open, history.incidents().filter(|it| it.ended.is_none()).count());
+        let cycles = problems.iter().filter(|it| matches!(it, Problem::Cycle(_))).count();
+        set_count(&metrics.cycles, cycles);
+        set_count(&metrics.unknown, problems.len() - cycles);
+        problems.truncate(MAX_PROBLEMS);
+        let history = if history == *before { before } else { Arc::new(history) };
+        self.publish(Present { history, problems, is_stale: false });
+    }
+
+    fn publish(&self, new: Present) {
+        self.0.send_if_modified(|present| {
+            let differs = **present != new;
+            if differs {
+                *present = Arc::new(new);
+            }
+            differs
+        });
+    }
+}
+
+async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    spawn_blocking(work).await.unwrap_or_else(|panicked| resume_unwind(panicked.into_panic()))
+}

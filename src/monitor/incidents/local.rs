@@ -1,0 +1,108 @@
+//! The instances of the check table, as incidents see them.
+
+use std::sync::Arc;
+
+use arcstr::ArcStr;
+
+use super::population::{Population, Subject};
+use crate::{
+    judge::incident::{Millis, sample::Failure},
+    model::{
+        Outcome, Status,
+        clock::{self, Timestamp},
+        compact::Pairs,
+        sync::Mutex,
+    },
+    monitor::checks::{Changes, Check, CheckTable, InstanceRef, NODE_INSTANCE},
+    probe::http::reported_components,
+};
+
+/// The instances that this daemon checks.
+#[derive(Debug)]
+pub(crate) struct Local {
+    check_table: Arc<CheckTable>,
+    changes: Mutex<Changes>,
+}
+
+impl Local {
+    pub(crate) fn new(check_table: Arc<CheckTable>) -> Self {
+        Self { changes: Mutex::new(check_table.changes()), check_table }
+    }
+}
+
+impl Population for Local {
+    fn each(&self, look: &mut dyn FnMut(&dyn Subject)) {
+        self.changes.lock().look();
+        let mut visit = self.check_table.visit();
+        while visit.advance(|instance| {
+            if instance.id().as_str() != NODE_INSTANCE {
+                look(&Held(instance));
+            }
+        }) {}
+    }
+
+    fn has_changed(&self) -> bool {
+        self.changes.lock().are_there()
+    }
+
+    fn is_stale(&self) -> bool {
+        false
+    }
+}
+
+struct Held<'a>(InstanceRef<'a>);
+
+impl Subject for Held<'_> {
+    fn service(&self) -> ArcStr {
+        self.0.service().shared()
+    }
+
+    fn meta(&self) -> &Pairs {
+        self.0.meta()
+    }
+
+    fn status(&self) -> Status {
+        self.0.current_status()
+    }
+
+    fn location(&self) -> (Option<ArcStr>, Option<ArcStr>) {
+        (Some(self.0.to_instance().endpoint.host.to_string().into()), None)
+    }
+
+    fn failure(&self) -> Option<Failure> {
+        let all = self.0.checks().iter().filter_map(|check| failure(check));
+        all.reduce(Failure::with)
+    }
+
+    fn last_passed(&self) -> Option<Millis> {
+        let mut latest = None;
+        for check in self.0.checks() {
+            let stats = check.slot.read_numbers();
+            if matches!(stats.last_outcome, Some(Outcome::Failure(_))) {
+                return None;
+            }
+            latest = latest.max(stats.last_success);
+        }
+        latest.map(Timestamp::millis)
+    }
+}
+
+fn failure(check: &Check) -> Option<Failure> {
+    let stats = Some(check.slot.read()).filter(|stats| stats.status == Status::Critical)?;
+    let since = stats.changed.unwrap_or_else(clock::now).millis();
+    let failure =
+        Failure { instance: check.instance.shared(), since, stamp: since, ..Failure::default() };
+    let Some(Outcome::Failure(reason)) = stats.last_outcome else {
+        return Some(Failure { is_undescribed: true, ..failure });
+    };
+    let detail = stats.detail.map(String::from).unwrap_or_default();
+    let probe = &check.definition.probe;
+    Some(Failure {
+        last_failed: stats.last_started.map(Timestamp::millis),
+        // A heartbeat has no reason but its output.
+        reason: probe.pushed().is_none().then_some(reason),
+        components: reported_components(probe.probe_type().as_str(), &detail),
+        detail,
+        ..failure
+    })
+}

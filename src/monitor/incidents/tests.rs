@@ -1,0 +1,121 @@
+//! The task and the file, with paused time.
+
+use std::{
+    fs,
+    sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst},
+};
+
+use arcstr::ArcStr;
+
+use super::{population::Subject, *};
+use crate::{
+    judge::incident::{Millis, sample::Failure},
+    model::{Status, compact::Pairs},
+    runtime::metrics::Daemon,
+};
+
+/// One instance.
+#[derive(Default)]
+struct Single {
+    meta: Pairs,
+    fails: AtomicBool,
+    is_changed: AtomicBool,
+    is_stale: AtomicBool,
+    looks: AtomicUsize,
+}
+
+impl Single {
+    fn set(&self, fails: bool) {
+        self.fails.store(fails, SeqCst);
+        self.is_changed.store(true, SeqCst);
+    }
+}
+
+impl Population for Single {
+    fn each(&self, look: &mut dyn FnMut(&dyn Subject)) {
+        self.is_changed.store(false, SeqCst);
+        self.looks.fetch_add(1, SeqCst);
+        look(self);
+    }
+
+    fn has_changed(&self) -> bool {
+        self.is_changed.load(SeqCst)
+    }
+
+    fn is_stale(&self) -> bool {
+        self.is_stale.load(SeqCst)
+    }
+}
+
+impl Subject for Single {
+    fn service(&self) -> ArcStr {
+        "web".into()
+    }
+
+    fn meta(&self) -> &Pairs {
+        &self.meta
+    }
+
+    fn status(&self) -> Status {
+        if self.fails.load(SeqCst) { Status::Critical } else { Status::Passing }
+    }
+
+    fn location(&self) -> (Option<ArcStr>, Option<ArcStr>) {
+        (None, None)
+    }
+
+    fn failure(&self) -> Option<Failure> {
+        Some(Failure { instance: "web-1".into(), ..Failure::default() })
+    }
+
+    fn last_passed(&self) -> Option<Millis> {
+        None
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn changes_are_told_and_saved_and_a_stale_population_changes_nothing() {
+    let (folder, stop) = (tempfile::tempdir().unwrap(), CancellationToken::new());
+    let (incidents, single) = (Incidents::default(), Arc::new(Single::default()));
+    let (metrics, mut changes) = (Daemon::new().incidents, incidents.changes());
+    let population: Arc<dyn Population> = Arc::<Single>::clone(&single);
+    let script = async {
+        sleep(Duration::from_secs(100)).await;
+        assert_eq!(single.looks.load(SeqCst), 4, "at rest");
+        assert!(!changes.has_changed().unwrap() && !folder.path().join(file::NAME).exists());
+        single.set(true);
+        sleep(TICK * 2).await;
+        assert!(changes.has_changed().unwrap() && changes.borrow_and_update().history.is_active());
+        sleep(Duration::from_secs(100)).await;
+        assert!(!changes.has_changed().unwrap(), "an outage that goes on is no change");
+        assert_eq!(file::load(folder.path()), *incidents.present().history);
+        single.is_stale.store(true, SeqCst);
+        single.set(false);
+        sleep(TICK * 5).await;
+        assert_eq!((incidents.present().is_stale, metrics.open.get()), (true, 1));
+        single.is_stale.store(false, SeqCst);
+        sleep(TICK * 2).await;
+        assert_eq!((incidents.present().is_stale, metrics.open.get()), (false, 0));
+        single.set(true);
+        sleep(TICK * 2).await;
+        stop.cancel();
+    };
+    let following = stop.run_until_cancelled(incidents.follow(population, &metrics));
+    tokio::join!(incidents.save(folder.path(), &stop), following, script);
+    let restarted = Incidents::default();
+    restarted.load(folder.path()).await;
+    assert_eq!(restarted.present().history, incidents.present().history);
+    assert_eq!((metrics.opened.get(), metrics.open.get()), (1, 1));
+}
+
+#[test]
+fn a_file_that_cannot_be_used_is_set_aside() {
+    for text in ["{\"version\": 1, \"history\": {\"act", "{\"version\": 2}", ""] {
+        let folder = tempfile::tempdir().unwrap();
+        fs::write(folder.path().join(file::NAME), text).unwrap();
+        assert_eq!(file::load(folder.path()), History::default());
+        let aside = fs::read_dir(folder.path()).unwrap().next().unwrap().unwrap().path();
+        assert!(aside.to_string_lossy().contains("incidents.json.damaged-"), "{aside:?}");
+        assert_eq!(fs::read_to_string(aside).unwrap(), text);
+    }
+}

@@ -1,0 +1,25 @@
+//! Metrics of incidents and of declared dependencies.
+
+use prometheus::{IntCounter, IntGauge};
+
+use super::{catalogue, registry::Registry};
+
+#[derive(Debug, Clone)]
+pub(crate) struct IncidentMetrics {
+    pub(crate) open: IntGauge,
+    pub(crate) opened: IntCounter,
+    pub(crate) cycles: IntGauge,
+    pub(crate) unknown: IntGauge,
+}
+
+impl IncidentMetrics {
+    pub(super) fn register(r: &Registry) -> Self {
+        let problems = r.gauges(&catalogue::DEPENDENCY_PROBLEMS);
+        Self {
+            open: r.gauge(&catalogue::INCIDENTS_OPEN),
+            opened: r.counter(&catalogue::INCIDENTS),
+            cycles: problems.with_label_values(&["cycle"]),
+            unknown: problems.with_label_values(&["unknown"]),
+        }
+    }
+}

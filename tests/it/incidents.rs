@@ -1,0 +1,138 @@
+//! Incidents of a running daemon, and `depends_on` in its file.
+
+use std::{fs, path::Path};
+
+use serde_json::{Value, json};
+
+use crate::support::{
+    daemon::{Daemon, program},
+    responder::web::Web,
+    wait::wait_for,
+};
+
+/// What `rollcall incidents` prints.
+fn printed(daemon: &Daemon, arguments: &[&str]) -> String {
+    let address = ["--http-addr", &daemon.http.to_string()];
+    let output = program().arg("incidents").args(arguments).args(address).output().unwrap();
+    String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+}
+
+fn incidents(daemon: &Daemon) -> Vec<Value> {
+    daemon.json("/v1/rollcall/incidents")["incidents"].as_array().unwrap().clone()
+}
+
+fn service(name: &str, target: &Web, depends_on: &str) -> String {
+    let check =
+        format!("{{ http: 'http://{}/', interval: 500ms, timeout: 450ms }}", target.address);
+    format!("- {{ name: {name}, depends_on: [{depends_on}], checks: [{check}] }}\n")
+}
+
+#[test]
+fn an_outage_of_a_dependency_is_one_incident_across_a_restart() {
+    let folder = tempfile::tempdir().unwrap();
+    let (redis, web, api) = (Web::start(), Web::start(), Web::start());
+    let services = [
+        service("redis", &redis, ""),
+        service("web", &web, "redis"),
+        service("api", &api, "redis, queue"),
+    ];
+    let config = folder.path().join("rollcall.yml");
+    fs::write(&config, format!("services:\n{}", services.concat())).unwrap();
+    let daemon = Daemon::start(folder.path(), Some(&config));
+    let unknown = "warning: api depends on queue, which is no known service\n";
+    wait_for("the name is missed", || printed(&daemon, &[]) == format!("no incidents\n{unknown}"));
+
+    let set = |status| [&redis, &web, &api].map(|target| target.answers(status));
+    set(503);
+    let cause = "redis went down; api and web depend on it";
+    wait_for(
+        "it is one incident",
+        || matches!(&incidents(&daemon)[..], [only] if only["cause"][0]["text"] == cause),
+    );
+    let before = incidents(&daemon).remove(0);
+    let id = before["id"].as_str().unwrap();
+    let row = printed(&daemon, &["--open"]).lines().nth(1).unwrap().to_owned();
+    assert!(row.starts_with(id) && row.ends_with(&format!("redis, api, web  {cause}")), "{row}");
+    assert_eq!(daemon.metric("rollcall_incidents_open"), Some(1.0));
+
+    daemon.stop();
+    let daemon = Daemon::start(folder.path(), Some(&config));
+    wait_for("it is open again", || daemon.metric("rollcall_incidents_open") == Some(1.0));
+    set(200);
+    wait_for("it has ended", || incidents(&daemon)[0]["status"] == "ended");
+    let report: Value = serde_json::from_str(&printed(&daemon, &["--json"])).unwrap();
+    let [after] = &report["incidents"].as_array().unwrap()[..] else { panic!("{report}") };
+    for key in ["id", "began", "cause"] {
+        assert_eq!(after[key], before[key], "{key}");
+    }
+    assert_eq!((after["timeline"].as_array().unwrap().len(), &after["relapses"]), (6, &json!(0)));
+    let shown = printed(&daemon, &[id]);
+    assert!(shown.starts_with(&format!("incident {id} is ended: began ")), "{shown}");
+    assert!(shown.contains(cause) && shown.contains("redis    recovered"), "{shown}");
+    assert!(printed(&daemon, &["none"]).contains("unknown incident \"none\""));
+}
+
+#[cfg(feature = "live")]
+#[test]
+fn the_daemons_of_a_cluster_show_the_same_incident() {
+    let mut etcd = crate::support::etcd::Etcd::start(1);
+    let (redis, web, api) = (Web::start(), Web::start(), Web::start());
+    let start = |node: &str, own: String| {
+        let (folder, endpoint) = (tempfile::tempdir().unwrap(), etcd.endpoints().remove(0));
+        let text = format!(
+            "node_name: {node}\nservices:\n{own}{}\
+             cluster: {{ etcd: {{ endpoints: ['{endpoint}'] }}, lease: 30s, shared_services: [web] }}\n",
+            service("web", &web, "redis")
+        );
+        let config = folder.path().join("rollcall.yml");
+        fs::write(&config, text).unwrap();
+        (Daemon::start(folder.path(), Some(&config)), folder)
+    };
+    let daemons =
+        [start("a", service("redis", &redis, "")), start("b", service("api", &api, "redis"))];
+    let everywhere = |what, holds: &dyn Fn(&Value) -> bool| {
+        wait_for(what, || daemons.iter().all(|(it, _)| holds(&it.json("/v1/rollcall/incidents"))));
+    };
+    let set = |status| [&redis, &web, &api].map(|target| target.answers(status));
+    set(503);
+    everywhere("it is one incident", &|report| {
+        report["incidents"][0]["cause"][0]["text"] == "redis went down; api and web depend on it"
+            && report["incidents"][1].is_null()
+    });
+    let [a, b] = daemons.each_ref().map(|(daemon, _)| incidents(daemon).remove(0));
+    assert_eq!((&a["id"], &a["began"]), (&b["id"], &b["began"]));
+    set(200);
+    everywhere("it has ended", &|report| report["incidents"][0]["status"] == "ended");
+    etcd.kill(0);
+    everywhere("it is out of date", &|report| report["stale"] == true);
+}
+
+/// Whether a file with `web` and `redis` is valid, and what is said about it.
+fn validated(folder: &Path, web: &str, redis: &str) -> (bool, String) {
+    let check = "checks: [{ http: 'http://127.0.0.1:1/' }]";
+    let text = format!(
+        "services:\n- {{ name: web, {check}, {web} }}\n- {{ name: redis, {check}, {redis} }}\n"
+    );
+    fs::write(folder.join("a.yml"), text).unwrap();
+    let output = program().current_dir(folder).args(["validate", "a.yml"]).output().unwrap();
+    (output.status.success(), String::from_utf8(output.stderr).unwrap())
+}
+
+#[test]
+fn wrong_dependencies_in_the_file_are_reported() {
+    let folder = tempfile::tempdir().unwrap();
+    let many = format!("depends_on: [{}]", ["a"; 33].join(", "));
+    for (web, redis, is_valid, said) in [
+        ("depends_on: [redis]", "depends_on: [web]", false, "redis and web depend on each other"),
+        ("depends_on: [web]", "", false, "web depends on itself"),
+        ("depends_on: [reddis]", "", true, "did you mean `redis`?"),
+        ("depends_on: ['redis, db']", "", false, "has a comma"),
+        ("depends_on: [redis], meta: { depends_on: db }", "", false, "also a key of `meta`"),
+        (&many, "", false, "too many dependencies: 33; the limit is 32"),
+    ] {
+        let found = validated(folder.path(), web, redis);
+        assert!(found.0 == is_valid && found.1.contains(said), "{web}: {found:?}");
+    }
+    let (is_valid, said) = validated(folder.path(), "depends_on: [redis, registered-later]", "");
+    assert!(is_valid && !said.contains("registered-later"), "{said}");
+}
