@@ -80,7 +80,8 @@ async fn changes_are_told_and_saved_and_a_stale_population_changes_nothing() {
     let (metrics, mut changes) = (Daemon::new().incidents, incidents.changes());
     let population: Arc<dyn Population> = Arc::<Single>::clone(&single);
     let script = async {
-        sleep(Duration::from_secs(100)).await;
+        // Between two ticks, because a sample is taken by another thread.
+        sleep(Duration::from_secs(100) + TICK / 2).await;
         assert_eq!(single.looks.load(SeqCst), 4, "at rest");
         assert!(!changes.has_changed().unwrap() && !folder.path().join(file::NAME).exists());
         single.set(true);
