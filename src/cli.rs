@@ -120,7 +120,7 @@ enum Command {
     Undo(register::Undo),
     /// Probe targets now instead of waiting for their schedule. The results count.
     Recheck(recheck::Args),
-    /// Put an instance or the node into maintenance, or end it.
+    /// Put an instance, a service or the node into maintenance, or end it.
     #[command(subcommand)]
     Maint(maint::Command),
     /// Read and write the key-value store.

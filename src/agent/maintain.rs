@@ -166,6 +166,11 @@ pub(super) fn takes_out(id: &str, check: &CheckShape) -> Option<(InstanceId, Arc
     Some((id.strip_prefix(SERVICE_MAINTENANCE)?.parse().ok()?, check.notes.clone()))
 }
 
+/// The reason for the maintenance of an instance itself, or of the node if the id is empty.
+pub(super) fn reason(tables: &Tables, node: &str, id: &str) -> Option<ArcStr> {
+    tables.check_ref(node, &check_id(id)).map(|row| row.notes.clone())
+}
+
 /// Whether an instance is in maintenance, by itself or with the whole node.
 pub(super) fn is_out(tables: &Tables, node: &str, instance: &str) -> bool {
     [instance, ""].iter().any(|out| tables.check_ref(node, &check_id(out)).is_some())

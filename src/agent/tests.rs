@@ -56,6 +56,7 @@ mod heartbeat;
 mod holds;
 mod maintenance;
 mod many;
+mod planned;
 mod registration;
 mod restart;
 mod resuming;

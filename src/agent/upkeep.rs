@@ -1,5 +1,6 @@
 //! What is done to the daemon's own registrations from time to time. Each part is one loop.
 
+pub(crate) mod maintenance;
 mod reap;
 mod stale;
 pub(crate) mod sweep;

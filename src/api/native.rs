@@ -36,6 +36,7 @@ mod events;
 mod explain;
 pub(crate) mod gate;
 pub(crate) mod incidents;
+pub(crate) mod maintenance;
 mod probe;
 pub(crate) mod replay;
 mod self_health;
@@ -43,6 +44,7 @@ mod snapshot;
 pub(crate) mod tag_expiry;
 
 pub use events::{Event, Missed};
+pub(crate) use explain::service::MAX_CHECKS as MAX_EXPLAINED;
 pub use explain::{Ahead, Explanation, Holding, Observed, Published, Thresholds};
 use probe::code;
 pub use probe::{Attempt, Certificate, Probe, Report};
@@ -180,6 +182,7 @@ pub(super) fn routes() -> Routes {
         .route(&format!("{PROBE}{{*id}}"), put_or_post(rule::PROBE, probe::now))
         .route(UNDO, put(rule::WRITE_SERVICES.logged(), consul::register::undo))
         .route(RECHECK, put(rule::PROBE, recheck))
+        .merge(maintenance::routes())
 }
 
 /// Probes checks at once, outside their schedule; the results count as usual. Answers with the

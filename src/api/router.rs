@@ -115,6 +115,7 @@ async fn index(State(app): State<Arc<App>>, headers: HeaderMap) -> Response {
         (native::gate::PATH, "compares a canary with its baseline; POST: Flagger's webhook"),
         (native::replay::PATH, "recorded results of ?service= with other thresholds"),
         (native::tag_expiry::PATH, "tags and metadata that expire"),
+        (native::maintenance::PATH, "what is in maintenance, and until when"),
         ("/v1/rollcall/sd", "instances as targets for Prometheus; ?service=, ?tag=, ?health="),
         ("/v1/health/service/NAME", "instances of a service; ?passing: only healthy ones"),
         ("/v1/health/checks/NAME", "checks of a service"),

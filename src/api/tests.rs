@@ -57,6 +57,7 @@ mod incidents;
 mod index;
 mod kv;
 mod limits;
+mod maintenance;
 mod metrics;
 mod mistyped;
 mod probing;

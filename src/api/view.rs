@@ -8,7 +8,11 @@ use tokio_util::sync::CancellationToken;
 
 use super::{auth::Access, listen::Listeners, on_demand::OnDemand, reload::ReloadHandle};
 use crate::{
-    agent::{Agent, register::Refused, upkeep::TagExpiry},
+    agent::{
+        Agent,
+        register::Refused,
+        upkeep::{TagExpiry, maintenance::Planner},
+    },
     cluster::{Cluster, shared::SharedChecks},
     judge::self_health::SelfHealth,
     model::clock::Timestamp,
@@ -66,6 +70,7 @@ pub(crate) struct DaemonView {
     pub(crate) cluster: Option<Cluster>,
     pub(crate) shared: Option<Arc<SharedChecks>>,
     pub(crate) tag_expiry: Arc<TagExpiry>,
+    pub(crate) maintenance: Arc<Planner>,
 }
 
 impl DaemonView {

@@ -33,7 +33,8 @@ mod tests;
 pub(super) struct Args {
     #[command(flatten)]
     client: Client,
-    /// A check as `instance:check` or by its id in Consul's API, or an instance for all its checks.
+    /// A check as `instance:check` or by its id in Consul's API, or an instance or a service for its
+    /// checks.
     #[arg(value_name = "ID")]
     id: String,
     /// Print JSON.
@@ -54,6 +55,14 @@ pub(super) async fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit
     for (at, explanation) in explained.iter().enumerate() {
         let gap = if at == 0 { "" } else { "\n" };
         write!(out, "{gap}{}", show(&printable::strings(explanation)?, clock::now(), colour))?;
+    }
+    let is_service = explained.iter().any(|explanation| explanation.instance != args.id);
+    if is_service && explained.len() == native::MAX_EXPLAINED {
+        writeln!(
+            out,
+            "\nonly the worst {} checks are shown; `rollcall ls` lists all",
+            explained.len()
+        )?;
     }
     Ok(Exit::Ok)
 }
@@ -117,7 +126,10 @@ fn because(explained: &Explanation) -> String {
     let observed = &explained.observed;
     match &*observed.status {
         "maintenance" => {
-            format!("put into maintenance by an operator; its probes say {}", observed.verdict)
+            let is_planned =
+                holds_of(explained, "maintenance").any(|it| !it.starts_with("an operator"));
+            let how = if is_planned { "as planned" } else { "by an operator" };
+            format!("put into maintenance {how}; its probes say {}", observed.verdict)
         }
         "critical" => match observed.consecutive_successes {
             0 => row_of_failures(explained),

@@ -1,29 +1,49 @@
-//! `rollcall maint`: puts an instance or the node into maintenance, and ends it.
+//! `rollcall maint`: puts an instance, a service or the node into maintenance, ends it, and lists it.
 
 use std::io::Write;
 
 use anyhow::Context as _;
+use http::StatusCode;
 
 use super::{
     Exit,
-    client::{Client, escape, path_with},
-    register::put,
+    client::{Call, Client, escape, path_with},
+    columns::aligned,
+    print_json,
 };
+use crate::{
+    api::native::maintenance::{Entry, PATH, Report},
+    model::duration::Period,
+    runtime::printable,
+};
+
+const NODE: &str = "the node";
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Command {
-    /// Put an instance or the whole node into maintenance, so that clients stop using it.
+    /// Put an instance, a service or the whole node into maintenance, so that clients stop using it.
     On {
         #[command(flatten)]
         target: Target,
         /// The reason, shown with its health status.
         #[arg(long, value_name = "TEXT")]
         reason: Option<String>,
+        /// End it after this time, such as `2h`. Default: only `rollcall maint off` ends it.
+        #[arg(long = "for", value_name = "DURATION")]
+        time: Option<Period>,
     },
-    /// End the maintenance.
+    /// End the maintenance, also that of a window which is still open.
     Off {
         #[command(flatten)]
         target: Target,
+    },
+    /// List what is in maintenance and until when, and the next time of each window.
+    Ls {
+        #[command(flatten)]
+        client: Client,
+        /// Print JSON.
+        #[arg(long)]
+        json: bool,
     },
 }
 
@@ -38,40 +58,111 @@ pub(super) struct Target {
 #[derive(Debug, clap::Args)]
 #[group(required = true, multiple = false)]
 struct What {
-    /// The id of an instance (not the name of its service).
+    /// The id of an instance, or else the name of a service, for all its instances at this daemon.
     #[arg(value_name = "ID")]
     id: Option<String>,
+    /// A service, even if an instance has its name as id.
+    #[arg(long, value_name = "NAME")]
+    service: Option<String>,
     /// The whole node instead of one instance.
     #[arg(long)]
     node: bool,
 }
 
-/// Starts or ends the maintenance and prints the new state.
+/// A request to begin or end maintenance.
+#[derive(Debug)]
+struct Change {
+    target: Target,
+    enable: bool,
+    reason: Option<String>,
+    time: Option<Period>,
+}
+
+/// Starts or ends the maintenance and prints the new state, or prints the list.
 pub(super) async fn run(command: Command, out: &mut impl Write) -> anyhow::Result<Exit> {
-    let (target, state) = match &command {
-        Command::On { target, .. } => (target, "in maintenance"),
-        Command::Off { target } => (target, "in service"),
+    let change = match command {
+        Command::On { target, reason, time } => Change { target, enable: true, reason, time },
+        Command::Off { target } => Change { target, enable: false, reason: None, time: None },
+        Command::Ls { client, json } => return list(&client, json, out).await,
     };
-    let name = target.what.id.as_deref().unwrap_or("the node");
-    put(&target.client, &command.path())
-        .await
-        .with_context(|| format!("cannot change the maintenance mode of {name}"))?;
-    writeln!(out, "{name} is {state}")?;
+    let name = change.name().unwrap_or(NODE);
+    let changed = change.send().await;
+    let changed =
+        changed.with_context(|| format!("cannot change the maintenance mode of {name}"))?;
+    let state = if change.enable { "in maintenance" } else { "in service" };
+    for (name, until) in changed {
+        let until = until.map(|end| format!(" until {end}")).unwrap_or_default();
+        writeln!(out, "{}", printable::line(&format!("{name} is {state}{until}")))?;
+    }
     Ok(Exit::Ok)
 }
 
-impl Command {
-    fn path(&self) -> String {
-        let (target, enable, reason) = match self {
-            Self::On { target, reason } => (target, true, reason.clone()),
-            Self::Off { target } => (target, false, None),
-        };
-        let path = match &target.what.id {
-            Some(id) => format!("/v1/agent/service/maintenance/{}", escape(id)),
-            None => "/v1/agent/maintenance".to_owned(),
-        };
-        path_with(&path, [("enable", Some(enable.to_string())), ("reason", reason)])
+impl Change {
+    fn name(&self) -> Option<&str> {
+        self.target.what.id.as_deref().or(self.target.what.service.as_deref())
     }
+
+    /// Returns what has changed, each with its end.
+    async fn send(&self) -> anyhow::Result<Vec<(String, Option<String>)>> {
+        let client = &self.target.client;
+        // Consul and older daemons know only this route, where they would ignore a duration.
+        if self.time.is_none() && self.target.what.service.is_none() {
+            let path = match self.name() {
+                Some(id) => format!("/v1/agent/service/maintenance/{}", escape(id)),
+                None => "/v1/agent/maintenance".to_owned(),
+            };
+            let answer = client.call(&Call::put(&self.with_query(&path), "")).await?;
+            if answer.status != StatusCode::NOT_FOUND {
+                answer.success()?;
+                return Ok(vec![(self.name().unwrap_or(NODE).to_owned(), None)]);
+            }
+        }
+        let name = self.name().map(|name| format!("/{}", escape(name))).unwrap_or_default();
+        let path = self.with_query(&format!("{PATH}{name}"));
+        let entries: Vec<Entry> = client.call(&Call::put(&path, "")).await?.json()?;
+        let named = |entry: Entry| (entry.instance.unwrap_or_else(|| NODE.to_owned()), entry.until);
+        Ok(entries.into_iter().map(named).collect())
+    }
+
+    fn with_query(&self, path: &str) -> String {
+        let query = [
+            ("enable", Some(self.enable.to_string())),
+            ("reason", self.reason.clone()),
+            ("for", self.time.map(|time| time.to_string())),
+            ("scope", self.target.what.service.as_ref().map(|_| "service".to_owned())),
+        ];
+        path_with(path, query)
+    }
+}
+
+async fn list(client: &Client, json: bool, out: &mut impl Write) -> anyhow::Result<Exit> {
+    let report: Report = client.json(PATH).await?;
+    if json {
+        return print_json(out, &report);
+    }
+    let Report { current, windows } = printable::strings(&report)?;
+    if current.is_empty() {
+        writeln!(out, "nothing is in maintenance")?;
+    } else {
+        let row = |entry: Entry| {
+            let instance = entry.instance.or_else(|| Some(NODE.to_owned()));
+            let cells = [entry.service, instance, entry.until, entry.by, entry.reason];
+            cells.map(|cell| cell.unwrap_or_else(|| "-".to_owned()))
+        };
+        let rows: Vec<_> = current.into_iter().map(row).collect();
+        let table = aligned(["SERVICE", "INSTANCE", "UNTIL", "BY", "REASON"], rows, 0..0);
+        writeln!(out, "{}", table.trim_end())?;
+    }
+    for (at, window) in windows.iter().enumerate() {
+        let gap = if at == 0 { "\n" } else { "" };
+        let state = if window.open { "is open since" } else { "opens at" };
+        writeln!(
+            out,
+            "{gap}window {} {state} {}, until {}",
+            window.name, window.start, window.end
+        )?;
+    }
+    Ok(Exit::Ok)
 }
 
 #[cfg(test)]
@@ -79,6 +170,7 @@ mod tests {
     use clap::Parser as _;
 
     use super::*;
+    use crate::cli::testing;
 
     #[derive(Debug, clap::Parser)]
     struct Cli {
@@ -86,25 +178,36 @@ mod tests {
         command: Command,
     }
 
-    #[track_caller]
-    fn asks(arguments: &[&str], path: &str) {
-        let cli = Cli::try_parse_from([&["maint"], arguments].concat()).unwrap();
-        assert_eq!(cli.command.path(), path);
+    #[tokio::test]
+    async fn an_instance_or_the_node_is_named_in_the_path_that_consul_knows() {
+        for (arguments, path) in [
+            (
+                &["maint", "on", "web/1 a", "--reason", "disk & fan"][..],
+                "/v1/agent/service/maintenance/web%2F1%20a?enable=true&reason=disk+%26+fan",
+            ),
+            (&["maint", "off", "web-1"], "/v1/agent/service/maintenance/web-1?enable=false"),
+            (&["maint", "on", "--node"], "/v1/agent/maintenance?enable=true"),
+        ] {
+            let (exit, _, asked) = testing::run(arguments, &[(200, "")]).await;
+            assert_eq!((exit, asked), (Ok(Exit::Ok), vec![format!("PUT {path}")]));
+        }
+    }
+
+    #[tokio::test]
+    async fn a_daemon_that_knows_no_duration_begins_no_maintenance() {
+        let arguments = ["maint", "on", "web-1", "--for", "2h"];
+        let (exit, out, asked) = testing::run(&arguments, &[(404, "")]).await;
+        assert_eq!((exit.is_err(), &*out), (true, ""));
+        assert_eq!(asked, ["PUT /v1/rollcall/maintenance/web-1?enable=true&for=2h"]);
     }
 
     #[test]
-    fn an_instance_or_the_node_is_named_in_the_path() {
-        asks(
-            &["on", "web/1 a", "--reason", "disk & fan"],
-            "/v1/agent/service/maintenance/web%2F1%20a?enable=true&reason=disk+%26+fan",
-        );
-        asks(&["off", "web-1"], "/v1/agent/service/maintenance/web-1?enable=false");
-        asks(&["on", "--node"], "/v1/agent/maintenance?enable=true");
-    }
-
-    #[test]
-    fn one_of_both_must_be_said() {
-        for wrong in [&["maint", "on"][..], &["maint", "off", "web-1", "--node"]] {
+    fn exactly_one_target_must_be_named() {
+        for wrong in [
+            &["maint", "on"][..],
+            &["maint", "off", "web-1", "--node"],
+            &["maint", "on", "web-1", "--service", "web"],
+        ] {
             Cli::try_parse_from(wrong).unwrap_err();
         }
     }

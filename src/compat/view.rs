@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     agent::{
         Agent,
-        upkeep::{TagExpiry, tag_expiry},
+        upkeep::{TagExpiry, maintenance::Planner, tag_expiry},
     },
     api::{
         DaemonView, Limits, OnDemand, Readiness, ReloadHandle, auth,
@@ -68,6 +68,7 @@ impl From<View> for DaemonView {
     fn from(view: View) -> Self {
         Self {
             tag_expiry: Arc::new(TagExpiry::new(&view.agent, tag_expiry::Config::default())),
+            maintenance: Arc::new(Planner::new(&view.agent, Vec::new(), false)),
             node_name: view.node_name,
             node_address: view.node_address,
             agent: view.agent,
@@ -97,7 +98,13 @@ impl From<View> for DaemonView {
 
 /// Serves the HTTP API and `/metrics` until `stop`, and then until the last request is answered.
 pub async fn http(listener: TcpListener, view: View, limits: Limits, stop: CancellationToken) {
-    http_on(Listener { socket: listener, tls: None }, view.into(), limits, stop).await;
+    let view = DaemonView::from(view);
+    // The API takes maintenance with a duration, and no daemon is there to end it.
+    let ending = Arc::clone(&view.maintenance).run();
+    tokio::select! {
+        () = http_on(Listener { socket: listener, tls: None }, view, limits, stop) => {}
+        () = ending => {}
+    }
 }
 
 /// Serves the gRPC services until `stop`, and then until the last call has ended.

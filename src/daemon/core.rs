@@ -10,7 +10,7 @@ use crate::{
     agent::{
         Admission, Agent, LocalNode, Setup,
         passive::{Engine, Heartbeat},
-        upkeep::{Reaper, Sweeper, TagExpiry},
+        upkeep::{Reaper, Sweeper, TagExpiry, maintenance::Planner},
     },
     api::{DaemonView, Listeners, OnDemand, Readiness, ReloadHandle, auth::Access},
     cluster::{Cluster, Connection, shared::SharedChecks},
@@ -60,6 +60,7 @@ pub(super) struct Core {
     pub(super) shared: Option<Arc<SharedChecks>>,
     pub(super) agent: Arc<Agent>,
     tag_expiry: Arc<TagExpiry>,
+    maintenance: Arc<Planner>,
     pub(super) datacenters: Arc<Datacenters>,
     pub(super) leases: Renewer,
     pub(super) check_table: Arc<CheckTable>,
@@ -109,7 +110,9 @@ impl Core {
             .with_api_egress(config.api_egress())
             .with_kubernetes_egress(&config.egress)
             .reusing_sockets(config.scheduler.reuse_sockets);
+        let (windows, has_pods) = (config.maintenance_windows.clone(), config.kubernetes.enabled);
         let core = Self {
+            maintenance: Arc::new(Planner::new(&agent, windows, has_pods)),
             tag_expiry: Arc::new(TagExpiry::new(&agent, config.tag_expiry.clone())),
             agent: Arc::new(agent),
             datacenters: Arc::new(datacenters.map_err(Fault::of("datacenters"))?),
@@ -215,6 +218,7 @@ impl Core {
         tasks.spawn_until(end, "sweeper", sweeper.run());
         tasks.spawn("reaper", Reaper::of(agent).run(end.clone()));
         tasks.spawn_until(end, "tags", Arc::clone(&self.tag_expiry).run());
+        tasks.spawn_until(end, "maintenance", Arc::clone(&self.maintenance).run_when_configured());
         tasks.spawn_until(end, "stale", Arc::clone(&agent.stale).run());
         self.readiness.send_replace(Readiness::Starting);
         Ok(())
@@ -231,7 +235,11 @@ impl Core {
 
     /// The parts that a reload changes.
     pub(super) fn reloaded(&self) -> Reloaded {
-        Reloaded { agent: Arc::clone(&self.agent), tag_expiry: Arc::clone(&self.tag_expiry) }
+        Reloaded {
+            agent: Arc::clone(&self.agent),
+            tag_expiry: Arc::clone(&self.tag_expiry),
+            maintenance: Arc::clone(&self.maintenance),
+        }
     }
 
     pub(super) fn view(
@@ -247,6 +255,7 @@ impl Core {
             cluster: self.cluster.clone(),
             shared: self.shared.clone(),
             tag_expiry: Arc::clone(&self.tag_expiry),
+            maintenance: Arc::clone(&self.maintenance),
             node_name: config.node_name.as_str().into(),
             node_address: config.node_address(),
             agent: Arc::clone(&self.agent),

@@ -23,7 +23,10 @@ use tracing::{error, info, warn};
 
 use super::{core::Core, remote::Remote};
 use crate::{
-    agent::{Agent, Reconciler, upkeep::TagExpiry},
+    agent::{
+        Agent, Reconciler,
+        upkeep::{TagExpiry, maintenance::Planner},
+    },
     api::{ReloadHandle, ReloadRequests, StatusPage, auth::Access},
     daemon::config::{Accepted, Inputs, Overrides, Rejected, Settings, files::Files},
     model::clock,
@@ -66,6 +69,7 @@ pub struct Reloader {
 pub(super) struct Reloaded {
     pub(super) agent: Arc<Agent>,
     pub(super) tag_expiry: Arc<TagExpiry>,
+    pub(super) maintenance: Arc<Planner>,
 }
 
 impl Reloaded {
@@ -340,6 +344,7 @@ impl Reloader {
         parts.agent.publisher.configure_holds(&config.guard, &config.damping);
         parts.agent.local.check_table.record(&config.recording);
         parts.tag_expiry.configure(config.tag_expiry.clone());
+        parts.maintenance.configure(config.maintenance_windows.clone());
         self.status_page.store(Arc::new(config.status_page.clone()));
         let difference = parts.reconciler().configure(registrations).await;
         self.filters.send_replace(super::filters::of(&config));

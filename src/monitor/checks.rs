@@ -386,6 +386,38 @@ impl CheckTable {
         self.flush().await;
     }
 
+    /// Sets the maintenance of several instances, even of those that are still to be registered. An
+    /// empty id stands for the node.
+    pub(crate) async fn maintain_each(&self, reasons: &[(ArcStr, Option<ArcStr>)]) {
+        {
+            let mut state = self.state.write();
+            let mut commands = Vec::new();
+            for (id, reason) in reasons {
+                // Checks need not hear of a reason that only changes.
+                if id.is_empty() {
+                    let before = std::mem::replace(&mut state.maintenance.node, reason.clone());
+                    if before.is_some() != reason.is_some() {
+                        let all = state.instances.values();
+                        commands.extend(state.maintenance_commands(all, reason.clone()));
+                    }
+                } else if let Ok(id) = id.parse::<InstanceId>() {
+                    let switches = state.maintenance.get(&id).is_some() != reason.is_some();
+                    state.maintenance.set(&id, reason.clone());
+                    let one = state.instances.get(id.as_str()).filter(|_| switches);
+                    commands.extend(state.maintenance_commands(one, reason.clone()));
+                }
+            }
+            self.outbox.leave(commands);
+        }
+        self.flush().await;
+    }
+
+    /// The ids of the instances that are in maintenance themselves, and an empty one if the node is,
+    /// with the reasons.
+    pub(crate) fn in_maintenance(&self) -> Vec<(ArcStr, ArcStr)> {
+        self.read().maintenance.each().collect()
+    }
+
     /// Probes a check immediately, outside its schedule. Returns false if there is no such check,
     /// or if its results are pushed.
     pub async fn recheck(&self, key: &CheckKey) -> bool {

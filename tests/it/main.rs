@@ -26,6 +26,7 @@ mod hostile;
 mod incidents;
 mod limits;
 mod lock;
+mod maintenance;
 mod public_api;
 mod registry;
 #[cfg(target_os = "linux")]

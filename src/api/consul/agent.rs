@@ -12,7 +12,10 @@ use super::{
     shape,
 };
 use crate::{
-    agent::maintain::{NO_NODE_REASON, NO_SERVICE_REASON, Unmaintained},
+    agent::{
+        maintain::{NO_NODE_REASON, NO_SERVICE_REASON, Unmaintained},
+        upkeep::maintenance::Request,
+    },
     api::{
         auth::rule::{READ_CHECKS, READ_SERVICES, WRITE_OWN_NODE, WRITE_SERVICES},
         error::{ApiError, ApiResult},
@@ -80,7 +83,7 @@ async fn services(asked: ApiRequest) -> ApiResult {
 async fn maintain(Path(id): Path<String>, asked: ApiRequest) -> ApiResult<()> {
     asked.caller.require_own_instance(&asked.app.view, &id)?;
     let reason = reason(&asked.params, NO_SERVICE_REASON)?;
-    asked.app.view.agent.maintain(&id, reason).await.map_err(|error| match error {
+    asked.app.view.maintenance.set_instance(&id, reason).await.map_err(|error| match error {
         Unmaintained::Unwritten(write_error) => write_error.into(),
         Unmaintained::Unknown(_) => {
             let hint = "Ensure that the service ID is passed, not the service name.";
@@ -91,7 +94,8 @@ async fn maintain(Path(id): Path<String>, asked: ApiRequest) -> ApiResult<()> {
 
 async fn maintain_node(State(app): State<Arc<App>>, params: Params) -> ApiResult<()> {
     let reason = reason(&params, NO_NODE_REASON)?;
-    Ok(app.view.agent.maintain_node(reason).await?)
+    app.view.maintenance.set(&[ArcStr::new()], reason.map(Request::without_end)).await?;
+    Ok(())
 }
 
 /// The reason for maintenance; `None` if maintenance is to end.

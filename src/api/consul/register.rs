@@ -83,8 +83,11 @@ pub(super) async fn service(options: RegisterOptions, body: Bytes) -> ApiResult<
     let RegisterOptions { app, replaces_checks, token, caller } = options;
     let terms = Terms { replaces_checks, respects_owner: false, token };
     let definition = register(&app, &caller, body, terms).await?;
-    if replaces_checks && let Some(id) = definition.instance_id() {
-        // Maintenance is a check, too.
+    // Maintenance is a check, too. That of a window would only begin again.
+    if replaces_checks
+        && let Some(id) = definition.instance_id()
+        && !app.view.maintenance.is_planned(id.as_str())
+    {
         Box::pin(app.view.agent.end_instance_maintenance(id.as_str())).await?;
     }
     Ok(())

@@ -24,6 +24,7 @@ use crate::{
 
 pub(super) mod find;
 mod holding;
+pub(super) mod service;
 mod shared;
 
 pub use holding::Holding;
@@ -154,7 +155,8 @@ pub struct Ahead {
     pub more: u32,
 }
 
-/// `GET /v1/rollcall/explain/:id`: explains the check with this id, or all checks of an instance.
+/// `GET /v1/rollcall/explain/:id`: explains the check with this id, or the checks of an instance or of a
+/// service.
 pub(super) async fn explain(
     Path(id): Path<String>,
     asked: ApiRequest,
@@ -163,9 +165,11 @@ pub(super) async fn explain(
     if let Some(explained) = shared::elsewhere(&app.view, &caller, &id)? {
         return Ok(Json(explained));
     }
-    let found = find::checks(&app.view, &caller, &id)?;
     let now = clock::now();
-    let explained = found.iter().map(|check| Explanation::of(&app.view, check, now)).collect();
+    let explained = match find::checks(&app.view, &caller, &id) {
+        Ok(found) => found.iter().map(|check| Explanation::of(&app.view, check, now)).collect(),
+        Err(error) => service::explain(&app.view, &caller, &id, now).ok_or(error)?,
+    };
     app.view.agent.flushed().await;
     Ok(Json(explained))
 }

@@ -87,15 +87,25 @@ async fn an_id_that_is_none_is_answered_with_those_that_look_like_it() {
             "no check or instance has the id \"web-2:htp\"; did you mean web-2:http, web-1:http",
         ),
         ("HTTP", "no check or instance has the id \"HTTP\"; did you mean web-1:http, web-2:http"),
-        (
-            "redis",
-            "no check or instance has the id \"redis\"; it is a service with the instances cache",
-        ),
         ("postgresql", "no check or instance has the id \"postgresql\""),
     ] {
         let answer = rig.get(&format!("{}{id}", native::EXPLAIN)).await;
         assert_eq!((answer.status.as_u16(), &*answer.body), (404, output));
     }
+}
+
+#[tokio::test]
+async fn a_service_is_explained_by_its_worst_checks() {
+    let all: Vec<_> = (100..202).map(|n| format!("web web-{n} http http://10.0.0.{n}/")).collect();
+    let rig = Rig::new(&all.iter().map(String::as_str).collect::<Vec<_>>()).await;
+    rig.pass("web-100");
+    rig.fail("web-201");
+    let all = explained(&rig, "web").await;
+    let ids: Vec<_> = all.iter().map(|check| &*check.instance).collect();
+    assert_eq!((&ids[..2], ids.len()), (&["web-201", "web-101"][..], native::MAX_EXPLAINED));
+    assert!(!ids.contains(&"web-100"));
+    let probed = rig.put(&format!("{}web", native::PROBE), "").await;
+    assert!(probed.body.contains("it is a service with the instances web-100"), "{}", probed.body);
 }
 
 #[tokio::test]

@@ -49,6 +49,8 @@ const PATHS: &[&str] = &[
     "/v1/rollcall/incidents",
     "/v1/rollcall/incidents/",
     "/v1/rollcall/recheck/",
+    "/v1/rollcall/maintenance",
+    "/v1/rollcall/maintenance/",
 ];
 
 const NAMES: &[&str] = &[

@@ -62,7 +62,7 @@ pub(in crate::api) async fn maintain(
     let reason = maintenance_reason(&form, NO_SERVICE_REASON);
     let reason = reason.map_err(|error| Problem::bad(error.text()))?;
     let (view, begins) = (directory.view(), reason.is_some());
-    let changed = view.agent.maintain(listed.instance.id.as_str(), reason).await;
+    let changed = view.maintenance.set_instance(listed.instance.id.as_str(), reason).await;
     changed.map_err(|error| match error {
         Unmaintained::Unknown(error) => Problem::not_found(error.to_string()),
         Unmaintained::Unwritten(error) => {

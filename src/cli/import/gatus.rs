@@ -211,7 +211,7 @@ fn top_level(key: &str) -> Option<String> {
         "web" => "see `listen`",
         "security" => "see `auth`",
         "ui" | "announcements" => "the page has no such settings",
-        "maintenance" => "maintenance has no schedule; run `rollcall maint` from a timer",
+        "maintenance" => "see `maintenance_windows`",
         "suites" => "a check is one request, and passes no values to another",
         "connectivity" => "see `self_health.anchors`",
         _ => "it has no equivalent; anchors in it have been applied",

@@ -18,7 +18,10 @@ use super::{
     service::ServiceEntry,
 };
 use crate::{
-    agent::{FileDefinitions, upkeep::tag_expiry},
+    agent::{
+        FileDefinitions,
+        upkeep::{maintenance, tag_expiry},
+    },
     api::{self, dns},
     cluster,
     definition::CheckTls,
@@ -254,6 +257,8 @@ settings! {
         recording: recording::Config, Reload, problems;
         /// Which tags and metadata expire.
         tag_expiry: tag_expiry::Config, Reload, problems;
+        /// The times of the week during which instances are in maintenance.
+        maintenance_windows: Vec<maintenance::Window>, Reload, problems;
         /// What to discover in a Kubernetes cluster.
         kubernetes: kubernetes::Config, Restart, problems;
         /// Whether to reload by itself within five seconds when this file, one of `service_files`, or a

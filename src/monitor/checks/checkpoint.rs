@@ -63,6 +63,12 @@ impl Maintained {
         self.instances.get(instance).cloned()
     }
 
+    /// The node under an empty id, then the instances by id, with their reasons.
+    pub(super) fn each(&self) -> impl Iterator<Item = (ArcStr, ArcStr)> {
+        let node = self.node.iter().map(|reason| (ArcStr::new(), reason.clone()));
+        node.chain(self.instances.iter().map(|(id, reason)| (id.shared(), reason.clone())))
+    }
+
     /// Whether an instance is in maintenance, by itself or with the whole node.
     pub fn of(&self, instance: &InstanceId) -> Maintenance {
         if self.node.is_some() || self.instances.contains_key(instance) {

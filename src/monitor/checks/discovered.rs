@@ -8,6 +8,9 @@ pub(crate) const SOURCE: &str = "rollcall_source";
 /// Tells apart successive instances that have the same id.
 pub(crate) const UID: &str = "uid";
 
+/// Until when a pod asks to be in maintenance (RFC 3339).
+pub(crate) const MAINTENANCE_UNTIL: &str = "rollcall_maintenance_until";
+
 pub(crate) const NAMESPACE: &str = "target_namespace";
 pub(crate) const NODE: &str = "target_node";
 pub(crate) const SOURCE_NODE: &str = "source_node";

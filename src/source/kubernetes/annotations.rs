@@ -59,6 +59,7 @@ const KEYS: &[(&str, &[Kind])] = {
         ("body-contains", ANY),
         ("slo-objective", ANY),
         ("startup-grace", &[Kind::Pod]),
+        ("maintenance-until", &[Kind::Pod]),
         ("address-family", WITH_PORTS),
     ]
 };
@@ -73,6 +74,7 @@ pub(super) struct Annotations {
     pub(super) inherit: Option<bool>,
     pub(super) path: Option<String>,
     pub(super) startup_grace: Option<Duration>,
+    pub(super) maintenance_until: Option<jiff::Timestamp>,
     pub(super) family: Family,
     pub(super) tuning: Tuning,
     /// What is wrong, one line for each annotation.
@@ -168,6 +170,7 @@ impl Annotations {
             "path" if value.starts_with('/') => self.path = Some(value.to_owned()),
             "path" => return Err("must start with a slash".to_owned()),
             "startup-grace" => self.startup_grace = Some(duration(value, &GRACES)?),
+            "maintenance-until" => self.maintenance_until = Some(moment(value)?),
             "address-family" => self.family = family(value)?,
             "interval" => tuning.interval = Some(duration(value, &INTERVALS)?),
             "timeout" => tuning.timeout = Some(duration(value, &TIMEOUTS)?),
@@ -229,6 +232,11 @@ fn duration(value: &str, range: &RangeInclusive<Duration>) -> Result<Duration, S
         .contains(&duration)
         .then_some(duration)
         .ok_or_else(|| format!("must be {least} to {most}"))
+}
+
+fn moment(value: &str) -> Result<jiff::Timestamp, String> {
+    let expected = "expected a time with its offset, such as \"2026-11-20T16:00:00Z\"";
+    value.parse().map_err(|_| expected.to_owned())
 }
 
 fn count(value: &str) -> Result<NonZeroU32, String> {

@@ -29,7 +29,7 @@ use crate::{
     model::clock::Timestamp,
     monitor::checks::{
         CheckSpec,
-        discovered::{KIND, NAMESPACE, NODE, POD, UID, WORKLOAD, WORKLOAD_KIND},
+        discovered::{KIND, MAINTENANCE_UNTIL, NAMESPACE, NODE, POD, UID, WORKLOAD, WORKLOAD_KIND},
         grace::Grace,
     },
     probe::{Host, kubernetes::Destination},
@@ -46,6 +46,7 @@ pub(super) struct Pod {
     /// `None` until it has an address.
     checks: Option<Vec<Check>>,
     startup_grace: Duration,
+    maintenance_until: Option<String>,
     gate: Option<Gated>,
     pub(super) problems: Option<Problems>,
 }
@@ -109,6 +110,7 @@ impl Pod {
             workload: Workload::of(pod),
             checks,
             startup_grace: annotations.startup_grace.unwrap_or(config.startup_grace.get()),
+            maintenance_until: annotations.maintenance_until.map(|end| end.to_string()),
             gate: Gated::of(pod),
             problems: Problems::of(pod, Kind::Pod, annotations.problems).filter(|_| is_watched),
         })
@@ -131,7 +133,7 @@ impl Pod {
             graces.extend(grace.map(|grace| (check.assigned.definition.id.clone(), grace)));
             lives.push(check.life);
         }
-        let meta = [
+        let mut meta = vec![
             (KIND, Kind::Pod.as_str()),
             (NAMESPACE, &self.namespace),
             (NODE, site.node),
@@ -140,6 +142,7 @@ impl Pod {
             (WORKLOAD, &self.workload.name),
             (WORKLOAD_KIND, &self.workload.kind),
         ];
+        meta.extend(self.maintenance_until.as_deref().map(|end| (MAINTENANCE_UNTIL, end)));
         let id = format!("{}.{}", self.name, self.namespace);
         let service = format!("{}.{}", self.workload.name, self.namespace);
         let revision = BuildHasherDefault::<DefaultHasher>::default().hash_one(lives);

@@ -8,6 +8,7 @@ use tokio::time::Instant;
 
 use super::Case;
 use crate::{
+    agent::upkeep::maintenance::{Reason, Requester},
     judge::{
         Verdict,
         policy::{HeldBy, guard::Limit},
@@ -54,7 +55,7 @@ impl Holding {
     }
 }
 
-/// An operator has put the instance or its node into maintenance.
+/// The instance or its node is in maintenance.
 fn maintenance(case: &Case<'_>) -> Option<Holding> {
     let registry = &case.view.check_table;
     let own = registry.maintenance(&case.check.instance);
@@ -64,8 +65,17 @@ fn maintenance(case: &Case<'_>) -> Option<Holding> {
             (None, Some(reason)) => ("the whole node", reason),
             (None, None) => return None,
         };
-    let until = "until that ends it is published as critical, whatever its probes say";
-    let text = format!("an operator put {what} into maintenance ({reason}); {until}");
+    let Reason { by, until, text } = Reason::parse(&reason);
+    let who = match by {
+        Requester::Operator => "an operator",
+        Requester::Window => "a window",
+        Requester::Annotation => "an annotation",
+    };
+    let until = until.map_or_else(|| "that ends".to_owned(), |end| end.to_string());
+    let text = format!(
+        "{who} put {what} into maintenance ({text}); until {until} it is published as critical, \
+         whatever its probes say"
+    );
     Some(Holding::new("maintenance", text))
 }
 

@@ -194,3 +194,22 @@ async fn the_checks_of_a_node_are_not_shown_by_way_of_a_service() {
     let alias = json!({"Name": "a", "ServiceID": "web-1", "AliasService": "web-2"});
     guarded.must_not("/v1/agent/check/register", &alias).await;
 }
+
+#[tokio::test]
+async fn maintenance_is_listed_and_changed_by_role() {
+    let guarded = Guarded::new().await;
+    let path = native::maintenance::PATH;
+    let window = json!([{
+        "name": "hush", "start": "02:00", "duration": "1h", "time_zone": "UTC", "tags": ["x"],
+    }]);
+    guarded.rig.view.maintenance.configure(serde_json::from_value(window).unwrap());
+    for what in ["", "/vault", "/vault-2"] {
+        let uri = format!("{path}{what}?enable=true&for=1h&reason=hush");
+        guarded.must_not(&uri, &Value::Null).await;
+        guarded.must("admin", &uri, &Value::Null).await;
+    }
+    let all = guarded.get("admin", path).await;
+    assert!(all.body.contains("vault-2") && all.json()["windows"][0]["name"] == "hush");
+    let own = guarded.get("web", path).await;
+    assert!(!own.body.contains("vault") && own.json()["windows"] == json!([]), "{}", own.body);
+}

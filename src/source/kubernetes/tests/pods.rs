@@ -92,6 +92,19 @@ fn a_readiness_probe_becomes_a_check_of_the_workload() {
 }
 
 #[test]
+fn a_pod_asks_for_maintenance_with_a_time() {
+    let until = |value| {
+        let patch = annotated(&[("maintenance-until", value)]);
+        let meta = plan_at(&patch, 0).instance.unwrap().registration.instance.meta;
+        (meta.get("rollcall_maintenance_until").map(ToString::to_string), problems(&patch).len())
+    };
+    assert_eq!(until("2027-01-15T10:00:00+01:00"), (Some("2027-01-15T09:00:00Z".to_owned()), 0));
+    for wrong in ["true", "2h", "2027-01-15T10:00:00"] {
+        assert_eq!(until(wrong), (None, 1), "{wrong}");
+    }
+}
+
+#[test]
 fn every_kind_of_probe_keeps_its_meaning() {
     let timed = json!({ "httpGet": null, "tcpSocket": { "port": 5432 }, "periodSeconds": 3,
         "timeoutSeconds": 2, "failureThreshold": 5, "successThreshold": 2 });
