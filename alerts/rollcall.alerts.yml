@@ -174,8 +174,30 @@ groups:
   #   scrapes, because a single one may fall between a verdict and its delivery.
   # - Once it fires (ALERTS), it goes on until the trouble ends, whatever is delivered meanwhile.
   #   Handing back to the daemon would notify again.
+  #
+  # The annotations `cause`, `since` and `link` come from the service's incident, and are empty for
+  # a daemon that exports none.
   - name: rollcall-checks.alerts
     rules:
+      # The services about which no outage alert begins: a window mutes them, or they fail with a
+      # declared dependency. That must not be one that only warns, as it is to an agent that sees one
+      # pod of many. It is recorded here, so that it is never an evaluation behind the alerts.
+      - record: service:rollcall_withheld:group
+        expr: |
+          group by (job, instance, service_name) (
+            rollcall_service_muted
+            or
+            rollcall_service_follows
+            unless on (job, dependency)
+            label_replace(
+              sum by (job, service_name) (rollcall_targets{state="critical"} > 0)
+              unless on (job, service_name)
+              sum by (job, check, service_name, protocol) (rollcall_targets{state="critical"} > 0)
+                >
+              sum by (job, check, service_name, protocol) (rollcall_targets{state=~"passing|warning|stale"}),
+            "dependency", "$1", "service_name", "(.+)")
+          )
+
       # Targets without a verdict or with a stale one are not known to be down. So the critical
       # ones must outnumber those that were healthy when last probed. The recorded ratio may be an
       # evaluation behind, which would let the tickets go first, so it decides nothing.
@@ -202,6 +224,7 @@ groups:
             and
             sum by (job, target_namespace, check, service_name, protocol) (
               rollcall_targets{state="critical"}
+              unless on (job, instance, service_name) service:rollcall_withheld:group
               unless on (job, instance, check, service_name, protocol)
               rollcall_alert_delivered{alert="RollcallCheckDown"} == 1
               unless on (job, check, service_name, protocol)
@@ -271,6 +294,16 @@ groups:
           description: >-
             Only {{ $value | humanizePercentage }} of the targets of {{ $labels.protocol }} check
             {{ $labels.check }} of service {{ $labels.service_name }} are healthy.
+          cause: >-
+            {{ with printf "bottomk(1, rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q})"
+            $labels.job $labels.service_name | query }}{{ first . | label "cause" }}{{ end }}
+          since: >-
+            {{ with printf "bottomk(1, rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q})"
+            $labels.job $labels.service_name | query }}{{ first . | value | humanizeTimestamp
+            | reReplaceAll " ([0-9:]+).*" "T${1}Z" }}{{ end }}
+          link: >-
+            {{ with printf "bottomk(1, rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q})"
+            $labels.job $labels.service_name | query }}{{ first . | label "link" }}{{ end }}
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallCheckDown.md'
 
       # One daemon that sees the target down is enough here, unless it is cut off (see above).
@@ -283,6 +316,7 @@ groups:
           label_replace(label_replace(
             min by (job, target_namespace, target_node, check, service_name, protocol, target) (
               rollcall_target_healthy{service_name!="rollcall-peers"}
+              unless on (job, instance, service_name) service:rollcall_withheld:group
               unless on (job, instance, check, service_name, protocol, target)
               rollcall_alert_delivered{alert="RollcallTargetDown"} == 1
               unless on (job, instance, target_node)
@@ -311,6 +345,16 @@ groups:
           description: >-
             Target {{ $labels.target }} of service {{ $labels.service_name }} has been failing its
             {{ $labels.protocol }} check {{ $labels.check }} for more than a minute.
+          cause: >-
+            {{ with printf "bottomk(1, rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q})"
+            $labels.job $labels.service_name | query }}{{ first . | label "cause" }}{{ end }}
+          since: >-
+            {{ with printf "bottomk(1, rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q})"
+            $labels.job $labels.service_name | query }}{{ first . | value | humanizeTimestamp
+            | reReplaceAll " ([0-9:]+).*" "T${1}Z" }}{{ end }}
+          link: >-
+            {{ with printf "bottomk(1, rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q})"
+            $labels.job $labels.service_name | query }}{{ first . | label "link" }}{{ end }}
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallTargetDown.md'
 
       # A new target is unknown until its first probe, so that counts only if probes of the check

@@ -274,13 +274,17 @@ groups:
 
       # 1 while RollcallCheckDown pages for a check, otherwise absent: at once if a daemon sends it,
       # and after its `for` if the rule does. ALERTS alone could come an evaluation after a burn alert.
-      # Outages that are too short for the rule are left to the burn alerts.
+      # Outages that are too short for the rule are left to the burn alerts. Also 1 while a window
+      # or a dependency keeps the page from beginning.
       - record: check:rollcall_down:group
         expr: |
           group by (job, check, service_name) (
             ALERTS{alertname="RollcallCheckDown", alertstate="firing"}
             or
             rollcall_alert_delivered{alert="RollcallCheckDown"} == 1
+            or
+            rollcall_targets{state="critical"} > 0
+            and on (job, instance, service_name) (rollcall_service_muted or rollcall_service_follows)
             or
             min_over_time((
               sum by (job, check, service_name, protocol) (

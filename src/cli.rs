@@ -34,6 +34,7 @@ mod ls;
 mod maint;
 mod manual;
 mod members;
+mod notify;
 mod probe;
 mod recheck;
 mod register;
@@ -99,6 +100,9 @@ enum Command {
     Explain(explain::Args),
     /// List outages with their causes, or show one of them.
     Incidents(incidents::Args),
+    /// Try the receivers of alerts and messages.
+    #[command(subcommand)]
+    Notify(notify::Command),
     /// Show status changes as they happen.
     Watch(watch::Args),
     /// Compare a canary's error rate and latency with its baseline's, and decide about the release.
@@ -220,6 +224,7 @@ impl Command {
             Self::Ls(args) => asynchronously(ls::run(args, out)),
             Self::Explain(args) => asynchronously(explain::run(args, out)),
             Self::Incidents(args) => asynchronously(incidents::run(args, out)),
+            Self::Notify(args) => asynchronously(notify::run(args, out)),
             Self::Watch(args) => asynchronously(watch::run(args, out)),
             Self::Gate(args) => return Ok(gate::run(&args, out)),
             Self::Replay(args) => asynchronously(replay::run(args, out)),

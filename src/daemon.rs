@@ -30,6 +30,7 @@ mod incidents;
 #[cfg(feature = "kubernetes")]
 mod kubernetes;
 mod listeners;
+pub(crate) mod receivers;
 mod reload;
 mod remote;
 pub(crate) mod restore;
@@ -201,8 +202,9 @@ impl Daemon {
         let stops = Stops::default();
         let mut tasks = Tasks::default();
         let (mut core, commands) = Core::new(&config, store).await?;
-        sinks::start(&mut core, &config, &reloader, &stops.listening, &mut tasks).await?;
         incidents::start(&core, &config.data_dir, &stops.listening, &mut tasks).await;
+        sinks::start(&mut core, &config, &reloader, &stops.listening, &mut tasks).await?;
+
         let listeners = bound.ok().map(|bound| listeners::described(&config, bound));
         let Receivers { probed, pushed, heartbeats, sessions } = commands;
         let pulse = core.start_scheduler(&config, probed, &stops, &mut tasks)?;

@@ -33,8 +33,10 @@ use crate::{
 pub(crate) mod availability;
 pub mod checks;
 pub(crate) mod cluster;
+pub(crate) mod election;
 pub mod events;
 pub(crate) mod incidents;
+pub(crate) mod mutes;
 pub mod recording;
 pub mod state;
 

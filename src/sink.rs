@@ -2,19 +2,22 @@
 //! probing.
 //!
 //! `alertmanager` and `webhook` decide what a receiver has to be told, from the present state in
-//! `observed`. `delivery` keeps that on disk until the receiver has it.
+//! `observed`, and `messages` from the incidents. `delivery` keeps that on disk until the receiver has it.
 
 pub(crate) mod alertmanager;
 mod config;
 pub(crate) mod consul;
 mod delivery;
+pub(crate) mod links;
+pub(crate) mod messages;
 pub(crate) mod observed;
 #[cfg(feature = "kubernetes")]
 pub(crate) mod readiness_gate;
+pub(crate) mod standings;
 #[cfg(test)]
 mod testing;
 pub(crate) mod webhook;
 
-pub(crate) use config::{AlertingConfig, WebhookConfig};
+pub(crate) use config::{AlertingConfig, Hook, WebhookConfig};
 
 pub use crate::compat::file::{Alerting, Webhook};

@@ -58,6 +58,9 @@ tests:
             exp_annotations:
               summary: Fewer than half of the targets of a check are healthy.
               description: "Only 40% of the targets of http check http of service web are healthy."
+              cause: ""
+              since: ""
+              link: ""
               runbook_url: docs/runbooks/RollcallCheckDown.md
       - eval_time: 11m
         alertname: RollcallCheckDown
@@ -90,6 +93,9 @@ tests:
             exp_annotations: &web_1_down
               summary: A target is failing its health check.
               description: "Target web-1 of service web has been failing its http check http for more than a minute."
+              cause: ""
+              since: ""
+              link: ""
               runbook_url: docs/runbooks/RollcallTargetDown.md
       - eval_time: 5m
         alertname: RollcallTargetDown

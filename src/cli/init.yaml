@@ -47,5 +47,11 @@ services:
   #       interval: 5s
   #       warning_latency: 500ms
 
+## A message in a chat when an outage begins, with its cause, and when it ends. The formats are slack, teams,
+## discord, ntfy, pagerduty and template. Try it with `rollcall notify test --config FILE`.
+# webhooks:
+#   - url: https://hooks.slack.com/services/T000/B000/XXXX
+#     format: slack
+
 ## Consul's service definitions, in JSON or HCL.
 # service_files: [/etc/consul.d]

@@ -111,12 +111,14 @@ impl Core {
             .with_kubernetes_egress(&config.egress)
             .reusing_sockets(config.scheduler.reuse_sockets);
         let (windows, has_pods) = (config.maintenance_windows.clone(), config.kubernetes.enabled);
+        let maintenance = Arc::new(Planner::new(&agent, windows, has_pods));
         let core = Self {
-            maintenance: Arc::new(Planner::new(&agent, windows, has_pods)),
+            incidents: Incidents::new(maintenance.mutes.clone()),
+            maintenance,
             tag_expiry: Arc::new(TagExpiry::new(&agent, config.tag_expiry.clone())),
             agent: Arc::new(agent),
             datacenters: Arc::new(datacenters.map_err(Fault::of("datacenters"))?),
-            incidents: Incidents::default(),
+
             cluster: None,
             shared,
             store,

@@ -8,11 +8,11 @@ use super::core::Core;
 use crate::{
     api::Readiness,
     cluster::shared::Catalog,
-    monitor::incidents::{Local, population::Population},
+    monitor::incidents::{Local, population::Population, suspects},
     runtime::tasks::Tasks,
 };
 
-/// Call it before the API is served, so that the saved incidents are never missing from it.
+/// Call it before the API is served and the sinks start, so that neither misses the saved incidents.
 pub(super) async fn start(
     core: &Core,
     data_dir: &Path,
@@ -28,11 +28,18 @@ pub(super) async fn start(
     let (incidents, metrics) = (core.incidents.clone(), core.metrics.incidents.clone());
     let (mut readiness, directory, stop) =
         (core.readiness.subscribe(), data_dir.to_owned(), stop.clone());
+    let (check_table, mut events) = (Arc::clone(&core.check_table), core.events.follow(u64::MAX).1);
     tasks.spawn("incidents", async move {
+let waking = async {
+while events.next().await.is_some() {
+incidents.wake();
+}
+};
         let following = async {
             let is_early = |now: &Readiness| matches!(now, Readiness::Recalling | Readiness::Resuming);
             if readiness.wait_for(|now| !is_early(now)).await.is_ok() {
-                incidents.follow(population, &metrics).await;
+                let probing = suspects::probe(&incidents, &check_table);
+tokio::join!(incidents.follow(population, &metrics), waking, probing);
             }
         };
         // The saver is first, so that it knows the state that was loaded.

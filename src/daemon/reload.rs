@@ -21,7 +21,11 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 
-use super::{core::Core, remote::Remote};
+use super::{
+    core::Core,
+    receivers::{self, Receiver},
+    remote::Remote,
+};
 use crate::{
     agent::{
         Agent, Reconciler,
@@ -60,6 +64,7 @@ pub struct Reloader {
     sharded: Option<ShardedConfig>,
     access: Access,
     filters: watch::Sender<super::filters::Filters>,
+    receivers: watch::Sender<Vec<Receiver>>,
     status_page: Arc<ArcSwap<StatusPage>>,
     blackbox: Arc<ArcSwap<crate::api::blackbox::Config>>,
 }
@@ -118,12 +123,18 @@ impl Reloader {
             blackbox: Arc::default(),
             access: Access::default(),
             filters: watch::Sender::default(),
+            receivers: watch::Sender::default(),
         }
     }
 
     /// The filters of the configuration in force.
     pub(super) fn filters(&self) -> watch::Receiver<super::filters::Filters> {
         self.filters.subscribe()
+    }
+
+    /// The receivers of each further configuration.
+    pub(super) fn receivers(&self) -> watch::Receiver<Vec<Receiver>> {
+        self.receivers.subscribe()
     }
 
     /// Has reloads apply their tokens, roles and host names to this.
@@ -343,6 +354,11 @@ impl Reloader {
         self.blackbox.store(Arc::new(config.blackbox.clone()));
         parts.agent.publisher.configure_holds(&config.guard, &config.damping);
         parts.agent.local.check_table.record(&config.recording);
+        match receivers::of(&config) {
+            Ok(receivers) => drop(self.receivers.send_replace(receivers)),
+            // A file has changed since it was validated.
+            Err(error) => warn!(error, "Cannot change the receivers; keeping the previous ones"),
+        }
         parts.tag_expiry.configure(config.tag_expiry.clone());
         parts.maintenance.configure(config.maintenance_windows.clone());
         self.status_page.store(Arc::new(config.status_page.clone()));

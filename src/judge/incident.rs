@@ -15,11 +15,19 @@ mod grouping;
 mod history;
 mod place;
 pub(crate) mod sample;
+mod standing;
+#[cfg(test)]
+pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
 
 use self::cause::Fact;
-pub(crate) use self::{history::History, sample::Sample};
+pub(crate) use self::{
+    cause::list,
+    history::{History, RELAPSE},
+    sample::Sample,
+    standing::{Standing, Standings},
+};
 
 /// A moment in milliseconds since the Unix epoch, or a time in milliseconds.
 pub(crate) type Millis = i64;
@@ -49,7 +57,7 @@ pub(crate) struct Incident {
     /// Oldest first.
     pub(crate) timeline: Vec<Entry>,
     /// When it was noticed, which may be long after it began.
-    opened: Millis,
+    pub(crate) opened: Millis,
     /// Whether it takes the failures for which there would be too many incidents.
     is_widespread: bool,
     place: Option<PlaceEvidence>,
@@ -84,7 +92,7 @@ pub(crate) struct Member {
 /// A service at the worst moment of its latest failure.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Description {
-    failing: usize,
+    pub(crate) failing: usize,
     /// Without those in maintenance.
     pub(crate) total: usize,
     /// The first of the failing instances.

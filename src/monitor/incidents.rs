@@ -7,9 +7,9 @@
 use std::{collections::BTreeSet, panic::resume_unwind, path::Path, sync::Arc, time::Duration};
 
 use tokio::{
-    sync::watch,
+    sync::{Notify, watch},
     task::spawn_blocking,
-    time::{Instant, sleep},
+    time::{Instant, sleep, timeout},
 };
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
@@ -17,14 +17,16 @@ use tracing::warn;
 mod file;
 mod local;
 pub(crate) mod population;
+pub(crate) mod suspects;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use self::local::Local;
 use self::population::Population;
 use crate::{
-    judge::incident::{History, dependencies::Problem},
+    judge::incident::{History, Standings, dependencies::Problem},
     model::clock,
+    monitor::mutes::Mutes,
     runtime::metrics::{incidents::IncidentMetrics, set_count},
 };
 
@@ -37,7 +39,8 @@ const AT_REST: Duration = Duration::from_secs(30);
 
 /// The pause after a sample is this many times its duration, but one stall must not cause a long one.
 const SHARE: u32 = 20;
-const MAX_PAUSE: Duration = Duration::from_secs(10);
+const MIN_PAUSE: Duration = Duration::from_millis(250);
+pub(crate) const MAX_PAUSE: Duration = Duration::from_secs(10);
 
 /// How long sources, clients and probes have after a start to say what there is.
 const STARTUP: Duration = Duration::from_secs(60);
@@ -52,23 +55,51 @@ const MAX_PROBLEMS: usize = 1000;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Present {
     pub(crate) history: Arc<History>,
+    pub(crate) standings: Arc<Standings>,
     pub(crate) problems: Vec<Problem>,
     /// Whether they stand still, because the catalog of a cluster is out of date.
     pub(crate) is_stale: bool,
 }
 
+impl Present {
+    /// For how long it can be relied on if no status changes.
+    fn patience(&self) -> Duration {
+        // A probe that passes again is no change, but is what these wait for.
+        if self.standings.values().any(|it| it.is_unsettled || !it.suspects.is_empty()) {
+            Duration::ZERO
+        } else if self.history.is_active() {
+            WHILE_ACTIVE
+        } else {
+            AT_REST
+        }
+    }
+}
+
 /// A handle to the incidents. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Incidents(watch::Sender<Arc<Present>>);
+pub(crate) struct Incidents {
+    present: watch::Sender<Arc<Present>>,
+    pub(crate) mutes: Mutes,
+    woken: Arc<Notify>,
+}
 
 impl Incidents {
+    pub(crate) fn new(mutes: Mutes) -> Self {
+        Self { mutes, ..Self::default() }
+    }
+
+    /// Says that a status has changed, so that the next sample does not wait for a tick.
+    pub(crate) fn wake(&self) {
+        self.woken.notify_one();
+    }
+
     pub(crate) fn present(&self) -> Arc<Present> {
-        Arc::clone(&self.0.borrow())
+        Arc::clone(&self.present.borrow())
     }
 
     /// Tells whenever [`Self::present`] has changed. A slow reader skips states.
     pub(crate) fn changes(&self) -> watch::Receiver<Arc<Present>> {
-        self.0.subscribe()
+        self.present.subscribe()
     }
 
     /// Continues from the incidents in a data directory.
@@ -125,11 +156,11 @@ impl Incidents {
                 }
                 logged = present.problems.iter().cloned().collect();
             }
-            let patience = if present.history.is_active() { WHILE_ACTIVE } else { AT_REST };
-            sleep((began.elapsed() * SHARE).clamp(TICK, MAX_PAUSE)).await;
+            let patience = present.patience();
+            sleep((began.elapsed() * SHARE).clamp(MIN_PAUSE, MAX_PAUSE)).await;
             while !population.has_changed() && !population.is_stale() && began.elapsed() < patience
             {
-                sleep(TICK).await;
+                drop(timeout(TICK, self.woken.notified()).await);
             }
         }
     }
@@ -143,7 +174,7 @@ impl Incidents {
     ) {
         let before = Arc::clone(&self.present().history);
         let mut history = History::clone(&before);
-        let sample = population::sample(population);
+        let sample = population::sample(population, &self.mutes);
         let findings = history.observe(sample, clock::now().millis(), is_starting);
         let mut problems = findings.problems;
         metrics.opened.inc_by(findings.opened as u64);
@@ -153,11 +184,16 @@ impl Incidents {
         set_count(&metrics.unknown, problems.len() - cycles);
         problems.truncate(MAX_PROBLEMS);
         let history = if history == *before { before } else { Arc::new(history) };
-        self.publish(Present { history, problems, is_stale: false });
+        self.publish(Present {
+            history,
+            standings: findings.standings.into(),
+            problems,
+            is_stale: false,
+        });
     }
 
-    fn publish(&self, new: Present) {
-        self.0.send_if_modified(|present| {
+    pub(crate) fn publish(&self, new: Present) {
+        self.present.send_if_modified(|present| {
             let differs = **present != new;
             if differs {
                 *present = Arc::new(new);

@@ -26,11 +26,12 @@ use url::Url;
 mod breaker;
 mod connector;
 pub(crate) mod exchange;
+pub(crate) mod headers;
 mod retry;
 #[cfg(test)]
 mod tests;
 
-use self::{breaker::Breaker, connector::Connector};
+use self::{breaker::Breaker, connector::Connector, headers::Headers};
 use crate::{
     model::{clock::Timestamp, error::with_causes, sync::Mutex},
     probe::{
@@ -60,6 +61,9 @@ pub(crate) struct Destination {
     url: Url,
     auth: Option<AuthSpec>,
     tls: tls::Spec,
+    headers: Headers,
+    /// What requests have in their bodies, and answers must not reveal.
+    secrets: Vec<String>,
     pub(crate) timeout: Duration,
 }
 
@@ -96,7 +100,28 @@ impl Destination {
             auth.header().map_err(|error| with_causes(&error))?;
         }
         tls.client_config().map_err(|error| with_causes(&error))?;
-        Ok(Self { url, auth, tls: tls.clone(), timeout: TIMEOUT })
+        let (headers, secrets) = Default::default();
+        Ok(Self { url, auth, tls: tls.clone(), headers, secrets, timeout: TIMEOUT })
+    }
+
+    /// The same with further headers, which replace those of a request. Reads their files once.
+    pub(crate) fn with_headers(self, headers: &Headers) -> Result<Self, String> {
+        headers::read(headers)?;
+        Ok(Self { headers: headers.clone(), ..self })
+    }
+
+    /// The same with a secret that is taken out of answers.
+    pub(crate) fn hiding(mut self, secret: &str) -> Self {
+        self.secrets.push(secret.to_owned());
+        self
+    }
+
+    /// Removes the last segment of the path and returns it; `None` if there is none.
+    pub(crate) fn pop_segment(&mut self) -> Option<String> {
+        let (rest, last) = self.url.path().trim_end_matches('/').rsplit_once('/')?;
+        let (rest, last) = (format!("{rest}/"), last.to_owned());
+        self.url.set_path(&rest);
+        Some(last)
     }
 
     /// Its `host:port`.
@@ -221,8 +246,8 @@ impl Client {
         self.destination.grpc_channel()
     }
 
-    /// Posts a JSON document once the circuit breaker allows it. Returns the headers of the answer.
-    pub(crate) async fn post_json(&self, body: Vec<u8>) -> Result<HeaderMap, Error> {
+    /// Posts a JSON document once the circuit breaker allows it. The answer has the start of its body.
+    pub(crate) async fn post_json(&self, body: Vec<u8>) -> Result<Response<String>, Error> {
         let json = (header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
         let (headers, body) = (HeaderMap::from_iter([json]), Bytes::from(body));
         self.ready().await;
@@ -232,14 +257,14 @@ impl Client {
             // The status decides: a body that breaks off must not make a delivery count as failed.
             let text = self.excerpt(answer).await;
             if head.status.is_success() {
-                return Ok(head.headers);
+                return Ok(Response::from_parts(head, text));
             }
             Err(Error::refusal(head.status, &head.headers, text))
         })
         .await
     }
 
-    /// The start of a body on one line, without the URL's path and query, which error pages repeat.
+    /// The start of a body on one line, without the secrets of the request, which error pages repeat.
     async fn excerpt(&self, mut body: Incoming) -> String {
         let mut bytes = Vec::new();
         let reading = async {
@@ -255,7 +280,13 @@ impl Client {
         let url = &self.destination.url;
         // Short parts are words such as `api`, and too short to be a secret.
         let parts = url.path().split('/').chain(url.query().unwrap_or_default().split(['&', '=']));
-        for secret in parts.filter(|part| part.len() >= 8) {
+        let headers = headers::read(&self.destination.headers).unwrap_or_default();
+        let values = headers.iter().filter(|(name, _)| *name != header::CONTENT_TYPE);
+        let values =
+            values.filter_map(|(_, value)| value.to_str().ok()).flat_map(|it| it.split(' '));
+        let secrets =
+            parts.chain(values).chain(self.destination.secrets.iter().map(String::as_str));
+        for secret in secrets.filter(|part| part.len() >= 8) {
             text = text.replace(secret, "[hidden]");
         }
         printable::line(&text.chars().take(MAX_REASON).collect::<String>()).into_owned()
@@ -268,6 +299,7 @@ impl Client {
         mut headers: HeaderMap,
         body: Bytes,
     ) -> Result<Request<Full<Bytes>>, Error> {
+        headers.extend(headers::read(&self.destination.headers).map_err(Error::Transport)?);
         if let Some(auth) = &self.destination.auth {
             let value = auth.header().map_err(|error| Error::transport(&error))?;
             let mut value = HeaderValue::try_from(value).map_err(|e| Error::transport(&e))?;

@@ -47,13 +47,6 @@ use std::{fmt, net::Ipv4Addr, os::unix::net::SocketAddr, path::PathBuf};
 use ::url::Url;
 use tracing::debug;
 
-pub(crate) use self::{
-    auth::AuthSpec,
-    expected::ExpectedHeaders,
-    reported::{components_first, reported_components},
-    request::Headers,
-    traceparent::Ids,
-};
 pub(super) use self::{
     auth::CredentialSource,
     exchange::{Reader, Received},
@@ -80,6 +73,13 @@ pub use self::{
     status::{StatusSet, StatusSetError},
     traceparent::Traceparent,
     version::{Version, VersionError},
+};
+pub(crate) use self::{
+    auth::{AuthSpec, read_secret},
+    expected::ExpectedHeaders,
+    reported::{components_first, reported_components},
+    request::Headers,
+    traceparent::Ids,
 };
 use super::{
     PrepareError,

@@ -1,9 +1,10 @@
 //! Sends alerts straight to Alertmanager, by its API v2.
 //!
 //! Alerts follow from the present statuses (`rules`), not from the events, which only say where to
-//! look. So a missed event, a deregistration and a restart need no cases of their own. `ledger`
-//! knows which alerts fire and which have ended; `peer` delivers them to one Alertmanager, and
-//! `receipts` tells Prometheus of that.
+//! look. So a missed event, a deregistration and a restart need no cases of their own. `incident` adds
+//! their cause, and withholds those that are muted or belong to another outage. `ledger` knows which
+//! alerts fire and which have ended; `peer` delivers them to one Alertmanager, and `receipts` tells
+//! Prometheus of that.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -14,6 +15,7 @@ use std::{
 
 use futures_util::future::join_all;
 use tokio::{
+    sync::watch,
     task::yield_now,
     time::{Instant, Interval, MissedTickBehavior, interval, interval_at, sleep},
 };
@@ -22,6 +24,7 @@ use tracing::warn;
 
 mod alert;
 mod findings;
+mod incident;
 mod ledger;
 mod peer;
 mod receipts;
@@ -33,6 +36,7 @@ mod tests;
 pub(crate) use self::rules::{Place, Rules};
 use self::{
     alert::{Alert, Labels, label},
+    incident::Context,
     ledger::Ledger,
     peer::Peer,
     receipts::Receipts,
@@ -40,10 +44,12 @@ use self::{
 };
 use super::observed::{Observed, Snapshot};
 use crate::{
+    judge::incident::Standings,
     model::{Cause, CheckKey, ServiceName, Status, Transition, clock},
     monitor::{
         checks::Changes,
         events::{Event, Missed, Subscription},
+        incidents::{Incidents, Present},
     },
     outbound::http::Client,
     runtime::{
@@ -70,6 +76,7 @@ type Recovered = BTreeMap<ServiceName, Vec<CheckKey>>;
 pub(crate) struct Alerter {
     pub(crate) rules: Rules,
     pub(crate) observed: Arc<Observed>,
+    pub(crate) incidents: Incidents,
     pub(crate) resend_interval: Duration,
     /// The data directory.
     pub(crate) folder: PathBuf,
@@ -84,6 +91,36 @@ struct Due {
     is_resend: bool,
     is_review: bool,
     is_last: bool,
+}
+
+/// What starts a round of evaluation.
+#[derive(Debug)]
+struct Triggers {
+    events: Subscription,
+    resend: Interval,
+    review: Interval,
+    incidents: watch::Receiver<Arc<Present>>,
+    /// As they were at the last change.
+    standings: Arc<Standings>,
+}
+
+impl Triggers {
+    fn new(events: Subscription, incidents: &Incidents, resend_interval: Duration) -> Self {
+        let mut resend = interval_at(Instant::now() + resend_interval, resend_interval);
+        let mut review = interval(REVIEW_EVERY);
+        for ticks in [&mut resend, &mut review] {
+            ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        }
+        Self { events, resend, review, incidents: incidents.changes(), standings: Arc::default() }
+    }
+
+    /// The failing services that stand otherwise than at the last call.
+    fn changed_standings(&mut self) -> Vec<ServiceName> {
+        let now = Arc::clone(&self.incidents.borrow_and_update().standings);
+        let before = std::mem::replace(&mut self.standings, now);
+        let changed = self.standings.iter().filter(|(name, now)| before.get(*name) != Some(now));
+        changed.filter_map(|(name, _)| name.parse().ok()).collect()
+    }
 }
 
 /// What the last review saw.
@@ -119,6 +156,12 @@ impl Alerter {
         let contacting = join_all(peers.iter().map(|peer| peer.contact(self.resend_interval)));
         let delivering = join_all(peers.iter().map(|peer| peer.delivery.run(peer, &closed)));
         tokio::join!(evaluating, delivering, closed.run_until_cancelled(contacting));
+        // After a reload, the rules must not stand down for alerts that nobody repeats.
+        for gauges in
+            [&self.metrics.alert_delivered, &self.metrics.alerts_direct, &self.metrics.alerts]
+        {
+            gauges.reset();
+        }
     }
 
     /// Sets the gauges of what fires and what has been delivered, and returns the latter.
@@ -145,7 +188,7 @@ impl Alerter {
     /// Calls `send` with every alert that begins, ends or is due again, and `report` every second.
     async fn evaluate(
         &self,
-        mut events: Subscription,
+        events: Subscription,
         send: impl Fn(&[Arc<Alert>]),
         mut report: impl FnMut(&Ledger) -> BTreeSet<Labels>,
         stop: &CancellationToken,
@@ -156,24 +199,21 @@ impl Alerter {
         // What Alertmanager still holds is no news to it, and keeps the rules standing down. The rest
         // waits for a probe: it may have recovered, and would be a new page.
         send(&ledger.held(self.resend_interval * 2, clock::now()));
-        let resend = interval_at(Instant::now() + self.resend_interval, self.resend_interval);
-        let mut ticks = [resend, interval(REVIEW_EVERY)];
-        for ticks in &mut ticks {
-            ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        }
-        let mut is_saved = true;
+        let mut triggers = Triggers::new(events, &self.incidents, self.resend_interval);
+        let (mut is_saved, mut withheld) = (true, BTreeSet::new());
         loop {
             let Due { mut services, recovered, is_resend, is_review, is_last } =
-                self.next_due(&mut events, &mut ticks, stop).await;
+                self.next_due(&mut triggers, stop).await;
             let started = Instant::now();
             if is_review {
                 services.extend(self.to_review(&ledger, &mut reviewed));
+                services.append(&mut withheld);
             }
             if is_resend {
                 let all = self.observed.check_table.services();
                 services.extend(all.into_iter().chain(ledger.services()));
             }
-            let news = self.update(&mut ledger, services, &recovered).await;
+            let news = self.update(&mut ledger, services, &recovered, &mut withheld).await;
             is_saved &= news.is_empty();
             send(&news);
             if is_resend {
@@ -197,21 +237,19 @@ impl Alerter {
     }
 
     /// Waits until there is something to do.
-    async fn next_due(
-        &self,
-        events: &mut Subscription,
-        [resend, review]: &mut [Interval; 2],
-        stop: &CancellationToken,
-    ) -> Due {
+    async fn next_due(&self, triggers: &mut Triggers, stop: &CancellationToken) -> Due {
         let mut due = Due::default();
         tokio::select! {
             biased;
             () = stop.cancelled() => due.is_last = true,
-            _ = resend.tick() => due.is_resend = true,
-            _ = review.tick() => due.is_review = true,
-            Some(event) = events.next() => self.note(event, &mut due),
+            _ = triggers.resend.tick() => due.is_resend = true,
+            _ = triggers.review.tick() => due.is_review = true,
+            Ok(()) = triggers.incidents.changed() => {
+                due.services.extend(triggers.changed_standings());
+            }
+            Some(event) = triggers.events.next() => self.note(event, &mut due),
         }
-        while let Some(event) = events.try_next() {
+        while let Some(event) = triggers.events.try_next() {
             self.note(event, &mut due);
         }
         due
@@ -268,12 +306,14 @@ impl Alerter {
         }
     }
 
-    /// Evaluates the rules for these services. Returns the alerts that have begun or ended.
+    /// Evaluates the rules for these services. Returns the alerts that are news, and notes the services of
+    /// those that are `withheld`.
     async fn update(
         &self,
         ledger: &mut Ledger,
         services: BTreeSet<ServiceName>,
         recovered: &Recovered,
+        withheld: &mut BTreeSet<ServiceName>,
     ) -> Vec<Arc<Alert>> {
         let mut changed = Vec::new();
         for service in services {
@@ -282,7 +322,16 @@ impl Alerter {
             let shared = self.observed.cluster.as_ref().map(|cluster| cluster.of_service(&service));
             let (shared, now) = (shared.unwrap_or_default(), clock::now());
             let seen = Service { instances: &instances, shared: &shared, snapshot: &snapshot };
-            let mut take = |findings| ledger.update(&service, findings, snapshot.is_complete, now);
+            let mut take = |mut findings| {
+                let (service, instances, incidents) = (&service, &instances, &self.incidents);
+                let pages = self.rules.check_down;
+                if (Context { service, instances, incidents, ledger, pages, now })
+                    .apply(&mut findings)
+                {
+                    withheld.insert(service.clone());
+                }
+                ledger.update(service, findings, snapshot.is_complete, now)
+            };
             // A check that recovers as soon as it has arrived has alerts that only its former owner
             // has sent. They must be known here to be ended.
             let inherited = recovered.get(&service);

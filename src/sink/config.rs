@@ -1,17 +1,33 @@
 //! The `alerting` and `webhooks` sections of the configuration.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::BTreeMap,
+    fs,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use schemars::JsonSchema;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
+use super::{
+    links::Links,
+    messages::{Format, Severity, Template},
+};
 use crate::{
     model::{
         duration::Period,
+        error::with_causes,
         section::{Flaw, Section},
     },
-    outbound::http::Destination,
-    probe::{http::AuthSpec, tls},
+    outbound::http::{
+        Destination,
+        headers::{self, Headers},
+    },
+    probe::{
+        http::{AuthSpec, HeaderName, read_secret},
+        tls,
+    },
 };
 
 /// How alerts are sent to `alertmanagers`. See [Alerts](alerts.md).
@@ -28,8 +44,8 @@ pub(crate) struct AlertingConfig {
     /// How often firing alerts are sent again, 1s to 1h. Alertmanager ends an alert that it has not
     /// heard of for four such intervals.
     pub(crate) resend_interval: Period,
-    /// Where people reach this daemon, such as `https://rollcall.example.org`; alerts then link to
-    /// its page. Default: no link.
+    /// Where people reach this daemon, such as `https://rollcall.example.org`; alerts and messages
+    /// then link to its page. Default: no link.
     pub(crate) external_url: Option<String>,
     /// Where the folder `docs/runbooks` is published.
     pub(crate) runbook_base: String,
@@ -54,43 +70,168 @@ impl Default for AlertingConfig {
 }
 
 impl AlertingConfig {
+    /// The daemon's pages, if people can reach them.
+    pub(crate) fn links(&self) -> Links {
+        Links::new(self.external_url.as_deref())
+    }
+
     /// The API of the Alertmanager at a URL.
     pub(crate) fn destination(&self, url: &str) -> Result<Destination, String> {
         Ok(Destination::new(url, self.auth.as_ref(), &self.tls)?.ending_in("/api/v2/alerts"))
     }
 }
 
-/// A URL that every change of status is posted to as JSON. See [Alerts](alerts.md#webhooks).
+/// A URL that is told of every change of status, or of incidents. See [Alerts](alerts.md).
 #[derive(Debug, Clone, Default, PartialEq, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, default)]
 #[schemars(rename = "Webhook")]
 pub(crate) struct WebhookConfig {
-    /// The URL. Only its scheme, host and port appear in logs and metrics. Required.
+    /// The URL. Only its scheme, host and port appear in logs and metrics. Default: that in `url_file`.
     pub(crate) url: String,
-    /// The only services whose changes are posted, by name or by a pattern such as `shop-*`. Default: all.
-    #[serde(default)]
+    /// A file with the URL, in place of `url`. It is read at a start and a reload. Default: none.
+    #[schemars(with = "Option<String>")]
+    pub(crate) url_file: Option<PathBuf>,
+    /// What is posted: every change of a check's status (`transitions`), or messages about incidents in
+    /// one of the other formats.
+    pub(crate) format: FormatName,
+    /// The only services that it is told of, by name or by a pattern such as `shop-*`. Default: all.
     pub(crate) services: Vec<String>,
+    /// With `critical`, it is told only of incidents in which more than half of a service's instances
+    /// fail. Default: `critical` for `pagerduty`, otherwise `warning`.
+    pub(crate) min_severity: Option<Severity>,
+    /// For `pagerduty`: a file with the integration key, read at a start and a reload. Default: none.
+    #[schemars(with = "Option<String>")]
+    pub(crate) routing_key_file: Option<PathBuf>,
+    /// For `template`: the body, as a [template](alerts.md#your-own-format). Default: none.
+    pub(crate) template: Option<String>,
+    /// A file with it, in place of `template`. It is read at a start and a reload. Default: none.
+    #[schemars(with = "Option<String>")]
+    pub(crate) template_file: Option<PathBuf>,
+    /// Further headers of every request. Default: none.
+    pub(crate) headers: Headers,
     /// The credentials to send. Default: none.
-    #[serde(default)]
     pub(crate) auth: Option<AuthSpec>,
     /// TLS settings for an `https://` URL.
-    #[serde(default)]
     pub(crate) tls: tls::Spec,
 }
 
-impl WebhookConfig {
-    pub(crate) fn destination(&self) -> Result<Destination, String> {
-        Destination::new(&self.url, self.auth.as_ref(), &self.tls)
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+#[schemars(inline)]
+pub(crate) enum FormatName {
+    #[default]
+    Transitions,
+    Slack,
+    Teams,
+    Discord,
+    Ntfy,
+    Pagerduty,
+    Template,
+}
+
+/// A webhook with its files read.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct Hook {
+    /// As it was given.
+    pub(crate) url: String,
+    pub(crate) destination: Destination,
+    /// `None` for transitions.
+    pub(crate) format: Option<Format>,
+    pub(crate) config: WebhookConfig,
+}
+
+impl Hook {
+    /// What its outbox is named after. All of `PagerDuty`'s services have one URL.
+    pub(super) fn outbox_name(&self) -> String {
+        match &self.config.routing_key_file {
+            Some(file) => format!("{} {}", self.url, file.display()),
+            None => self.url.clone(),
+        }
     }
+
+    pub(crate) fn shares_outbox_name(&self, other: &Self) -> bool {
+        self.format.is_some() == other.format.is_some() && self.outbox_name() == other.outbox_name()
+    }
+}
+
+impl WebhookConfig {
+    /// Reads its files, and checks that its keys fit together.
+    pub(crate) fn read(&self) -> Result<Hook, String> {
+        let url = match (self.url.as_str(), &self.url_file) {
+            ("", Some(file)) => secret(file)?,
+            (url, None) if !url.is_empty() => url.to_owned(),
+            _ => return Err("it needs exactly one of `url` and `url_file`".to_owned()),
+        };
+        if let Some((key, formats)) = self.stray_key() {
+            return Err(format!("`{key}` needs {formats}"));
+        }
+        let mut destination =
+            Destination::new(&url, self.auth.as_ref(), &self.tls)?.with_headers(&self.headers)?;
+        let format = match self.format {
+            FormatName::Transitions => None,
+            FormatName::Slack => Some(Format::Slack),
+            FormatName::Teams => Some(Format::Teams),
+            FormatName::Discord => Some(Format::Discord),
+            FormatName::Ntfy => {
+                let missing = "the URL must end in the topic, as `https://ntfy.sh/TOPIC` does";
+                let topic = destination.pop_segment().ok_or(missing)?;
+                destination = destination.hiding(&topic);
+                Some(Format::Ntfy { topic })
+            }
+            FormatName::Pagerduty => {
+                let file = self.routing_key_file.as_ref();
+                let routing_key = secret(file.ok_or("`pagerduty` needs `routing_key_file`")?)?;
+                destination = destination.hiding(&routing_key);
+                Some(Format::PagerDuty { routing_key })
+            }
+            FormatName::Template => Some(Format::Template(self.read_template()?)),
+        };
+        Ok(Hook { url, destination, format, config: self.clone() })
+    }
+
+    /// A key that the format would ignore, with the format that it is for.
+    fn stray_key(&self) -> Option<(&'static str, &'static str)> {
+        let (is, template) = (|name| self.format == name, "`format: template`");
+        let keys = [
+            (
+                "routing_key_file",
+                self.routing_key_file.is_some() && !is(FormatName::Pagerduty),
+                "`format: pagerduty`",
+            ),
+            ("template", self.template.is_some() && !is(FormatName::Template), template),
+            ("template_file", self.template_file.is_some() && !is(FormatName::Template), template),
+            (
+                "min_severity",
+                self.min_severity.is_some() && is(FormatName::Transitions),
+                "a `format` other than `transitions`",
+            ),
+        ];
+        keys.into_iter().find(|(_, is_stray, _)| *is_stray).map(|(key, _, needs)| (key, needs))
+    }
+
+    fn read_template(&self) -> Result<Template, String> {
+        let source = match (&self.template, &self.template_file) {
+            (Some(source), None) => source.clone(),
+            (None, Some(file)) => fs::read_to_string(file)
+                .map_err(|error| format!("cannot read {}: {error}", file.display()))?,
+            _ => return Err("it needs exactly one of `template` and `template_file`".to_owned()),
+        };
+        let is_other_type = |(name, value): (&HeaderName, &headers::Value)| {
+            name.as_str().eq_ignore_ascii_case("content-type")
+                && matches!(value, headers::Value::Text(text) if !text.as_str().contains("json"))
+        };
+        Template::new(source, !self.headers.iter().any(is_other_type))
+    }
+}
+
+fn secret(file: &Path) -> Result<String, String> {
+    read_secret(file).map(|text| text.trim().to_owned()).map_err(|error| with_causes(&error))
 }
 
 impl Section for Vec<WebhookConfig> {
     fn problems(&self) -> Vec<Flaw> {
         let flaw = |(number, webhook): (usize, &WebhookConfig)| {
-            Some(Flaw::error(
-                "",
-                format!("cannot use webhook {number}: {}", webhook.destination().err()?),
-            ))
+            Some(Flaw::error("", format!("cannot use webhook {number}: {}", webhook.read().err()?)))
         };
         (1..).zip(self).filter_map(flaw).collect()
     }

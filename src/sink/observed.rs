@@ -85,6 +85,10 @@ impl Observed {
         Self { check_table, cluster, is_complete, survey, started: Instant::now() }
     }
 
+    pub(crate) const fn is_in_cluster(&self) -> bool {
+        self.cluster.is_some()
+    }
+
     /// Says that every source has listed.
     pub(crate) fn complete(&self) {
         self.is_complete.send_replace(true);

@@ -22,7 +22,7 @@ mod tests;
 
 use self::change::{Change, REMOVED, Subject};
 use super::{
-    WebhookConfig,
+    Hook,
     delivery::{self, Delivery, Receiver},
     observed::{Condition, Evidence, Observed, Snapshot},
 };
@@ -85,18 +85,17 @@ enum Found {
 type Catalog = HashMap<ServiceName, HashMap<(ArcStr, ArcStr), Status>>;
 
 impl Poster {
-    /// Continues with the receiver's file in `folder`. `earlier` are the webhooks listed before it.
+    /// Continues with the receiver's file in `folder`. `nth` tells apart webhooks with the same URL.
     pub(crate) async fn open(
-        (config, earlier): (&WebhookConfig, &[WebhookConfig]),
+        (hook, nth): (&Hook, usize),
         (name, metrics): (&str, &Metrics),
         folder: &Path,
         observed: Arc<Observed>,
         encode: Encode,
     ) -> Self {
-        let nth = earlier.iter().filter(|other| other.url == config.url).count();
-        let file = delivery::path(folder, "webhook", &config.url, nth);
+        let file = delivery::path(folder, "webhook", &hook.outbox_name(), nth);
         let delivery = Delivery::open(name, file, metrics.notifications(name)).await;
-        Self { observed, services: config.services.clone(), encode, delivery }
+        Self { observed, services: hook.config.services.clone(), encode, delivery }
     }
 
     pub(crate) async fn run(self, client: Client, events: Subscription, stop: CancellationToken) {

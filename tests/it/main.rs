@@ -27,6 +27,7 @@ mod incidents;
 mod limits;
 mod lock;
 mod maintenance;
+mod notifications;
 mod public_api;
 mod registry;
 #[cfg(target_os = "linux")]

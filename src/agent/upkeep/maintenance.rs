@@ -18,7 +18,7 @@ use tracing::{info, warn};
 use crate::{
     agent::{Agent, LocalNode, Reconciler, maintain},
     model::{clock, sync::Mutex},
-    monitor::checks::UnknownInstance,
+    monitor::{checks::UnknownInstance, mutes::Mutes},
     store::{Tables, WriteError, row::Service},
 };
 
@@ -50,6 +50,8 @@ pub(crate) struct Planner {
     local: LocalNode,
     reconciler: Arc<Reconciler>,
     windows: ArcSwap<Vec<Window>>,
+    /// What the open windows with `mute_only` cover.
+    pub(crate) mutes: Mutes,
     reads_annotations: bool,
     /// Whose rows could not be changed in the last round.
     unwritten: Mutex<BTreeSet<ArcStr>>,
@@ -78,18 +80,26 @@ impl Request {
 
 impl Planner {
     pub(crate) fn new(agent: &Agent, windows: Vec<Window>, reads_annotations: bool) -> Self {
-        Self {
+        let planner = Self {
             local: agent.local.clone(),
             reconciler: Arc::clone(&agent.reconciler),
             windows: ArcSwap::from_pointee(windows),
+            mutes: Mutes::default(),
             reads_annotations,
             unwritten: Mutex::default(),
-        }
+        };
+        planner.mute();
+        planner
     }
 
     /// Replaces the windows, from the next round on.
     pub(crate) fn configure(&self, windows: Vec<Window>) {
         self.windows.store(windows.into());
+        self.mute();
+    }
+
+    fn mute(&self) {
+        self.mutes.set(self.windows().iter().filter_map(|it| it.mutes(clock::now())).collect());
     }
 
     pub(crate) fn windows(&self) -> Arc<Vec<Window>> {
@@ -170,6 +180,7 @@ impl Planner {
 
     /// Changes what is due. Returns how long it took to find that.
     pub(crate) async fn round(&self) -> Duration {
+        self.mute();
         let (started, windows) = (Instant::now(), self.windows());
         let plan = Plan::new(&windows, self.reads_annotations, clock::now());
         let failed_before = std::mem::take(&mut *self.unwritten.lock());

@@ -98,7 +98,7 @@ fn targets(config: &Settings) -> (Vec<(Target, Duration)>, usize) {
 /// The ports that the daemon sends to or reads from. They get no request, which would notify people.
 fn back_ends(config: &Settings) -> Vec<(Target, Duration)> {
     let alertmanagers = config.alertmanagers.iter().map(|url| config.alerting.destination(url));
-    let webhooks = config.webhooks.iter().map(crate::sink::WebhookConfig::destination);
+    let webhooks = config.webhooks.iter().map(|webhook| Ok(webhook.read()?.destination));
     let consul = config.consul.iter().map(crate::source::consul::Config::destination);
     let lists = config.discovery.iter().flat_map(|list| match &list.origin {
         Origin::Url(destination) => vec![destination.address()],

@@ -98,6 +98,10 @@ impl Subject for Listed<'_> {
         &self.instance.row.meta
     }
 
+    fn tags(&self) -> Vec<ArcStr> {
+        self.instance.row.tags.iter().map(|tag| tag.as_str().into()).collect()
+    }
+
     fn status(&self) -> Status {
         if self.tables.check_ref(&self.instance.row.node, NODE_MAINTENANCE).is_some()
             || self.instance.checks().any(|row| row.id().starts_with(SERVICE_MAINTENANCE))

@@ -281,11 +281,11 @@ settings! {
         discovery: Vec<discovery::Discovery>, Restart => derived;
         /// The URLs of all Alertmanagers that the daemon itself sends alerts to, such as
         /// `http://alertmanager:9093`; not that of a load balancer.
-        alertmanagers: Vec<String>, Restart;
+        alertmanagers: Vec<String>, Reload;
         /// How alerts are sent to `alertmanagers`.
-        alerting: sink::AlertingConfig, Restart, problems;
-        /// URLs that every change of status is posted to.
-        webhooks: Vec<sink::WebhookConfig>, Restart, problems;
+        alerting: sink::AlertingConfig, Reload, problems;
+        /// URLs that are told of incidents, such as a chat's, or of every change of status.
+        webhooks: Vec<sink::WebhookConfig>, Reload, problems;
         /// Where traces are sent, and how many.
         traces: traces::Config, Restart, problems;
     }

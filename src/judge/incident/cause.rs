@@ -55,12 +55,21 @@ pub(crate) struct Fact {
 
 impl Fact {
     /// The text up to what a target has written about a component, which may differ at every probe.
-    fn gist(&self) -> &str {
+    pub(super) fn gist(&self) -> &str {
         self.text.split(" (").next().unwrap_or_default()
     }
 }
 
 impl Member {
+    /// The evidence about this service alone.
+    pub(super) fn facts(&self, name: &str) -> impl Iterator<Item = Fact> + use<'_> {
+        let outlasted = self.outlasted.as_ref().map(|dependency| Fact {
+            kind: Kind::Dependency,
+            text: format!("{name} still fails although {dependency} has recovered"),
+        });
+        outlasted.into_iter().chain(self.description.facts.iter().cloned())
+    }
+
     /// Takes in how the service fails now. While it recovers, the description stays.
     pub(super) fn update(&mut self, service: &str, failing: &Failing, counts: Counts) {
         self.failing = failing.count;
@@ -132,7 +141,7 @@ fn share(count: usize, total: usize, noun: &str) -> (String, &'static str) {
 }
 
 /// Such as `a, b and c`, or `a, b and 7 more`.
-pub(super) fn list(names: &[ArcStr], most: usize) -> String {
+pub(crate) fn list(names: &[ArcStr], most: usize) -> String {
     match names {
         _ if names.len() > most => {
             format!("{} and {} more", names[..most].join(", "), names.len() - most)
@@ -147,40 +156,38 @@ impl Incident {
     pub(crate) fn cause(&self) -> Vec<Fact> {
         let (independent, dependent): (Vec<_>, Vec<_>) =
             self.services.iter().partition(|(_, member)| member.dependency.is_none());
-        let overall = match &self.place {
-            Some(place) => Some(Fact { kind: Kind::Place, text: place.text.clone() }),
+        let overall = match self.place() {
+            Some(place) => Some(place),
             None => (self.is_widespread && independent.len() > 1).then(|| {
                 let count = self.services.len() + self.omitted;
                 let text = format!("{count} services fail; no common cause is known");
                 Fact { kind: Kind::Widespread, text }
             }),
         };
-        let own = independent.iter().flat_map(|(name, member)| {
-            let outlasted = member.outlasted.as_ref().map(|dependency| Fact {
-                kind: Kind::Dependency,
-                text: format!("{name} still fails although {dependency} has recovered"),
-            });
-            outlasted.into_iter().chain(member.description.facts.iter().cloned())
-        });
+        let own = independent.iter().flat_map(|(name, member)| member.facts(name));
         let reported = dependent.iter().flat_map(|(_, member)| &member.description.facts);
         let reported = reported.filter(|fact| fact.kind == Kind::Component).cloned();
-        let all = overall.into_iter().chain(self.dependencies()).chain(own).chain(reported);
+        let dependencies = self.dependencies().take(MAX_EVIDENCE / 2).map(|(_, fact)| fact);
+        let all = overall.into_iter().chain(dependencies).chain(own).chain(reported);
         all.take(MAX_EVIDENCE).collect()
     }
 
+    pub(super) fn place(&self) -> Option<Fact> {
+        self.place.as_ref().map(|place| Fact { kind: Kind::Place, text: place.text.clone() })
+    }
+
     /// One statement for each service that others have followed, the first of a chain first.
-    fn dependencies(&self) -> Vec<Fact> {
+    pub(super) fn dependencies(&self) -> impl Iterator<Item = (&ArcStr, Fact)> {
         let mut dependents = BTreeMap::<(bool, &ArcStr), Vec<ArcStr>>::new();
         for (name, member) in &self.services {
             let Some(dependency) = &member.dependency else { continue };
             let follows = self.services.get(dependency).is_some_and(|it| it.dependency.is_some());
             dependents.entry((follows, dependency)).or_default().push(name.clone());
         }
-        let fact = |((_, dependency), names): ((bool, &ArcStr), Vec<ArcStr>)| {
+        dependents.into_iter().map(|((_, dependency), names)| {
             let verb = if names.len() == 1 { "depends" } else { "depend" };
             let text = format!("{dependency} went down; {} {verb} on it", list(&names, MAX_NAMED));
-            Fact { kind: Kind::Dependency, text }
-        };
-        dependents.into_iter().take(MAX_EVIDENCE / 2).map(fact).collect()
+            (dependency, Fact { kind: Kind::Dependency, text })
+        })
     }
 }

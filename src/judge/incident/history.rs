@@ -10,14 +10,15 @@ use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Entry, Incident, Millis, PlaceEvidence, Sample, Step,
+    Entry, Incident, Millis, PlaceEvidence, Sample, Standings, Step,
     dependencies::Problem,
     grouping::{self, Group, MAX_GRACE, Outage, Situation},
+    standing,
 };
 use crate::model::hash;
 
 /// For how long after its end a failure of the same service continues an incident.
-const RELAPSE: Millis = 5 * 60_000;
+pub(crate) const RELAPSE: Millis = 5 * 60_000;
 
 /// Most incidents that open within [`BURST_TIME`] and go on. Further failures share one.
 const MAX_BURST: usize = 5;
@@ -53,6 +54,7 @@ pub(crate) struct Findings {
     /// How many incidents it has opened.
     pub(crate) opened: usize,
     pub(crate) problems: Vec<Problem>,
+    pub(crate) standings: Standings,
 }
 
 /// Where a service is before a sample is applied.
@@ -112,7 +114,8 @@ impl History {
             incident.relapses += u32::from(incident.ended.is_some() && ended.is_none());
             incident.ended = ended;
         }
-        Findings { opened: self.active.len().saturating_sub(before), problems }
+        let standings = standing::all(&self.active, &sample, now);
+        Findings { opened: self.active.len().saturating_sub(before), problems, standings }
     }
 
     fn end_recovered(&mut self, sample: &Sample, now: Millis, is_starting: bool) {

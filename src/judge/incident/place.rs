@@ -35,7 +35,7 @@ pub(super) fn find(sample: &Sample, services: &BTreeMap<&ArcStr, Millis>) -> Vec
             continue;
         };
         for (key, value) in failing.common.iter().enumerate().take(PLACES) {
-            let is_dead = |value: &&ArcStr| sample.passes_at[key].get(*value) == Some(&false);
+            let is_dead = |value: &&ArcStr| sample.passes_at[key].get(*value) == Some(&None);
             if let Some(value) = value.as_ref().filter(is_dead) {
                 candidates.entry((key, value)).or_default().push((service, since));
             }

@@ -50,6 +50,8 @@ pub(crate) struct Failure {
     pub(crate) last_failed: Option<Millis>,
     /// Whether its last result says nothing about the failure.
     pub(crate) is_undescribed: bool,
+    /// Whether a window mutes it.
+    pub(crate) is_muted: bool,
     pub(crate) reason: Option<Reason>,
     pub(crate) detail: String,
     /// The failing components that it reports: each name, and the whole report of it.
@@ -63,8 +65,9 @@ pub(crate) struct Sample {
     pub(super) counts: HashMap<ArcStr, Counts>,
     pub(super) failing: BTreeMap<ArcStr, Failing>,
     pub(super) declared: Declared,
-    /// Whether any instance passes at a place where one fails, by the index of its key and its value.
-    pub(super) passes_at: [HashMap<ArcStr, bool>; PLACES],
+    /// The latest success of a passing instance at each place where one fails, by the index of its key
+    /// and its value.
+    pub(super) passes_at: [HashMap<ArcStr, Option<Millis>>; PLACES],
     /// For each kind of place, the latest success of an instance that has one.
     pub(super) last_passed: [Option<Millis>; PLACES],
 }
@@ -74,12 +77,15 @@ pub(crate) struct Sample {
 pub(super) struct Counts {
     pub(super) passing: usize,
     pub(super) unknown: usize,
+    /// The latest success of one that passes. It is only known while something fails.
+    pub(super) last_passed: Option<Millis>,
 }
 
 /// The failing instances of a service.
 #[derive(Debug, Default)]
 pub(super) struct Failing {
     pub(super) count: usize,
+    pub(super) muted: usize,
     /// When the first began to fail, and its stamp.
     pub(super) first: (Millis, Millis),
     /// When the last began to fail.
@@ -136,7 +142,7 @@ impl Sample {
                 let failing = self.failing.entry(service.clone()).or_default();
                 if failing.count == 0 {
                     for (places, value) in self.passes_at.iter_mut().zip(&failure.attributes) {
-                        places.extend(value.clone().map(|value| (value, false)));
+                        places.extend(value.clone().map(|value| (value, None)));
                     }
                 }
                 failing.add(*failure);
@@ -155,8 +161,11 @@ impl Sample {
             let Some(value) = value else { continue };
             self.last_passed[key] = self.last_passed[key].max(Some(passed));
             if let Some(passes) = self.passes_at[key].get_mut(value) {
-                *passes = true;
+                *passes = (*passes).max(Some(passed));
             }
+        }
+        if let Some(counts) = self.counts.get_mut(service) {
+            counts.last_passed = counts.last_passed.max(Some(passed));
         }
         let Some(Failing { others, common, first, .. }) = self.failing.get_mut(service) else {
             return;
@@ -183,6 +192,7 @@ impl Failing {
         }
         narrow(&mut self.common, &failure.attributes, self.count);
         self.count += 1;
+        self.muted += usize::from(failure.is_muted);
         self.first = self.first.min((since, stamp));
         self.latest = self.latest.max(since);
         self.last_failed = self.last_failed.max(failure.last_failed);

@@ -1,133 +1,12 @@
-//! Outages that are played second by second.
-
-use std::collections::BTreeMap;
+//! Which incidents there are, and what they say.
 
 use super::{
-    History, Incident, Millis, Sample,
-    dependencies::Problem,
-    sample::{Attributes, Failure, State},
+    History, Incident, Standing,
+    sample::Failure,
+    testing::{DAY, World},
 };
-use crate::model::Reason;
-
-const DAY: Millis = 86_400_000;
-
-#[derive(Debug, Clone, Default)]
-struct Instance {
-    service: String,
-    attributes: Attributes,
-    depends_on: Option<String>,
-    failure: Option<Failure>,
-    is_unknown: bool,
-}
-
-/// Instances that are probed at every sample, unless `probed` says when they last were.
-#[derive(Debug, Clone, Default)]
-struct World {
-    instances: BTreeMap<String, Instance>,
-    history: History,
-    problems: Vec<Problem>,
-    now: Millis,
-    probed: Option<Millis>,
-    is_starting: bool,
-}
 
 impl World {
-    /// Each line is an id such as `web-1`, and pairs such as `zone=a` or `needs=db,redis`.
-    fn of(lines: &[impl AsRef<str>]) -> Self {
-        let instance = |line: &str| {
-            let id = line.split(' ').next().unwrap();
-            let get = |key: &str| line.split(' ').find_map(|word| word.strip_prefix(key));
-            let instance = Instance {
-                service: id.rsplit_once('-').unwrap().0.to_owned(),
-                attributes: ["host=", "node=", "zone=", "version="]
-                    .map(|it| get(it).map(Into::into)),
-                depends_on: get("needs=").map(Into::into),
-                ..Instance::default()
-            };
-            (id.to_owned(), instance)
-        };
-        let instances = lines.iter().map(|line| instance(line.as_ref())).collect();
-        Self { instances, now: 20_000 * DAY, ..Self::default() }
-    }
-
-    /// Two services of two instances, which need Redis.
-    fn shop() -> Self {
-        let needing = ["api-1", "api-2", "web-1", "web-2"].map(|id| format!("{id} needs=redis"));
-        Self::of(&[&needing[..], &["redis-1".to_owned(), "mail-1".to_owned()]].concat())
-    }
-
-    fn each(&mut self, prefixes: &str, change: impl Fn(&str, &mut Instance)) -> &mut Self {
-        for (id, instance) in &mut self.instances {
-            if prefixes.split(' ').any(|prefix| id.starts_with(prefix)) {
-                change(id, instance);
-            }
-        }
-        self
-    }
-
-    fn fail_as(&mut self, prefixes: &str, how: &Failure) -> &mut Self {
-        let since = self.now;
-        self.each(prefixes, |id, instance| {
-            instance.failure =
-                Some(Failure { instance: id.into(), since, stamp: since, ..how.clone() });
-        })
-    }
-
-    fn fail(&mut self, prefixes: &str) -> &mut Self {
-        self.fail_as(
-            prefixes,
-            &Failure { reason: Some(Reason::TimeoutConnect), ..Failure::default() },
-        )
-    }
-
-    fn report(&mut self, prefixes: &str, name: &str) -> &mut Self {
-        let components = vec![(name.to_owned(), format!("{name}: DOWN (refused)"))];
-        self.fail_as(
-            prefixes,
-            &Failure { reason: Some(Reason::Status), components, ..Failure::default() },
-        )
-    }
-
-    fn heal(&mut self, prefixes: &str) -> &mut Self {
-        self.each(prefixes, |_, instance| instance.failure = None)
-    }
-
-    /// Takes a sample every second.
-    fn wait(&mut self, seconds: u32) -> &mut Self {
-        for _ in 0..seconds {
-            self.now += 1000;
-            self.problems =
-                self.history.observe(self.sample(), self.now, self.is_starting).problems;
-        }
-        self
-    }
-
-    fn skip(&mut self, time: Millis) -> &mut Self {
-        self.now += time;
-        self.wait(1)
-    }
-
-    fn sample(&self) -> Sample {
-        let (mut sample, probed) = (Sample::default(), self.probed.unwrap_or(self.now));
-        for Instance { service, attributes, depends_on, failure, is_unknown } in
-            self.instances.values()
-        {
-            let state = match failure.clone() {
-                _ if *is_unknown => State::Unknown,
-                None => State::Passing,
-                Some(failure) => {
-                    let (attributes, last_failed) = (attributes.clone(), Some(probed));
-                    State::Failing(Box::new(Failure { last_failed, attributes, ..failure }))
-                }
-            };
-            sample.count(&service.as_str().into(), depends_on.as_deref(), state);
-        }
-        for passing in self.instances.values().filter(|it| it.failure.is_none() && !it.is_unknown) {
-            sample.compare(&passing.service, &passing.attributes, probed);
-        }
-        sample
-    }
-
     fn incidents(&self) -> Vec<&Incident> {
         let mut all: Vec<_> = self.history.incidents().collect();
         all.sort_by_key(|it| (it.began, it.services.keys().next()));
@@ -414,4 +293,41 @@ fn a_restricted_incident_names_no_other_service() {
         let all = format!("{part:?}");
         assert!(!all.contains("redis") && !all.contains("api"), "{all}");
     }
+}
+
+fn standing<'a>(world: &'a World, service: &str) -> &'a Standing {
+    &world.standings[service]
+}
+
+#[test]
+fn a_dependent_suspects_its_dependency_until_that_has_been_probed() {
+    let mut world = World::shop();
+    world.probed = Some(world.now - 1);
+    assert_eq!(standing(world.fail("web").wait(19), "web").suspects, ["redis"]);
+    assert!(standing(world.clone().wait(1), "web").suspects.is_empty(), "it waits no longer");
+    let mut well = World { probed: None, now: world.now - 10_000, ..world.clone() };
+    assert!(standing(well.wait(1), "web").suspects.is_empty());
+
+    let web = standing(world.fail("redis").wait(1), "web");
+    assert_eq!((web.follows.as_deref(), web.suspects.len()), (Some("redis"), 0));
+    assert_eq!(
+        standing(&world, "redis").cause,
+        "redis went down; web depends on it. the only instance of redis fails with timeout_connect"
+    );
+}
+
+#[test]
+fn a_chain_follows_its_end_unless_that_is_muted() {
+    let mut world = World::of(&["db-1", "api-1 needs=db", "web-1 needs=api"]);
+    world.fail("db").report("api web", "db").wait(1);
+    assert_eq!(standing(&world, "web").follows.as_deref(), Some("db"));
+    assert!(
+        standing(&world, "web")
+            .gist
+            .starts_with("the only failing instance of web reports db: DOWN. ")
+    );
+    world.fail_as("db", &Failure { is_muted: true, ..Failure::default() }).wait(1);
+    assert!(standing(&world, "db").is_muted);
+    assert_eq!(standing(&world, "api").follows, None);
+    assert_eq!(standing(&world, "web").follows.as_deref(), Some("api"), "they still page once");
 }

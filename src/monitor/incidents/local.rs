@@ -13,7 +13,7 @@ use crate::{
         compact::Pairs,
         sync::Mutex,
     },
-    monitor::checks::{Changes, Check, CheckTable, InstanceRef, NODE_INSTANCE},
+    monitor::checks::{Changes, Check, CheckTable, InstanceRef},
     probe::http::reported_components,
 };
 
@@ -34,11 +34,7 @@ impl Population for Local {
     fn each(&self, look: &mut dyn FnMut(&dyn Subject)) {
         self.changes.lock().look();
         let mut visit = self.check_table.visit();
-        while visit.advance(|instance| {
-            if instance.id().as_str() != NODE_INSTANCE {
-                look(&Held(instance));
-            }
-        }) {}
+        while visit.advance(|instance| look(&Held(instance))) {}
     }
 
     fn has_changed(&self) -> bool {
@@ -59,6 +55,10 @@ impl Subject for Held<'_> {
 
     fn meta(&self) -> &Pairs {
         self.0.meta()
+    }
+
+    fn tags(&self) -> Vec<ArcStr> {
+        self.0.to_instance().tags.iter().map(|tag| tag.as_str().into()).collect()
     }
 
     fn status(&self) -> Status {

@@ -8,7 +8,7 @@ use crate::{
         sample::{Failure, State},
     },
     model::{Status, compact::Pairs},
-    monitor::checks::discovered,
+    monitor::{checks::discovered, mutes::Mutes},
 };
 
 /// The metadata keys that may name an instance's node, and its zone. The first one present is used.
@@ -33,6 +33,8 @@ pub(crate) trait Subject {
 
     fn meta(&self) -> &Pairs;
 
+    fn tags(&self) -> Vec<ArcStr>;
+
     fn status(&self) -> Status;
 
     /// Its host, and its node if the population knows that.
@@ -45,7 +47,7 @@ pub(crate) trait Subject {
     fn last_passed(&self) -> Option<Millis>;
 }
 
-pub(super) fn sample(population: &dyn Population) -> Sample {
+pub(super) fn sample(population: &dyn Population, mutes: &Mutes) -> Sample {
     let mut sample = Sample::default();
     population.each(&mut |subject| {
         let state = match subject.status() {
@@ -53,7 +55,12 @@ pub(super) fn sample(population: &dyn Population) -> Sample {
             Status::Unknown => State::Unknown,
             Status::Maintenance => State::Maintenance,
             Status::Critical => subject.failure().map_or(State::Unknown, |failure| {
-                State::Failing(Box::new(Failure { attributes: attributes(subject), ..failure }))
+                let is_muted = mutes.cover(&subject.service(), || subject.tags());
+                State::Failing(Box::new(Failure {
+                    is_muted,
+                    attributes: attributes(subject),
+                    ..failure
+                }))
             }),
         };
         let depends_on = subject.meta().get(dependencies::KEY).map(ArcStr::as_str);

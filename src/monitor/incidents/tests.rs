@@ -56,6 +56,10 @@ impl Subject for Single {
         &self.meta
     }
 
+    fn tags(&self) -> Vec<ArcStr> {
+        Vec::new()
+    }
+
     fn status(&self) -> Status {
         if self.fails.load(SeqCst) { Status::Critical } else { Status::Passing }
     }

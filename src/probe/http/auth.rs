@@ -179,7 +179,7 @@ impl Credentials {
             (Some(basic), None, None) => Self::basic(basic),
             (None, None, Some(user)) => Ok(Self::pair(&user.name, &user.password)),
             (None, Some(path), None) => {
-                let token = secret(path)?;
+                let token = read_secret(path)?;
                 if !token.bytes().all(|byte| byte.is_ascii_graphic()) {
                     return Err(AuthError::Unusable { path: path.clone() });
                 }
@@ -194,7 +194,7 @@ impl Credentials {
         if name.is_empty() || name.contains(|c: char| c == ':' || c.is_control()) {
             return Err(AuthError::Username);
         }
-        let password = secret(&basic.password_file)?;
+        let password = read_secret(&basic.password_file)?;
         if password.contains(char::is_control) {
             return Err(AuthError::Unusable { path: basic.password_file.clone() });
         }
@@ -219,7 +219,7 @@ impl fmt::Debug for Credentials {
 }
 
 /// The contents of a file, without the line breaks at its end.
-fn secret(path: &Path) -> Result<String, AuthError> {
+pub(crate) fn read_secret(path: &Path) -> Result<String, AuthError> {
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|file| file.take(MAX_FILE + 1).read_to_end(&mut bytes));
     read.map_err(|source| AuthError::Read { path: path.to_owned(), source })?;

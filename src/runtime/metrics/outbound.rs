@@ -1,6 +1,6 @@
 //! Metrics of the daemon's own calls and notifications. A family is exported once it has a series.
 
-use std::{collections::HashMap, sync::Arc};
+use std::{collections::HashSet, sync::Arc};
 
 use prometheus::{Histogram, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
 
@@ -12,7 +12,7 @@ const LATENCY_BUCKETS: [f64; 7] = [0.01, 0.05, 0.25, 1.0, 2.5, 10.0, 30.0];
 /// Clones share the same values.
 #[derive(Debug, Clone)]
 pub(crate) struct Outbound {
-    names: Arc<Mutex<HashMap<String, u32>>>,
+    names: Arc<Mutex<HashSet<String>>>,
     requests: IntCounterVec,
     circuit_open: IntGaugeVec,
     sent: IntCounterVec,
@@ -67,13 +67,29 @@ impl Outbound {
         }
     }
 
-    /// The name itself the first time, then with `#2`, `#3` and so on.
+    /// The name itself if it is free, otherwise with `#2`, `#3` and so on.
     pub(crate) fn unique_name(&self, name: &str) -> String {
-        let mut names = self.names.lock();
-        match *names.entry(name.to_owned()).and_modify(|uses| *uses += 1).or_insert(1) {
-            1 => name.to_owned(),
-            uses => format!("{name}#{uses}"),
+        let (mut names, mut unique, mut number) = (self.names.lock(), name.to_owned(), 1);
+        while !names.insert(unique.clone()) {
+            number += 1;
+            unique = format!("{name}#{number}");
         }
+        unique
+    }
+
+    /// Frees a name, and removes its series.
+    pub(crate) fn release(&self, name: &str) {
+        for result in ["success", "failure"] {
+            drop(self.requests.remove_label_values(&[name, result]));
+        }
+        for counters in [&self.sent, &self.errors, &self.dropped] {
+            drop(counters.remove_label_values(&[name]));
+        }
+        for gauges in [&self.circuit_open, &self.queue_length, &self.queue_capacity] {
+            drop(gauges.remove_label_values(&[name]));
+        }
+        drop(self.latency.remove_label_values(&[name]));
+        self.names.lock().remove(name);
     }
 
     pub(crate) fn of(&self, destination: &str) -> Series {

@@ -20,6 +20,9 @@ pub(super) const SEVERITIES: [&str; 2] = ["critical", "warning"];
 /// The label that tells apart the alerts of daemons that each have targets of their own.
 pub(super) const DAEMON: &str = "daemon";
 
+/// The annotation with the evidence of the incident.
+pub(super) const CAUSE: &str = "cause";
+
 /// After this long, another daemon may have raised an alert with the labels of one that has ended.
 const FRESH_END: Duration = Duration::from_secs(4 * 60);
 
@@ -63,6 +66,13 @@ pub(super) fn label<'a>(labels: &'a Labels, name: &str) -> &'a str {
 impl Alert {
     pub(super) fn severity(&self) -> &str {
         label(&self.labels, "severity")
+    }
+
+    /// Whether it says enough more than the same alert `before` to be sent ahead of its repetition. Of
+    /// warnings there can be thousands, whose cause changes with each further one.
+    pub(super) fn explains_more(&self, before: &Self) -> bool {
+        let (cause, known) = (self.annotations.get(CAUSE), before.annotations.get(CAUSE));
+        cause.is_some() && (known.is_none() || (cause != known && self.severity() == "critical"))
     }
 
     pub(super) fn ended(&self, at: Timestamp) -> Arc<Self> {

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use tracing::warn;
 
 use super::{
-    alert::{Alert, DAEMON, Labels, label},
+    alert::{Alert, CHECK_DOWN, DAEMON, Labels, TARGET_DOWN, label},
     findings::Findings,
 };
 use crate::model::{
@@ -140,8 +140,24 @@ impl Ledger {
         self.firing.values().flat_map(BTreeMap::values)
     }
 
-    /// Takes over what the rules say about a service, and returns the alerts that have begun or
-    /// ended. Unless the list of instances `is_complete`, none ends because its target is absent.
+    /// Whether this alert fires, or did when its target moved.
+    pub(super) fn knows(&self, service: &ServiceName, labels: &Labels) -> bool {
+        self.firing.get(service).is_some_and(|alerts| alerts.contains_key(labels))
+            || self.moved.get(service).is_some_and(|alerts| alerts.contains_key(labels))
+    }
+
+    /// Whether targets of a service are reported down, but none of its checks.
+    pub(super) fn only_warns_of(&self, service: &str) -> bool {
+        let Some(alerts) = service.parse::<ServiceName>().ok().and_then(|it| self.firing.get(&it))
+        else {
+            return false;
+        };
+        let has = |name| alerts.keys().any(|labels| label(labels, "alertname") == name);
+        has(TARGET_DOWN) && !has(CHECK_DOWN)
+    }
+
+    /// Takes over what the rules say about a service, and returns the alerts that have begun, ended or
+    /// got a cause. Unless the list of instances `is_complete`, none ends because its target is absent.
     pub(super) fn update(
         &mut self,
         service: &ServiceName,
@@ -166,7 +182,7 @@ impl Ledger {
             // Not `||`: it must leave both sets.
             let was_withheld =
                 self.restored.remove(&alert.labels) | self.suspended.remove(&alert.labels);
-            if was_withheld || known.is_none() {
+            if was_withheld || known.is_none_or(|known| alert.explains_more(&known)) {
                 changed.push(Arc::clone(&alert));
                 self.resolved.remove(&alert.labels);
             }

@@ -74,8 +74,8 @@ impl Peer {
         let alerts: Vec<_> =
             batch.iter().map(|it| it.postable(sent, self.valid_for, used)).collect();
         let body = serde_json::to_vec(&alerts).expect("maps of strings are JSON");
-        let headers = self.client.post_json(body).await?;
-        let Some(date) = date(&headers) else { return Ok(false) };
+        let answer = self.client.post_json(body).await?;
+        let Some(date) = date(answer.headers()) else { return Ok(false) };
         let found = skew(used, (sent, clock::now()), date);
         if self.skew_ms.swap(found, Relaxed) != found && found != 0 {
             let (receiver, ahead_seconds) = (self.client.name(), found / 1000);

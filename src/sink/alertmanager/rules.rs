@@ -29,7 +29,7 @@ use crate::{
 #[derive(Debug)]
 pub(crate) struct Rules {
     template: Template,
-    check_down: bool,
+    pub(super) check_down: bool,
     /// A service that has an alert of its own.
     exempt: &'static str,
 }

@@ -3,7 +3,6 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use arcstr::ArcStr;
-use url::Url;
 
 use super::alert::{
     Alert, CERTIFICATE, CHECK_DOWN, CHECK_UNKNOWN, DAEMON, Labels, SEVERITIES, TARGET_DOWN,
@@ -11,7 +10,7 @@ use super::alert::{
 use crate::{
     model::{Outcome, clock::Timestamp},
     monitor::checks::{Check, NODE_INSTANCE, discovered},
-    sink::AlertingConfig,
+    sink::{AlertingConfig, links::Links},
 };
 
 /// The settings that all alerts of a daemon are made with.
@@ -22,7 +21,7 @@ pub(super) struct Template {
     daemon: (ArcStr, bool),
     is_in_cluster: bool,
     runbook_base: String,
-    external_url: Option<Url>,
+    links: Links,
 }
 
 impl Template {
@@ -35,7 +34,7 @@ impl Template {
             labels,
             is_in_cluster,
             runbook_base: config.runbook_base.trim_end_matches('/').to_owned(),
-            external_url: config.external_url.as_ref().and_then(|url| url.parse().ok()),
+            links: config.links(),
         }
     }
 
@@ -140,7 +139,9 @@ impl Template {
         let stats = check.slot.read();
         let reason = stats.last_outcome.and_then(Outcome::reason);
         let address = check.target.destination().unwrap_or(check.target.endpoint());
+        let link = self.links.service(check.service.as_str());
         let annotations = [
+            ("link", link.clone()),
             ("summary", Some(summary.to_owned())),
             ("description", Some(description)),
             ("runbook_url", Some(format!("{}/{name}.md", self.runbook_base))),
@@ -158,19 +159,11 @@ impl Template {
                 .into_iter()
                 .filter_map(|(k, v)| Some((k.into(), v?)))
                 .collect(),
-            link: self.link(check),
+            link,
             daemon: self.daemon(name, check),
             since_ms: now.millis(),
             ended_ms: None,
             is_shared: check.slot.is_shared(),
         }
-    }
-
-    /// The page of the check's service.
-    fn link(&self, check: &Check) -> Option<String> {
-        let mut url = self.external_url.clone()?;
-        url.path_segments_mut().ok()?.pop_if_empty().extend(["ui", "service"]);
-        url.query_pairs_mut().append_pair("name", check.service.as_str());
-        Some(url.into())
     }
 }

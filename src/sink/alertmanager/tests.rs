@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use super::{findings::Findings, *};
 use crate::{
+    judge::incident::Standing,
     model::{Certificate, Observation, Outcome, Reason},
     monitor::{
         checks::InstanceView,
@@ -52,6 +53,7 @@ impl Rig {
         let alerter = Alerter {
             rules: Rules::new(&AlertingConfig::default(), ALONE),
             observed: Arc::clone(&world.observed),
+            incidents: Incidents::default(),
             resend_interval: Duration::from_secs(60),
             folder: folder.to_owned(),
             metrics: world.metrics.clone(),
@@ -543,4 +545,68 @@ async fn a_restart_repeats_at_once_only_what_alertmanager_still_holds() {
         rig.world.restore("a", FAILS);
         rig.run(async { assert_eq!(rig.sent_within(5).await, expected) }).await;
     }
+}
+
+impl Rig {
+    fn stands(&self, standing: Standing) {
+        let standings = Standings::from([("web.shop".into(), standing)]).into();
+        self.alerter.incidents.publish(Present { standings, ..Present::default() });
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_page_is_sent_again_when_its_cause_changes_and_a_warning_when_it_gets_one() {
+    let folder = tempfile::tempdir().unwrap();
+    let rig = Rig::new(folder.path(), &["a"]);
+    let because =
+        |cause: &str| Standing { cause: cause.to_owned(), since: 1500, ..Standing::default() };
+    rig.run(async {
+        rig.observe("a", FAILS);
+        assert_eq!(rig.sent_within(5).await, "+* +a");
+        rig.stands(because("one"));
+        assert_eq!(rig.sent_within(5).await, "+* +a");
+        rig.stands(because("two"));
+        sleep(Duration::from_millis(5)).await;
+        let said = rig.sent.borrow()[0].annotations.clone();
+        assert_eq!([&said["cause"], &said["since"]], ["two", "1970-01-01T00:00:01Z"]);
+        assert_eq!(rig.sent_within(5_000).await, "+*");
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_incident_keeps_alerts_from_beginning_and_ends_none() {
+    let reasons = [
+        Standing { is_muted: true, ..Standing::default() },
+        Standing { follows: Some("redis".into()), ..Standing::default() },
+        Standing { suspects: vec!["redis".into()], ..Standing::default() },
+    ];
+    for reason in reasons {
+        let folder = tempfile::tempdir().unwrap();
+        let rig = Rig::new(folder.path(), &["a"]);
+        rig.run(async {
+            rig.stands(reason.clone());
+            rig.observe("a", FAILS);
+            assert_eq!(rig.sent_within(70_000).await, "", "{reason:?}");
+            rig.stands(Standing::default());
+            assert_eq!(rig.sent_within(5).await, "+* +a");
+            rig.stands(reason);
+            assert_eq!(rig.sent_within(60_000).await, "+* +a");
+        })
+        .await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn alerts_that_may_be_muted_wait_for_the_incident_but_not_for_ever() {
+    let _clock = clock::played::begin(clock::now());
+    let folder = tempfile::tempdir().unwrap();
+    let rig = Rig::new(folder.path(), &["a"]);
+    rig.alerter.incidents.mutes.set(vec![crate::monitor::mutes::Selector::default()]);
+    rig.run(async {
+        rig.observe("a", FAILS);
+        assert_eq!(rig.sent_within(11_000).await, "");
+        assert_eq!(rig.sent_within(2_500).await, "+* +a");
+    })
+    .await;
 }

@@ -11,10 +11,7 @@ use tokio::{task::spawn_blocking, time::Instant};
 use tracing::error;
 
 use super::{Notification, Outbox};
-use crate::{
-    model::{clock, hash},
-    runtime::files,
-};
+use crate::{model::hash, runtime::files};
 
 const VERSION: u32 = 1;
 
@@ -58,9 +55,7 @@ pub(super) async fn load<N: Notification>(path: &Path) -> Outbox<N> {
         }
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         Err(error) => {
-            let aside = path.with_extension(format!("json.damaged-{}", clock::now().millis()));
-            let moved = tokio::fs::rename(path, &aside).await;
-            let moved_to = moved.ok().map(|()| aside.display().to_string());
+            let moved_to = files::set_aside(path).ok().map(|aside| aside.display().to_string());
             error!(%error, moved_to, "Starting without the notifications that were waiting");
         }
     }

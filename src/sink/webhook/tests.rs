@@ -5,7 +5,10 @@ use std::sync::atomic::{AtomicU16, Ordering::Relaxed};
 use serde_json::json;
 
 use super::*;
-use crate::sink::testing::{Catalog, FAILS, Fake, World};
+use crate::sink::{
+    WebhookConfig,
+    testing::{Catalog, FAILS, Fake, World},
+};
 
 type Answer = Box<dyn Fn(&[Arc<Change>]) -> u16 + Sync>;
 
@@ -24,10 +27,10 @@ fn encode(event: &Event) -> Value {
 impl Rig {
     async fn new(folder: &Path, world: World, services: &[&str]) -> Self {
         let config = json!({ "url": "http://127.0.0.1:1", "services": services });
-        let (config, observed) =
-            (serde_json::from_value(config).unwrap(), Arc::clone(&world.observed));
+        let hook = serde_json::from_value::<WebhookConfig>(config).unwrap().read().unwrap();
+        let observed = Arc::clone(&world.observed);
         let poster =
-            Poster::open((&config, &[]), ("hook", &world.metrics), folder, observed, encode).await;
+            Poster::open((&hook, 0), ("hook", &world.metrics), folder, observed, encode).await;
         let status = Arc::new(AtomicU16::new(200));
         let shared = Arc::clone(&status);
         let answer = Box::new(move |_: &[Arc<Change>]| shared.load(Relaxed));

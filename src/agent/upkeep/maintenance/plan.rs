@@ -29,7 +29,7 @@ pub(super) struct Plan<'a> {
 
 impl<'a> Plan<'a> {
     pub(super) fn new(windows: &'a [Window], reads_annotations: bool, now: Timestamp) -> Self {
-        let open = windows.iter().filter_map(|window| {
+        let open = windows.iter().filter(|window| !window.mute_only).filter_map(|window| {
             let occurrence = window.occurrence(now).filter(|it| it.start <= now)?;
             Some((window, End::at(occurrence.end)))
         });

@@ -14,6 +14,7 @@ use crate::{
         section::{Flaw, Section},
         spelling,
     },
+    monitor::mutes::Selector,
     store::row::Service,
 };
 
@@ -52,6 +53,10 @@ pub(crate) struct Window {
     /// It covers only instances with one of these tags. Default: any, if `services` is set.
     #[serde(default)]
     tags: Vec<String>,
+    /// Whether it only keeps alerts and messages about their failures from beginning. The instances keep
+    /// their statuses, also in the registry.
+    #[serde(default)]
+    pub(crate) mute_only: bool,
 }
 
 /// In the order of [`civil::Weekday::to_monday_zero_offset`].
@@ -114,6 +119,12 @@ impl Window {
         let has = |wanted: &String| instance.tags.iter().any(|tag| tag.as_str() == wanted);
         (self.services.is_empty() || pattern::any_matches(&self.services, &instance.name))
             && (self.tags.is_empty() || self.tags.iter().any(has))
+    }
+
+    /// What it mutes at this moment.
+    pub(super) fn mutes(&self, now: Timestamp) -> Option<Selector> {
+        let is_open = self.mute_only && self.occurrence(now)?.start <= now;
+        is_open.then(|| Selector { services: self.services.clone(), tags: self.tags.clone() })
     }
 
     /// The occurrence that is under way, or else the next. Those that touch or overlap are one.

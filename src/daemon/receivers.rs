@@ -1,0 +1,263 @@
+//! Runs a task for each receiver of notifications, and follows reloads.
+//!
+//! A receiver whose settings have changed is stopped and started again. It goes on from its file in the
+//! data directory, as after a restart; the others are not disturbed.
+
+use std::{panic::resume_unwind, path::PathBuf, sync::Arc};
+
+use futures_util::future::{BoxFuture, FutureExt as _, select_all};
+use tokio::{sync::watch, task::JoinHandle};
+use tokio_util::sync::CancellationToken;
+
+use super::{config::Settings, core::Core};
+use crate::{
+    api::native,
+    model::hash,
+    monitor::{
+        election::Elections,
+        events::{self, Event},
+        incidents::Incidents,
+    },
+    outbound::http::{Client, Destination},
+    runtime::metrics::{incidents::IncidentMetrics, outbound::Outbound},
+    sink::{
+        AlertingConfig, Hook,
+        alertmanager::{Alerter, Place, Rules},
+        links::Links,
+        messages::{Announcer, Audience, Format, Messenger, Severity},
+        observed::Observed,
+        standings,
+        webhook::Poster,
+    },
+    source::kubernetes,
+};
+
+/// Everything that the task of one receiver is made from.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) enum Receiver {
+    /// With the number of earlier ones like it.
+    Transitions(Box<Hook>, usize),
+    /// The same, and `alerting.check_down`.
+    Messages(Box<Hook>, usize, Format, Links, Option<bool>),
+    Alertmanagers(Vec<Destination>, Box<AlertingConfig>),
+    /// Prometheus' rules, by way of metrics.
+    Rules(Links),
+    /// Finds the checks without a result, for transitions and Alertmanagers.
+    Survey,
+}
+
+/// The receivers of a configuration. Reads their files.
+pub(super) fn of(config: &Settings) -> Result<Vec<Receiver>, String> {
+    let (alerting, mut hooks) = (&config.alerting, Vec::<Hook>::new());
+    let mut all = vec![Receiver::Rules(alerting.links())];
+    for webhook in &config.webhooks {
+        let hook = webhook.read()?;
+        let nth = hooks.iter().filter(|earlier| earlier.shares_outbox_name(&hook)).count();
+        all.push(match hook.format.clone() {
+            None => Receiver::Transitions(hook.clone().into(), nth),
+            Some(format) => Receiver::Messages(
+                hook.clone().into(),
+                nth,
+                format,
+                alerting.links(),
+                alerting.check_down,
+            ),
+        });
+        hooks.push(hook);
+    }
+    if !config.alertmanagers.is_empty() {
+        let each = config.alertmanagers.iter().map(|url| alerting.destination(url));
+        all.push(Receiver::Alertmanagers(each.collect::<Result<_, _>>()?, alerting.clone().into()));
+    }
+    if !config.alertmanagers.is_empty() || hooks.iter().any(|hook| hook.format.is_none()) {
+        all.push(Receiver::Survey);
+    }
+    Ok(all)
+}
+
+/// The tasks, and what all of them share.
+#[derive(Debug)]
+pub(super) struct Receivers {
+    running: Vec<Running>,
+    observed: Arc<Observed>,
+    incidents: Incidents,
+    events: events::Log,
+    elections: Option<Arc<dyn Elections>>,
+    metrics: (Outbound, IncidentMetrics),
+    data_dir: PathBuf,
+    node_name: String,
+    /// Whether the daemon knows of all instances of its services.
+    sees_all: bool,
+    stop: CancellationToken,
+}
+
+#[derive(Debug)]
+struct Running {
+    receiver: Receiver,
+    /// Those of its clients in metrics.
+    names: Vec<String>,
+    stop: CancellationToken,
+    task: JoinHandle<()>,
+}
+
+impl Receivers {
+    pub(super) fn new(
+        core: &Core,
+        config: &Settings,
+        observed: Arc<Observed>,
+        stop: CancellationToken,
+    ) -> Self {
+        Self {
+            running: Vec::new(),
+            observed,
+            incidents: core.incidents.clone(),
+            events: core.events.clone(),
+            elections: None,
+            metrics: (core.outbound.clone(), core.metrics.incidents.clone()),
+            data_dir: config.data_dir.clone(),
+            node_name: config.node_name.clone(),
+            sees_all: !config.kubernetes.enabled,
+            stop,
+        }
+    }
+
+    /// Applies every new list until the daemon stops, and then waits for all tasks.
+    pub(super) async fn run(mut self, mut wanted: watch::Receiver<Vec<Receiver>>) {
+        loop {
+            let ended = select_all(self.running.iter_mut().map(|it| &mut it.task));
+            let ended = tokio::select! {
+                biased;
+                () = self.stop.cancelled() => break,
+                Ok(()) = wanted.changed() => None,
+                (ended, index, _) = ended => Some((ended, index)),
+            };
+            // Ending this task stops the daemon: it must not run on without a receiver.
+            if let Some((ended, index)) = ended {
+                self.running.remove(index);
+                pass_on_panic(ended);
+                if self.stop.is_cancelled() {
+                    break;
+                }
+                return;
+            }
+            let receivers = wanted.borrow_and_update().clone();
+            self.apply(receivers).await;
+        }
+        for running in self.running {
+            pass_on_panic(running.task.await);
+        }
+    }
+
+    /// The tasks follow the events from the moment that this returns.
+    pub(super) async fn apply(&mut self, mut wanted: Vec<Receiver>) {
+        let gone: Vec<_> =
+            self.running.extract_if(.., |it| !wanted.contains(&it.receiver)).collect();
+        gone.iter().for_each(|running| running.stop.cancel());
+        for Running { task, names, .. } in gone {
+            pass_on_panic(task.await);
+            names.iter().for_each(|name| self.metrics.0.release(name));
+        }
+        wanted.retain(|receiver| self.running.iter().all(|it| it.receiver != *receiver));
+        for receiver in wanted {
+            let (stop, mut names) = (self.stop.child_token(), Vec::new());
+            let task = tokio::spawn(self.task(receiver.clone(), &mut names, stop.clone()));
+            self.running.push(Running { receiver, names, stop, task });
+        }
+    }
+
+    fn task(
+        &self,
+        receiver: Receiver,
+        names: &mut Vec<String>,
+        stop: CancellationToken,
+    ) -> BoxFuture<'static, ()> {
+        let (metrics, folder) = (self.metrics.0.clone(), self.data_dir.clone());
+        let mut client = |destination: &Destination| {
+            let client = Client::for_notifications(destination.clone(), &self.metrics.0);
+            names.push(client.name().to_owned());
+            client
+        };
+        let (observed, events) = (Arc::clone(&self.observed), || self.events.follow(u64::MAX).1);
+        match receiver {
+            Receiver::Transitions(hook, nth) => {
+                let (client, events) = (client(&hook.destination), events());
+                Box::pin(async move {
+                    let named = (client.name(), &metrics);
+                    let poster = Poster::open((&hook, nth), named, &folder, observed, encode).await;
+                    poster.run(client, events, stop).await;
+                })
+            }
+            Receiver::Messages(hook, nth, format, links, sees_all) => {
+                let announcer =
+                    self.announcer((&hook, nth), links, sees_all.unwrap_or(self.sees_all));
+                let messenger = Messenger { client: client(&hook.destination), format };
+                Box::pin(async move {
+                    announcer.run(messenger, (&hook, nth), (&folder, &metrics), stop).await
+                })
+            }
+            Receiver::Alertmanagers(destinations, config) => {
+                let clients = destinations.iter().map(client).collect();
+                Box::pin(self.alerter(&config).run(clients, events(), stop))
+            }
+            Receiver::Rules(links) => {
+                let exporting =
+                    standings::export(self.incidents.clone(), self.metrics.1.clone(), links);
+                stop.run_until_cancelled_owned(exporting).map(drop).boxed()
+            }
+            Receiver::Survey => {
+                Box::pin(async move { _ = stop.run_until_cancelled(observed.survey()).await })
+            }
+        }
+    }
+
+    fn announcer(&self, (hook, nth): (&Hook, usize), links: Links, sees_all: bool) -> Announcer {
+        let is_pager = matches!(hook.format, Some(Format::PagerDuty { .. }));
+        let usual = if is_pager && sees_all { Severity::Critical } else { Severity::Warning };
+        let audience = Audience {
+            services: hook.config.services.clone(),
+            exempt: kubernetes::PEERS,
+            min_severity: hook.config.min_severity.unwrap_or(usual),
+            links,
+            node: self.node_name.clone(),
+            is_partial: !sees_all,
+        };
+        // Daemons stand in for each other only if they would tell the same people the same.
+        let (format, services, severity) =
+            (&hook.format, &audience.services, audience.min_severity);
+        let name = hash::check(
+            &hook.url,
+            &format!("{nth} {}", serde_json::json!([format, services, severity])),
+        );
+        let elections = self.elections.as_ref().filter(|_| sees_all);
+        let candidacy = elections.map(|elections| elections.campaign(&format!("{name:016x}")));
+        Announcer { incidents: self.incidents.clone(), audience, candidacy }
+    }
+
+    fn alerter(&self, config: &AlertingConfig) -> Alerter {
+        let place = Place {
+            node_name: &self.node_name,
+            sees_all: self.sees_all,
+            is_in_cluster: self.observed.is_in_cluster(),
+            exempt: kubernetes::PEERS,
+        };
+        Alerter {
+            rules: Rules::new(config, place),
+            observed: Arc::clone(&self.observed),
+            incidents: self.incidents.clone(),
+            resend_interval: config.resend_interval.get(),
+            folder: self.data_dir.clone(),
+            metrics: self.metrics.0.clone(),
+        }
+    }
+}
+
+/// An event as a webhook gets it.
+pub(crate) fn encode(event: &Event) -> serde_json::Value {
+    serde_json::to_value(native::Event::of(event)).expect("an event is JSON")
+}
+
+fn pass_on_panic(ended: Result<(), tokio::task::JoinError>) {
+    if let Err(Ok(panic)) = ended.map_err(tokio::task::JoinError::try_into_panic) {
+        resume_unwind(panic);
+    }
+}

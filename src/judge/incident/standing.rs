@@ -1,0 +1,142 @@
+//! How each failing service stands in its incident: what alerts and messages need to know.
+
+use std::collections::{BTreeMap, HashMap};
+
+use arcstr::ArcStr;
+
+use super::{
+    Incident, Member, Millis, Sample,
+    cause::Fact,
+    sample::{Failing, PLACES},
+};
+
+/// For how long after a service has failed its dependencies may turn out to be the cause.
+const DEPENDENCY_WAIT: Millis = 20_000;
+
+/// For how long other instances may turn out to fail with it: a default interval and its confirmation.
+const EVIDENCE_WAIT: Millis = 15_000;
+
+/// Most statements of one service's cause.
+const MAX_FACTS: usize = 4;
+
+/// The services that fail, by name.
+pub(crate) type Standings = BTreeMap<ArcStr, Standing>;
+
+/// A failing service at one moment.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Standing {
+    pub(crate) incident: String,
+    pub(crate) since: Millis,
+    pub(crate) failing: usize,
+    /// Without the instances in maintenance.
+    pub(crate) total: usize,
+    pub(crate) cause: String,
+    /// The cause without what targets have written about their components.
+    pub(crate) gist: String,
+    /// The service at the end of its chain of dependencies, whose notification stands for it.
+    pub(crate) follows: Option<ArcStr>,
+    /// Whether a window mutes all its failing instances.
+    pub(crate) is_muted: bool,
+    /// Its dependencies that have not passed a probe since it failed, and may yet be found down.
+    pub(crate) suspects: Vec<ArcStr>,
+    /// Whether instances of the same service or place have yet to show whether they fail too.
+    pub(crate) is_unsettled: bool,
+}
+
+impl Standing {
+    /// Whether more than half of its instances fail.
+    pub(crate) const fn is_major(&self) -> bool {
+        self.failing * 2 > self.total
+    }
+}
+
+pub(super) fn all(incidents: &[Incident], sample: &Sample, now: Millis) -> Standings {
+    let mut all = Standings::new();
+    for incident in incidents.iter().filter(|incident| incident.ended.is_none()) {
+        let (place, mut roots) = (incident.place(), HashMap::new());
+        let mut dependents: HashMap<_, _> = incident.dependencies().collect();
+        let independent = incident.services.values().filter(|it| it.dependency.is_none()).count();
+        let awaits_place = independent > 1 && place.is_none() && !incident.is_widespread;
+        for (name, member) in incident.services.iter().filter(|(_, it)| it.ended.is_none()) {
+            let Some(failing) = sample.failing.get(name) else { continue };
+            let facts = place.clone().into_iter().chain(dependents.remove(name));
+            let facts: Vec<_> = facts.chain(member.facts(name)).take(MAX_FACTS).collect();
+            let joined =
+                |part: fn(&Fact) -> &str| facts.iter().map(part).collect::<Vec<_>>().join(". ");
+
+            let counts = sample.counts_of(name);
+            let standing = Standing {
+                incident: incident.id.clone(),
+                since: member.since,
+                failing: failing.count,
+                total: failing.count + counts.passing + counts.unknown,
+                cause: joined(|fact| &fact.text),
+                gist: joined(Fact::gist),
+                follows: root_of(incident, sample, name, &mut roots).cloned(),
+                is_muted: is_muted(sample, name),
+                suspects: suspects(sample, name, member, now),
+                is_unsettled: is_within(member, EVIDENCE_WAIT, now)
+                    && (awaits_place || counts.unknown > 0 || has_unprobed_peers(sample, failing)),
+            };
+            all.insert(name.clone(), standing);
+        }
+    }
+    all
+}
+
+/// A clock that is set back must not prolong the wait.
+fn is_within(member: &Member, wait: Millis, now: Millis) -> bool {
+    (now - member.since).abs() < wait
+}
+
+fn is_muted(sample: &Sample, service: &str) -> bool {
+    sample.failing.get(service).is_some_and(|it| it.muted == it.count)
+}
+
+/// The end of the chain that a service follows, which stops before one that is muted. `known` keeps
+/// long chains cheap.
+fn root_of<'a>(
+    incident: &'a Incident,
+    sample: &Sample,
+    service: &'a ArcStr,
+    known: &mut HashMap<&'a ArcStr, &'a ArcStr>,
+) -> Option<&'a ArcStr> {
+    let (mut root, mut path) = (service, Vec::new());
+    let next = |name: &ArcStr| {
+        incident.services.get(name)?.dependency.as_ref().filter(|it| !is_muted(sample, it))
+    };
+    // Parts that have ended can form a cycle, if the dependencies have been changed since.
+    while path.len() <= incident.services.len()
+        && let Some(next) = known.get(root).copied().or_else(|| next(root))
+    {
+        path.push(root);
+        root = next;
+    }
+    let root = Some(root).filter(|root| *root != service && next(root).is_none())?;
+    known.extend(path.into_iter().map(|name| (name, root)));
+    Some(root)
+}
+
+fn suspects(sample: &Sample, name: &str, member: &Member, now: Millis) -> Vec<ArcStr> {
+    let is_open = member.dependency.is_none()
+        && member.outlasted.is_none()
+        && is_within(member, DEPENDENCY_WAIT, now);
+    let is_suspect = |dependency: &&ArcStr| {
+        let counts = sample.counts_of(dependency);
+        counts.passing + counts.unknown > 0 && counts.last_passed < Some(member.since)
+    };
+    let declared = sample.declared.get(name).filter(|_| is_open);
+    declared.into_iter().flatten().filter(is_suspect).cloned().collect()
+}
+
+/// Whether an instance of the same service, or all that pass at the same place, have had no successful
+/// probe since the failure.
+fn has_unprobed_peers(sample: &Sample, failing: &Failing) -> bool {
+    let mut places = failing.common.iter().zip(&sample.passes_at).take(PLACES);
+    let is_unprobed = |(value, passes): (&Option<ArcStr>, &HashMap<ArcStr, Option<Millis>>)| {
+        let passed = value.as_ref().and_then(|value| *passes.get(value)?);
+        passed.is_some_and(|passed| passed < failing.first.0)
+    };
+    failing.others.confirmed < failing.others.count
+        || (!failing.has_responded && places.any(is_unprobed))
+}

@@ -1,0 +1,135 @@
+//! Outages that are played second by second.
+
+use std::collections::BTreeMap;
+
+use super::{
+    History, Millis, Sample, Standings,
+    dependencies::Problem,
+    sample::{Attributes, Failure, State},
+};
+use crate::model::Reason;
+
+pub(crate) const DAY: Millis = 86_400_000;
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Instance {
+    pub(crate) service: String,
+    pub(crate) attributes: Attributes,
+    pub(crate) depends_on: Option<String>,
+    pub(crate) failure: Option<Failure>,
+    pub(crate) is_unknown: bool,
+}
+
+/// Instances that are probed at every sample, unless `probed` says when they last were.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct World {
+    pub(crate) instances: BTreeMap<String, Instance>,
+    pub(crate) history: History,
+    pub(crate) problems: Vec<Problem>,
+    pub(crate) standings: Standings,
+    pub(crate) now: Millis,
+    pub(crate) probed: Option<Millis>,
+    pub(crate) is_starting: bool,
+}
+
+impl World {
+    /// Each line is an id such as `web-1`, and pairs such as `zone=a` or `needs=db,redis`.
+    pub(crate) fn of(lines: &[impl AsRef<str>]) -> Self {
+        let instance = |line: &str| {
+            let id = line.split(' ').next().unwrap();
+            let get = |key: &str| line.split(' ').find_map(|word| word.strip_prefix(key));
+            let instance = Instance {
+                service: id.rsplit_once('-').unwrap().0.to_owned(),
+                attributes: ["host=", "node=", "zone=", "version="]
+                    .map(|it| get(it).map(Into::into)),
+                depends_on: get("needs=").map(Into::into),
+                ..Instance::default()
+            };
+            (id.to_owned(), instance)
+        };
+        let instances = lines.iter().map(|line| instance(line.as_ref())).collect();
+        Self { instances, now: 20_000 * DAY, ..Self::default() }
+    }
+
+    /// Two services of two instances, which need Redis.
+    pub(crate) fn shop() -> Self {
+        let needing = ["api-1", "api-2", "web-1", "web-2"].map(|id| format!("{id} needs=redis"));
+        Self::of(&[&needing[..], &["redis-1".to_owned(), "mail-1".to_owned()]].concat())
+    }
+
+    pub(crate) fn each(
+        &mut self,
+        prefixes: &str,
+        change: impl Fn(&str, &mut Instance),
+    ) -> &mut Self {
+        for (id, instance) in &mut self.instances {
+            if prefixes.split(' ').any(|prefix| id.starts_with(prefix)) {
+                change(id, instance);
+            }
+        }
+        self
+    }
+
+    pub(crate) fn fail_as(&mut self, prefixes: &str, how: &Failure) -> &mut Self {
+        let since = self.now;
+        self.each(prefixes, |id, instance| {
+            instance.failure =
+                Some(Failure { instance: id.into(), since, stamp: since, ..how.clone() });
+        })
+    }
+
+    pub(crate) fn fail(&mut self, prefixes: &str) -> &mut Self {
+        self.fail_as(
+            prefixes,
+            &Failure { reason: Some(Reason::TimeoutConnect), ..Failure::default() },
+        )
+    }
+
+    pub(crate) fn report(&mut self, prefixes: &str, name: &str) -> &mut Self {
+        let components = vec![(name.to_owned(), format!("{name}: DOWN (refused)"))];
+        self.fail_as(
+            prefixes,
+            &Failure { reason: Some(Reason::Status), components, ..Failure::default() },
+        )
+    }
+
+    pub(crate) fn heal(&mut self, prefixes: &str) -> &mut Self {
+        self.each(prefixes, |_, instance| instance.failure = None)
+    }
+
+    /// Takes a sample every second.
+    pub(crate) fn wait(&mut self, seconds: u32) -> &mut Self {
+        for _ in 0..seconds {
+            self.now += 1000;
+            let findings = self.history.observe(self.sample(), self.now, self.is_starting);
+            (self.problems, self.standings) = (findings.problems, findings.standings);
+        }
+        self
+    }
+
+    pub(crate) fn skip(&mut self, time: Millis) -> &mut Self {
+        self.now += time;
+        self.wait(1)
+    }
+
+    pub(crate) fn sample(&self) -> Sample {
+        let (mut sample, probed) = (Sample::default(), self.probed.unwrap_or(self.now));
+        for Instance { service, attributes, depends_on, failure, is_unknown } in
+            self.instances.values()
+        {
+            let state = match failure.clone() {
+                _ if *is_unknown => State::Unknown,
+                None => State::Passing,
+                Some(failure) => {
+                    let (attributes, last_failed) = (attributes.clone(), Some(probed));
+                    State::Failing(Box::new(Failure { last_failed, attributes, ..failure }))
+                }
+            };
+            sample.count(&service.as_str().into(), depends_on.as_deref(), state);
+        }
+        for passing in self.instances.values().filter(|it| it.failure.is_none() && !it.is_unknown) {
+            sample.compare(&passing.service, &passing.attributes, probed);
+        }
+        sample
+    }
+}

@@ -1,0 +1,29 @@
+//! Links to the daemon's pages, for alerts and messages.
+
+use url::Url;
+
+/// Where people reach the daemon, if that is known.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Links(Option<Url>);
+
+impl Links {
+    pub(super) fn new(external_url: Option<&str>) -> Self {
+        Self(external_url.and_then(|url| url.parse().ok()))
+    }
+
+    pub(crate) fn overview(&self) -> Option<String> {
+        self.page("").map(String::from)
+    }
+
+    pub(super) fn service(&self, name: &str) -> Option<String> {
+        let mut url = self.page("service")?;
+        url.query_pairs_mut().append_pair("name", name);
+        Some(url.into())
+    }
+
+    fn page(&self, name: &str) -> Option<Url> {
+        let mut url = self.0.clone()?;
+        url.path_segments_mut().ok()?.pop_if_empty().extend(["ui", name]);
+        Some(url)
+    }
+}

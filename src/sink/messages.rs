@@ -1,0 +1,122 @@
+//! Tells people of incidents, in a chat or on a pager.
+//!
+//! `plan` compares the present incidents with what a receiver was told last, and `message` words the
+//! difference. A message waits in the outbox as data; `format` makes the body when it is sent, so that
+//! no key is ever stored.
+
+use std::{collections::VecDeque, path::Path, sync::Arc, time::Duration};
+
+use http::Response;
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+
+mod format;
+mod message;
+mod plan;
+mod template;
+#[cfg(test)]
+mod tests;
+
+use self::plan::Plan;
+pub(crate) use self::{
+    format::Format,
+    message::{Message, Severity, whole_seconds},
+    plan::Audience,
+    template::Template,
+};
+use super::{
+    Hook,
+    delivery::{self, Delivery, Receiver},
+};
+use crate::{
+    model::clock,
+    monitor::{election::Candidacy, incidents::Incidents},
+    outbound::http::{Client, Error},
+    runtime::metrics::outbound::Outbound as Metrics,
+};
+
+/// How often the incidents are looked at while one is active, since messages also fall due by time.
+const TICK: Duration = Duration::from_secs(1);
+
+/// For how long a daemon keeps a message that another should have sent. If that one has failed, its
+/// lease has ended by then, and this one may have taken its place.
+const STANDBY: Duration = Duration::from_secs(60);
+
+/// The task of one webhook with a format.
+#[derive(Debug)]
+pub(crate) struct Announcer {
+    pub(crate) incidents: Incidents,
+    pub(crate) audience: Audience,
+    /// In a cluster, only the leader sends.
+    pub(crate) candidacy: Option<Box<dyn Candidacy>>,
+}
+
+/// A receiver of messages.
+#[derive(Debug)]
+pub(crate) struct Messenger {
+    pub(crate) client: Client,
+    pub(crate) format: Format,
+}
+
+impl Announcer {
+    /// Continues with the receiver's file in `folder`. `nth` tells apart webhooks with the same URL.
+    pub(crate) async fn run(
+        self,
+        messenger: Messenger,
+        (hook, nth): (&Hook, usize),
+        (folder, metrics): (&Path, &Metrics),
+        stop: CancellationToken,
+    ) {
+        let file = delivery::path(folder, "messages", &hook.outbox_name(), nth);
+        let name = messenger.client.name();
+        let delivery = Delivery::open(name, file, metrics.notifications(name)).await;
+        tokio::join!(
+            stop.run_until_cancelled(self.follow(&delivery)),
+            delivery.run(&messenger, &stop)
+        );
+    }
+
+    async fn follow(&self, delivery: &Delivery<Message>) {
+        let mut plan = {
+            let outbox = delivery.outbox();
+            Plan::new(outbox.subjects().filter_map(|key| outbox.latest(key)).cloned())
+        };
+        let (mut changes, mut standby) = (self.incidents.changes(), VecDeque::new());
+        loop {
+            let present = Arc::clone(&changes.borrow_and_update());
+            let due = plan.next(&present, &self.audience, clock::now().millis());
+            standby.extend(due.into_iter().map(|message| (Instant::now(), message)));
+            if self.candidacy.as_ref().is_none_or(|candidacy| candidacy.leads()) {
+                delivery.extend(standby.drain(..).map(|(_, message)| message));
+            }
+            let old = standby.partition_point(|(since, _)| since.elapsed() >= STANDBY);
+            for (_, message) in standby.drain(..old) {
+                // What it has accepted as the leader is its own to deliver, and to follow up.
+                if delivery.outbox().is_waiting(&message.key) {
+                    delivery.extend([message]);
+                } else {
+                    delivery.assume(&message);
+                }
+            }
+            tokio::select! {
+                Ok(()) = changes.changed() => {}
+                () = sleep(TICK), if present.history.is_active() || !standby.is_empty() => {}
+            }
+        }
+    }
+}
+
+impl Messenger {
+    pub(crate) async fn post(&self, message: &Message) -> Result<Response<String>, Error> {
+        self.client.post_json(self.format.render(message).into_bytes()).await
+    }
+}
+
+impl Receiver<Message> for Messenger {
+    async fn send(&self, batch: &[Arc<Message>]) -> Result<(), Error> {
+        for message in batch.iter().filter(|message| self.format.takes(message)) {
+            self.post(message).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,331 @@
+//! A message about an incident, in words and as data. Its fields are those of templates and of the
+//! outbox's file: a new one needs a default.
+
+use std::{cmp::Reverse, fmt, sync::Arc, time::Duration};
+
+use arcstr::ArcStr;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::plan::View;
+use crate::{
+    judge::incident::{Member, Millis, Step, list},
+    model::{
+        clock::{self, Timestamp},
+        duration::Period,
+    },
+    runtime::printable,
+    sink::delivery::Notification,
+};
+
+/// Most services that a message describes, and most services or instances that one phrase names.
+const MAX_SERVICES: usize = 10;
+const MAX_NAMED: usize = 3;
+
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "lowercase")]
+#[schemars(inline)]
+pub(crate) enum Severity {
+    #[default]
+    Warning,
+    Critical,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Event {
+    Opened,
+    /// It is more severe, concerns further services, or has another cause.
+    Updated,
+    Improved,
+    Ended,
+    /// It goes on as a part of another incident that was told.
+    Merged,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Message {
+    /// The same in all messages about one incident, whose own id may change by a merger.
+    pub(super) key: String,
+    pub(super) incident: String,
+    pub(super) event: Event,
+    pub(super) severity: Severity,
+    pub(super) title: String,
+    pub(super) cause: Vec<String>,
+    pub(super) services: Vec<Service>,
+    pub(super) more_services: usize,
+    pub(super) began: String,
+    pub(super) duration: String,
+    pub(super) link: Option<String>,
+    /// The daemon that sends it.
+    pub(super) node: String,
+    /// Whether it is a sample, and about no real incident.
+    pub(super) is_test: bool,
+    pub(super) memory: Memory,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Service {
+    name: ArcStr,
+    failing: usize,
+    total: usize,
+    follows: Option<ArcStr>,
+    instances: Vec<ArcStr>,
+    detail: String,
+}
+
+/// What decides whether a further message is news.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Memory {
+    pub(super) at: Millis,
+    /// How many services followed no dependency, and the first of them.
+    pub(super) independent: usize,
+    pub(super) lead: ArcStr,
+}
+
+impl Event {
+    pub(super) const fn is_last(self) -> bool {
+        matches!(self, Self::Ended | Self::Merged)
+    }
+}
+
+impl Message {
+    pub(super) fn new(view: &View<'_>, key: &str, event: Event, severity: Severity) -> Self {
+        let View { incident, audience, now, .. } = *view;
+        let (services, ended) = (services(view), view.ended());
+        let lasted = u64::try_from(ended.unwrap_or(now) - incident.began).unwrap_or(0);
+        let duration = Period::from(Duration::from_secs(lasted.div_ceil(1000))).to_string();
+        let prefix = match event {
+            Event::Opened if incident.relapses > 0 => "Again: ".to_owned(),
+            Event::Opened | Event::Merged => String::new(),
+            Event::Updated => "Update: ".to_owned(),
+            Event::Ended if ended.is_some() => format!("Resolved after {duration}: "),
+            Event::Improved | Event::Ended => format!("Improved after {duration}: "),
+        };
+        let place =
+            if audience.is_partial { format!(" on {}", audience.node) } else { String::new() };
+        let facts = incident.cause().into_iter().map(|fact| fact.text);
+        let cause: Vec<_> = match event {
+            Event::Opened | Event::Updated => facts.collect(),
+            Event::Ended if ended.is_some() => facts.take(1).chain(unrecovered(view)).collect(),
+            // The evidence is that of the worst moment.
+            Event::Improved | Event::Ended | Event::Merged => Vec::new(),
+        };
+        let lead = services.first().map(|it| it.name.clone()).unwrap_or_default();
+        let independent = view.independent().count();
+        Self {
+            key: key.to_owned(),
+            incident: incident.id.clone(),
+            event,
+            severity,
+            title: inert(&format!("{prefix}{}{place}", headline(&services, ended.is_some()))),
+            cause: cause.iter().map(|text| inert(text)).collect(),
+            more_services: services.len().saturating_sub(MAX_SERVICES) + incident.omitted,
+            services: services.into_iter().take(MAX_SERVICES).collect(),
+            began: whole_seconds(incident.began),
+            duration,
+            link: if independent == 1 {
+                audience.links.service(&lead)
+            } else {
+                audience.links.overview()
+            },
+            node: audience.node.clone(),
+            is_test: false,
+            memory: Memory { at: now, independent, lead },
+        }
+    }
+
+    /// The last message about an incident that has merged into another, or is no longer known.
+    pub(super) fn closed(&self, event: Event) -> Self {
+        let how =
+            if event == Event::Merged { "Part of another incident" } else { "No longer followed" };
+        let title = inert(&format!("{how}: {}", headline(&self.services, true)));
+        Self { event, title, cause: Vec::new(), ..self.clone() }
+    }
+
+    /// The first and the last message about an outage that did not happen.
+    pub(crate) fn samples(node: &str, link: Option<String>) -> [Self; 2] {
+        let (name, now) = (ArcStr::from("example"), clock::now().millis());
+        let opened = Self {
+            key: format!("test-{now}"),
+            incident: "test".to_owned(),
+            event: Event::Opened,
+            severity: Severity::Warning,
+            title: "Test: this is how rollcall says that example is down".to_owned(),
+            cause: vec![
+                "the only instance of example reports \"db\": DOWN (only a test)".to_owned(),
+            ],
+            services: vec![Service {
+                name,
+                failing: 1,
+                total: 1,
+                follows: None,
+                instances: vec!["example-1".into()],
+                detail: "status 503".to_owned(),
+            }],
+            more_services: 0,
+            began: whole_seconds(now),
+            duration: "0s".to_owned(),
+            link,
+            node: node.to_owned(),
+            is_test: true,
+            memory: Memory::default(),
+        };
+        let title = "Test: resolved after 0s".to_owned();
+        let ended = Self { event: Event::Ended, title, ..opened.clone() };
+        [opened, ended]
+    }
+
+    /// What stands below the title: the cause, then what the probes of each service found.
+    pub(super) fn lines(&self) -> Vec<String> {
+        let mut lines = self.cause.clone();
+        if self.event.is_last() {
+            return lines;
+        }
+        lines.extend(self.services.iter().map(|service| {
+            let Service { name, failing, instances, detail, .. } = service;
+            let named = &instances[..instances.len().min(MAX_NAMED).min(*failing)];
+            let who = match failing - named.len() {
+                0 => list(named, MAX_NAMED),
+                _ if named.is_empty() => name.to_string(),
+                more => format!("{} and {more} more", named.join(", ")),
+            };
+            let who = if who == *name { who } else { format!("{name} ({who})") };
+            if detail.is_empty() { inert(&who) } else { format!("{}: {detail}", inert(&who)) }
+        }));
+        lines.extend((self.more_services > 0).then(|| format!("and {} more", self.more_services)));
+        lines
+    }
+
+    pub(super) fn footer(&self) -> String {
+        inert(&format!("Began {} · incident {} · seen by {}", self.began, self.incident, self.node))
+    }
+}
+
+/// The services that fail, or all once none does. Those that explain most come first.
+fn services(view: &View<'_>) -> Vec<Service> {
+    let is_over = view.ended().is_some();
+    // A dependency that has recovered still says what its dependents suffer from.
+    let is_followed = |name: &ArcStr| {
+        let mut members = view.incident.services.values();
+        view.independent().nth(1).is_none()
+            && members.any(|it| it.dependency.as_ref() == Some(name))
+    };
+    let describe = |(name, member): (&ArcStr, &Member)| {
+        let worst = &member.description;
+        let standing = view.standings.get(name).filter(|_| member.ended.is_none());
+        let (failing, total) =
+            standing.map_or((worst.failing, worst.total), |it| (it.failing, it.total));
+        // The instances are those of the worst moment, too.
+        let instances = if failing == worst.failing { worst.instances.clone() } else { Vec::new() };
+        let follows = member.dependency.clone();
+        Service {
+            name: name.clone(),
+            failing,
+            total,
+            follows,
+            instances,
+            detail: inert(&worst.detail),
+        }
+    };
+    let members = view.incident.services.iter();
+    let shown = members.filter(|(name, it)| is_over || it.ended.is_none() || is_followed(name));
+    let mut all: Vec<_> = shown.map(describe).collect();
+    all.sort_by_key(|it| (it.follows.is_some(), it.failing * 2 <= it.total, Reverse(it.failing)));
+    all
+}
+
+/// Such as `redis is down, and with it api and web`.
+fn headline(services: &[Service], is_past: bool) -> String {
+    let (independent, dependent) =
+        services.split_at(services.partition_point(|it| it.follows.is_none()));
+    let names = |some: &[Service]| {
+        list(&some.iter().map(|it| it.name.clone()).collect::<Vec<_>>(), MAX_NAMED)
+    };
+    let fail = |count: usize| match count {
+        _ if is_past => "failed",
+        1 => "fails",
+        _ => "fail",
+    };
+    let own = match independent {
+        [Service { name, failing, total, .. }] if failing == total => {
+            format!("{name} {} down", if is_past { "was" } else { "is" })
+        }
+        [Service { name, failing, total, .. }] => {
+            format!("{failing} of {total} instances of {name} {}", fail(*failing))
+        }
+        _ if services.len() <= MAX_NAMED => {
+            return format!("{} {}", names(services), fail(services.len()));
+        }
+        _ => return format!("{} services {}", services.len(), fail(services.len())),
+    };
+    if dependent.is_empty() { own } else { format!("{own}, and with it {}", names(dependent)) }
+}
+
+/// Says which services have left an incident without recovering.
+fn unrecovered(view: &View<'_>) -> impl Iterator<Item = String> {
+    let last = |name: &ArcStr| view.incident.timeline.iter().rfind(|entry| entry.service == *name);
+    let endings = [
+        (Step::Moved, "still failing, in another incident"),
+        (Step::Removed, "not recovered, but removed or in maintenance"),
+    ];
+    endings.into_iter().filter_map(move |(step, how)| {
+        let names = view.incident.services.keys();
+        let names: Vec<_> =
+            names.filter(|name| last(name).is_some_and(|it| it.step == step)).cloned().collect();
+        (!names.is_empty()).then(|| format!("{how}: {}", list(&names, MAX_NAMED)))
+    })
+}
+
+/// A text of somebody else's on one line. A zero-width space keeps `@here` and `<!channel>` from
+/// mentioning anybody, in whichever chat a template is for.
+fn inert(text: &str) -> String {
+    let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    printable::line(&words).replace('@', "@\u{200b}").replace('<', "<\u{200b}")
+}
+
+/// Such as `2026-11-20T14:00:03Z`.
+pub(crate) fn whole_seconds(at: Millis) -> String {
+    Timestamp::from_seconds(at.div_euclid(1000)).to_string().replace(".000", "")
+}
+
+impl Notification for Message {
+    type Subject = String;
+
+    const IS_SUPERSEDED: bool = false;
+    const CAPACITY: usize = 1000;
+    const BATCH: usize = 1;
+
+    fn subject(&self) -> String {
+        self.key.clone()
+    }
+
+    fn is_end(&self) -> bool {
+        self.event.is_last()
+    }
+
+    fn rank(&self) -> u8 {
+        0
+    }
+
+    /// Each travels alone.
+    fn size(&self) -> usize {
+        0
+    }
+
+    fn is_saved(&self) -> bool {
+        true
+    }
+
+    fn summary(self: &Arc<Self>) -> Arc<Self> {
+        Arc::clone(self)
+    }
+}
+
+impl fmt::Display for Message {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.title)
+    }
+}

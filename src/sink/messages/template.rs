@@ -1,0 +1,70 @@
+//! A body of the user's own, in the language of Jinja.
+
+use minijinja::{AutoEscape, Environment, UndefinedBehavior, Value, value::Serde};
+use serde::{Serialize, de::IgnoredAny};
+use tracing::error;
+
+use super::{format::PLAIN, message::Message};
+
+/// Most instructions of one rendering, so that no loop holds up the daemon.
+const FUEL: u64 = 100_000;
+
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub(crate) struct Template {
+    source: String,
+    /// Whether every value is written as JSON, and the whole must be JSON.
+    is_json: bool,
+}
+
+/// The variables of a template.
+#[derive(Debug, Serialize)]
+struct Variables<'a> {
+    #[serde(flatten)]
+    message: &'a Message,
+    text: String,
+}
+
+impl Template {
+    /// Tries it on samples, so that a mistake shows before an outage does.
+    pub(crate) fn new(source: String, is_json: bool) -> Result<Self, String> {
+        let template = Self { source, is_json };
+        for sample in Message::samples("node", Some("https://rollcall.example/ui/".to_owned())) {
+            template.try_render(&sample).map_err(|why| format!("the template fails: {why}"))?;
+        }
+        Ok(template)
+    }
+
+    /// If the template fails for this very message, the receiver gets its variables: it may refuse
+    /// them, but the message is not lost without a try.
+    pub(super) fn render(&self, message: &Message) -> String {
+        self.try_render(message).unwrap_or_else(|why| {
+            error!(why, "The template of a webhook fails; posting its variables");
+            serde_json::json!(Variables::of(message)).to_string()
+        })
+    }
+
+    fn try_render(&self, message: &Message) -> Result<String, String> {
+        let (mut environment, is_json) = (Environment::new(), self.is_json);
+        environment.set_fuel(Some(FUEL));
+        environment.set_undefined_behavior(UndefinedBehavior::Strict);
+        environment.set_auto_escape_callback(move |_| {
+            if is_json { AutoEscape::Json } else { AutoEscape::None }
+        });
+        let variables = Value::from(Serde(Variables::of(message)));
+        let body = environment.render_named_str("template", &self.source, variables);
+        let body = body.map_err(|error| error.to_string())?;
+        match serde_json::from_str::<IgnoredAny>(&body) {
+            Err(error) if is_json => Err(format!(
+                "its result is no JSON ({error}); values come with their quotes, so write \
+                 `{{\"text\": {{{{ title }}}}}}`"
+            )),
+            Ok(_) | Err(_) => Ok(body),
+        }
+    }
+}
+
+impl<'a> Variables<'a> {
+    fn of(message: &'a Message) -> Self {
+        Self { message, text: message.text(PLAIN) }
+    }
+}

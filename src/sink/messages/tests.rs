@@ -1,0 +1,338 @@
+//! Which messages a receiver gets, and what is in them.
+
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+use serde_json::{Value, json};
+
+use super::{message::Event, *};
+use crate::{
+    judge::incident::{sample::Failure, testing::World},
+    monitor::incidents::Present,
+    runtime::metrics::Daemon,
+    sink::{WebhookConfig, testing::Fake},
+};
+
+/// A world, and a receiver that follows it.
+struct Rig {
+    world: World,
+    audience: Audience,
+    plan: Plan,
+    all: Vec<Arc<Message>>,
+}
+
+fn present(world: &World) -> Present {
+    let (history, standings) = (world.history.clone().into(), world.standings.clone().into());
+    Present { history, standings, ..Present::default() }
+}
+
+impl Rig {
+    fn new(world: World) -> Self {
+        let audience = Audience { node: "n1".to_owned(), ..Audience::default() };
+        Self { world, audience, plan: Plan::new(std::iter::empty()), all: Vec::new() }
+    }
+
+    /// The titles of the messages within so many seconds.
+    fn within(&mut self, seconds: u32) -> Vec<String> {
+        let before = self.all.len();
+        for _ in 0..seconds {
+            let present = present(self.world.wait(1));
+            self.all.extend(self.plan.next(&present, &self.audience, self.world.now));
+        }
+        self.all[before..].iter().map(|message| message.title.clone()).collect()
+    }
+
+    fn is_silent_for(&mut self, seconds: u32) {
+        assert_eq!(self.within(seconds), [""; 0]);
+    }
+
+    fn last(&self) -> &Message {
+        self.all.last().unwrap()
+    }
+}
+
+#[test]
+fn an_outage_and_its_consequences_are_one_message_and_one_end() {
+    let mut rig = Rig::new(World::shop());
+    rig.world.probed = Some(rig.world.now - 1);
+    rig.world.report("web", "redis");
+    rig.is_silent_for(5);
+    rig.world.fail("redis");
+    assert_eq!(rig.within(1), ["redis is down, and with it web"]);
+    let expected = [
+        "redis went down; web depends on it",
+        "the only instance of redis fails with timeout_connect",
+        "all 2 failing instances of web report redis: DOWN (refused)",
+        "redis (redis-1)",
+        "web (web-1 and web-2)",
+    ];
+    assert_eq!(rig.last().lines(), expected);
+    rig.world.report("api", "redis");
+    rig.is_silent_for(600);
+    rig.world.heal("redis api web");
+    rig.is_silent_for(10);
+    assert_eq!(rig.within(1), ["Resolved after 10m7s: redis was down, and with it api and web"]);
+    assert_eq!(rig.all[0].key, rig.last().key);
+    rig.is_silent_for(600);
+}
+
+#[test]
+fn a_dependent_that_stays_down_is_told_by_itself() {
+    let mut rig = Rig::new(World::shop());
+    rig.world.fail("redis web");
+    rig.within(60);
+    rig.world.heal("redis");
+    assert_eq!(
+        rig.within(60),
+        ["web is down", "Resolved after 1m31s: redis was down, and with it web"]
+    );
+    assert_eq!(rig.all[1].cause[0], "web still fails although redis has recovered");
+    assert_eq!(rig.last().cause[1], "still failing, in another incident: web");
+}
+
+#[test]
+fn the_first_message_waits_until_the_other_instances_have_been_probed() {
+    let lines = ["web-1 version=2", "web-2 version=2", "web-3 version=1", "web-4 version=1"];
+    let mut rig = Rig::new(World::of(&lines));
+    rig.world.probed = Some(rig.world.now - 1);
+    rig.world.fail("web-1");
+    rig.is_silent_for(4);
+    let mut never_probed = Rig::new(rig.world.clone());
+    never_probed.is_silent_for(10);
+    assert_eq!(never_probed.within(1), ["1 of 4 instances of web fails"]);
+
+    rig.world.fail("web-2").probed = None;
+    assert_eq!(rig.within(1), ["2 of 4 instances of web fail"]);
+    assert!(rig.last().cause[0].contains("have version=2"), "{:?}", rig.last());
+}
+
+#[test]
+fn flapping_gives_four_messages() {
+    let mut rig = Rig::new(World::of(&["web-1"]));
+    for _ in 0..20 {
+        rig.world.fail("web");
+        rig.within(30);
+        rig.world.heal("web");
+        rig.within(30);
+    }
+    rig.within(600);
+    let titles: Vec<_> = rig.all.iter().map(|message| message.title.as_str()).collect();
+    let ends = ["Resolved after 31s: web was down", "Resolved after 19m31s: web was down"];
+    assert_eq!(titles, ["web is down", ends[0], "Again: web is down", ends[1]]);
+}
+
+#[test]
+fn an_instance_that_stays_dead_hides_no_later_outage() {
+    for is_pager in [false, true] {
+        let mut rig = Rig::new(World::of(&["web-1", "web-2", "web-3"]));
+        rig.audience.min_severity = if is_pager { Severity::Critical } else { Severity::Warning };
+        rig.world.fail("web-1");
+        assert_eq!(rig.within(600).len(), usize::from(!is_pager));
+        for _ in 0..2 {
+            rig.world.fail("web-2 web-3");
+            assert_eq!(
+                rig.within(1),
+                [if is_pager { "web is down" } else { "Update: web is down" }]
+            );
+            rig.world.heal("web-2 web-3");
+            rig.is_silent_for(120);
+            assert!(rig.within(1)[0].ends_with(": 1 of 3 instances of web fails"));
+            assert_eq!(rig.last().event, if is_pager { Event::Ended } else { Event::Improved });
+        }
+    }
+}
+
+#[test]
+fn a_thousand_services_are_a_handful_of_messages() {
+    let lines: Vec<_> = (0..1000).map(|n| format!("s{}x{n}-1", n % 10)).collect();
+    let mut rig = Rig::new(World::of(&lines));
+    for tenth in 0..10 {
+        rig.world.fail(&format!("s{tenth}"));
+        rig.within(1);
+    }
+    rig.within(70);
+    rig.world.heal("s");
+    rig.within(15);
+    let titles: Vec<_> = rig.all.iter().map(|message| message.title.as_str()).collect();
+    let end = "Resolved after 1m21s: 1000 services failed";
+    assert_eq!(titles, ["100 services fail", "Update: 1000 services fail", end]);
+}
+
+#[test]
+fn incidents_that_turn_out_to_be_one_go_on_under_one_key() {
+    let mut rig = Rig::new(World::shop());
+    rig.world.fail("web api");
+    assert_eq!(rig.within(30).len(), 2);
+    rig.world.fail("redis");
+    rig.within(60);
+    rig.world.heal("redis web api");
+    rig.within(20);
+    let events: Vec<_> = rig.all[2..].iter().map(|message| message.event).collect();
+    assert_eq!(events, [Event::Merged, Event::Updated, Event::Ended]);
+    assert_eq!(rig.all[3].title, "Update: redis is down, and with it api and web");
+    let mut ended = [&rig.all[2].key, &rig.all[4].key];
+    let mut opened = [&rig.all[0].key, &rig.all[1].key];
+    ended.sort();
+    opened.sort();
+    assert_eq!(ended, opened);
+    assert!(!Format::Slack.takes(&rig.all[2]));
+}
+
+#[test]
+fn what_is_muted_is_told_when_the_window_ends() {
+    let mut rig = Rig::new(World::shop());
+    rig.world.fail_as("mail", &Failure { is_muted: true, ..Failure::default() });
+    rig.is_silent_for(600);
+    rig.world.each("mail", |_, instance| instance.failure.as_mut().unwrap().is_muted = false);
+    assert_eq!(rig.within(1), ["mail is down"]);
+}
+
+#[test]
+fn a_receiver_hears_only_of_its_services() {
+    let mut rig = Rig::new(World::shop());
+    rig.audience.services = vec!["w*".to_owned()];
+    rig.world.fail("redis mail").report("web api", "cache");
+    assert_eq!(rig.within(60), ["web is down"]);
+    rig.world.heal("web");
+    assert_eq!(rig.within(20), ["Resolved after 1m1s: web was down"]);
+    let said = format!("{:?}", rig.all);
+    assert!(!said.contains("redis") && !said.contains("api"), "{said}");
+}
+
+#[test]
+fn a_daemon_that_sees_one_node_calls_nothing_critical() {
+    let mut rig = Rig::new(World::of(&["web-1"]));
+    rig.audience.is_partial = true;
+    rig.world.fail("web");
+    assert_eq!(rig.within(1), ["web is down on n1"]);
+    assert_eq!(rig.last().severity, Severity::Warning);
+}
+
+#[test]
+fn a_restart_tells_nothing_again_and_ends_what_is_forgotten() {
+    let mut rig = Rig::new(World::of(&["web-1"]));
+    rig.world.fail("web");
+    rig.within(1);
+    rig.plan = Plan::new(rig.all.iter().cloned());
+    rig.world.each("web", |_, instance| instance.is_unknown = true);
+    rig.is_silent_for(200);
+    rig.world.each("web", |_, instance| instance.is_unknown = false);
+    rig.is_silent_for(200);
+    rig.world = World::of(&["web-1"]);
+    assert_eq!(rig.within(1), ["No longer followed: web was down"]);
+}
+
+#[derive(Debug)]
+struct Seat(Arc<AtomicBool>);
+
+impl Candidacy for Seat {
+    fn leads(&self) -> bool {
+        self.0.load(Relaxed)
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_leader_sends_what_the_last_one_may_not_have() {
+    for (takeover, expected) in [(30.0, 1), (70.0, 0)] {
+        let (folder, leads) = (tempfile::tempdir().unwrap(), Arc::new(AtomicBool::new(false)));
+        let (incidents, stop) = (Incidents::default(), CancellationToken::new());
+        incidents.publish(present(World::of(&["web-1"]).fail("web").wait(1)));
+        let candidacy = Some(Box::new(Seat(Arc::clone(&leads))) as _);
+        let announcer = Announcer { incidents, audience: Audience::default(), candidacy };
+        let metrics = Metrics::register(&Daemon::new()).notifications("chat");
+        let delivery = Delivery::open("chat", folder.path().join("outbox"), metrics).await;
+        let chat = Fake::new(|_: &[Arc<Message>]| 200);
+        let script = async {
+            assert!(chat.within(takeover).await.is_empty());
+            leads.store(true, Relaxed);
+            assert_eq!(chat.within(100.0).await.len(), expected);
+            stop.cancel();
+        };
+        tokio::join!(
+            stop.run_until_cancelled(announcer.follow(&delivery)),
+            delivery.run(&chat, &stop),
+            script
+        );
+    }
+}
+
+fn hook(config: Value) -> Result<Hook, String> {
+    serde_json::from_value::<WebhookConfig>(config).map_err(|error| error.to_string())?.read()
+}
+
+/// A message about many targets that write at length what chats act on.
+fn hostile() -> Message {
+    let detail = "\"}\n``` <!channel> @everyone [x](http://x) & \u{1b}[2J é".repeat(9);
+    let components = vec![("db".to_owned(), detail.clone())];
+    let lines: Vec<_> = (0..30).map(|n| format!("{}{n}-1", "s".repeat(120))).collect();
+    let mut rig = Rig::new(World::of(&lines));
+    rig.world.fail_as("s", &Failure { detail, components, ..Failure::default() });
+    rig.within(1);
+    rig.last().clone()
+}
+
+#[test]
+fn what_a_target_wrote_stays_text_and_is_cut_to_fit() {
+    let template = Template::new("{\"text\": {{ title ~ text }}}".to_owned(), true).unwrap();
+    let (topic, routing_key) = ("topic".to_owned(), "key".to_owned());
+    let formats = [
+        (Format::Slack, "/blocks/1/text/text"),
+        (Format::Teams, "/attachments/0/content/body/2/inlines/0/text"),
+        (Format::Discord, "/embeds/0/description"),
+        (Format::Ntfy { topic }, "/message"),
+        (Format::PagerDuty { routing_key }, "/payload/custom_details/evidence"),
+        (Format::Template(template), "/text"),
+    ];
+    for (format, pointer) in formats {
+        let body = format.render(&hostile());
+        let json: Value = serde_json::from_str(&body).unwrap();
+        let text = json.pointer(pointer).unwrap().as_str().unwrap();
+        assert!(text.contains("channel") && text.len() <= 3000, "{format:?}: {text}");
+        assert!(!["<!", "@e", "\u{1b}"].iter().any(|it| text.contains(it)), "{format:?}: {text}");
+        assert!(format != Format::Discord || text.matches("```").count() == 2, "{text}");
+    }
+}
+
+#[test]
+fn a_template_is_tried_before_it_is_needed() {
+    let with = |template: &str, content_type: &str| {
+        let headers = json!({ "Content-Type": content_type });
+        hook(
+            json!({ "url": "http://x", "format": "template", "template": template, "headers": headers }),
+        )
+    };
+    let refusal = |template| with(template, "application/json").unwrap_err();
+    assert!(refusal("{\"text\": \"{{ title }}\"}").contains("values come with their quotes"));
+    assert!(refusal("{{ titel }}").contains("undefined"));
+    assert!(refusal("{% if event == 'ended' %}{{ nothing }}{% endif %}{}").contains("undefined"));
+    assert!(
+        refusal("{% for a in range(999) %}{% for b in range(999) %}{% endfor %}{% endfor %}")
+            .contains("fuel")
+    );
+
+    let [sample, _] = Message::samples("n1", None);
+    let form = with("a={{ services[0].detail | urlencode }}", "application/x-www-form-urlencoded");
+    assert_eq!(form.unwrap().format.unwrap().render(&sample), "a=status%20503");
+    let brittle = with("{{ link | length }}", "application/json").unwrap().format.unwrap();
+    assert!(brittle.render(&sample).contains("example is down"), "a message is not lost to it");
+}
+
+#[test]
+fn keys_that_do_not_fit_together_are_refused() {
+    let refusals = [
+        (json!({}), "exactly one of `url` and `url_file`"),
+        (json!({ "url_file": "/missing" }), "cannot read the credentials in /missing"),
+        (json!({ "url": "http://x", "format": "pagerduty" }), "needs `routing_key_file`"),
+        (json!({ "url": "http://x/", "format": "ntfy" }), "must end in the topic"),
+        (json!({ "url": "http://x", "template": "{}" }), "`template` needs `format: template`"),
+        (json!({ "url": "http://x", "min_severity": "critical" }), "other than `transitions`"),
+        (json!({ "url": "http://x", "headers": { "X-Key": { "file": "/missing" } } }), "/missing"),
+    ];
+    for (config, said) in refusals {
+        let refusal = hook(config).unwrap_err();
+        assert!(refusal.contains(said), "{refusal}");
+    }
+    let ntfy =
+        hook(json!({ "url": "https://ntfy.example/alerts?auth=x", "format": "ntfy" })).unwrap();
+    assert_eq!(ntfy.destination.url().as_str(), "https://ntfy.example/?auth=x");
+    assert_eq!(ntfy.format, Some(Format::Ntfy { topic: "alerts".to_owned() }));
+}

@@ -1,0 +1,160 @@
+//! Receivers of a running daemon, and `rollcall notify test`.
+
+use std::{
+    fs,
+    net::{SocketAddr, TcpListener},
+    sync::{Arc, Mutex},
+};
+
+use axum::{Json, Router, extract::State};
+use http::{HeaderMap, StatusCode, Uri};
+use rollcall::model::clock;
+use serde_json::Value;
+use tokio::runtime::Runtime;
+
+use crate::support::{
+    daemon::{Daemon, program, temporary_folder, unused_address},
+    wait::wait_for,
+};
+
+/// The path, the header `X-Key` and the body of each post.
+type Posts = Arc<Mutex<Vec<(String, String, Value)>>>;
+
+/// Accepts all but posts to `/refusing`, and repeats the header in its answer.
+struct Inbox {
+    address: SocketAddr,
+    posts: Posts,
+    _runtime: Runtime,
+}
+
+impl Inbox {
+    fn start() -> Self {
+        let take = |State(posts): State<Posts>, uri: Uri, headers: HeaderMap, Json(body)| async move {
+            let key = headers.get("x-key").map_or("", |key| key.to_str().unwrap()).to_owned();
+            posts.lock().unwrap().push((uri.path().to_owned(), key.clone(), body));
+            let status =
+                if uri.path() == "/refusing" { StatusCode::FORBIDDEN } else { StatusCode::OK };
+            (status, format!("thanks {key}"))
+        };
+        let (posts, runtime) = (Posts::default(), Runtime::new().unwrap());
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        listener.set_nonblocking(true).unwrap();
+        let app = Router::new().fallback(take).with_state(Arc::clone(&posts));
+        runtime
+            .spawn(async { axum::serve(tokio::net::TcpListener::from_std(listener)?, app).await });
+        Self { address, posts, _runtime: runtime }
+    }
+
+    fn at(&self, path: &str) -> Vec<(String, Value)> {
+        let posts = self.posts.lock().unwrap();
+        posts.iter().filter(|it| it.0 == path).map(|it| (it.1.clone(), it.2.clone())).collect()
+    }
+
+    fn titles(&self, path: &str) -> Vec<String> {
+        self.at(path).iter().map(|(_, body)| body["text"].as_str().unwrap().to_owned()).collect()
+    }
+
+    /// The latest page, if there is one.
+    fn page(&self) -> Option<Value> {
+        let mut alerts = self
+            .at("/api/v2/alerts")
+            .into_iter()
+            .flat_map(|(_, all)| all.as_array().unwrap().clone());
+        alerts.rfind(|alert| alert["labels"]["alertname"] == "RollcallCheckDown")
+    }
+}
+
+#[test]
+fn receivers_and_windows_change_by_reload_and_nothing_is_told_twice() {
+    let (folder, inbox, dead) =
+        (temporary_folder().unwrap(), Inbox::start(), unused_address().unwrap());
+    let (file, to) = (folder.path().join("rollcall.yml"), inbox.address);
+    let write = |more: &str| {
+        let service =
+            format!("services: [{{ name: db, checks: [{{ tcp: '{dead}', interval: 1s }}] }}]");
+        fs::write(&file, format!("{service}\n{more}")).unwrap();
+    };
+    let receivers = |paths: &[&str]| {
+        let hooks: Vec<_> =
+            paths.iter().map(|it| format!("{{ url: 'http://{to}{it}', format: slack }}")).collect();
+        format!("webhooks: [{}]\nalertmanagers: ['http://{to}']\n", hooks.join(", "))
+    };
+    let start = &clock::now().to_string()[11..16];
+    let window = format!("name: w, start: '{start}', duration: 2h, time_zone: UTC, services: [db]");
+    write(&format!("{}maintenance_windows: [{{ {window}, mute_only: true }}]", receivers(&["/a"])));
+    let daemon = Daemon::start(folder.path(), Some(&file));
+    let reload = |more: &str| {
+        write(more);
+        let output =
+            program().args(["reload", "--http-addr", &daemon.http.to_string()]).output().unwrap();
+        assert!(
+            output.status.success()
+                && !String::from_utf8(output.stdout).unwrap().contains("restart")
+        );
+    };
+    let muted = "rollcall_service_muted{service_name=\"db\"}";
+    wait_for("it is muted", || daemon.metric(muted) == Some(1.0));
+    assert_eq!(daemon.json("/v1/rollcall/incidents")["incidents"][0]["status"], "open");
+    assert!(inbox.at("/a").is_empty() && inbox.page().is_none());
+
+    reload(&receivers(&["/a"]));
+    wait_for("both are told", || inbox.titles("/a") == ["db is down"] && inbox.page().is_some());
+    assert_eq!(daemon.metric(muted), None);
+
+    reload(&format!(
+        "{}alerting: {{ external_url: 'https://r.example' }}",
+        receivers(&["/b", "/a"])
+    ));
+    wait_for("the new one is told", || inbox.titles("/b") == ["db is down"]);
+    let link = "https://r.example/ui/service?name=db";
+    wait_for("the page has a link", || inbox.page().unwrap()["annotations"]["link"] == link);
+    let cause = "the only instance of db fails with connection_refused";
+    assert_eq!(inbox.page().unwrap()["annotations"]["cause"], cause);
+
+    reload("");
+    let delivered = format!("rollcall_notifications_sent_total{{alertmanager=\"http://{to}\"}}");
+    wait_for("they are gone", || daemon.metric(&delivered).is_none());
+    assert_eq!(inbox.titles("/a").len(), 1);
+}
+
+#[test]
+fn a_sample_goes_to_each_receiver_and_no_secret_is_printed() {
+    let (folder, inbox) = (temporary_folder().unwrap(), Inbox::start());
+    let to = inbox.address;
+    fs::write(folder.path().join("url"), format!("http://{to}/chat\n")).unwrap();
+    fs::write(folder.path().join("key"), "a-secret-key\n").unwrap();
+    let config = format!(
+        "alertmanagers: ['http://{to}']
+webhooks:
+  - {{ url_file: url, format: slack, headers: {{ X-Key: {{ file: key }} }} }}
+  - {{ url: 'http://{to}/pager', format: pagerduty, routing_key_file: key }}
+  - {{ url: 'http://{to}/refusing', headers: {{ X-Key: abc }} }}
+"
+    );
+    fs::write(folder.path().join("a.yml"), config).unwrap();
+    let run = |more: &[&str]| {
+        let mut command = program();
+        let output = command
+            .current_dir(&folder)
+            .args(["notify", "test", "-c", "a.yml"])
+            .args(more)
+            .output()
+            .unwrap();
+        (output.status.code().unwrap(), String::from_utf8(output.stdout).unwrap())
+    };
+    let expected = format!(
+        "webhook 1 (slack) at {to} accepted: 200 OK: thanks [hidden]
+webhook 2 (pagerduty) at {to} accepted: 200 OK: thanks
+webhook 3 (transitions) at {to} failed: the server answered 403 Forbidden: thanks abc
+Alertmanager 1 at {to} accepted: 200 OK: thanks
+"
+    );
+    assert_eq!(run(&[]), (1, expected));
+    assert_eq!(inbox.at("/chat")[0].0, "a-secret-key");
+    let actions: Vec<_> =
+        inbox.at("/pager").iter().map(|it| it.1["event_action"].clone()).collect();
+    assert_eq!(actions, ["trigger", "resolve"]);
+    assert_eq!((run(&["--webhook", "1"]).0, run(&["--webhook", "4"]).0), (0, 2));
+    assert_eq!((inbox.at("/chat").len(), inbox.at("/pager").len()), (2, 2));
+}
