@@ -22,12 +22,14 @@ config:
     certificates:
       - { name: prometheus, role: scraper }
     roles:
-      scraper: { metrics: read }
+      # `probes` is for /probe, which is served only with probe.enabled.
+      scraper: { metrics: read, probes: write }
 
 # For `kubectl exec … /rollcall ls`.
 extraEnv:
   - { name: CONSUL_HTTP_TOKEN_FILE, value: /secrets/rollcall-admin/token }
 
+# Without the Prometheus Operator, set podMonitor.enabled=false.
 podMonitor:
   enabled: true
   tlsConfig:

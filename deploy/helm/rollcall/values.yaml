@@ -5,6 +5,8 @@ image:
   repository: rollcall
   # Empty: the chart's appVersion.
   tag: ""
+  # sha256:…, which pins the image whatever the tag.
+  digest: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
@@ -40,6 +42,27 @@ readinessGate:
   # Lets agents set the condition rollcall.dev/ready of pods that declare it as a readiness gate.
   # An admission policy limits each agent to that condition on its own node. Needs Kubernetes 1.30.
   enabled: false
+
+serviceAccount:
+  # False: use the existing account `name`.
+  create: true
+  # Empty: the name of the other objects.
+  name: ""
+  annotations: {}
+rbac:
+  # False: no ClusterRole and no binding. docs/kubernetes.md lists the permissions to grant.
+  create: true
+
+# A NetworkPolicy for rollcall's own pods. An empty list allows everybody; the agents can always
+# probe each other.
+networkPolicy:
+  enabled: false
+  # Who may reach metrics.port, as in a NetworkPolicy's `from`.
+  metricsFrom: []
+  # Who may reach the HTTP, gRPC and DNS listeners that are not on loopback, as with cluster.enabled.
+  apiFrom: []
+  # Egress rules. They must allow the API server or etcd, DNS, the receivers of alerts, and every target.
+  egress: []
 
 # Probe from the node's network, as kubelet does, where NetworkPolicies keep other pods out. The
 # namespace must allow `privileged` pods, and the agent's API is then on the node's loopback.
@@ -81,6 +104,8 @@ prometheusRule:
   labels: {}
   # The URL at which you publish docs/runbooks; the alerts link there.
   runbookBase: ""
+  # Alerts to leave out, such as `RollcallWatchdog: true`.
+  disabled: {}
 
 # One ConfigMap for each dashboard, for the sidecar of Grafana's chart.
 dashboards:
@@ -130,11 +155,20 @@ securityContext:
   capabilities:
     drop: [ALL]
 
+# On every object and pod, but in no selector.
+commonLabels: {}
 podLabels: {}
 podAnnotations: {}
+# Further options of `rollcall run`, such as --log-filter=debug.
+extraArgs: []
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
 
+# Replaces `rollcall` in names and in the label app.kubernetes.io/name. That label is in the selector,
+# which Kubernetes does not let an upgrade change.
+nameOverride: ""
 # The name of all objects. Empty: the release's name, with -rollcall unless it contains that.
 fullnameOverride: ""
+# The namespace of all objects, and of `secrets` and `configMaps`. It must exist. Empty: the release's.
+namespaceOverride: ""

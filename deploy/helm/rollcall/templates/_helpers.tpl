@@ -1,23 +1,74 @@
+{{/*
+`helm upgrade --reuse-values` keeps the defaults of the installed chart and ignores values.yaml. So a
+template must work without any value that an earlier release lacked.
+*/}}
+
+{{- define "rollcall.name" -}}
+{{- .Values.nameOverride | default "rollcall" -}}
+{{- end }}
+
 {{- define "rollcall.fullname" -}}
-{{- $name := ternary .Release.Name (printf "%s-rollcall" .Release.Name) (contains "rollcall" .Release.Name) -}}
+{{- $name := include "rollcall.name" . -}}
+{{- $name = ternary .Release.Name (printf "%s-%s" .Release.Name $name) (contains $name .Release.Name) -}}
 {{- .Values.fullnameOverride | default $name | trunc 63 | trimSuffix "-" -}}
 {{- end }}
 
+{{- define "rollcall.probeService" -}}
+{{- include "rollcall.fullname" . | trunc 57 | trimSuffix "-" -}}-probe
+{{- end }}
+
+{{- define "rollcall.namespace" -}}
+{{- .Values.namespaceOverride | default .Release.Namespace -}}
+{{- end }}
+
+{{/* "true" unless `create` is false in the given section of the values. */}}
+{{- define "rollcall.creates" -}}
+{{- if dig "create" true (. | default dict) -}}true{{- end -}}
+{{- end }}
+
+{{- define "rollcall.serviceAccountName" -}}
+{{- $name := (.Values.serviceAccount).name -}}
+{{- if include "rollcall.creates" .Values.serviceAccount -}}
+  {{- $name | default (include "rollcall.fullname" .) -}}
+{{- else -}}
+  {{- /* Not `default`, which would give the agents' permissions to other pods of the namespace. */ -}}
+  {{- required "serviceAccount.create=false needs serviceAccount.name, the account to use" $name -}}
+{{- end -}}
+{{- end }}
+
+{{- define "rollcall.image" -}}
+{{- $image := .Values.image -}}
+{{- $image.repository -}}
+{{- with $image.tag | default (empty $image.digest | ternary .Chart.AppVersion "") -}}
+  :{{ kindIs "string" . | ternary . (int64 .) }}
+{{- end -}}
+{{- with $image.digest -}}
+  @{{ . }}
+{{- end -}}
+{{- end }}
+
 {{- define "rollcall.selectorLabels" -}}
-app.kubernetes.io/name: rollcall
+app.kubernetes.io/name: {{ include "rollcall.name" . | toYaml }}
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 
 {{/* The same labels, in kubectl's syntax. */}}
 {{- define "rollcall.selector" -}}
-app.kubernetes.io/name=rollcall,app.kubernetes.io/instance={{ .Release.Name }}
+app.kubernetes.io/name={{ include "rollcall.name" . }},app.kubernetes.io/instance={{ .Release.Name }}
 {{- end }}
 
-{{- define "rollcall.labels" -}}
+{{- define "rollcall.ownLabels" -}}
 {{ include "rollcall.selectorLabels" . }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
+{{- end }}
+
+{{- define "rollcall.labels" -}}
+{{ include "rollcall.ownLabels" . }}
+{{- with .Values.commonLabels }}
+{{ toYaml . }}
+{{- end }}
 {{- end }}
 
 {{/* The configuration file: .Values.config, and the settings that other objects depend on. */}}
@@ -74,5 +125,17 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{/* "https" if a listener uses TLS, otherwise nothing. Takes the root context and the listener's name. */}}
 {{- define "rollcall.https" -}}
 {{- $tls := ((first .).Values.config | default dict).tls -}}
-{{- if and $tls (or (not $tls.listeners) (has (last .) $tls.listeners)) -}}https{{- end -}}
+{{- if and $tls (or (not (kindIs "slice" $tls.listeners)) (has (last .) $tls.listeners)) -}}https{{- end -}}
+{{- end }}
+
+{{/* The ports that other pods can reach, by the name of their listener. */}}
+{{- define "rollcall.openPorts" -}}
+{{- $ports := dict -}}
+{{- range $listener, $address := pick (include "rollcall.config" . | fromYaml).listen "metrics" "http" "grpc" "dns" -}}
+  {{- $port := regexFind ":[0-9]+$" (toString $address) | trimPrefix ":" | atoi -}}
+  {{- if and $port (not (regexMatch `^(127\.|\[::1\]|localhost:)` $address)) -}}
+    {{- $_ := set $ports $listener $port -}}
+  {{- end -}}
+{{- end -}}
+{{- toYaml $ports -}}
 {{- end }}

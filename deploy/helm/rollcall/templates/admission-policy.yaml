@@ -18,7 +18,7 @@ spec:
         resources: [pods/status]
   matchConditions:
     - name: agent
-      expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:{{ $name }}'
+      expression: request.userInfo.username == 'system:serviceaccount:{{ include "rollcall.namespace" . }}:{{ include "rollcall.serviceAccountName" . }}'
   variables:
     - name: node
       expression: request.userInfo.?extra[?'authentication.kubernetes.io/node-name'][?0].orValue('')

@@ -5,7 +5,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}
-  namespace: {{ .Release.Namespace | quote }}
+  namespace: {{ include "rollcall.namespace" . | quote }}
   labels:
     {{- include "rollcall.labels" . | nindent 4 }}
 spec:
@@ -28,7 +28,7 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ $name }}
-  namespace: {{ .Release.Namespace | quote }}
+  namespace: {{ include "rollcall.namespace" . | quote }}
   labels:
     {{- include "rollcall.labels" . | nindent 4 }}
 spec:

@@ -2,7 +2,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ include "rollcall.fullname" . }}
-  namespace: {{ .Release.Namespace | quote }}
+  namespace: {{ include "rollcall.namespace" . | quote }}
   labels:
     {{- include "rollcall.labels" . | nindent 4 }}
 data:

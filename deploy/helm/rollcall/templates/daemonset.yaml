@@ -14,7 +14,7 @@ apiVersion: apps/v1
 kind: {{ ternary "StatefulSet" "DaemonSet" .Values.cluster.enabled }}
 metadata:
   name: {{ $name }}
-  namespace: {{ .Release.Namespace | quote }}
+  namespace: {{ include "rollcall.namespace" . | quote }}
   labels:
     {{- include "rollcall.labels" . | nindent 4 }}
 spec:
@@ -47,13 +47,17 @@ spec:
   template:
     metadata:
       labels:
-        {{- merge (include "rollcall.selectorLabels" . | fromYaml) $labels | toYaml | nindent 8 }}
+        {{- merge (include "rollcall.selectorLabels" . | fromYaml) $labels (.Values.commonLabels | default dict) | toYaml | nindent 8 }}
       {{- with $annotations }}
       annotations:
         {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
-      serviceAccountName: {{ $name }}
+      serviceAccountName: {{ include "rollcall.serviceAccountName" . | toYaml }}
+      {{- if not (or .Values.cluster.enabled (include "rollcall.creates" .Values.serviceAccount)) }}
+      # Agents need the token, also if their account does not mount it by default.
+      automountServiceAccountToken: true
+      {{- end }}
       enableServiceLinks: false
       terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
       {{- if .Values.hostNetwork }}
@@ -83,8 +87,7 @@ spec:
         {{- toYaml $security | nindent 8 }}
       containers:
         - name: rollcall
-          {{- $tag := .Values.image.tag | default .Chart.AppVersion }}
-          image: "{{ .Values.image.repository }}:{{ kindIs "string" $tag | ternary $tag (int64 $tag) }}"
+          image: {{ include "rollcall.image" . | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           command: [/rollcall]
           args:
@@ -94,6 +97,9 @@ spec:
             - --node-name=$(NODE_NAME)
             {{- if .Values.cluster.enabled }}
             - --expand-env
+            {{- end }}
+            {{- with .Values.extraArgs }}
+            {{- toYaml . | nindent 12 }}
             {{- end }}
           env:
             - name: NODE_NAME

@@ -6,7 +6,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ include "rollcall.fullname" $ }}-dashboard-{{ base $path | trimPrefix "rollcall-" | trimSuffix ".json" }}
-  namespace: {{ $.Values.dashboards.namespace | default $.Release.Namespace | quote }}
+  namespace: {{ $.Values.dashboards.namespace | default (include "rollcall.namespace" $) | quote }}
   labels:
     {{- merge (dict) ($.Values.dashboards.labels | default dict) (include "rollcall.labels" $ | fromYaml) | toYaml | nindent 4 }}
   {{- with $.Values.dashboards.annotations }}

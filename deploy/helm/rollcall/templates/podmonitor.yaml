@@ -3,7 +3,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
   name: {{ include "rollcall.fullname" . }}
-  namespace: {{ .Release.Namespace | quote }}
+  namespace: {{ include "rollcall.namespace" . | quote }}
   labels:
     {{- merge (dict) (.Values.podMonitor.labels | default dict) (include "rollcall.labels" . | fromYaml) | toYaml | nindent 4 }}
 spec:

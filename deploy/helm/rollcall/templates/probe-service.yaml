@@ -2,8 +2,8 @@
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ include "rollcall.fullname" . | trunc 57 | trimSuffix "-" }}-probe
-  namespace: {{ .Release.Namespace | quote }}
+  name: {{ include "rollcall.probeService" . }}
+  namespace: {{ include "rollcall.namespace" . | quote }}
   labels:
     {{- include "rollcall.labels" . | nindent 4 }}
 spec:

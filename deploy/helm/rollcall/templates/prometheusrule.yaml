@@ -1,20 +1,38 @@
 {{- if .Values.prometheusRule.enabled -}}
+{{- $disabled := .Values.prometheusRule.disabled | default dict -}}
 {{- $groups := list -}}
-{{- range $path, $_ := .Files.Glob (ternary "files/alerts/{rollcall,blackbox}*.yml" "files/alerts/rollcall*.yml" .Values.probe.enabled) -}}
+{{- $alerts := list -}}
+{{- range $path, $_ := .Files.Glob "files/alerts/{rollcall,blackbox}*.yml" -}}
   {{- $text := $.Files.Get $path -}}
   {{- with $.Values.prometheusRule.runbookBase -}}
     {{- $text = replace `{{ or $externalLabels.runbook_base "docs/runbooks" }}` (trimSuffix "/" .) $text -}}
   {{- end -}}
-  {{- $groups = concat $groups (required (printf "%s has no groups" $path) ($text | fromYaml).groups) -}}
+  {{- range $group := required (printf "%s has no groups" $path) ($text | fromYaml).groups -}}
+    {{- $rules := list -}}
+    {{- range $rule := $group.rules -}}
+      {{- $alerts = append $alerts $rule.alert -}}
+      {{- if not (and $rule.alert (get $disabled (toString $rule.alert))) -}}
+        {{- $rules = append $rules $rule -}}
+      {{- end -}}
+    {{- end -}}
+    {{- if and $rules (or $.Values.probe.enabled (hasPrefix "rollcall" (base $path))) -}}
+      {{- $groups = append $groups (set $group "rules" $rules) -}}
+    {{- end -}}
+  {{- end -}}
 {{- end -}}
 {{- if not $groups -}}
   {{- fail "files/alerts has no rules; it must be a symbolic link to the project's alerts/" -}}
+{{- end -}}
+{{- range $name, $_ := $disabled -}}
+  {{- if not (has $name $alerts) -}}
+    {{- fail (printf "prometheusRule.disabled: no alert is named %s; there are %s" $name (compact $alerts | uniq | sortAlpha | join ", ")) -}}
+  {{- end -}}
 {{- end -}}
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   name: {{ include "rollcall.fullname" . }}
-  namespace: {{ .Release.Namespace | quote }}
+  namespace: {{ include "rollcall.namespace" . | quote }}
   labels:
     {{- merge (dict) (.Values.prometheusRule.labels | default dict) (include "rollcall.labels" . | fromYaml) | toYaml | nindent 4 }}
 spec:

@@ -1,13 +1,20 @@
 {{- $name := include "rollcall.fullname" . -}}
 {{- $config := include "rollcall.config" . | fromYaml -}}
+{{- $account := include "rollcall.serviceAccountName" . -}}
+{{- if include "rollcall.creates" .Values.serviceAccount -}}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  name: {{ $name }}
-  namespace: {{ .Release.Namespace | quote }}
+  name: {{ toYaml $account }}
+  namespace: {{ include "rollcall.namespace" . | quote }}
   labels:
     {{- include "rollcall.labels" . | nindent 4 }}
-{{- if not .Values.cluster.enabled }}
+  {{- with (.Values.serviceAccount).annotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+{{- end }}
+{{- if and (include "rollcall.creates" .Values.rbac) (not .Values.cluster.enabled) }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -50,6 +57,6 @@ roleRef:
   name: {{ $name }}
 subjects:
   - kind: ServiceAccount
-    name: {{ $name }}
-    namespace: {{ .Release.Namespace | quote }}
+    name: {{ toYaml $account }}
+    namespace: {{ include "rollcall.namespace" . | quote }}
 {{- end }}

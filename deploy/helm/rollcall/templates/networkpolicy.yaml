@@ -1,0 +1,48 @@
+{{- if (.Values.networkPolicy).enabled -}}
+{{- $policy := .Values.networkPolicy -}}
+{{- $ports := include "rollcall.openPorts" . | fromYaml -}}
+{{- $ownPods := dict "matchLabels" (include "rollcall.selectorLabels" . | fromYaml) -}}
+{{- $peers := list (dict "podSelector" $ownPods) -}}
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ include "rollcall.fullname" . }}
+  namespace: {{ include "rollcall.namespace" . | quote }}
+  labels:
+    {{- include "rollcall.labels" . | nindent 4 }}
+spec:
+  podSelector:
+    {{- toYaml $ownPods | nindent 4 }}
+  policyTypes: [Ingress, Egress]
+  ingress:
+    - ports:
+        - { port: {{ $ports.metrics }}, protocol: TCP }
+      {{- with $policy.metricsFrom }}
+      # Agents probe each other at this port.
+      from:
+        {{- concat $peers . | toYaml | nindent 8 }}
+      {{- end }}
+    {{- with omit $ports "metrics" }}
+    - ports:
+        {{- range . }}
+        - { port: {{ . }}, protocol: TCP }
+        {{- end }}
+        {{- with .dns }}
+        - { port: {{ . }}, protocol: UDP }
+        {{- end }}
+      {{- with $policy.apiFrom }}
+      from:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+    {{- end }}
+  egress:
+    {{- with $policy.egress }}
+    - ports:
+        - { port: {{ $ports.metrics }}, protocol: TCP }
+      to:
+        {{- toYaml $peers | nindent 8 }}
+    {{- toYaml . | nindent 4 }}
+    {{- else }}
+    - {}
+    {{- end }}
+{{- end }}

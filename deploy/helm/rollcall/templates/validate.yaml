@@ -1,0 +1,42 @@
+{{- /* Renders nothing. Refuses values that values.schema.json allows, but that cannot work together. */ -}}
+{{- $config := include "rollcall.config" . | fromYaml -}}
+
+{{- range $key, $_ := include "rollcall.ownLabels" . | fromYaml -}}
+  {{- if hasKey ($.Values.commonLabels | default dict) $key -}}
+    {{- fail (printf "commonLabels: %s is set by the chart; remove it" $key) -}}
+  {{- end -}}
+{{- end -}}
+
+{{- /* The daemon refuses a repeated option, and other objects depend on the rest. */ -}}
+{{- $reserved := dict
+  "-c" "use config"
+  "--config" "use config"
+  "--data-dir" "remove it"
+  "--node-name" "remove it"
+  "--http" "use config.listen.http"
+  "--grpc" "use config.listen.grpc"
+  "--dns" "use config.listen.dns"
+  "--insecure" "use config.insecure"
+-}}
+{{- if .Values.cluster.enabled -}}
+  {{- $_ := set $reserved "--expand-env" "remove it" -}}
+{{- end -}}
+{{- range .Values.extraArgs -}}
+  {{- $option := regexFind "^(-c|--[^= ]+)" . -}}
+  {{- with get $reserved $option -}}
+    {{- fail (printf "extraArgs: %s is set by the chart; %s" $option .) -}}
+  {{- end -}}
+{{- end -}}
+
+{{- /* With auth, the daemon does not start if other hosts would send it their tokens in clear. */ -}}
+{{- if and (kindIs "map" $config.auth) (not $config.insecure) -}}
+  {{- range $listener, $_ := omit (include "rollcall.openPorts" . | fromYaml) "dns" -}}
+    {{- if not (include "rollcall.https" (list $ $listener)) -}}
+      {{- fail (printf "config.auth needs TLS on the listener %s, which other pods reach; set config.tls, with %s in config.tls.listeners if that is given, or config.insecure=true" $listener $listener) -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
+
+{{- if and (.Values.networkPolicy).enabled .Values.hostNetwork -}}
+  {{- fail "networkPolicy.enabled has no effect on pods with hostNetwork; use the nodes' firewall" -}}
+{{- end -}}
