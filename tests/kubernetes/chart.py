@@ -115,6 +115,11 @@ def cluster_values():
 
 def bad_values():
     """bad values are refused by name"""
+    cluster = (
+        "cluster.enabled=true,config.cluster.etcd.endpoints={https://etcd:2379},"
+        "config.auth.anonymous_role=reader"
+    )
+    disabled = "prometheusRule.enabled=true,prometheusRule.disabled"
     for value, named in {
         "image.pullPolicy=Sometimes": "pullPolicy",
         "cluster.enabled=true": "config.cluster.etcd.endpoints",
@@ -123,6 +128,24 @@ def bad_values():
         "config.kubernetes.readiness_gate=true": "readinessGate.enabled",
         "config.listen.metrics=0.0.0.0:1": "metrics.port",
         "probe.enabled=true": "config.insecure",
+        "config.auth.anonymous_role=reader": "TLS on the listener metrics",
+        f"{cluster},config.tls.listeners={{http,grpc}}": "TLS on the listener metrics",
+        f"{cluster},config.tls.listeners={{http,metrics}}": "TLS on the listener grpc",
+        "image.digest=abc": "digest",
+        "nameOverride=Health": "nameOverride",
+        "fullnameOverride=a_b": "fullnameOverride",
+        "namespaceOverride=a.b": "namespaceOverride",
+        "serviceAccount.create=false": "serviceAccount.name",
+        "rbac.enabled=false": "rbac",
+        "commonLabels.team=a b": "commonLabels",
+        r"commonLabels.app\.kubernetes\.io/name=x": "app.kubernetes.io/name is set",
+        "extraArgs=--strict": "extraArgs",
+        "extraArgs={--http=0.0.0.0:80}": "config.listen.http",
+        "extraArgs={--config,other.yml}": "--config is set",
+        "networkPolicy.metricsFrom[0].podSelector.app=x": "metricsFrom",
+        "networkPolicy.enabled=true,hostNetwork=true": "hostNetwork",
+        f"{disabled}.RollcallDwon=true": "no alert is named RollcallDwon",
+        f"{disabled}.check:rollcall_targets:sum=true": "no alert is named check:",
     }.items():
         done = attempt("helm", "template", CHART, "--set", value)
         expect(

@@ -1,18 +1,23 @@
 """The readiness gate, and the admission policy that confines it."""
 
+from datetime import UTC, datetime, timedelta
+
 from lab import (
     agent_token,
     agents,
+    api,
     call,
     create_namespace,
     expect,
     path,
+    run,
     throughout,
     until,
 )
-from monitoring import total
+from monitoring import health, total
 from workloads import (
     GATE,
+    annotated,
     container,
     create_deployment,
     create_pod,
@@ -22,6 +27,7 @@ from workloads import (
     mend,
     name_of,
     ready_pods,
+    target_of,
 )
 
 # kubelet knows nothing of this check, so only the gate can act on it.
@@ -32,8 +38,11 @@ def create_workloads():
     """Their pods are not ready until the gate is turned on."""
     unprobed = [container(readinessProbe=None)]
     create_namespace("gated")
-    create_deployment("gated", "web", 3, DEEP, readinessGates=GATE, containers=unprobed)
-    create_service("gated", "web")
+    for name, replicas in ("web", 3), ("planned", 2):
+        create_deployment(
+            "gated", name, replicas, DEEP, readinessGates=GATE, containers=unprobed
+        )
+        create_service("gated", name)
     for name, node in ("own", "node1"), ("foreign", "node2"):
         create_pod(
             "gated", name, {"probe": "false"}, nodeName=node, containers=unprobed
@@ -84,6 +93,43 @@ def last_ready_pod():
         for pod in pods:
             mend(pod, "deep")
     until("endpoints", remaining, 3)
+
+
+def maintenance():
+    """maintenance-until takes a pod out, until the annotation is removed or its time has come"""
+    pods = ready_pods("gated", "planned", 2)
+    both = set(map(name_of, pods))
+
+    def annotate(pod, length):
+        end = length and f"{datetime.now(UTC) + length:%Y-%m-%dT%H:%M:%SZ}"
+        change = {"metadata": {"annotations": annotated({"maintenance-until": end})}}
+        api("PATCH", path("pods", "gated", name_of(pod)), change)
+
+    def expect_state(pod, healthy, serving):
+        until("its health", lambda: health(target_of(pod)), healthy)
+        until("endpoints", lambda: endpoints("gated", "planned"), serving)
+
+    for pod, rest in zip(pods, (None, timedelta(seconds=3))):
+        expect_state(pod, [1], both)
+        annotate(pod, timedelta(hours=1))
+        expect_state(pod, [], both - {name_of(pod)})
+        agent = name_of(agents()[pod["spec"]["nodeName"]])
+        command = "kubectl", "--namespace=rollcall", "exec", agent, "--", "/rollcall"
+        said = run(*command, "ls", "--status=maintenance")
+        expect(f"{target_of(pod)} is in {said}", target_of(pod) in said)
+        annotate(pod, rest)
+        expect_state(pod, [1], both)
+
+
+def notes():
+    """the notes warn of readiness gates before an uninstall, and list the pods that have one"""
+    said = run("helm", "get", "notes", "rollcall", "--namespace=rollcall")
+    _, found, warning = said.partition("before you uninstall")
+    expect(f"a warning in {said}", bool(found))
+    (command,) = [line for line in warning.splitlines() if line.startswith("  kubectl")]
+    listed = {line.split()[1] for line in run("sh", "-c", command).splitlines()}
+    gated = ready_pods("gated", "web", 3) + ready_pods("gated", "planned", 2)
+    expect("the pods", listed, set(map(name_of, gated)))
 
 
 def admission_policy():

@@ -9,11 +9,13 @@ from functools import partial
 import chart
 import dashboard
 import gate
+import installs
 import monitoring
 import outages
 import pods
 import reloading
 import shared
+import values
 from lab import (
     WORK,
     Failure,
@@ -98,6 +100,8 @@ def scenarios():
     create_service("shop", "api", {"probe": "true", "interval": "2s"})
 
     step(chart.kustomization, chart.operator_objects, pods.host_network_agent)
+    # Before the agents that raise alerts, which would probe these releases too.
+    step(*installs.SHIPPED.values(), installs.overrides)
     if not step(install):
         return
     step(pods.found_without_configuration, pods.command_line, pods.metrics_port)
@@ -120,6 +124,8 @@ def scenarios():
         pool.submit(step, partial(reloading.changed_files, VALUES))
         step(gate.out_and_back, gate.admission_policy)
         step(gate.last_ready_pod)
+        step(gate.maintenance)
+        step(gate.notes)
 
     # One failing pod on each node, while the alerts take their time.
     web, cart = ready_pods("shop", "web", 3), ready_pods("shop", "cart", 3)
@@ -135,6 +141,8 @@ def scenarios():
         chart.secure_values,
         chart.cluster_values,
         chart.rules_and_dashboards,
+        installs.none_is_left_out,
+        *values.SCENARIOS,
     )
     step(partial(outages.nothing_else, web[0]))
 
