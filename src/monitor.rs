@@ -33,6 +33,7 @@ use crate::{
 pub(crate) mod availability;
 pub mod checks;
 pub(crate) mod cluster;
+pub(crate) mod election;
 pub mod events;
 pub(crate) mod incidents;
 pub mod recording;

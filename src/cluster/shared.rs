@@ -5,7 +5,7 @@
 //! table like any others, and writes their transitions to the catalog, fenced by its claim. Before one
 //! turns critical it calls for votes, which a [`voter`] in other daemons gives. Claims, calls and votes
 //! are keys in etcd: [`board`] reads them, [`announcer`] writes the last two. The owner does no I/O;
-//! [`driver`] does it on its behalf.
+//! [`driver`] does it on its behalf. An [`election`] uses keys of the same kind.
 
 use std::{collections::BTreeSet, io, sync::Arc};
 
@@ -17,6 +17,7 @@ use tracing::warn;
 mod announcer;
 mod board;
 mod driver;
+mod election;
 mod owner;
 mod population;
 mod slots;
@@ -84,6 +85,7 @@ pub(crate) struct SharedChecks {
     catalog: Arc<Store>,
     board: watch::Sender<Board>,
     announcer: Announcer,
+    campaigns: election::Campaigns,
     configured: watch::Sender<Arc<Configured>>,
     /// Checks with new results.
     dirty: DirtySet,
@@ -100,6 +102,7 @@ impl SharedChecks {
             catalog: Arc::clone(&connection.catalog),
             board: watch::Sender::default(),
             announcer: Announcer::default(),
+            campaigns: election::Campaigns::default(),
             configured: watch::Sender::default(),
             dirty: DirtySet::default(),
             changed: Mutex::default(),
@@ -121,10 +124,14 @@ impl SharedChecks {
         })?;
         let driver = Driver::new(Arc::clone(self), cluster.members.clone(), agent.local.clone());
         tasks.spawn_until(stop, "shared checks", driver.run(Arc::clone(&agent.reconciler)));
-        let (shared, cluster) = (Arc::clone(self), cluster.clone());
-        let both = async move { tokio::join!(shared.follow(), shared.announcer.run(&cluster)) };
-        tasks.spawn_until(stop, "claims and votes", both);
+        tasks.spawn_until(stop, "claims and votes", Arc::clone(self).keep_board(cluster.clone()));
         Ok(())
+    }
+
+    /// Reads the board, and writes this daemon's keys on it. Never returns.
+    async fn keep_board(self: Arc<Self>, cluster: Cluster) {
+        let elections = self.run_elections(&cluster.members);
+        tokio::join!(self.follow(), self.announcer.run(&cluster), elections);
     }
 
     /// Whether etcd refuses writes for lack of space.

@@ -1,4 +1,4 @@
-//! Keeps the keys that live as long as this daemon's lease: its readiness, calls and votes.
+//! Keeps the keys that live as long as this daemon's lease: its readiness, calls, votes and candidacies.
 //!
 //! Only the latest value of a key is written, and all are written again under a new lease.
 
@@ -50,6 +50,12 @@ impl Announcer {
             None => state.values.remove(&key),
         };
         state.unwritten.insert(key);
+        self.changed.notify_one();
+    }
+
+    /// Has a key written or deleted again, since etcd has it otherwise.
+    pub(super) fn repeat(&self, key: String) {
+        self.state().unwritten.insert(key);
         self.changed.notify_one();
     }
 

@@ -48,6 +48,10 @@ impl Keys {
     pub(super) fn votes(&self, slot: Slot, voter: &str) -> String {
         format!("{}votes/{slot}/{voter}", self.0)
     }
+
+    pub(super) fn candidate(&self, election: &str, daemon: &str) -> String {
+        format!("{}candidates/{election}/{daemon}", self.0)
+    }
 }
 
 /// A value as it is stored.
@@ -136,6 +140,14 @@ pub(super) struct Ballot {
     pub(super) reason: ArcStr,
 }
 
+/// A daemon in an election.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Candidate {
+    pub(super) lease: i64,
+    /// The revision at which it became one.
+    since: i64,
+}
+
 /// What is stored about one slot.
 #[derive(Debug, Default)]
 pub(super) struct Entry {
@@ -174,6 +186,8 @@ pub(super) struct Board {
     pub(super) daemons_changed: u64,
     pub(super) daemons: BTreeMap<ArcStr, Daemon>,
     pub(super) assignment: Assignment,
+    /// By `ELECTION/DAEMON`.
+    pub(super) candidates: BTreeMap<ArcStr, Candidate>,
     slots: Vec<Entry>,
 }
 
@@ -187,6 +201,7 @@ impl Default for Board {
             daemons_changed: 0,
             daemons: BTreeMap::new(),
             assignment: Assignment::default(),
+            candidates: BTreeMap::new(),
             slots: (0..SLOTS).map(|_| Entry::default()).collect(),
         }
     }
@@ -199,6 +214,14 @@ impl Board {
 
     pub(super) fn zone(&self, daemon: &str) -> ArcStr {
         self.daemons.get(daemon).map(|daemon| daemon.zone.clone()).unwrap_or_default()
+    }
+
+    /// The oldest candidate in an election.
+    pub(super) fn leader(&self, election: &str) -> Option<Candidate> {
+        let prefix = ArcStr::from(format!("{election}/"));
+        let all = self.candidates.range(prefix.clone()..);
+        let all = all.take_while(|(key, _)| key.starts_with(prefix.as_str()));
+        all.map(|(_, candidate)| *candidate).min_by_key(|candidate| candidate.since)
     }
 
     /// Applies what the watch has delivered. Returns whether anybody has to look.
@@ -244,6 +267,11 @@ impl Board {
         if kind == "daemons" {
             self.daemons_changed = self.version;
             put(&mut self.daemons, rest, exists.then(|| Daemon { lease, revision, ..decode(kv) }));
+            return Some(());
+        }
+        if kind == "candidates" {
+            let candidate = Candidate { lease, since: kv.create_revision };
+            put(&mut self.candidates, rest, exists.then_some(candidate));
             return Some(());
         }
         let (slot, daemon) = rest.split_once('/').unwrap_or((rest, ""));

@@ -1,0 +1,20 @@
+//! Elections among the daemons of a cluster, for work that only one of them should do.
+
+#![allow(dead_code, reason = "no sink campaigns yet")]
+
+use std::fmt::Debug;
+
+/// Where a daemon campaigns. One that is alone needs no election.
+pub(crate) trait Elections: Debug + Send + Sync {
+    /// Makes this daemon a candidate for `name`, which has no slash, until the result is dropped.
+    fn campaign(&self, name: &str) -> Box<dyn Candidacy>;
+}
+
+/// A candidate in one election. The oldest leads, also among those of one daemon.
+pub(crate) trait Candidacy: Debug + Send + Sync {
+    /// Whether to do the work now. It is cheap.
+    ///
+    /// A daemon that has been unable to tell for some seconds leads, since work that is done twice is
+    /// better than none.
+    fn leads(&self) -> bool;
+}
