@@ -112,7 +112,7 @@ impl Receivers {
             observed,
             incidents: core.incidents.clone(),
             events: core.events.clone(),
-            elections: None,
+            elections: core.shared.clone().map(|shared| shared as _),
             metrics: (core.outbound.clone(), core.metrics.incidents.clone()),
             data_dir: config.data_dir.clone(),
             node_name: config.node_name.clone(),

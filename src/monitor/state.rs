@@ -394,6 +394,12 @@ impl CheckState {
         (state.changed, state.changes) = (at.into(), state.changes.saturating_add(1));
     }
 
+    /// Records that the status is unknown after maintenance. The verdict that follows counts as the
+    /// change, or two short maintenances would look like flapping.
+    pub(crate) fn reinstated(&self, at: Timestamp) {
+        self.state().changed = at.into();
+    }
+
     /// The status, without reading anything else.
     pub fn status(&self) -> Status {
         self.state().shown()

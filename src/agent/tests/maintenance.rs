@@ -132,3 +132,16 @@ async fn the_time_until_deregistration_begins_again() {
         assert_eq!(rig.store.read().instance("node-1", "web-1").is_some(), stays);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_maintenance_counts_as_two_changes() {
+    let rig = Rig::new().await;
+    rig.put(probed()).await.unwrap();
+    let changes = || rig.check_table.check(&rig.key(PAGE)).unwrap().slot.read().changes;
+    rig.observe("app", "page", &[Outcome::Success]).await;
+    let before = changes();
+    rig.switch(Maintenance::Off, Maintenance::On);
+    rig.switch(Maintenance::On, Maintenance::Off);
+    rig.observe("app", "page", &[Outcome::Success]).await;
+    assert_eq!((rig.observed(PAGE), changes() - before), (Status::Passing, 2));
+}
