@@ -891,12 +891,21 @@ groups:
             one of them cannot use the definition of a check that it owns.
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallSharedChecksUnprobed.md'
 
-      # A hold may be shorter than the time between two scrapes: the counter does not miss it.
+      # A hold may be shorter than the time between two scrapes: the counter does not miss it. But a
+      # short one belongs to any outage of several instances, whose own alerts say all there is to say.
       - alert: RollcallGuardHolding
         expr: |
-          sum by (job, instance, node) (rollcall_guard_active) > 0
-          or
-          sum by (job, instance, node) (increase(rollcall_guard_holds_total[5m])) > 0
+          (
+            sum by (job, instance, node) (rollcall_guard_active) > 0
+            or
+            sum by (job, instance, node) (increase(rollcall_guard_holds_total[5m])) > 0
+          )
+          unless on (job, instance)
+          (
+            max_over_time(rollcall_incidents_open[6m]) > 0
+            unless on (job, instance)
+            (rollcall_guard_active > 0 and rollcall_guard_active offset 2m > 0)
+          )
         for: 0m
         labels:
           severity: warning

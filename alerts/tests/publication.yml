@@ -62,6 +62,24 @@ tests:
         alertname: RollcallGuardHolding
         exp_alerts: []
 
+  - name: a short hold is no news beside an incident, and a long one is
+    interval: 1m
+    input_series:
+      - series: rollcall_incidents_open{job="rollcall", instance="a:8500"}
+        values: 0 1x20
+      - series: rollcall_guard_active{job="rollcall", instance="a:8500"}
+        values: 0 1 0x7 1x10
+      - series: rollcall_guard_holds_total{job="rollcall", instance="a:8500", limit="all"}
+        values: 0 3x8 6x10
+    promql_expr_test:
+      - expr: count(count_over_time(ALERTS{alertname="RollcallGuardHolding"}[1h]))
+        eval_time: 11m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="RollcallGuardHolding"})
+        eval_time: 13m
+        exp_samples:
+          - { labels: "{}", value: 1 }
+
   - name: checks that come and go
     interval: 1m
     input_series:

@@ -154,6 +154,11 @@ impl Incident {
         Some(part)
     }
 
+    /// When the last of its services ceased to fail, if all have.
+    pub(crate) fn last_end(&self) -> Option<Millis> {
+        self.services.values().map(|member| member.ended).reduce(|a, b| Some(a?.max(b?)))?
+    }
+
     fn note(&mut self, entry: Entry) {
         let at = self.timeline.partition_point(|earlier| earlier.at <= entry.at);
         self.timeline.insert(at, entry);

@@ -57,6 +57,8 @@ pub(crate) struct Present {
     pub(crate) history: Arc<History>,
     pub(crate) standings: Arc<Standings>,
     pub(crate) problems: Vec<Problem>,
+    /// Whether failures may be missing, because not everything has been listed and probed yet.
+    pub(crate) is_starting: bool,
     /// Whether they stand still, because the catalog of a cluster is out of date.
     pub(crate) is_stale: bool,
 }
@@ -106,7 +108,7 @@ impl Incidents {
     pub(crate) async fn load(&self, directory: &Path) {
         let directory = directory.to_owned();
         let history = Arc::new(blocking(move || file::load(&directory)).await);
-        self.publish(Present { history, ..Present::default() });
+        self.publish(Present { history, is_starting: true, ..Present::default() });
     }
 
     /// Writes every change to a data directory, until `stop`.
@@ -188,6 +190,7 @@ impl Incidents {
             history,
             standings: findings.standings.into(),
             problems,
+            is_starting,
             is_stale: false,
         });
     }

@@ -27,6 +27,8 @@ pub(super) struct Row {
     pub(super) flight: Option<FlightId>,
     /// How many probes are in flight under that id: several if they confirm a timeout.
     pub(super) flying: u8,
+    /// Whether the latest of them is outside the grid.
+    pub(super) is_extra: bool,
 }
 
 impl Row {
@@ -48,7 +50,7 @@ impl Row {
 
     /// Stops waiting for the probes in flight. Their results are ignored.
     pub(super) const fn abandon(&mut self) {
-        (self.flight, self.flying) = (None, 0);
+        (self.flight, self.flying, self.is_extra) = (None, 0, false);
     }
 
     /// Notes that a probe has ended. Unless it has timed out, it has overtaken those that overlap it.

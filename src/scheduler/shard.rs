@@ -372,9 +372,10 @@ impl<P: Prober> Shard<P> {
             let number = row.number - 1 + row.phase.lot();
             if !row.awaits_end(schedule) {
                 self.partners.metrics.skip(Skip::Late, passed - 1);
-                // Probes that confirm a timeout stand for the runs that come due meanwhile.
+                // Extra probes, and one whose silence is being confirmed, stand for the runs that come
+                // due meanwhile.
                 let is_covered = row.flight.is_some()
-                    && row.pacing.doubts_silence(&row.machine, &check.definition);
+                    && (row.is_extra || row.pacing.doubts_silence(&row.machine, &check.definition));
                 if !row.pacing.leaves_out(number, &row.machine, schedule, thresholds) && !is_covered
                 {
                     self.start(index, check, due, None);
@@ -412,6 +413,7 @@ impl<P: Prober> Shard<P> {
         let room = Duration::from_micros((row.due - started).max(0).unsigned_abs());
         let room = room.min(check.definition.schedule.interval);
         if let Some(why) = why {
+            row.is_extra = true;
             self.partners.metrics.extra(why).inc();
         }
         self.partners.metrics.probes_in_flight(check.target.probe_type()).inc();

@@ -98,6 +98,7 @@ pub(crate) struct WebhookConfig {
     pub(crate) services: Vec<String>,
     /// With `critical`, it is told only of incidents in which more than half of a service's instances
     /// fail. Default: `critical` for `pagerduty`, otherwise `warning`.
+    #[schemars(with = "Severity", skip_serializing_if = "Option::is_none")]
     pub(crate) min_severity: Option<Severity>,
     /// For `pagerduty`: a file with the integration key, read at a start and a reload. Default: none.
     #[schemars(with = "Option<String>")]

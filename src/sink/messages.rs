@@ -1,8 +1,8 @@
 //! Tells people of incidents, in a chat or on a pager.
 //!
-//! `plan` compares the present incidents with what a receiver was told last, and `message` words the
-//! difference. A message waits in the outbox as data; `format` makes the body when it is sent, so that
-//! no key is ever stored.
+//! `plan` compares a receiver's `view` of the present incidents with what it was told last, and `message`
+//! words the difference. A message waits in the outbox as data; `format` makes the body when it is sent,
+//! so that no key is ever stored.
 
 use std::{collections::VecDeque, path::Path, sync::Arc, time::Duration};
 
@@ -16,14 +16,15 @@ mod plan;
 mod template;
 #[cfg(test)]
 mod tests;
+mod view;
 
-use self::plan::Plan;
 pub(crate) use self::{
     format::Format,
     message::{Message, Severity, whole_seconds},
-    plan::Audience,
     template::Template,
+    view::Audience,
 };
+use self::{message::Event, plan::Plan};
 use super::{
     Hook,
     delivery::{self, Delivery, Receiver},
@@ -79,7 +80,10 @@ impl Announcer {
     async fn follow(&self, delivery: &Delivery<Message>) {
         let mut plan = {
             let outbox = delivery.outbox();
-            Plan::new(outbox.subjects().filter_map(|key| outbox.latest(key)).cloned())
+            Plan::new(
+                outbox.subjects().filter_map(|key| outbox.latest(key)).cloned(),
+                clock::now().millis(),
+            )
         };
         let (mut changes, mut standby) = (self.incidents.changes(), VecDeque::new());
         loop {
@@ -115,6 +119,10 @@ impl Messenger {
 impl Receiver<Message> for Messenger {
     async fn send(&self, batch: &[Arc<Message>]) -> Result<(), Error> {
         for message in batch.iter().filter(|message| self.format.takes(message)) {
+            // Only a new incident rings there, and the key of a resolved one opens a new one.
+            if message.memory.rings_again && matches!(self.format, Format::PagerDuty { .. }) {
+                self.post(&message.closed(Event::Ended)).await?;
+            }
             self.post(message).await?;
         }
         Ok(())

@@ -296,7 +296,8 @@ fn metric_names_are_in_step() {
         .chain(catalogue::CLUSTER)
         .chain(catalogue::TLS);
     let exported: BTreeSet<&str> = families.map(|family| family.name).collect();
-    let rules = fs::read_to_string(root().join("alerts/rollcall.rules.yml")).unwrap();
+    let read = |name| fs::read_to_string(root().join("alerts").join(name)).unwrap();
+    let rules = ["rollcall.rules.yml", "rollcall.alerts.yml"].map(read).concat();
     let record = Regex::new(r"record: *(\S+)").unwrap();
     let recorded: BTreeSet<String> =
         record.captures_iter(&rules).map(|found| found[1].to_owned()).collect();

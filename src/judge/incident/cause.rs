@@ -1,6 +1,9 @@
 //! Words the evidence for the cause of an incident. Every statement is a fact that was observed.
 
-use std::{cmp::Reverse, collections::BTreeMap};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, HashSet},
+};
 
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
@@ -164,7 +167,14 @@ impl Incident {
                 Fact { kind: Kind::Widespread, text }
             }),
         };
-        let own = independent.iter().flat_map(|(name, member)| member.facts(name));
+        // While it goes on, a service that has recovered explains only those that follow it.
+        let followed: HashSet<_> =
+            dependent.iter().filter_map(|(_, it)| it.dependency.as_ref()).collect();
+        let is_over = self.last_end().is_some();
+        let explaining = independent
+            .iter()
+            .filter(|(name, member)| is_over || member.ended.is_none() || followed.contains(name));
+        let own = explaining.flat_map(|(name, member)| member.facts(name));
         let reported = dependent.iter().flat_map(|(_, member)| &member.description.facts);
         let reported = reported.filter(|fact| fact.kind == Kind::Component).cloned();
         let dependencies = self.dependencies().take(MAX_EVIDENCE / 2).map(|(_, fact)| fact);

@@ -93,6 +93,7 @@ impl History {
         is_starting: bool,
     ) -> Findings {
         let problems = sample.vet_dependencies();
+        self.rewind(now);
         self.close(now);
         self.end_recovered(&sample, now, is_starting);
         self.track_outages(&sample, now, is_starting);
@@ -109,13 +110,29 @@ impl History {
         self.assign(groups, &round);
         self.active.retain(|incident| !incident.services.is_empty());
         for incident in &mut self.active {
-            let ends = incident.services.values().map(|member| member.ended);
-            let ended = ends.reduce(|a, b| Some(a?.max(b?))).flatten();
+            let ended = incident.last_end();
             incident.relapses += u32::from(incident.ended.is_some() && ended.is_none());
             incident.ended = ended;
         }
-        let standings = standing::all(&self.active, &sample, now);
+        let standings = standing::all(&self.active, &sample, now, is_starting);
         Findings { opened: self.active.len().saturating_sub(before), problems, standings }
+    }
+
+    /// Keeps a clock that has been set back from prolonging a grace, or the time for a relapse.
+    fn rewind(&mut self, now: Millis) {
+        let members = self.active.iter_mut().flat_map(|incident| {
+            incident.opened = incident.opened.min(now);
+            incident
+                .services
+                .values_mut()
+                .map(|member| &mut member.ended)
+                .chain([&mut incident.ended])
+        });
+        for end in
+            self.outages.values_mut().map(|outage| &mut outage.until).chain(members).flatten()
+        {
+            *end = now.min(*end);
+        }
     }
 
     fn end_recovered(&mut self, sample: &Sample, now: Millis, is_starting: bool) {
@@ -303,7 +320,9 @@ impl History {
             let count = *independent.entry(*index).or_insert_with(|| {
                 incident.services.values().filter(|member| member.dependency.is_none()).count()
             });
-            incident.place.take_if(|known| known.services < count);
+            // A relapse needs evidence of its own.
+            let is_relapse = incident.ended.is_some();
+            incident.place.take_if(|known| known.services < count || is_relapse);
             let Some(place) = group.place.as_ref().filter(|it| it.services.len() == count) else {
                 continue;
             };

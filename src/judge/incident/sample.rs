@@ -50,6 +50,8 @@ pub(crate) struct Failure {
     pub(crate) last_failed: Option<Millis>,
     /// Whether its last result says nothing about the failure.
     pub(crate) is_undescribed: bool,
+    /// Whether no probe has confirmed it since the daemon started.
+    pub(crate) is_unconfirmed: bool,
     /// Whether a window mutes it.
     pub(crate) is_muted: bool,
     pub(crate) reason: Option<Reason>,
@@ -86,6 +88,7 @@ pub(super) struct Counts {
 pub(super) struct Failing {
     pub(super) count: usize,
     pub(super) muted: usize,
+    pub(super) unconfirmed: usize,
     /// When the first began to fail, and its stamp.
     pub(super) first: (Millis, Millis),
     /// When the last began to fail.
@@ -123,7 +126,14 @@ impl Failure {
         let (since, stamp) = (self.since, self.stamp).min((other.since, other.stamp));
         let last_failed = self.last_failed.max(other.last_failed);
         let says = |it: &Self| (!it.components.is_empty(), !it.is_undescribed);
-        Self { since, stamp, last_failed, ..if says(&other) > says(&self) { other } else { self } }
+        let is_unconfirmed = self.is_unconfirmed && other.is_unconfirmed;
+        Self {
+            since,
+            stamp,
+            last_failed,
+            is_unconfirmed,
+            ..if says(&other) > says(&self) { other } else { self }
+        }
     }
 }
 
@@ -192,6 +202,7 @@ impl Failing {
         }
         narrow(&mut self.common, &failure.attributes, self.count);
         self.count += 1;
+        self.unconfirmed += usize::from(failure.is_unconfirmed);
         self.muted += usize::from(failure.is_muted);
         self.first = self.first.min((since, stamp));
         self.latest = self.latest.max(since);

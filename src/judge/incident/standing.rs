@@ -16,6 +16,9 @@ const DEPENDENCY_WAIT: Millis = 20_000;
 /// For how long other instances may turn out to fail with it: a default interval and its confirmation.
 const EVIDENCE_WAIT: Millis = 15_000;
 
+/// Most dependents of a service that are listed as endangered.
+const MAX_ENDANGERED: usize = 8;
+
 /// Most statements of one service's cause.
 const MAX_FACTS: usize = 4;
 
@@ -37,9 +40,13 @@ pub(crate) struct Standing {
     pub(crate) follows: Option<ArcStr>,
     /// Whether a window mutes all its failing instances.
     pub(crate) is_muted: bool,
+    /// Whether it is only known to have failed before a restart.
+    pub(crate) is_unconfirmed: bool,
     /// Its dependencies that have not passed a probe since it failed, and may yet be found down.
     pub(crate) suspects: Vec<ArcStr>,
-    /// Whether instances of the same service or place have yet to show whether they fail too.
+    /// Some of its dependents that have not passed a probe since it went down, and may fail with it.
+    pub(crate) endangered: Vec<ArcStr>,
+    /// Whether these, or instances of the same service or place, have yet to show whether they fail too.
     pub(crate) is_unsettled: bool,
 }
 
@@ -50,8 +57,13 @@ impl Standing {
     }
 }
 
-pub(super) fn all(incidents: &[Incident], sample: &Sample, now: Millis) -> Standings {
-    let mut all = Standings::new();
+pub(super) fn all(
+    incidents: &[Incident],
+    sample: &Sample,
+    now: Millis,
+    is_starting: bool,
+) -> Standings {
+    let (mut all, passing) = (Standings::new(), passing_dependents(sample));
     for incident in incidents.iter().filter(|incident| incident.ended.is_none()) {
         let (place, mut roots) = (incident.place(), HashMap::new());
         let mut dependents: HashMap<_, _> = incident.dependencies().collect();
@@ -65,6 +77,12 @@ pub(super) fn all(incidents: &[Incident], sample: &Sample, now: Millis) -> Stand
                 |part: fn(&Fact) -> &str| facts.iter().map(part).collect::<Vec<_>>().join(". ");
 
             let counts = sample.counts_of(name);
+            let is_recent = is_within(member, EVIDENCE_WAIT, now);
+            let exposed = passing.get(name).filter(|_| is_recent && counts.passing == 0);
+            let exposed = exposed.into_iter().flatten().copied();
+            let unprobed =
+                exposed.filter(|it| sample.counts_of(it).last_passed < Some(failing.latest));
+            let endangered: Vec<_> = unprobed.take(MAX_ENDANGERED).cloned().collect();
             let standing = Standing {
                 incident: incident.id.clone(),
                 since: member.since,
@@ -74,11 +92,28 @@ pub(super) fn all(incidents: &[Incident], sample: &Sample, now: Millis) -> Stand
                 gist: joined(Fact::gist),
                 follows: root_of(incident, sample, name, &mut roots).cloned(),
                 is_muted: is_muted(sample, name),
+                is_unconfirmed: is_starting && failing.unconfirmed == failing.count,
                 suspects: suspects(sample, name, member, now),
-                is_unsettled: is_within(member, EVIDENCE_WAIT, now)
-                    && (awaits_place || counts.unknown > 0 || has_unprobed_peers(sample, failing)),
+                is_unsettled: is_recent
+                    && (awaits_place
+                        || counts.unknown > 0
+                        || !endangered.is_empty()
+                        || has_unprobed_peers(sample, failing)),
+                endangered,
             };
             all.insert(name.clone(), standing);
+        }
+    }
+    all
+}
+
+/// For each failing service, those that depend on it and have an instance that passes.
+fn passing_dependents(sample: &Sample) -> HashMap<&ArcStr, Vec<&ArcStr>> {
+    let mut all = HashMap::<_, Vec<_>>::new();
+    for (service, own) in sample.declared.iter().filter(|(it, _)| sample.counts_of(it).passing > 0)
+    {
+        for dependency in own.iter().filter(|it| sample.failing.contains_key(*it)) {
+            all.entry(dependency).or_default().push(service);
         }
     }
     all

@@ -331,3 +331,22 @@ fn a_chain_follows_its_end_unless_that_is_muted() {
     assert_eq!(standing(&world, "api").follows, None);
     assert_eq!(standing(&world, "web").follows.as_deref(), Some("api"), "they still page once");
 }
+
+#[test]
+fn a_clock_that_is_set_back_does_not_prolong_a_grace() {
+    let mut world = World::shop();
+    world.fail("redis web").wait(5).heal("redis").wait(1).skip(-3_600_000).fail("web").wait(31);
+    assert_eq!(standing(&world, "web").follows, None);
+}
+
+#[test]
+fn a_relapse_is_not_explained_by_the_place_of_the_outage_before() {
+    let mut world = World::of(&["db-1 host=a", "db-2 host=b", "web-1 host=a", "web-2 host=b"]);
+    assert!(world.fail("db-1 web-1").wait(2).cause(0)[0].contains("host=a"));
+    world.heal("db web").wait(60).report("web-2", "disk").wait(1);
+    let cause = world.cause(0).join(". ");
+    assert!(
+        cause.contains("disk") && !cause.contains("host=a") && !cause.contains("db"),
+        "{cause}"
+    );
+}

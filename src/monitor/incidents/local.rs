@@ -1,6 +1,6 @@
 //! The instances of the check table, as incidents see them.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use arcstr::ArcStr;
 
@@ -16,6 +16,9 @@ use crate::{
     monitor::checks::{Changes, Check, CheckTable, InstanceRef},
     probe::http::reported_components,
 };
+
+/// The longest interval of a check that has to pass before its instance counts as well.
+const FREQUENT: Duration = Duration::from_secs(60);
 
 /// The instances that this daemon checks.
 #[derive(Debug)]
@@ -75,23 +78,36 @@ impl Subject for Held<'_> {
     }
 
     fn last_passed(&self) -> Option<Millis> {
-        let mut latest = None;
+        let (mut latest, mut earliest) = (None, None);
         for check in self.0.checks() {
             let stats = check.slot.read_numbers();
             if matches!(stats.last_outcome, Some(Outcome::Failure(_))) {
                 return None;
             }
             latest = latest.max(stats.last_success);
+            // A process that hangs still passes its TCP check, while another waits for its timeout.
+            if check.definition.probe.pushed().is_none()
+                && check.definition.schedule.interval <= FREQUENT
+            {
+                earliest = earliest.into_iter().chain(stats.last_success).min();
+            }
         }
-        latest.map(Timestamp::millis)
+        earliest.or(latest).map(Timestamp::millis)
     }
 }
 
 fn failure(check: &Check) -> Option<Failure> {
     let stats = Some(check.slot.read()).filter(|stats| stats.status == Status::Critical)?;
     let since = stats.changed.unwrap_or_else(clock::now).millis();
-    let failure =
-        Failure { instance: check.instance.shared(), since, stamp: since, ..Failure::default() };
+    let is_unconfirmed = !check.slot.is_shared()
+        && (stats.probes == stats.inconclusive || stats.last_outcome == Some(Outcome::Success));
+    let failure = Failure {
+        instance: check.instance.shared(),
+        since,
+        stamp: since,
+        is_unconfirmed,
+        ..Failure::default()
+    };
     let Some(Outcome::Failure(reason)) = stats.last_outcome else {
         return Some(Failure { is_undescribed: true, ..failure });
     };

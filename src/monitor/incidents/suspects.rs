@@ -1,4 +1,5 @@
-//! Probes the dependencies of a service that has just failed, since its page waits for their verdict.
+//! Probes the declared dependencies and dependents of a service that has just failed, since its page
+//! waits for their verdicts.
 
 use std::{collections::HashMap, time::Duration};
 
@@ -8,10 +9,10 @@ use tokio::time::Instant;
 use super::Incidents;
 use crate::{model::Status, monitor::checks::CheckTable};
 
-/// The shortest time between two such probes of a dependency, however many dependents fail.
+/// The shortest time between two such probes of a service, however many others fail.
 const PAUSE: Duration = Duration::from_secs(10);
 
-/// Most checks of a dependency that are probed. One success clears it.
+/// Most checks of a service that are probed.
 const MAX_CHECKS: usize = 16;
 
 /// Never returns.
@@ -20,7 +21,9 @@ pub(crate) async fn probe(incidents: &Incidents, check_table: &CheckTable) {
     while changes.changed().await.is_ok() {
         probed.retain(|_, at| at.elapsed() < PAUSE);
         let present = incidents.present();
-        for suspect in present.standings.values().flat_map(|standing| &standing.suspects) {
+        for suspect in
+            present.standings.values().flat_map(|it| it.suspects.iter().chain(&it.endangered))
+        {
             if probed.contains_key(suspect) {
                 continue;
             }

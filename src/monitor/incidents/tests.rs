@@ -87,7 +87,8 @@ async fn changes_are_told_and_saved_and_a_stale_population_changes_nothing() {
         // Between two ticks, because a sample is taken by another thread.
         sleep(Duration::from_secs(100) + TICK / 2).await;
         assert_eq!(single.looks.load(SeqCst), 4, "at rest");
-        assert!(!changes.has_changed().unwrap() && !folder.path().join(file::NAME).exists());
+        assert_eq!(**changes.borrow_and_update(), Present::default());
+        assert!(!folder.path().join(file::NAME).exists());
         single.set(true);
         sleep(TICK * 2).await;
         assert!(changes.has_changed().unwrap() && changes.borrow_and_update().history.is_active());

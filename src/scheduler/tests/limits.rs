@@ -13,6 +13,18 @@ async fn a_run_is_skipped_while_the_one_before_is_under_way() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_extra_probe_stands_for_the_run_that_comes_due_during_it() {
+    let rig = Rig::new(SETTINGS, |_, _| Act::Finds(TEN / 5, Outcome::Success));
+    rig.check_table.replace(vec![registration(1, Schedule { jitter: 0.0, ..schedule(TEN) })]).await;
+    sleep(TEN * 3).await;
+    let (before, last) = (rig.starts(1).len(), *rig.starts(1).last().unwrap());
+    tokio::time::sleep_until(last + TEN * 19 / 10).await;
+    assert!(rig.check_table.recheck(&rig.check_table.checks()[0].key()).await);
+    sleep(TEN / 2).await;
+    assert_eq!((rig.starts(1).len() - before, rig.metrics.skipped(Skip::Overrun)), (2, 0));
+}
+
+#[tokio::test(start_paused = true)]
 async fn no_more_probes_are_under_way_than_allowed() {
     let settings = Settings { max_in_flight: 10, ..SETTINGS };
     let rig = Rig::new(settings, |_, _| Act::Finds(TEN * 9 / 10, Outcome::Success));

@@ -1,13 +1,13 @@
 //! A message about an incident, in words and as data. Its fields are those of templates and of the
 //! outbox's file: a new one needs a default.
 
-use std::{cmp::Reverse, fmt, sync::Arc, time::Duration};
+use std::{cmp::Reverse, collections::HashSet, fmt, sync::Arc, time::Duration};
 
 use arcstr::ArcStr;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::plan::View;
+use super::view::{Trouble, View};
 use crate::{
     judge::incident::{Member, Millis, Step, list},
     model::{
@@ -21,6 +21,9 @@ use crate::{
 /// Most services that a message describes, and most services or instances that one phrase names.
 const MAX_SERVICES: usize = 10;
 const MAX_NAMED: usize = 3;
+
+/// Most characters of a name in a title.
+const MAX_NAME: usize = 64;
 
 #[derive(
     Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
@@ -80,9 +83,13 @@ pub(super) struct Service {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Memory {
     pub(super) at: Millis,
-    /// How many services followed no dependency, and the first of them.
-    pub(super) independent: usize,
+    /// The service that it names first.
     pub(super) lead: ArcStr,
+    pub(super) troubles: Vec<Trouble>,
+    /// Whether an end of the same incident has been told.
+    pub(super) is_relapse: bool,
+    /// Whether it is about a further outage, long after the last message.
+    pub(super) rings_again: bool,
 }
 
 impl Event {
@@ -94,11 +101,10 @@ impl Event {
 impl Message {
     pub(super) fn new(view: &View<'_>, key: &str, event: Event, severity: Severity) -> Self {
         let View { incident, audience, now, .. } = *view;
-        let (services, ended) = (services(view), view.ended());
+        let (services, ended) = (services(view), view.incident.last_end());
         let lasted = u64::try_from(ended.unwrap_or(now) - incident.began).unwrap_or(0);
         let duration = Period::from(Duration::from_secs(lasted.div_ceil(1000))).to_string();
         let prefix = match event {
-            Event::Opened if incident.relapses > 0 => "Again: ".to_owned(),
             Event::Opened | Event::Merged => String::new(),
             Event::Updated => "Update: ".to_owned(),
             Event::Ended if ended.is_some() => format!("Resolved after {duration}: "),
@@ -114,7 +120,8 @@ impl Message {
             Event::Improved | Event::Ended | Event::Merged => Vec::new(),
         };
         let lead = services.first().map(|it| it.name.clone()).unwrap_or_default();
-        let independent = view.independent().count();
+        let independent = services.partition_point(|it| it.follows.is_none());
+        let troubles = view.troubles().map(|(trouble, ..)| trouble).collect();
         Self {
             key: key.to_owned(),
             incident: incident.id.clone(),
@@ -133,7 +140,7 @@ impl Message {
             },
             node: audience.node.clone(),
             is_test: false,
-            memory: Memory { at: now, independent, lead },
+            memory: Memory { at: now, lead, troubles, ..Memory::default() },
         }
     }
 
@@ -206,13 +213,12 @@ impl Message {
 
 /// The services that fail, or all once none does. Those that explain most come first.
 fn services(view: &View<'_>) -> Vec<Service> {
-    let is_over = view.ended().is_some();
+    let is_over = view.incident.last_end().is_some();
     // A dependency that has recovered still says what its dependents suffer from.
-    let is_followed = |name: &ArcStr| {
-        let mut members = view.incident.services.values();
-        view.independent().nth(1).is_none()
-            && members.any(|it| it.dependency.as_ref() == Some(name))
-    };
+    let members = view.incident.services.iter();
+    let ongoing = members.clone().filter(|(_, member)| member.ended.is_none());
+    let followed: HashSet<_> =
+        ongoing.filter_map(|(_, member)| member.dependency.as_ref()).collect();
     let describe = |(name, member): (&ArcStr, &Member)| {
         let worst = &member.description;
         let standing = view.standings.get(name).filter(|_| member.ended.is_none());
@@ -230,8 +236,8 @@ fn services(view: &View<'_>) -> Vec<Service> {
             detail: inert(&worst.detail),
         }
     };
-    let members = view.incident.services.iter();
-    let shown = members.filter(|(name, it)| is_over || it.ended.is_none() || is_followed(name));
+    let shown =
+        members.filter(|(name, it)| is_over || it.ended.is_none() || followed.contains(name));
     let mut all: Vec<_> = shown.map(describe).collect();
     all.sort_by_key(|it| (it.follows.is_some(), it.failing * 2 <= it.total, Reverse(it.failing)));
     all
@@ -241,32 +247,40 @@ fn services(view: &View<'_>) -> Vec<Service> {
 fn headline(services: &[Service], is_past: bool) -> String {
     let (independent, dependent) =
         services.split_at(services.partition_point(|it| it.follows.is_none()));
-    let names = |some: &[Service]| {
-        list(&some.iter().map(|it| it.name.clone()).collect::<Vec<_>>(), MAX_NAMED)
+    let short = |name: &str| match name.char_indices().nth(MAX_NAME) {
+        Some((end, _)) => format!("{}…", &name[..end]).into(),
+        None => ArcStr::from(name),
     };
+    let names = |some: &[Service]| {
+        list(&some.iter().map(|it| short(&it.name)).collect::<Vec<_>>(), MAX_NAMED)
+    };
+    let failing: usize = services.iter().map(|it| it.failing).sum();
+    let is_partial = services.iter().any(|it| it.failing < it.total);
     let fail = |count: usize| match count {
         _ if is_past => "failed",
         1 => "fails",
         _ => "fail",
     };
     let own = match independent {
-        [Service { name, failing, total, .. }] if failing == total => {
-            format!("{name} {} down", if is_past { "was" } else { "is" })
+        [only] if only.failing == only.total => {
+            format!("{} {} down", names(independent), if is_past { "was" } else { "is" })
         }
-        [Service { name, failing, total, .. }] => {
-            format!("{failing} of {total} instances of {name} {}", fail(*failing))
+        [Service { failing, total, .. }] => {
+            format!("{failing} of {total} instances of {} {}", names(independent), fail(*failing))
         }
-        _ if services.len() <= MAX_NAMED => {
-            return format!("{} {}", names(services), fail(services.len()));
+        _ => {
+            let count = services.len();
+            let all =
+                if count <= MAX_NAMED { names(services) } else { format!("{count} services") };
+            let part = if is_partial { format!("{failing} instances of ") } else { String::new() };
+            return format!("{part}{all} {}", fail(count));
         }
-        _ => return format!("{} services {}", services.len(), fail(services.len())),
     };
     if dependent.is_empty() { own } else { format!("{own}, and with it {}", names(dependent)) }
 }
 
 /// Says which services have left an incident without recovering.
 fn unrecovered(view: &View<'_>) -> impl Iterator<Item = String> {
-    let last = |name: &ArcStr| view.incident.timeline.iter().rfind(|entry| entry.service == *name);
     let endings = [
         (Step::Moved, "still failing, in another incident"),
         (Step::Removed, "not recovered, but removed or in maintenance"),
@@ -274,7 +288,7 @@ fn unrecovered(view: &View<'_>) -> impl Iterator<Item = String> {
     endings.into_iter().filter_map(move |(step, how)| {
         let names = view.incident.services.keys();
         let names: Vec<_> =
-            names.filter(|name| last(name).is_some_and(|it| it.step == step)).cloned().collect();
+            names.filter(|name| view.last_step(name) == Some(step)).cloned().collect();
         (!names.is_empty()).then(|| format!("{how}: {}", list(&names, MAX_NAMED)))
     })
 }

@@ -4,19 +4,17 @@
 //! flapping gives no more messages than an outage and its relapse.
 
 use std::{
-    borrow::Cow,
     collections::{BTreeMap, HashMap},
     sync::Arc,
 };
 
-use arcstr::ArcStr;
-
-use super::message::{Event, Message, Severity};
+use super::{
+    message::{Event, Message, Severity},
+    view::{Audience, Trouble, View},
+};
 use crate::{
-    judge::incident::{Incident, Millis, RELAPSE, Standing, Standings},
-    model::pattern,
+    judge::incident::{Incident, Millis, RELAPSE},
     monitor::incidents::Present,
-    sink::links::Links,
 };
 
 /// The longest that a first message waits for the picture, if ever more services join.
@@ -31,54 +29,32 @@ const END_WAIT: Millis = 10_000;
 /// How long it must have been less severe before that is told.
 const EASING_WAIT: Millis = 120_000;
 
-/// Who is told, and by whom.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct Audience {
-    /// Patterns of the only services that it hears of; all if there are none.
-    pub(crate) services: Vec<String>,
-    /// A service that it never hears of.
-    pub(crate) exempt: &'static str,
-    pub(crate) min_severity: Severity,
-    pub(crate) links: Links,
-    pub(crate) node: String,
-    /// Whether the daemon knows only some instances of its services, and so never that one is down.
-    pub(crate) is_partial: bool,
-}
-
 /// What a receiver knows.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Plan {
-    /// The last message about each incident that it takes to be open, by its key.
-    told: BTreeMap<String, Arc<Message>>,
-    /// Since when an incident has been less severe than it was told, by the same key.
-    eased: HashMap<String, Millis>,
+    /// The incidents that it takes to be open, by the key of their messages.
+    told: BTreeMap<String, Told>,
+    /// Since when each that is still untold has been worth a message, by its id.
+    waiting: HashMap<String, Millis>,
+    /// The ends that a relapse can still take back, by the incident's id.
+    ended: HashMap<String, Arc<Message>>,
 }
 
-/// An incident as far as it concerns an audience, at one moment.
 #[derive(Debug)]
-pub(super) struct View<'a> {
-    pub(super) incident: &'a Incident,
-    pub(super) standings: &'a Standings,
-    pub(super) audience: &'a Audience,
-    pub(super) now: Millis,
-}
-
-impl Audience {
-    fn part<'a>(&self, incident: &'a Incident) -> Option<Cow<'a, Incident>> {
-        let wants = |name: &str| {
-            name != self.exempt
-                && (self.services.is_empty() || pattern::any_matches(&self.services, name))
-        };
-        if incident.services.keys().all(|name| wants(name)) {
-            return Some(Cow::Borrowed(incident));
-        }
-        incident.restricted(wants).map(Cow::Owned)
-    }
+struct Told {
+    last: Arc<Message>,
+    /// The troubles that are no news, with when each was last seen.
+    known: HashMap<Trouble, Millis>,
+    /// Since when it has been less severe than it was told.
+    eased: Option<Millis>,
 }
 
 impl Plan {
-    pub(super) fn new(told: impl Iterator<Item = Arc<Message>>) -> Self {
-        Self { told: told.map(|it| (it.key.clone(), it)).collect(), eased: HashMap::new() }
+    /// Continues after these messages.
+    pub(super) fn new(told: impl Iterator<Item = Arc<Message>>, now: Millis) -> Self {
+        let mut plan = Self::default();
+        told.for_each(|message| plan.note(message, now));
+        plan
     }
 
     /// The messages that are due now. They count as told from here on.
@@ -88,106 +64,137 @@ impl Plan {
         audience: &Audience,
         now: Millis,
     ) -> Vec<Arc<Message>> {
-        let (mut unmatched, mut due) = (self.told.clone(), Vec::new());
+        self.ended.retain(|_, end| !has_passed(end.memory.at, RELAPSE, now));
+        let (mut unmatched, waiting) =
+            (std::mem::take(&mut self.told), std::mem::take(&mut self.waiting));
+        let mut due = Vec::new();
         for incident in present.history.incidents() {
-            let ids = std::iter::once(&incident.id).chain(&incident.merged);
-            let is_told = ids.clone().any(|id| unmatched.contains_key(id));
-            let part = (is_told || incident.ended.is_none()).then(|| audience.part(incident));
-            let Some(part) = part.flatten() else { continue };
-            // Of incidents that were told apart and have turned out to be one, the gravest goes on.
-            let mut told: Vec<_> = ids.filter_map(|id| unmatched.remove(id)).collect();
-            told.sort_by_key(|it| (it.severity, -it.memory.at));
+            let mut told: Vec<_> = ids(incident).filter_map(|id| unmatched.remove(id)).collect();
+            if told.is_empty() && incident.ended.is_some() {
+                continue;
+            }
+            let was_told =
+                |name: &str| told.iter().any(|it| it.known.contains_key(&Trouble::of(name, false)));
+            let Some(part) = audience.part(incident, &present.standings, was_told) else {
+                unmatched.extend(told.into_iter().map(|it| (it.last.key.clone(), it)));
+                continue;
+            };
             let view = View { incident: &part, standings: &present.standings, audience, now };
-            match told.pop() {
-                Some(last) => due.extend(self.follow_up(&view, &last)),
-                None => due.extend(view.opening()),
+            // Of incidents that were told apart and have turned out to be one, the gravest goes on.
+            told.sort_by_key(|it| (it.last.severity, -it.last.memory.at));
+            let Some(mut gravest) = told.pop() else {
+                let since = ids(incident).filter_map(|id| waiting.get(id)).min();
+                due.extend(self.opening(&view, since.copied().unwrap_or(now)));
+                continue;
+            };
+            for other in told {
+                due.push(other.last.closed(Event::Merged));
+                gravest.known.extend(other.known);
             }
-            due.extend(told.iter().map(|other| other.closed(Event::Merged)));
+            due.extend(gravest.follow_up(&view));
+            self.told.insert(gravest.last.key.clone(), gravest);
         }
-        due.extend(unmatched.values().map(|told| told.closed(Event::Ended)));
+        // An incident that was not saved before a kill is found again, under the same id.
+        if present.is_starting {
+            self.told.extend(unmatched);
+        } else {
+            due.extend(unmatched.values().map(|told| told.last.closed(Event::Ended)));
+        }
         let due: Vec<_> = due.into_iter().map(Arc::new).collect();
-        for message in &due {
-            self.eased.remove(&message.key);
-            if message.event.is_last() {
-                self.told.remove(&message.key);
-            } else {
-                self.told.insert(message.key.clone(), Arc::clone(message));
-            }
-        }
+        due.iter().for_each(|message| self.note(Arc::clone(message), now));
         due
     }
 
-    fn follow_up(&mut self, view: &View<'_>, last: &Message) -> Option<Message> {
-        let message = |event, severity| Some(Message::new(view, &last.key, event, severity));
-        let eased = self.eased.remove(&last.key);
-        if let Some(ended) = view.ended() {
-            let wait = if view.incident.relapses == 0 { END_WAIT } else { RELAPSE };
-            return message(Event::Ended, last.severity)
-                .filter(|_| has_passed(ended, wait, view.now));
+    fn note(&mut self, message: Arc<Message>, now: Millis) {
+        let before = self.told.remove(&message.key);
+        if message.event == Event::Ended {
+            self.ended.insert(message.incident.clone(), message);
+        } else if !message.event.is_last() {
+            let mut known = before.map(|told| told.known).unwrap_or_default();
+            known.extend(message.memory.troubles.iter().map(|trouble| (*trouble, now)));
+            self.told.insert(message.key.clone(), Told { last: message, known, eased: None });
         }
-        if let Some(severity) = view.alarm() {
-            let is_news = view.independent().count() > last.memory.independent
-                || view
-                    .incident
-                    .services
-                    .get(&last.memory.lead)
-                    .is_some_and(|it| it.dependency.is_some());
-            if severity > last.severity
-                || (is_news && has_passed(last.memory.at, GROWTH_PAUSE, view.now))
-            {
-                return message(Event::Updated, severity.max(last.severity));
-            }
-        }
-        // Without a standing, a service has neither failed nor recovered since the daemon started.
-        let mut ongoing = view.ongoing();
-        let is_minor = |it: Option<&Standing>| it.is_some_and(|it| !it.is_major());
-        if last.severity == Severity::Warning || !ongoing.all(is_minor) {
+    }
+
+    fn opening(&mut self, view: &View<'_>, since: Millis) -> Option<Message> {
+        let (severity, id) = (view.alarm()?, &view.incident.id);
+        if !view.is_settled() && !has_passed(since, MAX_SETTLING, view.now) {
+            self.waiting.insert(id.clone(), since);
             return None;
         }
-        let since = *self.eased.entry(last.key.clone()).or_insert(eased.unwrap_or(view.now));
+        let mut message = Message::new(view, id, Event::Opened, severity);
+        if let Some(end) = ids(view.incident).find_map(|id| self.ended.get(id)) {
+            message.memory.is_relapse = true;
+            if end.memory.lead == message.memory.lead {
+                message.title.insert_str(0, "Again: ");
+            }
+        }
+        Some(message)
+    }
+}
+
+impl Told {
+    fn follow_up(&mut self, view: &View<'_>) -> Option<Message> {
+        let (last, now) = (Arc::clone(&self.last), view.now);
+        let message = |event, severity| {
+            let mut message = Message::new(view, &last.key, event, severity);
+            message.memory.is_relapse = last.memory.is_relapse;
+            message
+        };
+        let eased = self.eased.take();
+        if let Some(ended) = view.incident.last_end() {
+            if view.has_moved() {
+                return Some(last.closed(Event::Merged));
+            }
+            let wait = if last.memory.is_relapse { RELAPSE } else { END_WAIT };
+            return has_passed(ended, wait, now).then(|| message(Event::Ended, last.severity));
+        }
+        let news = self.news(view);
+        if let Some(severity) = view.alarm() {
+            let has_other_root = view
+                .incident
+                .services
+                .get(&last.memory.lead)
+                .is_some_and(|it| it.dependency.is_some());
+            let is_news = news >= Some(view.audience.min_severity) || has_other_root;
+            if severity > last.severity
+                || (is_news && has_passed(last.memory.at, GROWTH_PAUSE, now))
+            {
+                let mut update = message(Event::Updated, severity.max(last.severity));
+                update.memory.rings_again =
+                    news == Some(Severity::Critical) && has_passed(last.memory.at, RELAPSE, now);
+                return Some(update);
+            }
+        }
+        if last.severity == Severity::Warning || !view.is_minor() {
+            return None;
+        }
+        let since = *self.eased.insert(eased.unwrap_or(now));
         let is_wanted = view.audience.min_severity == Severity::Warning;
         let event = if is_wanted { Event::Improved } else { Event::Ended };
-        message(event, Severity::Warning).filter(|_| has_passed(since, EASING_WAIT, view.now))
+        has_passed(since, EASING_WAIT, now).then(|| message(event, Severity::Warning))
     }
+
+    /// The worst that the receiver has not heard of. Services share an incident by inference, which
+    /// must not silence the outage of one.
+    fn news(&mut self, view: &View<'_>) -> Option<Severity> {
+        let mut worst = None;
+        for (trouble, severity, is_alarming) in view.troubles() {
+            match self.known.get_mut(&trouble) {
+                Some(seen) => *seen = view.now,
+                None => worst = worst.max(is_alarming.then_some(severity)),
+            }
+        }
+        self.known.retain(|_, seen| !has_passed(*seen, RELAPSE, view.now));
+        worst
+    }
+}
+
+fn ids(incident: &Incident) -> impl Iterator<Item = &String> {
+    std::iter::once(&incident.id).chain(&incident.merged)
 }
 
 /// A clock that is set back must not hold up a message.
 const fn has_passed(since: Millis, wait: Millis, now: Millis) -> bool {
     (now - since).abs() >= wait
-}
-
-impl View<'_> {
-    /// When the last of its services ceased to fail.
-    pub(super) fn ended(&self) -> Option<Millis> {
-        self.incident.services.values().map(|it| it.ended).reduce(|a, b| Some(a?.max(b?)))?
-    }
-
-    /// The services that follow no dependency.
-    pub(super) fn independent(&self) -> impl Iterator<Item = &ArcStr> {
-        let services = self.incident.services.iter();
-        services.filter(|(_, member)| member.dependency.is_none()).map(|(name, _)| name)
-    }
-
-    fn ongoing(&self) -> impl Iterator<Item = Option<&Standing>> {
-        let ongoing = self.incident.services.iter().filter(|(_, member)| member.ended.is_none());
-        ongoing.map(|(name, _)| self.standings.get(name))
-    }
-
-    /// How bad it is without what is muted, if that is bad enough for the audience.
-    fn alarm(&self) -> Option<Severity> {
-        let is_major =
-            self.ongoing().flatten().filter(|it| !it.is_muted).map(Standing::is_major).max()?;
-        let is_critical = is_major && !self.audience.is_partial;
-        Some(if is_critical { Severity::Critical } else { Severity::Warning })
-            .filter(|severity| *severity >= self.audience.min_severity)
-    }
-
-    fn opening(&self) -> Option<Message> {
-        let severity = self.alarm()?;
-        // What dependents have yet to show changes neither the cause nor the severity.
-        let mut leading = self.ongoing().flatten().filter(|it| it.follows.is_none());
-        let is_settled = leading.all(|it| !it.is_unsettled && it.suspects.is_empty());
-        (is_settled || has_passed(self.incident.opened, MAX_SETTLING, self.now))
-            .then(|| Message::new(self, &self.incident.id, Event::Opened, severity))
-    }
 }

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use serde_json::{Value, json};
 
-use super::{message::Event, *};
+use super::*;
 use crate::{
     judge::incident::{sample::Failure, testing::World},
     monitor::incidents::Present,
@@ -22,13 +22,13 @@ struct Rig {
 
 fn present(world: &World) -> Present {
     let (history, standings) = (world.history.clone().into(), world.standings.clone().into());
-    Present { history, standings, ..Present::default() }
+    Present { history, standings, is_starting: world.is_starting, ..Present::default() }
 }
 
 impl Rig {
     fn new(world: World) -> Self {
         let audience = Audience { node: "n1".to_owned(), ..Audience::default() };
-        Self { world, audience, plan: Plan::new(std::iter::empty()), all: Vec::new() }
+        Self { world, audience, plan: Plan::default(), all: Vec::new() }
     }
 
     /// The titles of the messages within so many seconds.
@@ -57,6 +57,9 @@ fn an_outage_and_its_consequences_are_one_message_and_one_end() {
     rig.world.report("web", "redis");
     rig.is_silent_for(5);
     rig.world.fail("redis");
+    rig.is_silent_for(2);
+    assert_eq!(rig.world.standings["redis"].endangered, ["api"]);
+    rig.world.probed = None;
     assert_eq!(rig.within(1), ["redis is down, and with it web"]);
     let expected = [
         "redis went down; web depends on it",
@@ -70,7 +73,7 @@ fn an_outage_and_its_consequences_are_one_message_and_one_end() {
     rig.is_silent_for(600);
     rig.world.heal("redis api web");
     rig.is_silent_for(10);
-    assert_eq!(rig.within(1), ["Resolved after 10m7s: redis was down, and with it api and web"]);
+    assert_eq!(rig.within(1), ["Resolved after 10m9s: redis was down, and with it api and web"]);
     assert_eq!(rig.all[0].key, rig.last().key);
     rig.is_silent_for(600);
 }
@@ -127,12 +130,9 @@ fn an_instance_that_stays_dead_hides_no_later_outage() {
         rig.audience.min_severity = if is_pager { Severity::Critical } else { Severity::Warning };
         rig.world.fail("web-1");
         assert_eq!(rig.within(600).len(), usize::from(!is_pager));
-        for _ in 0..2 {
+        for page in ["web is down", "Again: web is down"] {
             rig.world.fail("web-2 web-3");
-            assert_eq!(
-                rig.within(1),
-                [if is_pager { "web is down" } else { "Update: web is down" }]
-            );
+            assert_eq!(rig.within(1), [if is_pager { page } else { "Update: web is down" }]);
             rig.world.heal("web-2 web-3");
             rig.is_silent_for(120);
             assert!(rig.within(1)[0].ends_with(": 1 of 3 instances of web fails"));
@@ -194,6 +194,13 @@ fn a_receiver_hears_only_of_its_services() {
     assert_eq!(rig.within(60), ["web is down"]);
     rig.world.heal("web");
     assert_eq!(rig.within(20), ["Resolved after 1m1s: web was down"]);
+    for _ in 0..5 {
+        rig.world.fail("web");
+        rig.within(30);
+        rig.world.heal("web");
+        rig.within(30);
+    }
+    assert_eq!((rig.all.len(), rig.last().title.as_str()), (3, "Again: web is down"));
     let said = format!("{:?}", rig.all);
     assert!(!said.contains("redis") && !said.contains("api"), "{said}");
 }
@@ -212,13 +219,76 @@ fn a_restart_tells_nothing_again_and_ends_what_is_forgotten() {
     let mut rig = Rig::new(World::of(&["web-1"]));
     rig.world.fail("web");
     rig.within(1);
-    rig.plan = Plan::new(rig.all.iter().cloned());
+    rig.plan = Plan::new(rig.all.iter().cloned(), rig.world.now);
     rig.world.each("web", |_, instance| instance.is_unknown = true);
     rig.is_silent_for(200);
     rig.world.each("web", |_, instance| instance.is_unknown = false);
     rig.is_silent_for(200);
-    rig.world = World::of(&["web-1"]);
+    rig.world = World { is_starting: true, ..World::of(&["web-1"]) };
+    rig.is_silent_for(60);
+    rig.world.is_starting = false;
     assert_eq!(rig.within(1), ["No longer followed: web was down"]);
+}
+
+#[test]
+fn a_service_that_goes_down_within_a_known_incident_is_news() {
+    let lines =
+        ["x-1 host=a", "x-2 host=a", "web-1 host=a", "web-2 host=b", "web-3 host=c", "db-1 host=d"];
+    let mut rig = Rig::new(World::of(&lines));
+    rig.audience.min_severity = Severity::Critical;
+    rig.world.fail("x web-1");
+    assert_eq!(rig.within(600).len(), 1);
+    for _ in 0..2 {
+        rig.world.fail("web-2 web-3");
+        assert_eq!(rig.within(1), ["Update: web and x fail"]);
+        assert!(rig.last().memory.rings_again);
+        rig.world.heal("web-2 web-3");
+        rig.is_silent_for(600);
+    }
+}
+
+#[test]
+fn a_dependency_that_has_recovered_is_not_called_down() {
+    let mut rig = Rig::new(World::shop());
+    rig.world.fail("redis");
+    rig.within(60);
+    rig.world.heal("redis");
+    assert_eq!(rig.within(15).len(), 1);
+    rig.world.fail("web");
+    assert_eq!(rig.within(60), ["web is down"]);
+}
+
+#[test]
+fn a_failure_from_before_a_restart_waits_for_a_probe() {
+    let mut rig = Rig::new(World { is_starting: true, ..World::of(&["db-1"]) });
+    rig.world.fail_as("db", &Failure { is_unconfirmed: true, ..Failure::default() });
+    rig.is_silent_for(59);
+    rig.world.is_starting = false;
+    assert_eq!(rig.within(1), ["db is down"]);
+}
+
+#[test]
+fn a_relapse_waits_for_its_cause_too() {
+    let mut rig = Rig::new(World::shop());
+    rig.world.fail("web");
+    rig.within(30);
+    rig.world.heal("web");
+    rig.within(60);
+    rig.world.probed = Some(rig.world.now - 1);
+    rig.world.fail("web");
+    rig.is_silent_for(5);
+    rig.world.fail("redis").probed = None;
+    assert_eq!(rig.within(1), ["redis is down, and with it web"]);
+}
+
+#[test]
+fn muted_services_are_no_part_of_the_message_about_another() {
+    let lines: Vec<_> = (0..7).map(|n| format!("db{n}-1")).chain(["web-1".to_owned()]).collect();
+    let mut rig = Rig::new(World::of(&lines));
+    rig.world.fail_as("db", &Failure { is_muted: true, ..Failure::default() }).fail("web");
+    assert_eq!(rig.within(60), ["web is down"]);
+    rig.world.heal("web");
+    assert_eq!(rig.within(60), ["Resolved after 1m1s: web was down"]);
 }
 
 #[derive(Debug)]

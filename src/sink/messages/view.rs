@@ -1,0 +1,138 @@
+//! An incident as far as it concerns one receiver.
+
+use std::{borrow::Cow, collections::HashSet};
+
+use arcstr::ArcStr;
+use serde::{Deserialize, Serialize};
+
+use super::message::Severity;
+use crate::{
+    judge::incident::{Incident, Member, Millis, Standing, Standings, Step},
+    model::{hash, pattern},
+    sink::links::Links,
+};
+
+/// Who is told, and by whom.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Audience {
+    /// Patterns of the only services that it hears of; all if there are none.
+    pub(crate) services: Vec<String>,
+    /// A service that it never hears of.
+    pub(crate) exempt: &'static str,
+    pub(crate) min_severity: Severity,
+    pub(crate) links: Links,
+    pub(crate) node: String,
+    /// Whether the daemon knows only some instances of its services, and so never that one is down.
+    pub(crate) is_partial: bool,
+}
+
+/// The part of an incident that concerns an audience, at one moment.
+#[derive(Debug)]
+pub(super) struct View<'a> {
+    pub(super) incident: &'a Incident,
+    pub(super) standings: &'a Standings,
+    pub(super) audience: &'a Audience,
+    pub(super) now: Millis,
+}
+
+/// That a service fails, or that most of it does. It is a hash, since a message may keep thousands.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(super) struct Trouble(u64);
+
+impl Trouble {
+    pub(super) fn of(service: &str, is_major: bool) -> Self {
+        Self(hash::check(service, if is_major { "major" } else { "" }))
+    }
+}
+
+impl Audience {
+    /// Without the services of others, and without those that are muted, unless they were told before
+    /// or explain the failure of one that is not.
+    pub(super) fn part<'a>(
+        &self,
+        incident: &'a Incident,
+        standings: &Standings,
+        was_told: impl Fn(&str) -> bool,
+    ) -> Option<Cow<'a, Incident>> {
+        let is_muted = |name: &str| standings.get(name).is_some_and(|it| it.is_muted);
+        let audible = incident.services.iter().filter(|(name, _)| !is_muted(name));
+        let followed: HashSet<&str> =
+            audible.filter_map(|(_, it)| it.dependency.as_deref()).collect();
+        let wants = |name: &str| {
+            name != self.exempt
+                && (self.services.is_empty() || pattern::any_matches(&self.services, name))
+                && (!is_muted(name) || followed.contains(name) || was_told(name))
+        };
+        if incident.services.keys().all(|name| wants(name)) {
+            return Some(Cow::Borrowed(incident));
+        }
+        incident.restricted(wants).map(Cow::Owned)
+    }
+}
+
+impl View<'_> {
+    /// What has last happened to a service, if the timeline still has that.
+    pub(super) fn last_step(&self, service: &ArcStr) -> Option<Step> {
+        Some(self.incident.timeline.iter().rfind(|entry| entry.service == *service)?.step)
+    }
+
+    /// Whether all its services still fail, in other incidents.
+    pub(super) fn has_moved(&self) -> bool {
+        self.incident.services.keys().all(|name| self.last_step(name) == Some(Step::Moved))
+    }
+
+    /// How bad it is, if that is bad enough for the audience.
+    pub(super) fn alarm(&self) -> Option<Severity> {
+        let standings = self.ongoing().filter_map(|(_, _, standing)| standing);
+        let worst = standings.filter(|it| self.is_alarming(it)).map(|it| self.severity(it)).max();
+        worst.filter(|severity| *severity >= self.audience.min_severity)
+    }
+
+    /// Whether its cause and its extent are known as well as they will be.
+    pub(super) fn is_settled(&self) -> bool {
+        let mut standings = self.ongoing().filter_map(|(_, _, standing)| standing);
+        standings.all(|it| !it.is_unsettled && it.suspects.is_empty())
+    }
+
+    /// Whether no service is known to be mostly down, and none may be.
+    pub(super) fn is_minor(&self) -> bool {
+        self.ongoing().all(|(_, _, standing)| standing.is_some_and(|it| !it.is_major()))
+    }
+
+    /// Those of the services that follow no dependency, each with whether it is a reason for a message.
+    pub(super) fn troubles(&self) -> impl Iterator<Item = (Trouble, Severity, bool)> {
+        let independent = self.ongoing().filter(|(_, member, _)| member.dependency.is_none());
+        let each =
+            independent.filter_map(|(name, _, standing)| {
+                let (standing, minor) = (standing?, Severity::Warning);
+                let is_alarming = self.is_alarming(standing) && standing.suspects.is_empty();
+                let major = Some(self.severity(standing)).filter(|severity| *severity > minor);
+                let both = [minor].into_iter().chain(major);
+                Some(both.map(move |severity| {
+                    (Trouble::of(name, severity > minor), severity, is_alarming)
+                }))
+            });
+        each.flatten()
+    }
+
+    /// A service has no standing while it has neither failed nor recovered since the daemon started.
+    fn ongoing(&self) -> impl Iterator<Item = (&ArcStr, &Member, Option<&Standing>)> {
+        let ongoing = self.incident.services.iter().filter(|(_, member)| member.ended.is_none());
+        ongoing.map(|(name, member)| (name, member, self.standings.get(name)))
+    }
+
+    /// A dependent whose dependency has just recovered either does so too, or gets its own incident.
+    fn is_alarming(&self, standing: &Standing) -> bool {
+        let is_in_grace =
+            standing.follows.as_ref().is_some_and(|root| !self.standings.contains_key(root));
+        !(standing.is_muted || standing.is_unconfirmed || is_in_grace)
+    }
+
+    const fn severity(&self, standing: &Standing) -> Severity {
+        if standing.is_major() && !self.audience.is_partial {
+            Severity::Critical
+        } else {
+            Severity::Warning
+        }
+    }
+}
