@@ -11,6 +11,7 @@ import os
 import shutil
 import signal
 import subprocess
+import threading
 import time
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -31,6 +32,10 @@ PROXIES = {"prometheus": 9093, "daemons": 9095}
 
 # For any one thing to happen. It only has to exceed the slowest of them on a busy machine.
 PATIENCE = 330
+
+# Of probes. Their targets are threads of the scene, which a busy machine stalls for longer than the
+# default of 2 s; the daemon then rightly finds them down. No failure that they play is a timeout.
+TIMEOUT = "20s"
 
 WEB = ("web-1", "web-2", "web-3")
 
@@ -73,6 +78,7 @@ class Lab:
         self.proxies = {who: Proxy(port, ALERTMANAGER) for who, port in PROXIES.items()}
 
     def __enter__(self):
+        threading.Thread(target=self.note_stalls, daemon=True).start()
         try:
             self.start_all()
         except BaseException:
@@ -88,6 +94,13 @@ class Lab:
 
     def note(self, text):
         print(f"{time.monotonic() - self.began:5.0f} s  {text}")
+
+    def note_stalls(self):
+        while True:
+            before = time.monotonic()
+            time.sleep(0.5)
+            if (late := time.monotonic() - before - 0.5) > 1:
+                self.note(f"  (the scene and its servers have stood still for {late:.1f} s)")
 
     # Waiting
 
@@ -223,7 +236,11 @@ class Lab:
                 "grpc": "127.0.0.1:0",
                 "dns": "off",
             },
-            "check_defaults": {"interval": "5s", "slo_objective": setup.objective},
+            "check_defaults": {
+                "interval": "5s",
+                "timeout": TIMEOUT,
+                "slo_objective": setup.objective,
+            },
             "services": [
                 {"name": service, "instances": [self.instance(name, service, it) for it in ids]}
                 for service, ids in services.items()

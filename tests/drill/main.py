@@ -14,6 +14,9 @@ from scenes import SCENES
 
 WORK = ROOT / "target/tmp/drill"
 
+# How much of each daemon's log a scene that fails shows.
+LOG_LINES = 15
+
 RUNS = {f"{scene.name}/{mode}": (scene, mode) for scene in SCENES for mode in scene.modes}
 SPANS = {f"{span.name}/{step}s": (span, step) for span in hours.SPANS for step in span.steps}
 
@@ -43,14 +46,21 @@ def start(binary, name):
     folder.mkdir(parents=True)
     command = [ROOT / "tests/netns.sh", sys.executable, "-u", __file__, "--play", binary, name]
     with (folder / "scene.log").open("w") as log:
-        return subprocess.Popen(command, stdout=log, stderr=subprocess.STDOUT)
+        # Linux shares the CPUs between sessions, and each program of a scene has its own. In one
+        # session, the servers of all scenes together would get as much as a single daemon.
+        return subprocess.Popen(
+            command, stdout=log, stderr=subprocess.STDOUT, start_new_session=name not in SPANS
+        )
 
 
-def report(name, status, seconds):
-    print(f"{'FAIL' if status else 'ok':5} {name} ({seconds:.0f} s)")
-    if status:
-        for line in (folder_of(name) / "scene.log").read_text().splitlines():
-            print(f"      | {line}")
+def show_logs(name):
+    """This comes last, since CI keeps no files and shows only the end of the output."""
+    print(f"\nFAIL  {name}")
+    for path in sorted(folder_of(name).glob("d[0-9].log")):
+        for line in path.read_text().splitlines()[-LOG_LINES:]:
+            print(f"   {path.stem} | {line[:400]}")
+    for line in (folder_of(name) / "scene.log").read_text().splitlines():
+        print(f"      | {line}")
 
 
 def choose(patterns):
@@ -65,7 +75,7 @@ def choose(patterns):
 def main(binary, *patterns):
     binary = Path(binary).resolve(strict=True)
     waiting = choose(patterns)
-    running, statuses = {}, []
+    running, passed, failed = {}, 0, []
     try:
         while waiting or running:
             # promtool takes a whole core, so the spans go one after the other.
@@ -76,15 +86,21 @@ def main(binary, *patterns):
             for name, (process, began) in list(running.items()):
                 if process.poll() is not None:
                     del running[name]
-                    statuses.append(process.returncode)
-                    report(name, process.returncode, time.monotonic() - began)
+                    verdict = "FAIL" if process.returncode else "ok"
+                    print(f"{verdict:5} {name} ({time.monotonic() - began:.0f} s)")
+                    if process.returncode:
+                        failed.append(name)
+                    else:
+                        passed += 1
     finally:
         for process, _ in running.values():
             process.terminate()
         for process, _ in running.values():
             process.wait()
-    print(f"{statuses.count(0)} passed, {len(statuses) - statuses.count(0)} failed")
-    if any(statuses):
+    for name in failed:
+        show_logs(name)
+    print(f"{passed} passed, {len(failed)} failed")
+    if failed:
         sys.exit(f"the logs are in {WORK}")
 
 

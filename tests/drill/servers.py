@@ -59,13 +59,15 @@ class Targets:
     def __init__(self):
         self.down = set()
         self.failures_left = Counter()
+        self.lock = threading.Lock()
         serve(self.PORT, self.answer, host="")
 
     def answer(self, path, _):
         name = path[1:]
-        if self.failures_left[name] > 0:
-            self.failures_left[name] -= 1
-            return 503, self.ERROR_PAGE
+        with self.lock:
+            if self.failures_left[name] > 0:
+                self.failures_left[name] -= 1
+                return 503, self.ERROR_PAGE
         return (503, self.ERROR_PAGE) if name in self.down else (200, b"well")
 
 
