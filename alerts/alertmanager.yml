@@ -157,9 +157,9 @@ receivers:
   #       - <<: *slack
   #         api_url: https://hooks.slack.com/services/T000/B000/XXXX
   #
-  # No route leads here, so leave the placeholders. The name comes last, since check.sh wants a
-  # route for each receiver that begins with one.
-  - slack_configs:
+  # No route leads here, so leave the placeholders.
+  - name: formats
+    slack_configs:
       - api_url: http://127.0.0.1:9099/unused
         <<: &slack
           send_resolved: true
@@ -193,7 +193,6 @@ receivers:
             Subject: '{{ template "rollcall.title" . }}'
           text: '{{ template "rollcall.mail.text" . }}'
           html: ""
-    name: formats
 
   # Whatever carries no severity that a route knows. Nothing shipped here ends up here;
   # watch it, for it shows a rule that forgot its severity.

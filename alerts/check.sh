@@ -205,9 +205,10 @@ check_no_fallthrough() {
     done)"
 }
 
-# Every receiver is the answer of a positive row, and there are negative rows.
+# Every receiver is the answer of a positive row, and there are negative rows. The exempt receiver
+# only holds settings for the others, and no row may lead to it.
 check_matrix() {
-    complain_if "$(awk -F'\t' '
+    complain_if "$(awk -F'\t' -v exempt=formats '
         NR == FNR     { if (/^[a-z]/) inside = /^receivers:/
                         if (inside && /^  - name:/) { sub(/.*name: */, ""); gsub(/"/, ""); known[$0] = 1 }
                         next }
@@ -217,7 +218,9 @@ check_matrix() {
                         next }
                       { if (NF != 2) print "line " FNR ": a row has two columns"
                         k = split($2, list, ","); for (i = 1; i <= k; i++) used[list[i]] = 1 }
-        END { for (r in known) if (!(r in used)) print "no row expects receiver " r
+        END { for (r in known) if (!(r in used) && r != exempt) print "no row expects receiver " r
+              if (!(exempt in known)) print "the exempt receiver " exempt " does not exist"
+              if (exempt in used) print "a row expects the exempt receiver " exempt
               if (!negative) print "no negative row" }
     ' alertmanager.yml routes.tsv)"
 }

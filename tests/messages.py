@@ -7,8 +7,6 @@ The configuration is alerts/alertmanager.yml with the example of alerts/README.m
 """
 
 import argparse
-import email
-import email.policy
 import json
 import re
 import shutil
@@ -21,15 +19,14 @@ import time
 import urllib.parse
 import urllib.request
 from collections.abc import Callable
-from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
-from typing import Any
+
+import receivers
+from receivers import ROUTING_KEY, Inbox, Json, Message, mail, require, slack_attachment
 
 ALERTS = Path(__file__).resolve().parent.parent / "alerts"
 API, HTTP, SMTP = "127.0.0.1:9093", 9099, 2525
-KEY = "0123456789abcdef" * 2
 START = datetime.now(UTC).replace(microsecond=0) - timedelta(hours=2)
 SINCE = f"{START:%Y-%m-%d %H:%M:%S} UTC"
 RUNBOOKS = "https://git.example.org/runbooks"
@@ -41,106 +38,19 @@ MARKUP = (
     " `<b>a&b</b>\r\nBcc: x@evil.example\u202e"
 )
 
-Json = dict[str, Any]
-
-
-@dataclass
-class Message:
-    service: str
-    title: str
-    text: str
-    links: list[str]
-    level: str = ""
-
-
-messages: list[Message] = []
-refusals: list[str] = []
-
-
-def require(condition: object, complaint: str) -> None:
-    if not condition:
-        raise AssertionError(complaint)
+inbox = Inbox()
+messages, refusals = inbox.messages, inbox.refusals
 
 
 # --- The receivers ----------------------------------------------------------------------------
 
 
-def slack(body: bytes) -> Message:
-    """An incoming webhook. Also refuses what Slack would turn into a mention or a stray link."""
-    post = json.loads(body)
-    (part,) = post["attachments"]
-    title, text = part["title"], part["text"]
-    require(not post.get("link_names"), "link_names is set")
-    require(0 < len(title) <= 1024 and part["fallback"] == title, "title or fallback")
-    require(0 < len(text) <= 4000, f"a text of {len(text)} characters")
-    require(part["color"] in ("good", "warning", "danger"), "color")
-    require(part["title_link"], "a host name in a title without a link would become one")
-    require(not re.search(r"[<>&@]|://", title), f"markup in {title!r}")
-    link = r"<(https?://[^\s<>|]+)\|(?:Runbook|Details)>"
-    rest = re.sub(link, "", text)
-    markup = re.search(r"[<>]|&(?!amp;|lt;|gt;)|@\w|://|\w\.[a-z]{2}", rest)
-    require(not markup, f"markup {markup} in {text!r}")
-    require(all(line.count("`") % 2 == 0 for line in rest.split("\n")), "open code span")
-    shown = re.sub("[`*\u200b]", "", text)
-    shown = shown.replace("&lt;", "<").replace("&gt;", ">").replace("&amp;", "&")
-    return Message("slack", title, shown, re.findall(link, text), part["color"])
-
-
 def pagerduty(body: bytes) -> Message:
-    """The Events API v2."""
-    require(len(body) <= 512_000, f"an event of {len(body)} bytes")
-    event = json.loads(body)
-    payload = event["payload"]
-    require(event["routing_key"] == KEY, "routing_key")
-    require(0 < len(event["dedup_key"]) <= 255, "dedup_key")
-    require(0 < len(payload["summary"]) <= 1024, "summary")
-    require(0 < len(payload["source"]) <= 255, "source")
-    require(payload["severity"] in ("critical", "error", "warning", "info"), "severity")
-    action = "resolve" if payload["summary"].startswith("[resolved]") else "trigger"
-    require(event["event_action"] == action, "event_action")
-    links = [link["href"] for link in event.get("links", [])]
-    require(all(re.match(r"https?://\S+$", link) for link in links), f"links {links}")
-    text = payload["custom_details"]["firing"]
-    require(re.match(r"(Since|From) [-: \w]+(?<!:)(\n|$)", text), "details might be YAML")
-    return Message("pagerduty", payload["summary"], text, links, payload["severity"])
-
-
-def mail(data: bytes) -> Message:
-    """RFC 5322, with plain text only."""
-    require(all(len(line) <= 998 for line in data.split(b"\r\n")), "a line of over 998 bytes")
-    letter = email.message_from_bytes(data, policy=email.policy.default)
-    require(all(letter[name] for name in ("From", "To", "Date", "Subject")), "a header is missing")
-    require("Bcc" not in letter, "a target has added a header")
-    parts = [part for part in letter.walk() if not part.is_multipart()]
-    require([part.get_content_type() for part in parts] == ["text/plain"], "not only plain text")
-    text = parts[0].get_content().replace("\r\n", "\n")
-    require(text.startswith(f"{letter['Subject']}\n"), "the subject is not the first line")
-    links = re.findall(r"(?m)^(?:Runbook|Details): (https?://\S+)$", text)
-    return Message("mail", str(letter["Subject"]), text, links)
-
-
-def accept(receiver: Callable[[bytes], Message], body: bytes) -> bool:
-    try:
-        message = receiver(body)
-        stray = re.search("<no value>|%!|[\r\u202e]", message.title + message.text)
-        require(not stray and "\n" not in message.title, f"stray characters in {message}")
-    except (AssertionError, LookupError, TypeError, ValueError) as error:
-        refusals.append(f"{receiver.__name__} refuses: {error!r}")
-        return False
-    messages.append(message)
-    return True
-
-
-class Http(BaseHTTPRequestHandler):
-    def do_POST(self) -> None:
-        body = self.rfile.read(int(self.headers["Content-Length"]))
-        receiver, status = {"/slack": (slack, 200), "/v2/enqueue": (pagerduty, 202)}[self.path]
-        self.send_response(status if accept(receiver, body) else 400)
-        self.end_headers()
-        self.wfile.write(b"ok")
-
-    def log_message(self, *_: object) -> None:
-        pass
+    message = receivers.pagerduty(body)
+    require((message.level == "resolve") == message.title.startswith("[resolved]"), "event_action")
+    message.text = json.loads(body)["payload"]["custom_details"]["firing"]
+    require(re.match(r"(Since|From) [-: \w]+(?<!:)(\n|$)", message.text), "details might be YAML")
+    return message
 
 
 class Smtp(socketserver.StreamRequestHandler):
@@ -153,12 +63,8 @@ class Smtp(socketserver.StreamRequestHandler):
                 data = b""
                 while (row := self.rfile.readline()) not in (b".\r\n", b""):
                     data += row.removeprefix(b".")
-                answer = answer if accept(mail, data) else b"554 refused"
+                answer = answer if inbox.accept(mail, data) else b"554 refused"
             self.wfile.write(answer + b"\r\n")
-
-
-class HttpServer(ThreadingHTTPServer):
-    request_queue_size = 128
 
 
 class SmtpServer(socketserver.ThreadingTCPServer):
@@ -179,7 +85,7 @@ def configuration() -> str:
     readme = (ALERTS / "README.md").read_text()
     (example,) = re.findall(r"(?s)```yaml\n  - name: page\n(.*?)```", readme)
     example = replace(r"https://hooks\S+", f"http://127.0.0.1:{HTTP}/slack", example)
-    example = replace(r"YOUR-\S+", KEY, example)
+    example = replace(r"YOUR-\S+", ROUTING_KEY, example)
     example = replace(r"smtp\.example\S+", f"127.0.0.1:{SMTP}", example)
     text = (ALERTS / "alertmanager.yml").read_text()
     text = replace(r"    webhook_configs:\n.*\n +send_resolved: true\n", example, text, 4)
@@ -268,6 +174,33 @@ def page() -> None:
     require(got["slack"].level == "good", "colour of the end")
 
 
+def cause() -> None:
+    """The annotations `cause`, `since` and `link` come before what the alert says otherwise."""
+    why, link = "redis went down; api and web depend on it", f"{PAGE}&incident=5be1c07a94"
+    began = START - timedelta(seconds=75)
+    since = f"{began:%Y-%m-%d %H:%M:%S} UTC"
+    alert = direct("redis", cause=why, since=f"{began:%Y-%m-%dT%H:%M:%S}.120Z", link=link)
+    alert["generatorURL"] = f"{PROMETHEUS}/graph?g0.expr={'x' * 2000}"
+    post([alert])
+    links = [f"{RUNBOOKS}/RollcallCheckDown.md", link]
+    got = expect("[critical] redis is down", f"Since {since}\n", f"Why: {why}\n", links=links)
+    require(got["pagerduty"].title.endswith(f": {why}"), "no cause in PagerDuty's summary")
+    post([ended(alert, 60)])
+    expect("[resolved] redis was down", f"From {since} to", f"Was: {why}\n", links=links)
+
+    # The earliest of several, with or without the annotation.
+    later = f"{START + timedelta(seconds=5):%Y-%m-%dT%H:%M:%SZ}"
+    earlier = f"{began:%Y-%m-%dT%H:%M:%SZ}"
+    post([direct("mq", "mq-1", since=later), direct("mq", "mq-2", since=earlier), direct("mq", "mq-3")])
+    expect("[warning] 3 targets of mq are down", f"Since {since}\n")
+
+    # What a rule gives when its query finds nothing, and what is no time or link.
+    for service, text in (("empty", ""), ("odd", MARKUP)):
+        post([direct(service, cause=text, since=text, link=text)])
+        why = "Why: <!channel> <@U1>" if text else "Why: 3 of 3"
+        expect(f"[critical] {service} is down", f"Since {SINCE}\n", why, links=[links[0], PAGE])
+
+
 def tickets() -> None:
     first, second = direct("db", "db-1"), direct("db", "db-2", reason="timeout", detail="silent")
     first["startsAt"] = (START + timedelta(seconds=30)).isoformat()
@@ -340,7 +273,8 @@ def longest() -> None:
         long, url = fill * 2000, "https://" + "x" * 282
         alerts: list[Json] = []
         for n in range(count):
-            said = dict.fromkeys(("description", "reason", "detail", "address"), f"{n}{long}")
+            keys = ("description", "cause", "since", "link", "reason", "detail", "address")
+            said = dict.fromkeys(keys, f"{n}{long}")
             alert: Json = direct(long, f"{n}{long}", runbook_url=url, **said) | {
                 "generatorURL": url
             }
@@ -376,8 +310,8 @@ def main() -> int:
     if not shutil.which(options.alertmanager):
         print(f"NOT INSTALLED: {options.alertmanager}")
         return 77
-    for server in (HttpServer(("127.0.0.1", HTTP), Http), SmtpServer(("127.0.0.1", SMTP), Smtp)):
-        threading.Thread(target=server.serve_forever, daemon=True).start()
+    inbox.serve(HTTP, {"/slack": (slack_attachment, 200, {}), "/v2/enqueue": (pagerduty, 202, {})})
+    threading.Thread(target=SmtpServer(("127.0.0.1", SMTP), Smtp).serve_forever, daemon=True).start()
     with tempfile.TemporaryDirectory() as folder:
         Path(folder, "alertmanager.yml").write_text(configuration())
         shutil.copy(ALERTS / "alertmanager.tmpl", folder)
@@ -388,7 +322,7 @@ def main() -> int:
         try:
             wait("Alertmanager", lambda: alertmanager.poll() is not None or is_ready())
             require(alertmanager.poll() is None, "Alertmanager does not start")
-            for scene in (page, tickets, rules, sparse, markup, longest, thousands):
+            for scene in (page, cause, tickets, rules, sparse, markup, longest, thousands):
                 scene()
             require(not refusals, "\n".join(refusals[:3]))
         except AssertionError as error:
