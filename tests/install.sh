@@ -112,6 +112,7 @@ step debian
 ! for_stage deny || step tests/deny.sh --install
 ! for_stage integration || step from_conda grpcurl
 ! for_stage consul || step from_conda consul
+! for_stage messages || step from_conda ntfy
 if for_stage live etcd consul; then
     step python_with_grpc
     step tests/live/clients/install.sh "$clients" "$venv/bin/python"

@@ -68,7 +68,6 @@ def timestamp(value: str) -> datetime:
 
 
 def unescaped(text: str) -> str:
-    text = text.replace("\u200b", "")
     return text.replace("&lt;", "<").replace("&gt;", ">").replace("&amp;", "&")
 
 
@@ -125,15 +124,17 @@ def slack_block(block: Json) -> list[tuple[str, list[str]]]:
 
 
 def slack(body: bytes) -> Message:
-    """An incoming webhook with Block Kit. The first block is the title."""
+    """An incoming webhook with Block Kit. The first block is a sign and the title."""
     post = fields(json.loads(body), "text blocks", "unfurl_links unfurl_media mrkdwn parse")
     # Notifications show this. It is only searched for bare mentions with `link_names`.
     require(post.get("parse", "none") == "none", "parse")
     markup = re.search(r"[<>]|&(?!amp;|lt;|gt;)", bounded(post["text"], 4000))
     require(not markup, f"markup {markup} in {post['text']!r}")
     parts = [part for block in bounded(post["blocks"], 50, list) for part in slack_block(block)]
-    title, *lines = (text for text, _ in parts)
-    return Message("slack", title, "\n".join(lines), [it for _, links in parts for it in links])
+    header, *lines = (text for text, _ in parts)
+    sign, title = header.split(" ", 1)
+    links = [link for _, links in parts for link in links]
+    return Message("slack", title, "\n".join(lines), links, sign)
 
 
 # --- Teams and Discord ------------------------------------------------------------------------
@@ -145,7 +146,7 @@ def markdown(text: str) -> str:
     rest = re.sub(token, " ", text)
     markup = re.search(r"`|\]\(|<[@#:/!a-z]|(?m:^\s*(#|>))", rest)
     require(not markup, f"markup {markup} in {text!r}")
-    return re.sub(token, lambda found: found[1] or found[3], text).replace("\u200b", "")
+    return re.sub(token, lambda found: found[1] or found[3], text)
 
 
 def card_element(element: Json) -> str:
@@ -157,7 +158,7 @@ def card_element(element: Json) -> str:
     require(element["type"] == "RichTextBlock", f"an element of the type {element['type']}")
     runs = fields(element, "type inlines", "spacing separator")["inlines"]
     require(all(fields(it, "type text", style)["type"] == "TextRun" for it in runs), "inlines")
-    return "".join(it["text"] for it in runs).replace("\u200b", "")
+    return "".join(it["text"] for it in runs)
 
 
 def teams(body: bytes) -> Message:
@@ -183,15 +184,17 @@ def discord(body: bytes) -> Message:
     require(post["allowed_mentions"] == {"parse": []}, "mentions are allowed")
     bounded(post.get("username", "-"), 80)
     (embed,) = post["embeds"]
-    fields(embed, "title description", "url color timestamp footer")
-    title, text = bounded(embed["title"], 256), bounded(embed["description"], 4096)
+    fields(embed, "title", "description url color timestamp footer")
+    title = bounded(embed["title"], 256)
+    text = bounded(embed["description"], 4096) if "description" in embed else ""
     footer = bounded(fields(embed["footer"], "text")["text"], 2048) if "footer" in embed else ""
     require(len(title + text + footer) <= 6000, "an embed of over 6,000 characters")
     require(embed.get("color", 0) in range(1 << 24), "color")
     if "timestamp" in embed:
         timestamp(embed["timestamp"])
     links = [url(embed["url"], 2048)] if "url" in embed else []
-    return Message("discord", markdown(title), markdown(text), links, str(embed.get("color", "")))
+    # A title has neither links nor mentions.
+    return Message("discord", title, markdown(text), links, str(embed.get("color", "")))
 
 
 # --- PagerDuty and mail -----------------------------------------------------------------------
@@ -255,6 +258,8 @@ class Inbox:
         except (AssertionError, AttributeError, LookupError, TypeError, ValueError) as error:
             self.refusals.append(f"{receiver.__name__} refuses: {error!r}")
             return False
+        message.title = message.title.replace("\u200b", "")
+        message.text = message.text.replace("\u200b", "")
         self.messages.append(message)
         return True
 

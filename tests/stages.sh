@@ -38,7 +38,7 @@ consul      default  60    Consul's clients, and a real Consul
 live        default  60    nginx, Redis, gRPC, gunicorn, MariaDB, Prometheus, Alertmanager, blackbox_exporter
 catalog     default  100   the tests of Consul's API again, with the catalog in etcd
 browser     default  80    the web page in Chromium
-messages    default  40    the templates for Slack, PagerDuty and mail, in Alertmanager
+messages    default  40    messages for people: Alertmanager's templates, and the daemon's formats
 demo        default  20    deploy/demo
 crash       default  40    kills, power cuts, failing and full disks
 systemd     default  30    the unit, under a systemd in a container
@@ -133,7 +133,8 @@ stage_drill() {
 
 stage_messages() {
     needs_namespace
-    tests/netns.sh --strict tests/messages.py
+    step tests/netns.sh --strict tests/messages.py
+    step tests/netns.sh --strict tests/formats.py "$binary"
 }
 
 # Snapshot tests find their files by this. Cargo must not see it, or it builds `ring` again.

@@ -1,0 +1,339 @@
+#!/usr/bin/env python3
+"""Has daemons tell of outages in every format, to a real ntfy and to the stand-ins of receivers.py.
+
+    tests/netns.sh tests/formats.py BINARY [--show] [--ntfy PROGRAM]
+"""
+
+import argparse
+import http.client
+import json
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+
+from receivers import (
+    ROUTING_KEY,
+    Inbox,
+    Json,
+    Message,
+    discord,
+    fields,
+    pagerduty,
+    require,
+    slack,
+    teams,
+    url,
+)
+
+ROOT = Path(__file__).resolve().parent.parent
+SPRING = (ROOT / "src/probe/http/components/recorded/spring.json").read_bytes()
+NTFY, TARGETS, RECEIVERS, DAEMONS = 2586, 8080, 9100, 8500
+TOKEN = "Bearer tk_0123456789"
+FORMATS = ("slack", "teams", "discord", "ntfy", "pagerduty", "template")
+EXTERNAL_URL = "https://rollcall.example.org"
+PATIENCE = 120
+
+MENTIONS = "<!channel> <@U1> <@&2> @everyone <at>all</at>"
+MARKUP = """[x](http://e.vil) `*_~ "a" \\ {{ 1 }} &amp;"""
+
+TEMPLATE = """{"title": {{ title }}, "text": {{ text }}, "link": {{ link }}}"""
+
+
+def call(port: int, method: str, path: str, body: bytes | None = None) -> tuple[int, bytes]:
+    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=30)
+    try:
+        connection.request(method, path, body)
+        answer = connection.getresponse()
+        return answer.status, answer.read()
+    finally:
+        connection.close()
+
+
+def ntfy(body: bytes) -> Message:
+    """What the real server has made of it. It would ignore unknown keys."""
+    post = fields(json.loads(body), "topic title message priority tags", "click")
+    status, answer = call(NTFY, "POST", "/", body)
+    require(status == 200, f"{status} {answer!r}")
+    kept = json.loads(answer)
+    require(kept["topic"] == "outages", "topic")
+    require(kept["message"] == post["message"].strip(), "the message is cut, or has become a file")
+    links = [url(kept["click"])] if "click" in kept else []
+    return Message("ntfy", kept["title"], kept["message"], links, str(kept.get("priority", 3)))
+
+
+def template(body: bytes) -> Message:
+    """A chat of any kind, which may find mentions in any text."""
+    post = fields(json.loads(body), "title text link")
+    mention = re.search(r"@\w|<[!@#\w]", post["title"] + post["text"])
+    require(not mention, f"a mention {mention} in {post}")
+    return Message("template", post["title"], post["text"], [url(post["link"], 4000)])
+
+
+# --- The outages ------------------------------------------------------------------------------
+
+
+@dataclass(frozen=True)
+class Outage:
+    """All instances fail. The first service is a dependency of the others."""
+
+    name: str
+    services: list[str]
+    # What the targets answer meanwhile.
+    body: bytes
+    # What the first message shows in every format, in its title or text.
+    shows: tuple[str, ...]
+    # A link with the longest of names is too long for some.
+    has_link: bool = True
+
+
+def reporting(*components: str) -> bytes:
+    down = {it: {"status": "DOWN", "details": {"error": it}} for it in components}
+    return json.dumps({"status": "DOWN", "components": down}).encode()
+
+
+def longest(number: int, fill: str) -> str:
+    """A name of 512 bytes."""
+    return f"{number:02}{fill * 512}".encode()[:512].decode(errors="ignore")
+
+
+OUTAGES = [
+    Outage(
+        "small",
+        ["redis", "api", "web"],
+        SPRING,
+        (
+            "redis is down, and with it api and web",
+            "redis went down; api and web depend on it",
+            "redis: DOWN (Unable to connect to Redis)",
+        ),
+    ),
+    Outage("mentions", [MENTIONS], reporting(MENTIONS), ("@everyone", f"DOWN ({MENTIONS[:30]}")),
+    Outage("markup", [MARKUP], reporting(MARKUP), ("[x](http://e.vil)", '"a" \\ {{ 1 }}')),
+    Outage(
+        "lines",
+        ["é\U0001f525\u202eweb"],
+        reporting("a\r\n# b\n> c\u2028\u202e\U0001f525"),
+        ("é\U0001f525", "# b"),
+    ),
+    # The characters that grow most: escaped for Slack, for Markdown and for JSON, and encoded.
+    *(
+        Outage(
+            f"huge, of {fill}",
+            [longest(number, fill) for number in range(20)],
+            reporting(*(longest(number, fill) for number in range(5))),
+            (f"00{fill * 3}",),
+            has_link=False,
+        )
+        for fill in ("&", "*", '"', "\U0001f525")
+    ),
+]
+
+# The numbers of the outages that are going on.
+going_on: set[int] = set()
+
+
+class Target(BaseHTTPRequestHandler):
+    def do_GET(self) -> None:
+        number = int(self.path[1:])
+        status, body = (503, OUTAGES[number].body) if number in going_on else (200, b"well")
+        self.send_response(status)
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+    def log_message(self, *_: object) -> None:
+        pass
+
+
+class Targets(ThreadingHTTPServer):
+    request_queue_size = 1024
+
+    def handle_error(self, *_: object) -> None:
+        """Daemons are killed in the middle of requests."""
+
+
+# --- The daemons ------------------------------------------------------------------------------
+
+
+def wait(what: str, condition: Callable[[], object]) -> None:
+    deadline = time.monotonic() + PATIENCE
+    while True:
+        with suppress(OSError, http.client.HTTPException):
+            if condition():
+                return
+        require(time.monotonic() < deadline, f"waited in vain for {what}")
+        time.sleep(0.2)
+
+
+@contextmanager
+def running(log: Path, *command: str | Path) -> Iterator[subprocess.Popen[bytes]]:
+    with log.open("w") as file, subprocess.Popen(command, stdout=file, stderr=file) as process:
+        try:
+            yield process
+        except AssertionError as error:
+            end = [line[:400] for line in log.read_text().splitlines()[-8:]]
+            raise AssertionError("\n      | ".join([str(error), *end])) from error
+        finally:
+            process.kill()
+
+
+class Stage:
+    """A daemon's configuration, with a receiver for each format."""
+
+    def __init__(self, binary: str, folder: Path, number: int) -> None:
+        self.binary, self.number, self.folder = binary, number, folder / str(number)
+        self.folder.mkdir()
+        self.inbox = Inbox()
+        routes = {
+            "/slack": (slack, 200, {}),
+            "/teams": (teams, 202, {}),
+            "/discord": (discord, 204, {}),
+            "/": (ntfy, 200, {"Authorization": TOKEN}),
+            "/v2/enqueue": (pagerduty, 202, {}),
+            "/own": (template, 200, {"X-Team": "shop"}),
+        }
+        self.inbox.serve(RECEIVERS + number, routes)
+
+    def file(self, name: str, text: str) -> str:
+        (self.folder / name).write_text(f"{text}\n")
+        return str(self.folder / name)
+
+    def configure(self, services: list[Json], key: str = ROUTING_KEY) -> str:
+        base = f"http://127.0.0.1:{RECEIVERS + self.number}"
+        token = {"Authorization": {"file": self.file("token", TOKEN)}}
+        own = {"template_file": self.file("template", TEMPLATE), "headers": {"X-Team": "shop"}}
+        webhooks: list[Json] = [
+            {"url_file": self.file("url", f"{base}/slack")},
+            {"url": f"{base}/teams"},
+            {"url": f"{base}/discord"},
+            {"url": f"{base}/outages", "headers": token},
+            {"url": f"{base}/v2/enqueue", "routing_key_file": self.file("key", key)},
+            {"url": f"{base}/own", **own},
+        ]
+        listen = {"http": f"127.0.0.1:{DAEMONS + self.number}", "grpc": "127.0.0.1:0", "dns": "off"}
+        config = {
+            "data_dir": str(self.folder / "data"),
+            "listen": listen,
+            "alerting": {"external_url": EXTERNAL_URL},
+            "webhooks": [it | {"format": name} for name, it in zip(FORMATS, webhooks, strict=True)],
+            "services": services,
+        }
+        return self.file("rollcall.json", json.dumps(config, ensure_ascii=False))
+
+    def received(self, count: int) -> dict[str, Message]:
+        """Waits until every receiver has exactly so many messages, and returns the last of each."""
+
+        def have_come() -> bool:
+            require(not self.inbox.refusals, "\n".join(self.inbox.refusals[:3])[:3000])
+            names = [message.service for message in self.inbox.messages]
+            require(all(names.count(it) <= count for it in FORMATS), f"too many messages: {names}")
+            return len(names) == count * len(FORMATS)
+
+        wait(f"message {count} in every format", have_come)
+        return {message.service: message for message in self.inbox.messages}
+
+    def passing(self) -> float:
+        text = call(DAEMONS + self.number, "GET", "/metrics")[1].decode()
+        return sum(map(float, re.findall(r'(?m)^rollcall_targets\{.*state="passing".* (\S+)$', text)))
+
+
+def services_of(number: int) -> list[Json]:
+    names = OUTAGES[number].services
+    # A busy machine may stall the targets, which are threads of this process.
+    check = {"http": f"/{number}", "interval": "3s", "timeout": "20s", "tripwire": False}
+    return [
+        {
+            "name": name,
+            "depends_on": names[: min(n, 1)],
+            "instances": [{"id": name, "address": "127.0.0.1", "port": TARGETS}],
+            "checks": [check],
+        }
+        for n, name in enumerate(names)
+    ]
+
+
+def play(stage: Stage) -> None:
+    outage = OUTAGES[stage.number]
+    config = stage.configure(services_of(stage.number))
+    with running(stage.folder / "log", stage.binary, "run", "--config", config) as daemon:
+        count = len(outage.services)
+        wait("the start", lambda: daemon.poll() is not None or stage.passing() == count)
+        require(daemon.poll() is None, "the daemon does not start")
+        going_on.add(stage.number)
+        openings = stage.received(1)
+        for message in openings.values():
+            for text in outage.shows:
+                require(text in f"{message.title}\n{message.text}", f"no {text!r} in {message}")
+            has_link = any(it.startswith(f"{EXTERNAL_URL}/") for it in message.links)
+            require(has_link or not outage.has_link, f"no link in {message}")
+        going_on.remove(stage.number)
+        ends = stage.received(2)
+    trigger, end = openings["pagerduty"], ends.pop("pagerduty")
+    require(trigger.level == "critical", f"no page: {trigger}")
+    require((end.level, end.key) == ("resolve", trigger.key), f"{end} does not end {trigger}")
+    for message in ends.values():
+        require(re.match(r"\W*Resolved after \d", message.title), f"no end: {message}")
+
+
+def notify_test(stage: Stage) -> None:
+    def run(key: str) -> subprocess.CompletedProcess[str]:
+        config = stage.configure([], key)
+        command = [stage.binary, "notify", "test", "--config", config]
+        return subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, check=False)
+
+    result = run(ROUTING_KEY)
+    said = result.stdout + result.stderr
+    require(not stage.inbox.refusals, "\n".join(stage.inbox.refusals))
+    require(result.returncode == 0, f"exit status {result.returncode}: {said}")
+    require({it.service for it in stage.inbox.messages} == set(FORMATS), f"one is left out: {said}")
+    require(all(status in said for status in ("200", "202", "204")), f"no answers in: {said}")
+    require(TOKEN.split()[1] not in said and ROUTING_KEY not in said, f"a secret in: {said}")
+    last = [it for it in stage.inbox.messages if it.service == "pagerduty"][-1]
+    require(last.level == "resolve", "the sample stays open in PagerDuty")
+
+    result = run(ROUTING_KEY[::-1])
+    said = result.stdout + result.stderr
+    require(result.returncode != 0, f"success despite a refusal: {said}")
+    require("400" in said and "invalid_payload" in said, f"the refusal is not in: {said}")
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("binary")
+    parser.add_argument("--show", action="store_true", help="print every message")
+    parser.add_argument("--ntfy", default=str(ROOT / "target/conda/ntfy/bin/ntfy"))
+    options = parser.parse_args()
+    if not shutil.which(options.ntfy):
+        print(f"NOT INSTALLED: {options.ntfy}")
+        return 77
+    threading.Thread(target=Targets(("127.0.0.1", TARGETS), Target).serve_forever, daemon=True).start()
+    scenes = [(outage.name, play) for outage in OUTAGES] + [("notify test", notify_test)]
+    failures = 0
+    with tempfile.TemporaryDirectory() as name, ThreadPoolExecutor(len(scenes)) as pool:
+        folder = Path(name)
+        (folder / "ntfy.yml").write_text(f"listen-http: 127.0.0.1:{NTFY}\n")
+        with running(folder / "ntfy.log", options.ntfy, "serve", "--config", folder / "ntfy.yml"):
+            wait("ntfy", lambda: call(NTFY, "GET", "/v1/health")[0] == 200)
+            stages = [Stage(options.binary, folder, number) for number in range(len(scenes))]
+            runs = [pool.submit(scene, it) for (_, scene), it in zip(scenes, stages, strict=True)]
+            for (title, _), stage, run in zip(scenes, stages, runs, strict=True):
+                error = run.exception()
+                failures += bool(error)
+                print(f"FAIL  {title}: {error}" if error else f"ok    {title}")
+                for message in stage.inbox.messages if options.show else []:
+                    print(f"\n--- {message.service}\n{message.title}\n{message.text}")
+    return int(failures > 0)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
