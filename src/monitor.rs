@@ -33,8 +33,10 @@ use crate::{
 pub(crate) mod availability;
 pub mod checks;
 pub(crate) mod cluster;
+pub(crate) mod election;
 pub mod events;
 pub(crate) mod incidents;
+pub(crate) mod mutes;
 pub mod recording;
 pub mod state;
 
@@ -212,7 +214,11 @@ impl Monitor {
         }
         if let Some(change) = change.filter(|_| !check.slot.is_shared()) {
             let at = clock::now();
-            check.slot.changed(at);
+            if keeps_verdict {
+                check.slot.changed(at);
+            } else {
+                check.slot.reinstated(at);
+            }
             recording.changed(check);
             self.report(transition(check, change, at, Cause::Operator { reason }), recording);
         }
