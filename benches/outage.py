@@ -1,0 +1,210 @@
+#!/usr/bin/env python3
+"""How many messages a chat gets when all instances fail at once, and whether probing keeps up.
+
+    benches/outage.py BINARY [--instances N] [--show]
+
+Takes about three minutes, and fails if a goal is missed. The instances are one service, and then
+services of ten. They have HTTP checks with the default settings, and are addresses on loopback of
+one nginx, which is killed and started again.
+"""
+
+import argparse
+import http.client
+import json
+import re
+import resource
+import socket
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+from collections import Counter
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+from typing import NamedTuple
+
+MOST_MESSAGES = 10
+PATIENCE = 120
+
+# How long the outage lasts at least: its first message may take 20 s after the first verdict.
+OUTAGE = 35
+
+# How long no message must come after the recovery: an end is told 10 s late.
+QUIET = 15
+
+# The number of addresses that the instances share.
+HOSTS = 100
+
+
+class Outcome(NamedTuple):
+    titles: list[str]
+    seconds_to_first: float
+    # By reason.
+    skipped: Counter[str]
+
+
+class Chat(ThreadingHTTPServer):
+    request_queue_size = 1024
+
+    def __init__(self) -> None:
+        super().__init__(("127.0.0.1", 0), Post)
+        self.titles: list[str] = []
+        self.last = 0.0
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def ends(self) -> int:
+        return sum("Resolved after" in title for title in self.titles)
+
+
+class Post(BaseHTTPRequestHandler):
+    server: Chat
+
+    def do_POST(self) -> None:
+        post = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        self.server.last = time.monotonic()
+        self.server.titles.append(post["text"].splitlines()[0])
+        self.send_response(200)
+        self.end_headers()
+
+    def log_message(self, *_: object) -> None:
+        pass
+
+
+def free_port() -> int:
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        return int(listener.getsockname()[1])
+
+
+def address(number: int) -> str:
+    return f"127.0.1.{number % HOSTS + 1}"
+
+
+def accepts(port: int) -> bool:
+    with socket.create_connection((address(HOSTS - 1), port)):
+        return True
+
+
+def wait(what: str, condition: Callable[[], object]) -> None:
+    deadline = time.monotonic() + PATIENCE
+    while time.monotonic() < deadline:
+        with suppress(ConnectionError):
+            if condition():
+                return
+        time.sleep(1)
+    sys.exit(f"waited in vain for {what}")
+
+
+def totals(port: int, metric: str, label: str) -> Counter[str]:
+    """The sums of a metric by one of its labels."""
+    connection = http.client.HTTPConnection("127.0.0.1", port)
+    try:
+        connection.request("GET", "/metrics")
+        text = connection.getresponse().read().decode()
+    finally:
+        connection.close()
+    sums = Counter[str]()
+    for key, value in re.findall(rf'(?m)^{metric}\{{.*\b{label}="(\w+)".* (\S+)$', text):
+        sums[key] += round(float(value))
+    return sums
+
+
+@contextmanager
+def running(*command: str | Path) -> Iterator[None]:
+    with subprocess.Popen(command) as process:
+        try:
+            yield
+        finally:
+            process.kill()
+
+
+def nginx(folder: Path, port: int) -> list[str | Path]:
+    kinds = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
+    paths = "".join(f"{kind}_temp_path {kind};" for kind in kinds)
+    listens = "".join(f"listen {address(number)}:{port};" for number in range(HOSTS))
+    (folder / "nginx.conf").write_text(
+        "daemon off; master_process off; pid nginx.pid; events { worker_connections 8192; }\n"
+        f"http {{ access_log off; {paths} server {{ {listens} return 200 ok; }} }}"
+    )
+    return ["/usr/sbin/nginx", "-p", folder, "-e", "stderr", "-c", "nginx.conf"]
+
+
+def fleet(services: int, each: int, port: int) -> list[object]:
+    return [
+        {
+            "name": f"service-{service}",
+            "instances": [
+                {"id": f"instance-{n}", "address": address(n), "port": port}
+                for n in range(service * each, (service + 1) * each)
+            ],
+            "checks": [{"http": "/"}],
+        }
+        for service in range(services)
+    ]
+
+
+def play(binary: str, folder: Path, services: int, each: int) -> Outcome:
+    chat, port, target = Chat(), free_port(), free_port()
+    config = {
+        "data_dir": str(folder / "data"),
+        "listen": {"http": f"127.0.0.1:{port}", "grpc": "127.0.0.1:0", "dns": "off"},
+        "log": {"filter": "error"},
+        "webhooks": [{"url": f"http://127.0.0.1:{chat.server_port}", "format": "slack"}],
+        "services": fleet(services, each, target),
+    }
+    (folder / "rollcall.yml").write_text(json.dumps(config))
+
+    def all_are(state: str) -> None:
+        count = services * each
+        wait(f"all to be {state}", lambda: totals(port, "rollcall_targets", "state")[state] == count)
+
+    with ExitStack() as daemon:
+        with running(*nginx(folder, target)):
+            wait("nginx", lambda: accepts(target))
+            daemon.enter_context(running(binary, "run", "--config", folder / "rollcall.yml"))
+            all_are("passing")
+        began = time.monotonic()
+        while not chat.titles and time.monotonic() < began + PATIENCE:
+            time.sleep(0.1)
+        delay = time.monotonic() - began
+        all_are("critical")
+        time.sleep(max(0, began + OUTAGE - time.monotonic()))
+        with running(*nginx(folder, target)):
+            all_are("passing")
+            recovered = time.monotonic()
+            wait("an end", chat.ends)
+            wait("silence", lambda: time.monotonic() > max(recovered + QUIET, chat.last + 5))
+            skipped = totals(port, "rollcall_scheduler_skipped_runs_total", "reason")
+            if not skipped:
+                sys.exit("the daemon does not count skipped probes")
+            return Outcome(chat.titles, delay, skipped)
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("binary")
+    parser.add_argument("--instances", type=int, default=10_000)
+    parser.add_argument("--show", action="store_true", help="print the title of every message")
+    args = parser.parse_args()
+    # nginx holds the daemon's tripwires.
+    _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
+
+    is_met = True
+    print("| services | instances of each | messages | the first after | skipped probes |")
+    print("|---|---|---|---|---|")
+    for services, each in ((1, args.instances), (args.instances // 10, 10)):
+        with tempfile.TemporaryDirectory() as folder:
+            titles, delay, skipped = play(args.binary, Path(folder), services, each)
+        skips = ", ".join(f"{count:,} ({reason})" for reason, count in (+skipped).items()) or 0
+        print(f"| {services:,} | {each:,} | {len(titles)} | {delay:.0f} s | {skips} |", flush=True)
+        if args.show:
+            print(*titles, sep="\n", file=sys.stderr)
+        is_met &= len(titles) <= MOST_MESSAGES and skipped.total() == 0
+    return 0 if is_met else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())
