@@ -25,6 +25,8 @@ ROOT = Path(__file__).resolve().parents[2]
 
 # Whether the daemons send alerts themselves. The rules are loaded in both modes.
 DIRECT, RULES = "direct", "rules"
+# Neither Prometheus nor Alertmanager runs.
+CHAT = "chat"
 
 PROMETHEUS, ALERTMANAGER, ETCD = 9090, 9094, 2379
 # Prometheus and the daemons each reach Alertmanager through a proxy of their own.
@@ -36,6 +38,9 @@ PATIENCE = 330
 # Of probes. Their targets are threads of the scene, which a busy machine stalls for longer than the
 # default of 2 s; the daemon then rightly finds them down. No failure that they play is a timeout.
 TIMEOUT = "20s"
+
+# The note with which a scene begins, once its programs have started.
+BEGINS = "all is well"
 
 WEB = ("web-1", "web-2", "web-3")
 
@@ -66,6 +71,7 @@ class Setup:
 class Lab:
     def __init__(self, binary, folder, mode, setup):
         self.binary, self.folder, self.mode, self.setup = binary, folder, mode, setup
+        self.has_prometheus = mode != CHAT
         self.services = dict(setup.daemons)
         self.ports = {name: 8500 + n for n, name in enumerate(setup.daemons)}
         self.processes = {}
@@ -157,7 +163,7 @@ class Lab:
 
     # Programs
 
-    def launch(self, name, port, path, *command):
+    def spawn(self, name, *command):
         with (self.folder / f"{name}.log").open("a") as log:
             self.processes[name] = subprocess.Popen(
                 command,
@@ -168,6 +174,9 @@ class Lab:
                 stderr=log,
                 start_new_session=True,
             )
+
+    def launch(self, name, port, path, *command):
+        self.spawn(name, *command)
         self.wait_for(f"{name} is ready", lambda: call(port, "GET", path)[0] == 200)
 
     def stop(self, name, how=signal.SIGTERM):
@@ -177,12 +186,25 @@ class Lab:
         process.wait()
 
     def start_all(self):
-        self.route(True)
+        self.start_targets()
         if self.setup.shared:
             self.start_etcd()
-        self.start_alertmanager()
+        if self.has_prometheus:
+            self.start_alertmanager()
         for name in self.ports:
             self.start_daemon(name)
+        self.quietly("all targets pass", lambda: self.count("passing") == self.healthy())
+        if self.has_prometheus:
+            self.start_prometheus()
+            self.quietly("the first scrape", lambda: len(self.query("up == 1")) == len(self.ports))
+        self.began = self.changed = time.monotonic()
+        self.note(BEGINS + ", and has just been scraped" * self.has_prometheus)
+
+    def start_targets(self):
+        self.route(True)
+
+    def healthy(self):
+        """How many targets pass at the start."""
         lists = [
             (service, instance)
             for services in self.services.values()
@@ -190,12 +212,7 @@ class Lab:
             for instance in instances
             if service not in self.setup.unresolvable
         ]
-        healthy = len(set(lists) if self.setup.shared else lists)
-        self.quietly("all targets pass", lambda: self.count("passing") == healthy)
-        self.start_prometheus()
-        self.quietly("the first scrape", lambda: len(self.query("up == 1")) == len(self.ports))
-        self.began = self.changed = time.monotonic()
-        self.note("all is well, and has just been scraped")
+        return len(set(lists) if self.setup.shared else lists)
 
     def start_etcd(self):
         url = f"http://127.0.0.1:{ETCD}"
@@ -227,6 +244,9 @@ class Lab:
         self.launch(name, self.ports[name], "/-/ready", *command)
 
     def configure(self, name):
+        (self.folder / f"{name}.json").write_text(json.dumps(self.config(name), indent=1))
+
+    def config(self, name):
         setup, services = self.setup, self.services[name]
         config = {
             "node_name": name,
@@ -256,7 +276,7 @@ class Lab:
         if setup.shared:
             etcd = {"endpoints": [f"http://127.0.0.1:{ETCD}"]}
             config["cluster"] = {"etcd": etcd, "zone": name, "shared_services": list(services)}
-        (self.folder / f"{name}.json").write_text(json.dumps(config, indent=1))
+        return config
 
     def instance(self, daemon, service, name):
         path = name if len(self.ports) == 1 or self.setup.shared else f"{daemon}/{name}"
@@ -272,6 +292,8 @@ class Lab:
 
     def finish(self):
         """Silence proves something only if the whole path has worked."""
+        if not self.has_prometheus:
+            return
         self.quietly("the heartbeat", lambda: self.receiver.heartbeats)
         groups = json.loads(self.ask(PROMETHEUS, "GET", "/api/v1/rules"))["data"]["groups"]
         errors = [it["lastError"] for group in groups for it in group["rules"] if "lastError" in it]

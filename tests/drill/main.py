@@ -9,7 +9,8 @@ from fnmatch import fnmatchcase
 from pathlib import Path
 
 import hours
-from lab import ROOT, Failure, Lab
+from causes import CAUSES, TELLING
+from lab import BEGINS, CHAT, ROOT, Failure
 from scenes import SCENES
 
 WORK = ROOT / "target/tmp/drill"
@@ -17,7 +18,11 @@ WORK = ROOT / "target/tmp/drill"
 # How much of each daemon's log a scene that fails shows.
 LOG_LINES = 15
 
-RUNS = {f"{scene.name}/{mode}": (scene, mode) for scene in SCENES for mode in scene.modes}
+RUNS = {
+    f"{scene.name}/{mode}": (scene, mode)
+    for scene in (*TELLING, *SCENES, *CAUSES)
+    for mode in scene.modes
+}
 SPANS = {f"{span.name}/{step}s": (span, step) for span in hours.SPANS for step in span.steps}
 
 
@@ -32,7 +37,7 @@ def play(binary, name):
             hours.play(*SPANS[name], folder_of(name))
             return
         scene, mode = RUNS[name]
-        with Lab(binary, folder_of(name), mode, scene.setup) as lab:
+        with scene.lab(binary, folder_of(name), mode, scene.setup) as lab:
             for step in scene.steps:
                 step(lab)
             lab.finish()
@@ -72,15 +77,25 @@ def choose(patterns):
     return list(dict.fromkeys(name for pattern in patterns or ["*"] for name in matching(pattern)))
 
 
+def may_start(name, running):
+    if name in SPANS:
+        # promtool takes a whole core, so the spans go one after the other.
+        return not running.keys() & SPANS.keys()
+    if RUNS[name][1] != CHAT:
+        return True
+    # These are short, and need not add to the load while the others start their programs.
+    others = (it for it in running if it in RUNS and RUNS[it][1] != CHAT)
+    return all(BEGINS in (folder_of(it) / "scene.log").read_text() for it in others)
+
+
 def main(binary, *patterns):
     binary = Path(binary).resolve(strict=True)
     waiting = choose(patterns)
     running, passed, failed = {}, 0, []
     try:
         while waiting or running:
-            # promtool takes a whole core, so the spans go one after the other.
-            if waiting and not (waiting[0] in SPANS and running.keys() & SPANS.keys()):
-                name = waiting.pop(0)
+            if name := next((it for it in waiting if may_start(it, running)), None):
+                waiting.remove(name)
                 running[name] = start(binary, name), time.monotonic()
             time.sleep(0.5)
             for name, (process, began) in list(running.items()):

@@ -2,19 +2,19 @@
 # Plays outages to the daemon, a real Prometheus with the shipped rules and a real Alertmanager with
 # the shipped routes, and counts the notifications. Exits with 77 where it cannot run.
 #
-#   tests/drill/run.sh BINARY [SCENE…]    a SCENE is a name, NAME/direct, NAME/rules or a pattern
+#   tests/drill/run.sh BINARY [SCENE…]    a SCENE is a name, NAME/MODE or a pattern
 #
-# The scenes are in scenes.py and hours.py. Logs are in target/tmp/drill.
+# The scenes are in scenes.py, causes.py and hours.py. Logs are in target/tmp/drill.
 set -euo pipefail
 
 here=$(dirname "${BASH_SOURCE[0]}")
-export PATH=$PATH:/usr/sbin:/sbin PYTHONDONTWRITEBYTECODE=1
+export PATH=$PATH:/usr/sbin:/sbin PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$here/..
 
 if (($# == 0)); then
     echo "usage: $0 BINARY [SCENE…]" >&2
     exit 2
 fi
-for program in python3 prometheus promtool prometheus-alertmanager etcd faketime; do
+for program in python3 prometheus promtool prometheus-alertmanager etcd faketime redis-server nginx nft; do
     command -v "$program" >/dev/null || {
         echo "NOT INSTALLED: the drill: $program is missing"
         exit 77

@@ -27,6 +27,7 @@ class Scene:
     steps: list
     setup: Setup = field(default_factory=Setup)
     modes: tuple = (DIRECT, RULES)
+    lab: type = Lab
 
 
 PAGE = "page: RollcallCheckDown web from {sender}"

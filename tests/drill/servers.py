@@ -5,7 +5,10 @@ import json
 import socketserver
 import threading
 from collections import Counter
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from datetime import UTC, datetime
+from http.server import BaseHTTPRequestHandler
+
+import receivers
 
 
 def call(port, method, path, body=None):
@@ -36,17 +39,19 @@ def serve(port, answer, host="127.0.0.1"):
         def log_message(self, *_):
             pass
 
-    class Server(ThreadingHTTPServer):
+    class Server(socketserver.ThreadingTCPServer):
+        allow_reuse_address = daemon_threads = True
         request_queue_size = 128
 
         def handle_error(self, *_):
             """Clients are killed in the middle of requests."""
 
-    in_background(Server((host, port), Handler))
+    return in_background(Server((host, port), Handler))
 
 
 def in_background(server):
     threading.Thread(target=server.serve_forever, daemon=True).start()
+    return server
 
 
 class Targets:
@@ -72,13 +77,16 @@ class Targets:
 
 
 class Receiver:
-    """All receivers of alerts/alertmanager.yml, and the daemon's webhook. Each post is one line."""
+    """All receivers of alerts/alertmanager.yml, the daemon's webhook and a chat. Each post is a line."""
 
     PORT = 9099
 
     def __init__(self, note):
         self.note = note
         self.lines = []
+        self.chat = receivers.Inbox()
+        self.lock = threading.Lock()
+        self.first_heard = self.last_page = None
         self.heartbeats = 0
         self.webhook_status = 200
         serve(self.PORT, self.answer)
@@ -87,7 +95,11 @@ class Receiver:
         receiver, post = path[1:], json.loads(body)
         if receiver == "deadman":
             self.heartbeats += 1
+        elif receiver == "chat":
+            return self.read_chat(body)
         elif receiver != "webhook":
+            if receiver == "page" and post["status"] == "firing":
+                self.last_page = post
             self.hear(f"{receiver}: {describe(post)}")
         elif self.webhook_status == 200:
             self.hear(f"webhook: {post['instance']} {post['to']}")
@@ -95,8 +107,18 @@ class Receiver:
             return self.webhook_status, b"out of order"
         return 200, b""
 
-    def hear(self, line):
-        self.note(f"  -> {line}")
+    def read_chat(self, body):
+        with self.lock:
+            if not self.chat.accept(receivers.slack, body):
+                self.hear(f"refusal: {self.chat.refusals[-1]}")
+                return 400, b"invalid_blocks"
+            message = self.chat.messages[-1]
+            self.hear(f"chat: {message.title}", *message.text.splitlines())
+        return 200, b"ok"
+
+    def hear(self, line, *more):
+        self.first_heard = self.first_heard or datetime.now(UTC)
+        self.note("\n              ".join([f"  -> {line}", *more]))
         self.lines.append(line)
 
 

@@ -1,0 +1,329 @@
+"""The scenes of cause: an outage of the shop, and what the first message must and must not say.
+
+A message to the chat reads `chat: TITLE`. As in scenes.py, any that is not listed fails the scene.
+The steps are methods of Shop.
+"""
+
+from dataclasses import replace
+from signal import SIGCONT, SIGSTOP
+
+from lab import CHAT, DIRECT, RULES, step
+from scenes import LONG_ENOUGH, PAGE_ENDS, Scene, calm, silence_for, told
+from shop import NGINX, REDIS, SPRING, Opening, Service, Shop, ShopSetup
+
+opens, page_names, shows_down = step(Shop.opens), step(Shop.page_names), step(Shop.shows_down)
+start, kill, send, fault = step(Shop.start), step(Shop.kill), step(Shop.send), step(Shop.fault)
+lose_hosts, has_just_probed = step(Shop.lose_hosts), step(Shop.has_just_probed)
+mute, silence_in_the_window = step(Shop.mute), step(Shop.silence_in_the_window)
+
+redis = Service("redis", REDIS, 6379, hosts=(9,))
+api = Service("api", SPRING, 8081, uses=redis, depends_on=("redis",))
+web = Service("web", SPRING, 8082, uses=redis, depends_on=("redis",))
+front = Service("front", NGINX, 8083, uses=api, depends_on=("api",))
+assets = Service("assets", NGINX, 8084)
+images = Service("images", NGINX, 8085)
+sessions = Service("sessions", REDIS, 6380)
+
+SHOP = (redis, api, web, assets)
+# Hosts 1 to 3 are in zone a, and the others in zone b.
+SIX = (1, 2, 3, 4, 5, 6)
+
+# An update could follow a minute after the first message.
+NO_UPDATE = silence_for(70)
+
+
+def scene(name, services, steps, modes=(CHAT,), **setup):
+    return Scene(name, steps, ShopSetup(services=services, **setup), modes, Shop)
+
+
+def resolved(*titles):
+    """The ends, and nothing more."""
+    return [told(*(f"chat: Resolved after *: {it}" for it in titles)), silence_for(25)]
+
+
+PLACES = ("host", "zone")
+NO_PATTERN = (*PLACES, "version", "common cause")
+COMPONENTS = ("db", "diskSpace", "ping")
+
+REDIS_REFUSES = "the only instance of redis fails with connection_refused"
+NO_REDIS = "redis: DOWN (Unable to connect to Redis)"
+REDIS_AND_DEPENDENTS = Opening(
+    "redis is down, and with it api and web",
+    true=(
+        "redis went down; api and web depend on it",
+        REDIS_REFUSES,
+        f"* of api report* {NO_REDIS}",
+        f"* of web report* {NO_REDIS}",
+    ),
+    wrong=("assets", *COMPONENTS, *NO_PATTERN),
+)
+REDIS_WAS_DOWN = "redis was down, and with it api and web"
+REDIS_OUTAGE = [has_just_probed("redis"), kill("redis")]
+
+CAUSES = [
+    scene(
+        "cause-redis-dies",
+        SHOP,
+        [*REDIS_OUTAGE, opens(REDIS_AND_DEPENDENTS), NO_UPDATE, start("redis"), *resolved(REDIS_WAS_DOWN)],
+    ),
+    scene(
+        "cause-redis-dies-undeclared",
+        tuple(replace(service, depends_on=()) for service in SHOP),
+        [
+            *REDIS_OUTAGE,
+            opens(
+                Opening("redis is down", (REDIS_REFUSES,), ("api", "web", "assets", *NO_PATTERN)),
+                *(
+                    Opening(
+                        f"{name} is down",
+                        true=(f"all 3 failing instances of {name} report {NO_REDIS}",),
+                        wrong=(other, "assets", "depends", *COMPONENTS, *NO_PATTERN),
+                    )
+                    for name, other in (("api", "web"), ("web", "api"))
+                ),
+            ),
+            NO_UPDATE,
+            start("redis"),
+            *resolved("redis was down", "api was down", "web was down"),
+        ],
+    ),
+    scene(
+        "cause-redis-hangs",
+        SHOP,
+        [
+            send("redis", SIGSTOP),
+            opens(
+                Opening(
+                    # The applications take three times their own timeout to be found down.
+                    "redis is down*",
+                    true=("the only instance of redis fails with timeout_response",),
+                    wrong=("connection_refused", "assets", *COMPONENTS, *NO_PATTERN),
+                )
+            ),
+            NO_UPDATE,
+            send("redis", SIGCONT),
+            *resolved(REDIS_WAS_DOWN),
+        ],
+    ),
+    scene(
+        "cause-two-outages",
+        SHOP,
+        [
+            kill("redis", "assets"),
+            opens(
+                REDIS_AND_DEPENDENTS,
+                Opening(
+                    "assets is down",
+                    true=("all 3 instances of assets fail with connection_refused",),
+                    wrong=("redis", "api", "web", *NO_PATTERN),
+                ),
+            ),
+            start("assets"),
+            *resolved("assets was down"),
+            silence_for(25),
+            start("redis"),
+            *resolved(REDIS_WAS_DOWN),
+        ],
+    ),
+    scene(
+        "cause-dependent-stays-down",
+        SHOP,
+        [
+            kill("redis"),
+            opens(REDIS_AND_DEPENDENTS),
+            fault("web", "disk-full"),
+            start("redis"),
+            opens(
+                Opening(
+                    "web is down",
+                    true=(
+                        "web still fails although redis has recovered",
+                        "all 3 failing instances of web report diskSpace: DOWN",
+                    ),
+                    wrong=("redis: DOWN", "went down", "api", "db", *NO_PATTERN),
+                ),
+                f"Resolved after *: {REDIS_WAS_DOWN}",
+            ),
+            fault("web", None),
+            *resolved("web was down"),
+        ],
+    ),
+    scene(
+        "cause-chain",
+        (redis, api, front, assets),
+        [
+            *REDIS_OUTAGE,
+            opens(
+                Opening(
+                    "redis is down, and with it api and front",
+                    true=(
+                        "redis went down; api depends on it",
+                        "api went down; front depends on it",
+                        REDIS_REFUSES,
+                    ),
+                    wrong=("assets", *COMPONENTS, *NO_PATTERN),
+                )
+            ),
+            NO_UPDATE,
+            start("redis"),
+            *resolved("redis was down, and with it api and front"),
+        ],
+    ),
+    scene(
+        "cause-database-of-a-dependent",
+        SHOP,
+        [
+            fault("web", "db-down"),
+            opens(
+                Opening(
+                    "web is down",
+                    true=("all 3 failing instances of web report db: DOWN (*JDBC Connection)",),
+                    wrong=("redis", "api", "assets", "diskSpace", *NO_PATTERN),
+                )
+            ),
+            NO_UPDATE,
+            fault("web", None),
+            *resolved("web was down"),
+        ],
+    ),
+    scene(
+        "cause-upstream-of-nginx",
+        (*SHOP, front),
+        [
+            has_just_probed("api"),
+            kill("api"),
+            opens(
+                Opening(
+                    "api is down, and with it front",
+                    true=(
+                        "api went down; front depends on it",
+                        "all 3 instances of api fail with connection_refused",
+                    ),
+                    wrong=("redis", "web", "assets", *NO_PATTERN),
+                )
+            ),
+            NO_UPDATE,
+            start("api"),
+            *resolved("api was down, and with it front"),
+        ],
+    ),
+    scene(
+        "cause-nginx-stops",
+        (*SHOP, front),
+        [
+            kill("front"),
+            opens(
+                Opening(
+                    "front is down",
+                    true=("all 3 instances of front fail with connection_refused",),
+                    wrong=("redis", "api", "web", "assets", *NO_PATTERN),
+                )
+            ),
+            NO_UPDATE,
+            start("front"),
+            *resolved("front was down"),
+        ],
+    ),
+    scene(
+        "cause-bad-version",
+        (redis, api, replace(web, hosts=SIX, upgraded=(2, 5))),
+        [
+            kill("web-2", "web-5"),
+            opens(
+                Opening(
+                    "2 of 6 instances of web fail",
+                    true=(
+                        "all 2 failing instances of web have version=2; the 4 with version=1 pass",
+                    ),
+                    wrong=("redis", "api", *PLACES),
+                )
+            ),
+            NO_UPDATE,
+            start("web-2", "web-5"),
+            *resolved("2 of 6 instances of web failed"),
+        ],
+    ),
+    *(
+        scene(
+            f"cause-lost-{place.partition('=')[0]}",
+            tuple(replace(service, hosts=SIX) for service in (assets, images, sessions)),
+            [
+                lose_hosts(*hosts),
+                opens(
+                    Opening(
+                        "*",
+                        (f"{3 * len(hosts)} instances of 3 services fail at {place}; none passes there",),
+                        wrong=(other, "version", "common cause", "is down"),
+                    )
+                ),
+                NO_UPDATE,
+                lose_hosts(),
+                *resolved("*"),
+            ],
+        )
+        for hosts, place, other in (((2,), "host=10.0.1.2", "zone"), ((4, 5, 6), "zone=b", "host"))
+    ),
+]
+
+REDIS_PAGE = [
+    told("page: RollcallCheckDown redis from {sender}"),
+    page_names("*redis*"),
+]
+
+TELLING = [
+    scene(
+        "dependency-pages-once",
+        SHOP,
+        [*REDIS_OUTAGE, *REDIS_PAGE, LONG_ENOUGH, start("redis"), told(PAGE_ENDS), calm()],
+        (DIRECT, RULES),
+    ),
+    scene(
+        "dependent-pages-by-itself",
+        SHOP,
+        [
+            kill("redis"),
+            *REDIS_PAGE,
+            fault("web", "disk-full"),
+            start("redis"),
+            told(PAGE_ENDS, "page: RollcallCheckDown web from {sender}"),
+            page_names("*web still fails although redis has recovered*"),
+        ],
+        (DIRECT, RULES),
+    ),
+    *(
+        scene(
+            "mute-only",
+            # Too few fail for the guard to hold their statuses back.
+            (assets, replace(images, hosts=(1,)), sessions),
+            [
+                mute(seconds, "assets", "images"),
+                kill("assets", "images"),
+                shows_down("assets"),
+                shows_down("images"),
+                start("images"),
+                silence_in_the_window(),
+                told(line),
+                silence_for(30),
+            ],
+            modes,
+        )
+        for seconds, line, modes in (
+            (110, "chat: assets is down", (CHAT,)),
+            # By then the rule would have paged.
+            (140, "page: RollcallCheckDown assets from {sender}", (DIRECT, RULES)),
+        )
+    ),
+    scene(
+        "cluster-tells-once",
+        SHOP,
+        [
+            kill("redis"),
+            opens(replace(REDIS_AND_DEPENDENTS, true=REDIS_AND_DEPENDENTS.true[:1])),
+            NO_UPDATE,
+            start("redis"),
+            *resolved(REDIS_WAS_DOWN),
+        ],
+        daemons={"d1": {}, "d2": {}, "d3": {}},
+        shared=True,
+    ),
+]
