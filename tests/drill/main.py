@@ -9,12 +9,20 @@ from fnmatch import fnmatchcase
 from pathlib import Path
 
 import hours
-from lab import ROOT, Failure, Lab
+from causes import CAUSES, TELLING
+from lab import BEGINS, CHAT, ROOT, Failure
 from scenes import SCENES
 
 WORK = ROOT / "target/tmp/drill"
 
-RUNS = {f"{scene.name}/{mode}": (scene, mode) for scene in SCENES for mode in scene.modes}
+# How much of each daemon's log a scene that fails shows.
+LOG_LINES = 15
+
+RUNS = {
+    f"{scene.name}/{mode}": (scene, mode)
+    for scene in (*TELLING, *SCENES, *CAUSES)
+    for mode in scene.modes
+}
 SPANS = {f"{span.name}/{step}s": (span, step) for span in hours.SPANS for step in span.steps}
 
 
@@ -29,7 +37,7 @@ def play(binary, name):
             hours.play(*SPANS[name], folder_of(name))
             return
         scene, mode = RUNS[name]
-        with Lab(binary, folder_of(name), mode, scene.setup) as lab:
+        with scene.lab(binary, folder_of(name), mode, scene.setup) as lab:
             for step in scene.steps:
                 step(lab)
             lab.finish()
@@ -43,14 +51,21 @@ def start(binary, name):
     folder.mkdir(parents=True)
     command = [ROOT / "tests/netns.sh", sys.executable, "-u", __file__, "--play", binary, name]
     with (folder / "scene.log").open("w") as log:
-        return subprocess.Popen(command, stdout=log, stderr=subprocess.STDOUT)
+        # Linux shares the CPUs between sessions, and each program of a scene has its own. In one
+        # session, the servers of all scenes together would get as much as a single daemon.
+        return subprocess.Popen(
+            command, stdout=log, stderr=subprocess.STDOUT, start_new_session=name not in SPANS
+        )
 
 
-def report(name, status, seconds):
-    print(f"{'FAIL' if status else 'ok':5} {name} ({seconds:.0f} s)")
-    if status:
-        for line in (folder_of(name) / "scene.log").read_text().splitlines():
-            print(f"      | {line}")
+def show_logs(name):
+    """This comes last, since CI keeps no files and shows only the end of the output."""
+    print(f"\nFAIL  {name}")
+    for path in sorted(folder_of(name).glob("d[0-9].log")):
+        for line in path.read_text().splitlines()[-LOG_LINES:]:
+            print(f"   {path.stem} | {line[:400]}")
+    for line in (folder_of(name) / "scene.log").read_text().splitlines():
+        print(f"      | {line}")
 
 
 def choose(patterns):
@@ -62,29 +77,45 @@ def choose(patterns):
     return list(dict.fromkeys(name for pattern in patterns or ["*"] for name in matching(pattern)))
 
 
+def may_start(name, running):
+    if name in SPANS:
+        # promtool takes a whole core, so the spans go one after the other.
+        return not running.keys() & SPANS.keys()
+    if RUNS[name][1] != CHAT:
+        return True
+    # These are short, and need not add to the load while the others start their programs.
+    others = (it for it in running if it in RUNS and RUNS[it][1] != CHAT)
+    return all(BEGINS in (folder_of(it) / "scene.log").read_text() for it in others)
+
+
 def main(binary, *patterns):
     binary = Path(binary).resolve(strict=True)
     waiting = choose(patterns)
-    running, statuses = {}, []
+    running, passed, failed = {}, 0, []
     try:
         while waiting or running:
-            # promtool takes a whole core, so the spans go one after the other.
-            if waiting and not (waiting[0] in SPANS and running.keys() & SPANS.keys()):
-                name = waiting.pop(0)
+            if name := next((it for it in waiting if may_start(it, running)), None):
+                waiting.remove(name)
                 running[name] = start(binary, name), time.monotonic()
             time.sleep(0.5)
             for name, (process, began) in list(running.items()):
                 if process.poll() is not None:
                     del running[name]
-                    statuses.append(process.returncode)
-                    report(name, process.returncode, time.monotonic() - began)
+                    verdict = "FAIL" if process.returncode else "ok"
+                    print(f"{verdict:5} {name} ({time.monotonic() - began:.0f} s)")
+                    if process.returncode:
+                        failed.append(name)
+                    else:
+                        passed += 1
     finally:
         for process, _ in running.values():
             process.terminate()
         for process, _ in running.values():
             process.wait()
-    print(f"{statuses.count(0)} passed, {len(statuses) - statuses.count(0)} failed")
-    if any(statuses):
+    for name in failed:
+        show_logs(name)
+    print(f"{passed} passed, {len(failed)} failed")
+    if failed:
         sys.exit(f"the logs are in {WORK}")
 
 
