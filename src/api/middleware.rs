@@ -17,7 +17,7 @@ use tracing::error;
 
 use super::{
     consul::forward,
-    drain::{self, Rest},
+    drain::Rest,
     error::{ApiError, ApiResult},
     idempotency::idempotent,
     native,
@@ -116,29 +116,17 @@ async fn guard(app: Arc<App>, mut request: Request, route: Route) -> Response {
             (answer(&handler, in_catalog(&app, before, work)).await, true)
         }
         Err(api_error) => {
-            // Who has asked first whether to send the body has not sent it.
-            if !request.headers().contains_key(header::EXPECT) {
-                Box::pin(drain::read_out(request.into_body())).await;
-            }
+            drop(request);
             (api_error.into_response(), false)
         }
     };
-    // A client that is still sending would see a broken connection instead of the 413.
     if let Some(rest) = rest
-        && response.status() == StatusCode::PAYLOAD_TOO_LARGE
+        && !(rest.read_out().await && is_admitted)
     {
-        Box::pin(rest.read_out()).await;
-    }
-    let code = response.status();
-    // Routes read the body, if there is one and it is not too large.
-    let is_read = is_admitted
-        && matched.is_some()
-        && !matches!(code, StatusCode::METHOD_NOT_ALLOWED | StatusCode::PAYLOAD_TOO_LARGE);
-    if has_body && !is_read {
-        // The rest of the body is still to come, so the connection is closed. A client that is not
-        // told would send its next request over it.
+        // The connection is closed. A client that is not told would send its next request over it.
         response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
     }
+    let code = response.status();
     app.view.metrics.http_requests.with_label_values(&[&*handler, method, code.as_str()]).inc();
     let took = started.elapsed().as_secs_f64();
     app.view.metrics.http_duration.with_label_values(&[&*handler]).observe(took);

@@ -23,7 +23,7 @@ use super::{
     rule::{PUBLIC, Rule, Rules},
 };
 use crate::{
-    api::{drain, error::ApiError, peer::Peer},
+    api::{error::ApiError, peer::Peer},
     store::{WriteError, with_veto},
 };
 
@@ -118,10 +118,7 @@ impl Gate {
         refusal: Refusal,
     ) -> Response {
         let has_body = !request.body().is_end_stream();
-        // Who has asked first whether to send the body has not sent it.
-        if !request.headers().contains_key(header::EXPECT) {
-            drain::read_out(request.into_body()).await;
-        }
+        drop(request);
         let mut response = self.refuse(&asked, refusal).await;
         if has_body {
             response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));

@@ -150,6 +150,32 @@ async fn a_refusal_says_that_the_connection_ends_if_the_body_was_not_read() {
     }
 }
 
+#[tokio::test]
+async fn a_body_that_a_route_ignores_does_not_cost_the_connection() {
+    let served = served(Rig::new(&[]).await).await;
+    let head = "PUT /v1/agent/token/default HTTP/1.1\r\nhost: x\r\n";
+    for (framing, body) in
+        [("content-length: 2", "{}"), ("transfer-encoding: chunked", "2\r\n{}\r\n0\r\n\r\n")]
+    {
+        let mut stream = served.connect(&format!("{head}{framing}\r\n\r\n")).await;
+        let early = timeout(Duration::from_millis(100), stream.peek(&mut [0])).await;
+        assert!(early.is_err(), "answered before the body has come: {framing}");
+        let next = format!("{body}GET /-/healthy HTTP/1.1\r\nhost: x\r\n\r\n");
+        stream.write_all(next.as_bytes()).await.unwrap();
+        let answers = until(&mut stream, "alive").await;
+        assert!(!answers.contains("connection: close"), "{answers}");
+    }
+    for rest in
+        ["expect: 100-continue\r\ncontent-length: 2\r\n\r\n", "transfer-encoding: chunked\r\n\r\nz"]
+    {
+        let answer = until(&mut served.connect(&format!("{head}{rest}")).await, "\r\n\r\n").await;
+        assert!(
+            !answer.starts_with("HTTP/1.1 100") && answer.contains("connection: close"),
+            "{answer}"
+        );
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_client_that_does_not_finish_its_head_is_cut_off() {
     let served = served(Rig::new(&[]).await).await;
