@@ -68,6 +68,15 @@ async fn an_incident_has_its_cause_its_services_and_its_timeline() {
 }
 
 #[tokio::test]
+async fn the_rows_of_the_page_begin_with_the_failing_components() {
+    let rig = outage().await;
+    for uri in ["/ui/", "/ui/service?name=web"] {
+        let page = rig.get(uri).await.body;
+        assert!(page.contains("<samp>redis: DOWN (refused); GET it: 503</samp>"), "{uri}: {page}");
+    }
+}
+
+#[tokio::test]
 async fn a_list_is_narrowed_and_strange_parameters_are_refused() {
     let rig = outage().await;
     rig.pass("mail-1");

@@ -19,7 +19,7 @@ use crate::{
     judge,
     model::{Status, clock},
     monitor::{availability::Counts, checks::Instance},
-    probe::{Endpoint, Host},
+    probe::{Endpoint, Host, http::components_first},
     store::{
         CheckRef, Tables,
         row::{Check, Health, Service},
@@ -148,7 +148,8 @@ impl InstanceRow {
         let checks = rows.into_iter().take(MAX_CHECKS).map(|row| CheckRow {
             status: status(row),
             since: Moment::new(row.since(), clock::now()),
-            output: (row.status != Health::Passing).then(|| format::cut(&row.output(), MAX_OUTPUT)),
+            output: (row.status != Health::Passing)
+                .then(|| format::cut(&components_first(&row.kind, &row.output()), MAX_OUTPUT)),
             row: row.unpack(),
             ownership: None,
         });

@@ -9,8 +9,9 @@ use super::{
 };
 use crate::{
     api::{auth::Resource, view::DaemonView},
-    model::{InstanceId, Outcome, Reason, Status, Validity, clock::Timestamp},
+    model::{InstanceId, Outcome, Status, Validity, clock::Timestamp},
     monitor::checks::{Check, Instance, InstanceView},
+    probe::http::components_first,
 };
 
 /// Most checks in a row, and most characters of what each has found. The instance's page has all.
@@ -108,13 +109,14 @@ impl CheckRow {
             standing.filter(|standing| standing.is_flapping).map(|_| "flapping".to_owned()),
         ];
         let reason = stats.last_outcome.and_then(Outcome::reason);
+        let probe_type = check.definition.probe.probe_type();
         let finding = match (stats.detail.as_deref().filter(|detail| !detail.is_empty()), reason) {
             (Some(detail), _) if reason.is_some() || stats.status != Status::Passing => {
-                Some(detail)
+                Some(components_first(probe_type.as_str(), detail))
             }
-            (_, reason) => reason.map(Reason::as_str),
+            (_, reason) => reason.map(|reason| reason.as_str().into()),
         };
-        let is_probed = check.definition.probe.probe_type().is_probed();
+        let is_probed = probe_type.is_probed();
         let attempts = if is_probed { check.slot.attempts() } else { Vec::new() };
         let latency = stats.last_started.filter(|_| is_probed).map(|_| stats.last_duration);
         Self {
@@ -122,7 +124,7 @@ impl CheckRow {
             status: current.unwrap_or_default(),
             since: stats.changed.filter(|_| current.is_some()).map(|at| Moment::new(at, now)),
             latency: latency.map(|latency| format::latency(latency.as_secs_f64())),
-            finding: finding.map(|finding| format::cut(finding, MAX_FINDING)),
+            finding: finding.map(|finding| format::cut(&finding, MAX_FINDING)),
             marks: marks.into_iter().flatten().collect(),
             certificate: stats.certificate_expiry.map(|at| Expiry::new(at, check, now)),
             plot: Plot::new(&attempts),
