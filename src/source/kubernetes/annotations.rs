@@ -8,6 +8,7 @@ use std::{collections::BTreeMap, num::NonZeroU32, ops::RangeInclusive, time::Dur
 use serde::de::{Visitor as _, value};
 
 use crate::{
+    judge::incident::dependencies::MAX_DEPENDENCIES,
     model::{duration::Period, share, spelling},
     probe::{
         http::StatusSet,
@@ -58,6 +59,7 @@ const KEYS: &[(&str, &[Kind])] = {
         ("expected-status", ANY),
         ("body-contains", ANY),
         ("slo-objective", ANY),
+        ("depends-on", ANY),
         ("startup-grace", &[Kind::Pod]),
         ("maintenance-until", &[Kind::Pod]),
         ("address-family", WITH_PORTS),
@@ -75,6 +77,8 @@ pub(super) struct Annotations {
     pub(super) path: Option<String>,
     pub(super) startup_grace: Option<Duration>,
     pub(super) maintenance_until: Option<jiff::Timestamp>,
+    /// The names of services, as written.
+    dependencies: Vec<String>,
     pub(super) family: Family,
     pub(super) tuning: Tuning,
     /// What is wrong, one line for each annotation.
@@ -142,6 +146,15 @@ impl Annotations {
         read
     }
 
+    /// The value of the metadata key `depends_on` for an object in this namespace.
+    pub(super) fn depends_on(&self, namespace: &str) -> Option<String> {
+        let whole = |name: &String| {
+            if name.contains('.') { name.clone() } else { format!("{name}.{namespace}") }
+        };
+        let names: Vec<_> = self.dependencies.iter().map(whole).collect();
+        (!names.is_empty()).then(|| names.join(","))
+    }
+
     /// Records what is wrong with an annotation.
     pub(super) fn complain(&mut self, key: &str, problem: &str) {
         let problem: String = problem.chars().filter(|c| !c.is_control()).take(200).collect();
@@ -171,6 +184,7 @@ impl Annotations {
             "path" => return Err("must start with a slash".to_owned()),
             "startup-grace" => self.startup_grace = Some(duration(value, &GRACES)?),
             "maintenance-until" => self.maintenance_until = Some(moment(value)?),
+            "depends-on" => self.dependencies = services(value)?,
             "address-family" => self.family = family(value)?,
             "interval" => tuning.interval = Some(duration(value, &INTERVALS)?),
             "timeout" => tuning.timeout = Some(duration(value, &TIMEOUTS)?),
@@ -237,6 +251,21 @@ fn duration(value: &str, range: &RangeInclusive<Duration>) -> Result<Duration, S
 fn moment(value: &str) -> Result<jiff::Timestamp, String> {
     let expected = "expected a time with its offset, such as \"2026-11-20T16:00:00Z\"";
     value.parse().map_err(|_| expected.to_owned())
+}
+
+fn services(value: &str) -> Result<Vec<String>, String> {
+    let names: Vec<_> = value.split(',').map(|name| name.trim().to_owned()).collect();
+    let is_label = |label: &str| {
+        let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+        !label.is_empty() && label.chars().all(is_allowed)
+    };
+    if names.len() > MAX_DEPENDENCIES {
+        Err(format!("names more than {MAX_DEPENDENCIES} services"))
+    } else if names.iter().all(|name| name.split('.').all(is_label)) {
+        Ok(names)
+    } else {
+        Err("expected names with commas between them, such as \"redis, db.other\"".to_owned())
+    }
 }
 
 fn count(value: &str) -> Result<NonZeroU32, String> {

@@ -26,6 +26,7 @@ use super::{
     workload::Workload,
 };
 use crate::{
+    judge::incident::dependencies,
     model::clock::Timestamp,
     monitor::checks::{
         CheckSpec,
@@ -47,6 +48,7 @@ pub(super) struct Pod {
     checks: Option<Vec<Check>>,
     startup_grace: Duration,
     maintenance_until: Option<String>,
+    depends_on: Option<String>,
     gate: Option<Gated>,
     pub(super) problems: Option<Problems>,
 }
@@ -104,6 +106,7 @@ impl Pod {
         let is_probed = is_watched && annotations.probe.unwrap_or(config.pods == Pods::All);
         let checks = if is_probed { checks(pod, &mut annotations) } else { Some(Vec::new()) };
         Some(Self {
+            depends_on: annotations.depends_on(&namespace),
             namespace,
             name: pod.name_any(),
             uid: pod.uid()?,
@@ -143,6 +146,7 @@ impl Pod {
             (WORKLOAD_KIND, &self.workload.kind),
         ];
         meta.extend(self.maintenance_until.as_deref().map(|end| (MAINTENANCE_UNTIL, end)));
+        meta.extend(self.depends_on.as_deref().map(|names| (dependencies::KEY, names)));
         let id = format!("{}.{}", self.name, self.namespace);
         let service = format!("{}.{}", self.workload.name, self.namespace);
         let revision = BuildHasherDefault::<DefaultHasher>::default().hash_one(lives);

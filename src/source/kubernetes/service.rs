@@ -16,6 +16,7 @@ use super::{
     events::Problems,
 };
 use crate::{
+    judge::incident::dependencies,
     model::InstanceId,
     monitor::checks::{
         CheckSpec,
@@ -62,13 +63,15 @@ impl Shared {
         let checks = if is_probed { checks_of(object, &mut annotations) } else { Vec::new() };
         let (name, uid) = (object.name_any(), object.uid()?);
         let id = format!("{name}.{namespace}.{suffix}");
-        let meta = [
+        let depends_on = annotations.depends_on(&namespace);
+        let mut meta = vec![
             (KIND, kind.as_str()),
             (NAMESPACE, &namespace),
             (UID, &uid),
             (WORKLOAD, &name),
             (WORKLOAD_KIND, kind.as_str()),
         ];
+        meta.extend(depends_on.as_deref().map(|names| (dependencies::KEY, names)));
         let instance = check::registration(source, &id, &id, &meta, checks)
             .map(|registration| Discovered { registration, graces: Vec::new(), revision: 0 });
         let problems = Problems::of(object, kind, annotations.problems);

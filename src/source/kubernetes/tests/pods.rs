@@ -105,6 +105,20 @@ fn a_pod_asks_for_maintenance_with_a_time() {
 }
 
 #[test]
+fn a_dependency_without_a_namespace_is_in_that_of_the_pod() {
+    let declared = |value: &str| {
+        let patch = annotated(&[("depends-on", value)]);
+        let meta = plan_at(&patch, 0).instance.unwrap().registration.instance.meta;
+        (meta.get("depends_on").map(ToString::to_string), problems(&patch).len())
+    };
+    let expected = "redis.shop,db.other,mq.shop.svc".to_owned();
+    assert_eq!(declared("redis, db.other,mq.shop.svc"), (Some(expected), 0));
+    for wrong in ["", "redis db", "a,,b", "other/db", "db.", "Redis", &["a"; 33].join(",")] {
+        assert_eq!(declared(wrong), (None, 1), "{wrong}");
+    }
+}
+
+#[test]
 fn every_kind_of_probe_keeps_its_meaning() {
     let timed = json!({ "httpGet": null, "tcpSocket": { "port": 5432 }, "periodSeconds": 3,
         "timeoutSeconds": 2, "failureThreshold": 5, "successThreshold": 2 });

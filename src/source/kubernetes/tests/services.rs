@@ -43,6 +43,14 @@ fn a_service_is_probed_only_if_it_asks_for_it() {
 }
 
 #[test]
+fn services_and_ingresses_declare_dependencies() {
+    let patch = annotated(&[("depends-on", "web")]);
+    for found in [service(&patch).unwrap(), ingress(&patch)] {
+        assert_eq!(&*found.instance.unwrap().registration.instance.meta["depends_on"], "web.shop");
+    }
+}
+
+#[test]
 fn annotations_of_a_service_reach_only_its_own_ports() {
     let found =
         service(&annotated(&[("probe.http", ":http-api/up"), ("probe.tcp", ":22")])).unwrap();
