@@ -18,7 +18,7 @@ mod sync;
 pub use self::config::Config;
 use self::member::{Member, Membership, State, lease::Holder};
 use crate::{
-    outbound::etcd,
+    outbound::{etcd, proxy::Proxies},
     runtime::{build, metrics, tasks::Tasks},
     store::{self, Store, etcd::Follower, row::Node},
 };
@@ -53,8 +53,8 @@ pub(crate) struct Connection {
 
 impl Connection {
     /// The catalog is empty and stale until the follower runs. Does not wait for etcd.
-    pub(crate) fn open(config: Config) -> Result<(Self, Follower), String> {
-        let client = etcd::Client::new(&config.etcd)?;
+    pub(crate) fn open(config: Config, proxies: &Proxies) -> Result<(Self, Follower), String> {
+        let client = etcd::Client::through(&config.etcd, proxies)?;
         let (catalog, follower) = store::etcd::open(client.clone(), &config.prefix());
         Ok((Self { config: Arc::new(config), client, catalog }, follower))
     }
@@ -86,7 +86,7 @@ impl Cluster {
         // With a thread and connections of its own, so that no load of the API costs the lease.
         let holder = Holder {
             membership: self.members.clone(),
-            client: etcd::Client::new(&self.config.etcd).map_err(io::Error::other)?,
+            client: self.client.independent(),
             local: Arc::clone(&self.local),
             ttl: self.config.lease.get(),
             metrics: self.metrics.clone(),

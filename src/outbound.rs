@@ -1,7 +1,41 @@
 //! The daemon's own calls to other systems. Probes do not go through here.
 
+use std::ops::Deref;
+
 pub(crate) mod consul;
 pub(crate) mod datacenters;
 pub(crate) mod etcd;
 pub(crate) mod http;
+pub(crate) mod proxy;
 pub(crate) mod traces;
+
+use self::proxy::{Config, Proxies};
+use crate::runtime::metrics::{Daemon, outbound::Outbound as Metrics};
+
+/// What all clients of a process share. It stands for its metrics where only these are needed.
+#[derive(Debug, Clone)]
+pub(crate) struct Outbound {
+    pub(crate) metrics: Metrics,
+    pub(crate) proxies: Proxies,
+}
+
+impl Outbound {
+    /// Adds its metrics to those of a daemon, which must not have them yet.
+    pub(crate) fn new(config: &Config, daemon: &Daemon) -> Result<Self, String> {
+        Ok(Self { metrics: Metrics::register(daemon), proxies: config.proxies()? })
+    }
+
+    /// One without a proxy.
+    #[cfg(test)]
+    pub(crate) fn direct(metrics: &Metrics) -> Self {
+        Self { metrics: metrics.clone(), proxies: Proxies::default() }
+    }
+}
+
+impl Deref for Outbound {
+    type Target = Metrics;
+
+    fn deref(&self) -> &Metrics {
+        &self.metrics
+    }
+}

@@ -19,6 +19,7 @@ use super::{
 use crate::{
     agent::rows,
     model::duration::Period,
+    outbound::proxy::Proxies,
     runtime::{metrics, tasks::Tasks},
     store::{
         Key, Row, Store, Tables, Tx, WriteError,
@@ -93,11 +94,12 @@ pub(crate) fn unshared(tables: &Tables) -> Vec<Vec<Row>> {
 /// If it is interrupted, it can be run again.
 pub(crate) async fn join(
     config: &Config,
+    proxies: &Proxies,
     local: &Arc<Store>,
     keep: Option<Keep>,
 ) -> anyhow::Result<Moved> {
     let node = own_node(&local.read()).cloned().context("no daemon has run with this data")?;
-    let opened = Connection::open(Config { lease: LEASE, ..config.clone() });
+    let opened = Connection::open(Config { lease: LEASE, ..config.clone() }, proxies);
     let (connection, follower) = opened.map_err(anyhow::Error::msg)?;
     connection.client.get(config.prefix()).await.context("cannot reach etcd")?;
     let catalog = Arc::clone(&connection.catalog);

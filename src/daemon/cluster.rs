@@ -74,6 +74,7 @@ pub(crate) async fn join_data(
     if !config.data_dir.join(super::REGISTRY).exists() {
         bail!("{} has no registry; name the daemon's --data-dir", config.data_dir.display());
     }
+    let proxies = config.outbound.proxies().map_err(anyhow::Error::msg)?;
     let data = DataDir::open(&config.data_dir)?;
     let moved = async {
         if join::unshared(&data.store.read()).is_empty() {
@@ -85,7 +86,7 @@ pub(crate) async fn join_data(
         }
         let (snapshot, seen) = data.store.backup()?;
         save(&snapshot, seen.index)?;
-        Ok(Some((Box::pin(join::join(cluster, &data.store, keep)).await?, seen.index)))
+        Ok(Some((Box::pin(join::join(cluster, &proxies, &data.store, keep)).await?, seen.index)))
     };
     let moved = moved.await;
     drop(data);

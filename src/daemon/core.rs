@@ -23,7 +23,7 @@ use crate::{
         events,
         incidents::Incidents,
     },
-    outbound::datacenters::Datacenters,
+    outbound::{Outbound, datacenters::Datacenters},
     probe::{Network, Prober as _, blackbox::Exporter, egress::Policy},
     runtime::{
         log::Streams,
@@ -67,7 +67,7 @@ pub(super) struct Core {
     pub(super) events: events::Log,
     pub(super) incidents: Incidents,
     pub(super) metrics: metrics::Daemon,
-    pub(super) outbound: metrics::outbound::Outbound,
+    pub(super) outbound: Outbound,
     pub(super) self_health: SelfHealth,
     pub(super) readiness: watch::Sender<Readiness>,
     /// Cancelled by the API to stop the daemon.
@@ -89,10 +89,11 @@ impl Core {
         let (pushed, passive) = mpsc::channel(COMMAND_DEPTH);
         let check_table = Arc::new(CheckTable::new(remembered, CommandSenders { probed, pushed }));
         let (metrics, events) = (metrics::Daemon::new(), events::Log::new(config.event_history));
+        let outbound = Outbound::new(&config.outbound, &metrics).map_err(Fault::of("outbound"))?;
         let node = config.node_name.as_str().into();
         let local = LocalNode { node, store, check_table, metrics, events };
-        let connection = config.cluster.clone().map(Connection::open).transpose();
-        let connection = connection.map_err(Fault::of("cluster"))?;
+        let connection = config.cluster.clone().map(|it| Connection::open(it, &outbound.proxies));
+        let connection = connection.transpose().map_err(Fault::of("cluster"))?;
         let mut setup = agent_setup(config);
         let shared =
             connection.as_ref().map(|(to, _)| Arc::new(SharedChecks::new(to, &local, &setup)));
@@ -102,7 +103,6 @@ impl Core {
         agent.publisher.configure_holds(&config.guard, &config.damping);
         agent.publisher.holds.set_local_clients(config.listen.http.ip().is_loopback());
         let LocalNode { store, check_table, metrics, events, .. } = local;
-        let outbound = metrics::outbound::Outbound::register(&metrics);
         let datacenters = Datacenters::new(&config.datacenter, &config.datacenters, &outbound);
         let catalog = Arc::clone(connection.as_ref().map_or(&store, |(to, _)| &to.catalog));
         let (leases, sessions) = expiry::leases(Arc::clone(&catalog), metrics.clone());

@@ -97,7 +97,7 @@ async fn notify(
         observed,
         resend_interval: config.alerting.resend_interval.get(),
         folder: config.data_dir.clone(),
-        metrics: core.outbound.clone(),
+        metrics: core.outbound.metrics.clone(),
     };
     tasks.spawn("alerts", Box::pin(alerter.run(clients, subscribe(), stop.clone())));
     Ok(())

@@ -9,12 +9,12 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::time::sleep;
 
-use crate::{
-    outbound::http::{
+use super::{
+    Outbound,
+    http::{
         Client, Destination, Error, TIMEOUT,
         exchange::{Call, read_body},
     },
-    runtime::metrics::outbound::Outbound,
 };
 
 /// How long a query blocks: less than load balancers leave a connection idle.
@@ -31,9 +31,9 @@ const BACKOFF: Duration = Duration::from_secs(2);
 pub(crate) struct Api(Client);
 
 impl Api {
-    pub(crate) fn new(mut destination: Destination, metrics: &Outbound) -> Self {
+    pub(crate) fn new(mut destination: Destination, outbound: &Outbound) -> Self {
         destination.timeout = WAIT + 2 * TIMEOUT;
-        Self(Client::new(destination, metrics))
+        Self(Client::new(destination, outbound))
     }
 
     /// Its name in metrics and logs.

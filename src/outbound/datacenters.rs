@@ -15,9 +15,12 @@ use tracing::debug;
 
 use crate::{
     model::section::{Flaw, Section},
-    outbound::http::{Client, Destination, exchange::Call},
+    outbound::{
+        Outbound,
+        http::{Client, Destination, exchange::Call},
+    },
     probe::{http::AuthSpec, tls},
-    runtime::metrics::outbound::{Outbound, Series},
+    runtime::metrics::outbound::Series,
 };
 
 /// The default name of the data centre.
@@ -103,12 +106,12 @@ impl Datacenters {
     pub(crate) fn new(
         own: &str,
         all: &BTreeMap<String, Config>,
-        metrics: &Outbound,
+        outbound: &Outbound,
     ) -> Result<Self, String> {
         let mut others = BTreeMap::new();
         for (name, config) in all.iter().filter(|(name, _)| *name != own) {
-            let clients = config.destinations()?.into_iter().map(|to| Client::new(to, metrics));
-            let apis = clients.map(|client| (metrics.of(client.name()), client)).collect();
+            let clients = config.destinations()?.into_iter().map(|to| Client::new(to, outbound));
+            let apis = clients.map(|client| (outbound.of(client.name()), client)).collect();
             let remote = Remote { config: config.clone(), apis, preferred: AtomicUsize::new(0) };
             others.insert(name.into(), remote);
         }

@@ -32,6 +32,7 @@ pub(crate) use self::{
     follow::{Follow, Update},
     lease::Lease,
 };
+use super::proxy::Proxies;
 
 const READ: Kind = Kind { timeout: Duration::from_secs(3), may_repeat: true };
 const WRITE: Kind = Kind { timeout: Duration::from_secs(5), may_repeat: false };
@@ -96,13 +97,29 @@ pub(crate) fn prefix_end(prefix: &[u8]) -> Vec<u8> {
 }
 
 impl Client {
+    /// One that connects directly.
+    #[cfg(test)]
     pub(crate) fn new(config: &Config) -> Result<Self, String> {
-        let calls = Pool::new(config.destinations()?, config.login()?);
-        Ok(Self {
+        Self::through(config, &Proxies::default())
+    }
+
+    pub(crate) fn through(config: &Config, proxies: &Proxies) -> Result<Self, String> {
+        let proxies = proxies.for_etcd();
+        let members = config.destinations()?.into_iter().map(|to| to.through(&proxies));
+        Ok(Self::of(Pool::new(members.collect(), config.login()?)))
+    }
+
+    /// A client of the same cluster that shares nothing with this one.
+    pub(crate) fn independent(&self) -> Self {
+        Self::of(self.calls.independent())
+    }
+
+    fn of(calls: Pool) -> Self {
+        Self {
             leases: Arc::new(calls.separate()),
             calls: Arc::new(calls),
             is_full: watch::Sender::default(),
-        })
+        }
     }
 
     pub(crate) async fn range(

@@ -25,19 +25,25 @@ use url::Url;
 
 mod breaker;
 mod connector;
+mod dial;
 pub(crate) mod exchange;
+mod forwarded;
 mod retry;
 #[cfg(test)]
 mod tests;
 
 use self::{breaker::Breaker, connector::Connector};
+use super::{
+    Outbound,
+    proxy::{Proxies, Proxy},
+};
 use crate::{
     model::{clock::Timestamp, error::with_causes, sync::Mutex},
     probe::{
         http::{AuthSpec, User},
         tls,
     },
-    runtime::{build, metrics::outbound::Outbound as Metrics, printable},
+    runtime::{build, printable},
 };
 
 /// The timeout of one attempt, unless a destination has its own.
@@ -60,6 +66,7 @@ pub(crate) struct Destination {
     url: Url,
     auth: Option<AuthSpec>,
     tls: tls::Spec,
+    proxy: Option<Proxy>,
     pub(crate) timeout: Duration,
 }
 
@@ -96,7 +103,21 @@ impl Destination {
             auth.header().map_err(|error| with_causes(&error))?;
         }
         tls.client_config().map_err(|error| with_causes(&error))?;
-        Ok(Self { url, auth, tls: tls.clone(), timeout: TIMEOUT })
+        Ok(Self { url, auth, tls: tls.clone(), proxy: None, timeout: TIMEOUT })
+    }
+
+    /// The same, reached through the proxy that is chosen for it, if any.
+    pub(super) fn through(self, proxies: &Proxies) -> Self {
+        Self { proxy: proxies.choose(&self.uri()), ..self }
+    }
+
+    /// The proxy, if it forwards HTTP requests; those that are encrypted go through a tunnel.
+    fn forwarder(&self) -> Option<&Proxy> {
+        self.proxy.as_ref().filter(|_| self.url.scheme() == "http")
+    }
+
+    fn uri(&self) -> Uri {
+        self.url.as_str().parse().expect("a destination has a URI")
     }
 
     /// Its `host:port`.
@@ -113,13 +134,13 @@ impl Destination {
         legacy::Client::builder(TokioExecutor::new())
             .pool_timer(TokioTimer::new())
             .pool_max_idle_per_host(1)
-            .build(Connector { tls: Arc::new(self.tls.clone()), is_http2: false })
+            .build(Connector { to: Arc::new(self.clone()), is_http2: false })
     }
 
     /// A channel for gRPC calls, which connects when it is first used.
     pub(crate) fn grpc_channel(&self) -> Channel {
-        let uri: Uri = self.url.as_str().parse().expect("a destination has a URI");
-        let connector = Connector { tls: Arc::new(self.tls.clone()), is_http2: true };
+        let uri = self.uri();
+        let connector = Connector { to: Arc::new(self.clone()), is_http2: true };
         // tonic would want to do TLS itself for `https`, so its own address is a placeholder.
         let endpoint = Endpoint::from_static("http://localhost").origin(uri.clone());
         endpoint.connect_with_connector_lazy(service_fn(move |_: Uri| {
@@ -149,18 +170,19 @@ pub(crate) struct Client {
 type Pool = legacy::Client<Connector, Full<Bytes>>;
 
 impl Client {
-    pub(crate) fn new(destination: Destination, metrics: &Metrics) -> Self {
-        let name = metrics.unique_name(&destination.url.origin().ascii_serialization());
+    pub(crate) fn new(destination: Destination, outbound: &Outbound) -> Self {
+        let destination = destination.through(&outbound.proxies);
+        let name = outbound.unique_name(&destination.url.origin().ascii_serialization());
         let pool = Mutex::new((destination.pool(), Instant::now()));
-        let breaker = Breaker::new(metrics.of(&name), Error::is_transient);
+        let breaker = Breaker::new(outbound.of(&name), Error::is_transient);
         Self { destination, name, pool, breaker }
     }
 
     /// A client for notifications. They are retried one by one, so only an outage of the whole
     /// receiver is this client's to retry and to wait for.
-    pub(crate) fn for_notifications(destination: Destination, metrics: &Metrics) -> Self {
-        let client = Self::new(destination, metrics);
-        Self { breaker: Breaker::new(metrics.of(&client.name), Error::is_outage), ..client }
+    pub(crate) fn for_notifications(destination: Destination, outbound: &Outbound) -> Self {
+        let client = Self::new(destination, outbound);
+        Self { breaker: Breaker::new(outbound.of(&client.name), Error::is_outage), ..client }
     }
 
     pub(crate) const fn url(&self) -> &Url {
@@ -214,6 +236,10 @@ impl Client {
             timeout(limit, attempt()).await.unwrap_or(Err(Error::Timeout(limit)))
         })
         .await
+        .map_err(|error| match self.destination.forwarder() {
+            Some(proxy) => proxy.named_in(error),
+            None => error,
+        })
     }
 
     /// A channel for gRPC calls to the destination, which connects when it is first used.
@@ -284,12 +310,19 @@ impl Client {
         Ok(request)
     }
 
-    async fn attempt(&self, request: Request<Full<Bytes>>) -> Result<Response<Incoming>, Error> {
-        self.pool().request(request).await.map_err(|error| {
+    async fn attempt(
+        &self,
+        mut request: Request<Full<Bytes>>,
+    ) -> Result<Response<Incoming>, Error> {
+        let forwarder = self.destination.forwarder();
+        forwarder.map(|proxy| proxy.address(request.headers_mut())).transpose()?;
+        let response = self.pool().request(request).await.map_err(|error| {
             // The outermost error only says that it is the client's.
             let text = with_causes(error.source().unwrap_or(&error));
             if error.is_connect() { Error::Connect(text) } else { Error::Transport(text) }
-        })
+        })?;
+        forwarder.map(|proxy| proxy.admitted(response.status())).transpose()?;
+        Ok(response)
     }
 }
 

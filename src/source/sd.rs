@@ -17,7 +17,7 @@ use super::{
     Discovered, SourceId,
     feed::{Reading, Source},
 };
-use crate::{outbound::http::Destination, runtime::metrics::outbound::Outbound};
+use crate::outbound::{Outbound, http::Destination};
 
 /// The groups of targets by the file or key that they are from; those from a URL have an empty key.
 type Contents = BTreeMap<String, Vec<Group>>;
@@ -57,8 +57,8 @@ pub(crate) struct Targets {
 }
 
 impl Targets {
-    pub(crate) fn new(id: SourceId, list: &List, metrics: &Outbound) -> Self {
-        let (reader, mut ticks) = (Reader::new(list, metrics), interval(list.refresh));
+    pub(crate) fn new(id: SourceId, list: &List, outbound: &Outbound) -> Self {
+        let (reader, mut ticks) = (Reader::new(list, outbound), interval(list.refresh));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         Self { id, template: list.template.clone(), reader, ticks, has_listed: false }
     }

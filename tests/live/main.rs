@@ -36,6 +36,7 @@ mod naming;
 mod observing;
 mod operating;
 mod probing;
+mod proxied;
 mod reaching;
 mod rig;
 mod shared_checks;

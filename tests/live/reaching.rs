@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// Writes `ca.pem`, and a certificate and a key for the server and for the client.
-fn issue(folder: &Path) {
+pub(crate) fn issue(folder: &Path) {
     let mut params = CertificateParams::new(Vec::new()).unwrap();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.distinguished_name.push(rcgen::DnType::CommonName, "ca");
@@ -31,18 +31,20 @@ fn issue(folder: &Path) {
 }
 
 /// Its TLS port demands a client certificate.
-fn start_nginx(folder: &Path, plain: u16, secure: u16) -> Process {
+pub(crate) fn start_nginx(folder: &Path, plain: u16, secure: u16) -> Process {
     let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
         .map(|module| format!("{module}_temp_path nginx-{module};"))
         .join(" ");
     let config = format!(
         "daemon off; master_process off; pid nginx.pid; events {{}}
         http {{
-            access_log off; {temporary}
+            log_format short '$request_method $uri $status credentials=$http_proxy_authorization via=$http_via';
+            access_log access.log short; {temporary}
             gzip on; gzip_min_length 0; gzip_types *;
             server {{
                 listen 127.0.0.1:{plain}; listen unix:nginx.sock;
                 location / {{ return 200 'via=$http_via to=$server_addr'; }}
+                location /targets {{ return 200 '[{{\"targets\": [\"127.0.0.1:{plain}\"]}}]'; }}
                 location /secure {{ return 302 https://127.0.0.1:{secure}/; }}
             }}
             server {{
@@ -61,7 +63,7 @@ fn start_nginx(folder: &Path, plain: u16, secure: u16) -> Process {
     server
 }
 
-fn start_tinyproxy(folder: &Path, port: u16) -> Process {
+pub(crate) fn start_tinyproxy(folder: &Path, port: u16) -> Process {
     let config = format!("Port {port}\nListen 127.0.0.1\nMaxClients 50\nBasicAuth ops sesame\n");
     fs::write(folder.join("tinyproxy.conf"), config).unwrap();
     fs::write(folder.join("password"), "sesame\n").unwrap();

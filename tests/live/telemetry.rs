@@ -18,14 +18,14 @@ use crate::{
 const SOON: Duration = Duration::from_secs(40);
 
 /// The receiver with its two targets.
-struct Receiver {
+pub(crate) struct Receiver {
     process: Process,
-    otlp: [u16; 2],
+    pub(crate) otlp: [u16; 2],
     targets: [u16; 3],
 }
 
 impl Receiver {
-    fn start(folder: &Path) -> Self {
+    pub(crate) fn start(folder: &Path) -> Self {
         let [otlp_grpc, otlp_http, grpc, http, closed] = free_ports();
         let mut command = Command::new(own_python());
         command.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/live/otlp.py"));
@@ -59,7 +59,7 @@ services:
 
     /// Waits for a span or a header with these fields.
     #[track_caller]
-    fn find(&self, fields: &Value) -> Value {
+    pub(crate) fn find(&self, fields: &Value) -> Value {
         let fits = |line: &Value| fields.as_object().unwrap().iter().all(|(k, v)| line[k] == *v);
         wait_for(&fields.to_string(), SOON, || {
             self.lines().into_iter().find(fits).ok_or_else(|| self.process.log())

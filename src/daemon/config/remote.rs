@@ -25,7 +25,7 @@ use super::{
 };
 use crate::{
     model::duration::Period,
-    outbound::{etcd, http::Destination},
+    outbound::{etcd, http::Destination, proxy::Proxies},
     probe::{http::AuthSpec, tls},
 };
 
@@ -78,7 +78,7 @@ pub(crate) enum Origin {
 
 impl RemoteConfig {
     /// Checks the settings and reads the files that they name.
-    pub(crate) fn origin(&self) -> Result<Origin, String> {
+    pub(crate) fn origin(&self, proxies: &Proxies) -> Result<Origin, String> {
         if !REFRESH.contains(&self.refresh.get()) {
             return Err("`refresh` must be between 1s and 10m".into());
         }
@@ -95,7 +95,9 @@ impl RemoteConfig {
             (None, None, Some(_)) if self.auth.is_some() || self.tls != tls::Spec::default() => {
                 Err("etcd's credentials and `tls` belong within `etcd`".into())
             }
-            (None, None, Some(config)) => Ok(Origin::Etcd(etcd::Client::new(config)?, key?)),
+            (None, None, Some(config)) => {
+                Ok(Origin::Etcd(etcd::Client::through(config, proxies)?, key?))
+            }
             _ => Err("`remote_config` needs exactly one of `url`, `consul` and `etcd`".into()),
         }
     }
@@ -166,7 +168,7 @@ fn validate(reader: &mut Reader<'_>, root: &Node, inputs: &Inputs, file: &Config
     let problem = if inputs.path.as_ref().is_some_and(|path| !path.is_file()) {
         Some("with `remote_config` this file is read again, so it cannot be a pipe".to_owned())
     } else {
-        remote.origin().err()
+        remote.origin(&Proxies::default()).err()
     };
     if let Some(problem) = problem {
         let setting = Setting { root, path: ["remote_config", ""], flag: false };

@@ -33,7 +33,7 @@ use crate::{
     monitor::{checks::Registration, recording, state},
     outbound::{
         datacenters::{self, DATACENTER},
-        traces,
+        proxy, traces,
     },
     probe::{
         egress::{self, Policy},
@@ -288,6 +288,8 @@ settings! {
         webhooks: Vec<sink::WebhookConfig>, Restart, problems;
         /// Where traces are sent, and how many.
         traces: traces::Config, Restart, problems;
+        /// The proxy for the daemon's own calls.
+        outbound: proxy::Config, Restart, problems;
     }
     derived {
         node_name: String,

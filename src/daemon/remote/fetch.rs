@@ -13,17 +13,14 @@ use tokio::{
 use crate::{
     daemon::config::remote::{Origin, RemoteConfig},
     outbound::{
-        consul,
+        Outbound, consul,
         etcd::{Follow, Update},
         http::{
             Client, Error, TIMEOUT,
             exchange::{Call, read_body},
         },
     },
-    runtime::{
-        metrics::{self, outbound::Outbound},
-        refreshes::Refreshes,
-    },
+    runtime::{metrics, refreshes::Refreshes},
 };
 
 /// The least time between two blocking queries, and between two attempts that fail.
@@ -56,7 +53,7 @@ impl Fetcher {
     pub(super) async fn run(mut self, settings: RemoteConfig, outbound: Outbound) {
         let refresh = settings.refresh.get();
         loop {
-            match settings.origin() {
+            match settings.origin(&outbound.proxies) {
                 Ok(Origin::Url(to)) => self.poll(&Client::new(to, &outbound), refresh).await,
                 Ok(Origin::Consul(to, key)) => {
                     self.query(&Client::new(to, &outbound), &key, refresh).await;

@@ -44,11 +44,13 @@ impl Pool {
 
     /// A pool of other connections to the same members.
     pub(super) fn separate(&self) -> Self {
+        Self { preferred: Arc::clone(&self.preferred), ..self.independent() }
+    }
+
+    /// The same, with a preference of its own.
+    pub(super) fn independent(&self) -> Self {
         let destinations = self.members.iter().map(|member| member.destination.clone()).collect();
-        Self {
-            preferred: Arc::clone(&self.preferred),
-            ..Self::new(destinations, self.login.clone())
-        }
+        Self::new(destinations, self.login.clone())
     }
 
     /// The numbers of all members, the preferred one first.

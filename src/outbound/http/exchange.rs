@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::{HeaderMap, Method, Response, Uri};
+use http::{HeaderMap, Method, Response, StatusCode, Uri};
 use http_body_util::{BodyExt as _, Limited};
 use hyper::body::Incoming;
 use tokio::time::timeout;
@@ -45,10 +45,19 @@ impl Client {
         let mut request = self.request(call.method, call.headers, call.body).map_err(unsent)?;
         *request.uri_mut() = uri.map_err(|error| unsent(Error::transport(&error)))?;
         match timeout(call.timeout, self.attempt(request)).await {
+            Ok(Ok(response)) if self.is_gateway_failure(response.status()) => {
+                let error = Error::refusal(response.status(), response.headers(), String::new());
+                Err(Unanswered { error, is_sent: true })
+            }
             Ok(Ok(response)) => Ok(response),
             Ok(Err(error)) => Err(Unanswered { is_sent: !error.is_unsent(), error }),
             Err(_) => Err(Unanswered { error: Error::Timeout(call.timeout), is_sent: true }),
         }
+    }
+
+    /// Whether the status is how a proxy says that the server has not answered.
+    fn is_gateway_failure(&self, status: StatusCode) -> bool {
+        self.destination.forwarder().is_some() && matches!(status.as_u16(), 502..=504)
     }
 }
 

@@ -6,10 +6,10 @@ use axum::{Router, extract::ConnectInfo, routing::post};
 use tokio::{net::TcpListener, time::Instant};
 
 use super::*;
-use crate::runtime::metrics::Daemon;
+use crate::{outbound::proxy, runtime::metrics::Daemon};
 
-fn metrics() -> Metrics {
-    Metrics::register(&Daemon::new())
+fn metrics() -> Outbound {
+    Outbound::new(&proxy::Config::default(), &Daemon::new()).unwrap()
 }
 
 fn status(code: u16, retry_after: Option<u64>) -> Result<(), Error> {
@@ -165,5 +165,58 @@ async fn a_refusal_has_its_reason_and_connections_are_renewed() {
     tokio::select! {
         ended = axum::serve(listener, service).into_future() => panic!("{ended:?}"),
         () = test => {}
+    }
+}
+
+/// A client of a name that does not exist, behind a proxy.
+fn behind(proxy: SocketAddr, scheme: &str, limit: Duration) -> Client {
+    let config = serde_json::json!({ "proxy": { "url": format!("http://{proxy}") } });
+    let outbound = Outbound::new(&serde_json::from_value(config).unwrap(), &Daemon::new()).unwrap();
+    let url = format!("{scheme}://server.invalid/list");
+    let destination = Destination::new(&url, None, &tls::Spec::default()).unwrap();
+    Client::new(Destination { timeout: limit, ..destination }, &outbound)
+}
+
+#[tokio::test]
+async fn what_a_proxy_answers_itself_names_it() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let answer = async |uri: Uri, headers: HeaderMap| {
+        let code = uri.path().strip_prefix("/list/").map_or(403, |code| code.parse().unwrap());
+        let seen = format!("{uri} {:?}", headers.get(header::CACHE_CONTROL));
+        (StatusCode::from_u16(code).unwrap(), seen)
+    };
+    let client = behind(address, "http", TIMEOUT);
+    let ask = |code: u16| client.exchange(exchange::Call::get(format!("/{code}"), TIMEOUT));
+    let test = async {
+        let seen = exchange::read_body(ask(200).await.unwrap()).await.unwrap().into_body();
+        assert_eq!(seen, r#"http://server.invalid/list/200 Some("no-cache")"#);
+        let refused = ask(407).await.unwrap_err();
+        let expected = format!("cannot connect through the proxy {address}: it answered 407");
+        assert!(
+            !refused.is_sent && refused.error.to_string().starts_with(&expected),
+            "{refused:?}"
+        );
+        assert!(ask(503).await.unwrap_err().is_sent, "no answer, so that another API is asked");
+        let denied = client.send(Method::GET, HeaderMap::new(), Bytes::new()).await.unwrap_err();
+        let expected = format!("the server answered 403 Forbidden: (through the proxy {address})");
+        assert_eq!(denied.to_string(), expected);
+    };
+    tokio::select! {
+        ended = axum::serve(listener, Router::new().fallback(answer)).into_future() => panic!("{ended:?}"),
+        () = test => {}
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_silent_proxy_is_named() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    for scheme in ["http", "https"] {
+        let client = behind(address, scheme, Duration::from_secs(5));
+        let error = client.send(Method::GET, HeaderMap::new(), Bytes::new()).await.unwrap_err();
+        let text = error.to_string();
+        assert!(text.contains(&format!("the proxy {address}")), "{text}");
+        assert!(text.contains("no answer within") && error.is_outage(), "{text}");
     }
 }

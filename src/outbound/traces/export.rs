@@ -25,8 +25,11 @@ use tracing::warn;
 
 use super::{Settings, Tracer, Transport};
 use crate::{
-    outbound::http::{Client, Error},
-    runtime::{build, metrics::outbound::Outbound as Metrics},
+    outbound::{
+        Outbound,
+        http::{Client, Error},
+    },
+    runtime::build,
 };
 
 /// How many probes and requests may wait for export.
@@ -55,14 +58,14 @@ pub(crate) struct Exporter {
 pub(crate) fn start(
     settings: &Settings,
     node: &str,
-    metrics: &Metrics,
+    outbound: &Outbound,
 ) -> Result<(Tracer, Exporter), String> {
-    let client = Arc::new(Client::new(settings.destination.clone(), metrics));
+    let client = Arc::new(Client::new(settings.destination.clone(), outbound));
     let resource = resource(node);
     let otlp = (connect(settings.protocol, &client, &resource)?, Instant::now());
     let (sender, queue) = mpsc::channel(QUEUE);
     let [exported, dropped] =
-        ["exported", "dropped"].map(|it| metrics.spans.with_label_values(&[it]));
+        ["exported", "dropped"].map(|it| outbound.spans.with_label_values(&[it]));
     let tracer = Tracer::new(settings, sender, dropped.clone());
     Ok((
         tracer,

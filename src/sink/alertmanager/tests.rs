@@ -437,7 +437,7 @@ async fn only_an_alert_that_fires_by_the_receivers_clock_counts_as_delivered() {
     world.observe("b", FAILS);
     let client = Client::for_notifications(
         AlertingConfig::default().destination(&url).unwrap(),
-        &world.metrics,
+        &crate::outbound::Outbound::direct(&world.metrics),
     );
     let test = async {
         use prometheus::core::Collector as _;

@@ -13,7 +13,10 @@ use tracing::warn;
 use super::{Contents, Template, group::Group};
 use crate::{
     model::limits,
-    outbound::etcd::{Client, Config, Follow, Update, pb},
+    outbound::{
+        etcd::{Client, Config, Follow, Update, pb},
+        proxy::Proxies,
+    },
 };
 
 /// How long changes are collected, at least and for each known key: every publication goes through
@@ -39,6 +42,7 @@ pub(crate) struct Prefix {
 pub(super) struct Registered {
     follow: Result<Follow, String>,
     prefix: Prefix,
+    proxies: Proxies,
     template: Template,
     /// The groups by their keys; nothing before the first list.
     contents: Option<Contents>,
@@ -58,8 +62,9 @@ struct Endpoint {
 }
 
 impl Registered {
-    pub(super) fn new(prefix: Prefix, template: Template) -> Self {
-        Self { follow: prefix.follow(), prefix, template, contents: None, problem: None }
+    pub(super) fn new(prefix: Prefix, template: Template, proxies: &Proxies) -> Self {
+        let (follow, proxies) = (prefix.follow(proxies), proxies.clone());
+        Self { follow, prefix, proxies, template, contents: None, problem: None }
     }
 
     /// Waits for one update, and takes note of it. Cancel-safe.
@@ -87,7 +92,7 @@ impl Registered {
     /// The present contents, else `last`, and why they may be out of date.
     pub(super) async fn read(&mut self, last: &Contents) -> (Contents, Option<String>) {
         if self.follow.is_err() {
-            self.follow = self.prefix.follow();
+            self.follow = self.prefix.follow(&self.proxies);
         }
         if let Err(problem) = &self.follow {
             return (last.clone(), Some(problem.clone()));
@@ -123,8 +128,8 @@ impl Registered {
 }
 
 impl Prefix {
-    fn follow(&self) -> Result<Follow, String> {
-        Ok(Client::new(&self.etcd)?.follow(self.prefix.clone()))
+    fn follow(&self, proxies: &Proxies) -> Result<Follow, String> {
+        Ok(Client::through(&self.etcd, proxies)?.follow(self.prefix.clone()))
     }
 }
 
@@ -179,10 +184,13 @@ mod tests {
     fn both_formats_give_an_instance_of_the_service_in_the_key() {
         let named = r#"{"Op":0,"Addr":"[::1]:80","Metadata":{"zone":"a","weight":2,"nested":{},
                         "__meta_etcd_service":"db"}}"#;
+        let reserved =
+            r#"{"Addr":"a:1","Metadata":{"$serde_json::private::RawValue":[],"zone":"a"}}"#;
         for (name, value, expected) in [
             ("web/1", "10.0.0.1:80\n", "web-10.0.0.1-80.apps [None, None, None]"),
             ("1", "db:5432", "apps-db-5432.apps [None, None, None]"),
             ("web/a/b", r#"{"Addr":"a:1","Metadata":null}"#, "web-a-1.apps [None, None, None]"),
+            ("web/1", reserved, r#"web-a-1.apps [Some("a"), None, None]"#),
             ("web/1", named, r#"web-[::1]-80.apps [Some("a"), Some("2"), None]"#),
         ] {
             assert_eq!(instance(name, value).unwrap().unwrap(), expected);

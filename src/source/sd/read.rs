@@ -7,7 +7,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method, header};
 use tokio::task::spawn_blocking;
 
 use super::{Contents, List, Origin, etcd::Registered, group::Group};
-use crate::{outbound::http::Client, runtime::metrics::outbound::Outbound};
+use crate::outbound::{Outbound, http::Client};
 
 /// Maximum size of a file.
 const MAX_FILE: u64 = 64 << 20;
@@ -20,12 +20,13 @@ pub(super) enum Reader {
 }
 
 impl Reader {
-    pub(super) fn new(list: &List, metrics: &Outbound) -> Self {
+    pub(super) fn new(list: &List, outbound: &Outbound) -> Self {
         match &list.origin {
             Origin::Files(patterns) => Self::Files(patterns.clone()),
-            Origin::Url(to) => Self::Url(Client::new(*to.clone(), metrics).into(), list.refresh),
+            Origin::Url(to) => Self::Url(Client::new(*to.clone(), outbound).into(), list.refresh),
             Origin::Etcd(prefix) => {
-                Self::Etcd(Registered::new(*prefix.clone(), list.template.clone()).into())
+                let template = list.template.clone();
+                Self::Etcd(Registered::new(*prefix.clone(), template, &outbound.proxies).into())
             }
         }
     }

@@ -1,0 +1,116 @@
+//! Opens the TCP connection below TLS: to the server, to a proxy that forwards requests, or through
+//! a proxy's tunnel.
+
+use std::{
+    io,
+    pin::Pin,
+    task::{Context, Poll},
+    time::Duration,
+};
+
+use futures_util::FutureExt as _;
+use http::Uri;
+use hyper::rt::{Read, ReadBufCursor, Write};
+use hyper_util::{
+    client::legacy::connect::{Connected, Connection, HttpConnector, proxy::Tunnel},
+    rt::TokioIo,
+};
+use tokio::{net::TcpStream, time::timeout};
+use tower::ServiceExt as _;
+
+use super::{Destination, Proxy, TIMEOUT};
+use crate::model::error::with_causes;
+
+/// A connection that tells the client whether its requests are for a proxy to forward.
+#[derive(Debug)]
+pub(super) struct Stream {
+    io: TokioIo<TcpStream>,
+    is_forwarded: bool,
+}
+
+pub(super) async fn dial(to: &Destination, is_http2: bool) -> io::Result<Stream> {
+    let Some(proxy) = &to.proxy else {
+        let io = tcp().oneshot(to.uri()).await.map_err(io::Error::other)?;
+        return Ok(Stream { io, is_forwarded: false });
+    };
+    let is_forwarded = to.forwarder().is_some() && !is_http2;
+    let opening = async {
+        if is_forwarded {
+            return tcp().oneshot(proxy.uri.clone()).await.map_err(|error| with_causes(&error));
+        }
+        tunnel(proxy, &to.address()).await
+    };
+    // Shorter than the request's, whose end would not name the proxy.
+    let limit = to.timeout.min(TIMEOUT) * 4 / 5;
+    let late = |_| Err(format!("no answer within {limit:?}"));
+    match timeout(limit, opening).await.unwrap_or_else(late) {
+        Ok(io) => Ok(Stream { io, is_forwarded }),
+        Err(why) => Err(io::Error::other(proxy.failure(&why))),
+    }
+}
+
+fn tcp() -> HttpConnector {
+    let mut tcp = HttpConnector::new();
+    tcp.enforce_http(false);
+    tcp.set_nodelay(true);
+    tcp.set_connect_timeout(Some(TIMEOUT));
+    tcp.set_keepalive(Some(Duration::from_secs(30)));
+    tcp
+}
+
+/// `address` has a port, since the tunnel would take 443 for any scheme.
+async fn tunnel(proxy: &Proxy, address: &str) -> Result<TokioIo<TcpStream>, String> {
+    let address = address.parse::<Uri>().map_err(|error| error.to_string())?;
+    let mut tunnel = Tunnel::new(proxy.uri.clone(), tcp());
+    if let Some(credentials) = proxy.credentials()? {
+        tunnel = tunnel.with_auth(credentials);
+    }
+    let opening = tunnel.oneshot(address).boxed();
+    opening.await.map_err(|error| with_causes(&error))
+}
+
+impl Connection for Stream {
+    fn connected(&self) -> Connected {
+        self.io.connected().proxy(self.is_forwarded)
+    }
+}
+
+impl Read for Stream {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: ReadBufCursor<'_>,
+    ) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.io).poll_read(cx, buffer)
+    }
+}
+
+impl Write for Stream {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.io).poll_write(cx, bytes)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        slices: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.io).poll_write_vectored(cx, slices)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.io.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.io).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.io).poll_shutdown(cx)
+    }
+}
