@@ -116,7 +116,7 @@ impl Core {
             tag_expiry: Arc::new(TagExpiry::new(&agent, config.tag_expiry.clone())),
             agent: Arc::new(agent),
             datacenters: Arc::new(datacenters.map_err(Fault::of("datacenters"))?),
-            incidents: Incidents::default(),
+            incidents: Incidents::new(config.kubernetes.enabled),
             cluster: None,
             shared,
             store,

@@ -59,9 +59,16 @@ pub(crate) struct Present {
 
 /// A handle to the incidents. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Incidents(watch::Sender<Arc<Present>>);
+pub(crate) struct Incidents(watch::Sender<Arc<Present>>, IsPartial);
+
+/// Whether there are services that this daemon cannot see, so that an unknown name is no problem.
+type IsPartial = bool;
 
 impl Incidents {
+    pub(crate) fn new(is_partial: IsPartial) -> Self {
+        Self(watch::Sender::default(), is_partial)
+    }
+
     pub(crate) fn present(&self) -> Arc<Present> {
         Arc::clone(&self.0.borrow())
     }
@@ -146,6 +153,7 @@ impl Incidents {
         let sample = population::sample(population);
         let findings = history.observe(sample, clock::now().millis(), is_starting);
         let mut problems = findings.problems;
+        problems.retain(|it| !(self.1 && matches!(it, Problem::Unknown(_))));
         metrics.opened.inc_by(findings.opened as u64);
         set_count(&metrics.open, history.incidents().filter(|it| it.ended.is_none()).count());
         let cycles = problems.iter().filter(|it| matches!(it, Problem::Cycle(_))).count();

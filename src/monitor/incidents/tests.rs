@@ -120,3 +120,17 @@ fn a_file_that_cannot_be_used_is_set_aside() {
         assert_eq!(fs::read_to_string(aside).unwrap(), text);
     }
 }
+
+#[test]
+fn an_unknown_dependency_is_no_problem_for_who_sees_only_some_services() {
+    let meta = [("depends_on".into(), "web,elsewhere".into())].into_iter().collect();
+    let single = Single { meta, ..Single::default() };
+    for (is_partial, kinds, unknown) in
+        [(false, &["cycle", "unknown"][..], 1), (true, &["cycle"], 0)]
+    {
+        let (incidents, metrics) = (Incidents::new(is_partial), Daemon::new().incidents);
+        incidents.update(&single, false, &metrics);
+        let found: Vec<_> = incidents.present().problems.iter().map(Problem::kind).collect();
+        assert_eq!((&found[..], metrics.unknown.get()), (kinds, unknown));
+    }
+}
