@@ -19,6 +19,7 @@ pub(crate) mod section;
 pub mod share;
 pub mod spelling;
 pub(crate) mod sync;
+pub(crate) mod verbatim;
 
 use std::{fmt, net::SocketAddr, str::FromStr, sync::Arc, time::Duration};
 

@@ -3,10 +3,9 @@
 use std::{collections::BTreeMap, io::Write};
 
 use serde::Deserialize;
-use serde_json::Value;
 
 use super::{Exit, client::Client, columns::aligned};
-use crate::runtime::printable;
+use crate::{model::verbatim::Verbatim, runtime::printable};
 
 /// Arguments of `rollcall members`.
 #[derive(Debug, clap::Args)]
@@ -30,7 +29,7 @@ struct Member {
 pub(super) async fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit> {
     const PATH: &str = "/v1/agent/members";
     if args.json {
-        writeln!(out, "{:#}", args.client.json::<Value>(PATH).await?)?;
+        writeln!(out, "{:#}", args.client.json::<Verbatim>(PATH).await?.0)?;
         return Ok(Exit::Ok);
     }
     let mut rows = Vec::new();

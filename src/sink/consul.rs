@@ -27,7 +27,7 @@ use self::{
 };
 use crate::{
     judge::Verdict,
-    model::{Outcome, Reason, clock},
+    model::{Outcome, Reason, clock, verbatim},
     monitor::checks::CheckTable,
     outbound::consul::Api,
     runtime::metrics::outbound::Notifications,
@@ -75,7 +75,7 @@ async fn transact(api: &Api, operations: Vec<Value>) -> Result<Vec<Refusal>, Str
     if response.status() != StatusCode::CONFLICT {
         return Ok(Vec::new());
     }
-    let mut answer: Value = serde_json::from_slice(response.body()).unwrap_or_default();
+    let mut answer = verbatim::parse(response.body()).unwrap_or_default();
     let errors = answer.get_mut("Errors").map(Value::take).unwrap_or_default();
     let refusals: Vec<Refusal> = serde_json::from_value(errors).unwrap_or_default();
     if refusals.is_empty() { Err("the transaction is refused".into()) } else { Ok(refusals) }

@@ -9,8 +9,7 @@ use arcstr::ArcStr;
 use ecow::EcoString;
 use serde::{Deserialize, Serialize};
 
-use super::wire::verbatim;
-use crate::model::{clock::Timestamp, compact::Pairs};
+use crate::model::{clock::Timestamp, compact::Pairs, verbatim};
 
 mod form;
 mod kind;
@@ -118,13 +117,13 @@ pub struct Extras {
     #[serde(skip_serializing_if = "str::is_empty")]
     pub socket_path: ArcStr,
     /// Service mesh settings, kept as given.
-    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "verbatim::deserialize")]
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "verbatim::optional")]
     pub proxy: Option<serde_json::Value>,
     /// Service mesh settings, kept as given.
-    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "verbatim::deserialize")]
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "verbatim::optional")]
     pub connect: Option<serde_json::Value>,
     /// The location (region and zone), kept as given.
-    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "verbatim::deserialize")]
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "verbatim::optional")]
     pub locality: Option<serde_json::Value>,
     /// Whether tags may be changed through the catalog.
     pub enable_tag_override: bool,

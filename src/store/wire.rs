@@ -11,8 +11,6 @@ use super::{
     tables::{Change, Mark},
 };
 
-pub(super) mod verbatim;
-
 /// One step of a change. Borrows its contents when writing.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Step<R = Row, K = Key, M = Mark> {

@@ -10,7 +10,10 @@ use super::wire::{
 };
 use crate::{
     api::offload::Shown,
-    model::limits::{self, Exceeded, FREELY_REPEATED, MAX_REPEATED},
+    model::{
+        limits::{self, Exceeded, FREELY_REPEATED, MAX_REPEATED},
+        verbatim,
+    },
     store::{
         CheckRef, PackedCheck, Tables,
         row::{self, Extras, Health},
@@ -276,7 +279,7 @@ fn definition(check: CheckRef<'_>) -> Value {
     if check.origin.is_local() {
         return json!({});
     }
-    serde_json::from_str(&check.definition()).unwrap_or_else(|_| json!({}))
+    verbatim::parse(check.definition().as_bytes()).unwrap_or_else(|_| json!({}))
 }
 
 fn weights(row: &row::Service) -> Weights {

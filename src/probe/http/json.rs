@@ -5,12 +5,15 @@ mod regexp;
 
 use std::fmt;
 
-use serde::{Deserialize, Deserializer};
+use serde::Deserializer;
 use serde_json::Value;
 
 use self::path::Document;
 pub use self::path::{JsonPath, JsonPathError};
-use crate::probe::{fault::printable, pattern::Pattern};
+use crate::{
+    model::verbatim,
+    probe::{fault::printable, pattern::Pattern},
+};
 
 /// Maximum number of bytes to show of a value, of a path or of what was expected.
 const SHOWN: usize = 60;
@@ -128,7 +131,7 @@ impl TryFrom<Written> for JsonExpectation {
 
 /// Accepts `null` as an expected value, rather than taking it for a missing one.
 fn given<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Value>, D::Error> {
-    Value::deserialize(deserializer).map(Some)
+    verbatim::value(deserializer).map(Some)
 }
 
 fn is_same(value: &Value, expected: &Value) -> bool {

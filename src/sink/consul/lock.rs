@@ -10,7 +10,10 @@ use tokio::time::Instant;
 use tracing::info;
 
 use super::transact;
-use crate::outbound::{consul::Api, http::Error};
+use crate::{
+    model::verbatim,
+    outbound::{consul::Api, http::Error},
+};
 
 /// The shortest that Consul allows. It ends a session after up to twice as long.
 const TTL: &str = "10s";
@@ -76,7 +79,7 @@ impl Lock {
         let name = format!("rollcall on {}", self.holder);
         let wanted = json!({ "Name": name, "TTL": TTL, "Behavior": "delete", "LockDelay": "0s" });
         let created = api.put("/v1/session/create", &wanted).await.map_err(|e| e.to_string())?;
-        let created: Value = serde_json::from_slice(created.body()).unwrap_or_default();
+        let created = verbatim::parse(created.body()).unwrap_or_default();
         let id = created["ID"].as_str().ok_or("the answer has no ID")?;
         Ok(self.session.insert(id.to_owned()).clone())
     }

@@ -21,7 +21,7 @@ use crate::{
         prepared,
     },
     judge::{Thresholds, Verdict},
-    model::{CheckKey, InstanceId, Pace, Schedule, clock::Timestamp},
+    model::{CheckKey, InstanceId, Pace, Schedule, clock::Timestamp, verbatim},
     monitor::checks::{CheckSpec, Definition, Instance, Registration, discovered},
     probe::{Endpoint, Host, egress::Origin, parse_short},
     source::Discovered,
@@ -74,7 +74,7 @@ pub(crate) struct HealthCheck {
     pub(crate) service_name: String,
     #[serde(rename = "Type", skip_serializing_if = "String::is_empty")]
     pub(crate) kind: String,
-    #[serde(skip_serializing_if = "Value::is_null")]
+    #[serde(skip_serializing_if = "Value::is_null", deserialize_with = "verbatim::value")]
     pub(crate) definition: Value,
     pub(crate) create_index: u64,
     /// Zero for a check that is yet to be created.

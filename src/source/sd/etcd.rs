@@ -12,7 +12,7 @@ use tracing::warn;
 
 use super::{Contents, Template, group::Group};
 use crate::{
-    model::limits,
+    model::{limits, verbatim},
     outbound::{
         etcd::{Client, Config, Follow, Update, pb},
         proxy::Proxies,
@@ -57,7 +57,7 @@ struct Endpoint {
     op: u8,
     #[serde(alias = "addr")]
     addr: String,
-    #[serde(default, alias = "metadata")]
+    #[serde(default, alias = "metadata", deserialize_with = "verbatim::value")]
     metadata: Value,
 }
 

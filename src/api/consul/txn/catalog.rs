@@ -13,6 +13,7 @@ use crate::{
         view::DaemonView,
     },
     definition::{Time, mesh, validate_meta},
+    model::verbatim,
     store::{
         Index, Key, Row, Tables, Tx, folded,
         row::{
@@ -412,7 +413,7 @@ impl CheckBody {
 fn show_check(check: &row::Check, service: Option<&Service>) -> Value {
     // Like Consul, hide the definitions of checks registered here.
     let shown = Some(&*check.definition).filter(|_| !check.origin.is_local());
-    let definition = shown.and_then(|text| serde_json::from_str::<Value>(text).ok());
+    let definition = shown.and_then(|text| verbatim::parse(text).ok());
     json!({
         "Node": check.node,
         "CheckID": check.id,

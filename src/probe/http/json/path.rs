@@ -10,7 +10,7 @@ use std::{cell::Cell, fmt, str::FromStr};
 use serde_json::Value;
 
 use super::regexp;
-use crate::model::schema::try_from_string;
+use crate::model::{schema::try_from_string, verbatim};
 
 /// Maximum length of a path.
 const MAX_PATH: usize = 256;
@@ -124,7 +124,7 @@ impl JsonPath {
 impl Document {
     /// Parses a body, on which paths are evaluated from now on.
     pub(super) fn read(body: &[u8]) -> Result<Self, serde_json::Error> {
-        let root = serde_json::from_slice(body)?;
+        let root = verbatim::parse(body)?;
         regexp::begin();
         Ok(Self { size: Size::of(&root), root, spent: Cell::new(0) })
     }

@@ -199,3 +199,15 @@ fn no_path_takes_long_on_any_body() {
     }
     assert!(evaluated > 10, "most are refused: {evaluated} evaluated");
 }
+
+#[test]
+fn no_key_of_a_body_is_a_way_around_the_limit_of_depth() {
+    const KEY: &str = "$serde_json::private::RawValue";
+    let wrap = |inner: String, _| {
+        let text = inner.replace('\\', r"\u005c").replace('"', r"\u0022");
+        format!(r#"{}{{"{KEY}":"{text}"}}{}"#, "[".repeat(120), "]".repeat(120))
+    };
+    let body = (0..40).fold("1".to_owned(), wrap);
+    assert_eq!(Document::read(body.as_bytes()).unwrap().size.depth, 122);
+    check("$.status", &json!({ KEY: 1, "status": "UP" }), &json!(["UP"]));
+}

@@ -1,8 +1,8 @@
-//! Reads JSON that is kept as a client gave it.
+//! Reads any JSON that others wrote. Never deserialise a `serde_json::Value` in another way.
 //!
-//! `serde_json::Value` cannot read back all that it writes: it takes an object with the key
-//! `$serde_json::private::RawValue` for a request to parse that key's value, and fails if it is not
-//! a string of JSON.
+//! `Value` takes an object with the key `$serde_json::private::RawValue` for a request to parse that
+//! key's value. It fails if that is not a string of JSON, and otherwise has a new allowance of depth,
+//! so that a small document can overflow the stack.
 
 use std::fmt;
 
@@ -12,18 +12,29 @@ use serde::{
 };
 use serde_json::{Map, Value};
 
-/// Deserialises an optional value in which no key has a special meaning.
-pub(in crate::store) fn deserialize<'de, D: Deserializer<'de>>(
+/// Parses a document in which no key has a special meaning.
+pub(crate) fn parse(json: impl AsRef<[u8]>) -> serde_json::Result<Value> {
+    serde_json::from_slice(json.as_ref()).map(|Verbatim(value)| value)
+}
+
+/// Deserialises such a value.
+pub(crate) fn value<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Value, D::Error> {
+    deserializer.deserialize_any(Any)
+}
+
+/// Deserialises such a value, or `null`.
+pub(crate) fn optional<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Option<Value>, D::Error> {
     Ok(Option::deserialize(deserializer)?.map(|Verbatim(value)| value))
 }
 
-struct Verbatim(Value);
+/// Such a value, as a type.
+pub(crate) struct Verbatim(pub(crate) Value);
 
 impl<'de> Deserialize<'de> for Verbatim {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(Any).map(Self)
+        value(deserializer).map(Self)
     }
 }
 
