@@ -13,8 +13,11 @@ use crate::{
     },
     model::{Cause, CheckKey, Status, Transition, clock},
     monitor::events::Event,
-    outbound::http::{Client, Destination, Error},
-    runtime::metrics::{Daemon, outbound::Outbound},
+    outbound::{
+        Outbound,
+        http::{Client, Destination, Error},
+    },
+    runtime::metrics::Daemon,
     sink::{
         Hook,
         messages::{Message, Messenger},
@@ -67,8 +70,8 @@ pub(super) async fn run(
         }
         return Ok(Exit::Usage);
     }
-    let metrics = Outbound::register(&Daemon::new());
-    let client = |to: &Destination| Client::for_notifications(to.clone(), &metrics);
+    let outbound = Outbound::new(&config.outbound, &Daemon::new()).map_err(anyhow::Error::msg)?;
+    let client = |to: &Destination| Client::for_notifications(to.clone(), &outbound);
     let mut is_well = true;
     for (number, webhook) in webhooks {
         let hook = webhook.read().map_err(anyhow::Error::msg)?;

@@ -18,8 +18,11 @@ use crate::{
         events::{self, Event},
         incidents::Incidents,
     },
-    outbound::http::{Client, Destination},
-    runtime::metrics::{incidents::IncidentMetrics, outbound::Outbound},
+    outbound::{
+        Outbound,
+        http::{Client, Destination},
+    },
+    runtime::metrics::incidents::IncidentMetrics,
     sink::{
         AlertingConfig, Hook,
         alertmanager::{Alerter, Place, Rules},
@@ -83,7 +86,8 @@ pub(super) struct Receivers {
     incidents: Incidents,
     events: events::Log,
     elections: Option<Arc<dyn Elections>>,
-    metrics: (Outbound, IncidentMetrics),
+    outbound: Outbound,
+    incident_metrics: IncidentMetrics,
     data_dir: PathBuf,
     node_name: String,
     /// Whether the daemon knows of all instances of its services.
@@ -113,7 +117,8 @@ impl Receivers {
             incidents: core.incidents.clone(),
             events: core.events.clone(),
             elections: core.shared.clone().map(|shared| shared as _),
-            metrics: (core.outbound.clone(), core.metrics.incidents.clone()),
+            outbound: core.outbound.clone(),
+            incident_metrics: core.metrics.incidents.clone(),
             data_dir: config.data_dir.clone(),
             node_name: config.node_name.clone(),
             sees_all: !config.kubernetes.enabled,
@@ -155,7 +160,7 @@ impl Receivers {
         gone.iter().for_each(|running| running.stop.cancel());
         for Running { task, names, .. } in gone {
             pass_on_panic(task.await);
-            names.iter().for_each(|name| self.metrics.0.release(name));
+            names.iter().for_each(|name| self.outbound.release(name));
         }
         wanted.retain(|receiver| self.running.iter().all(|it| it.receiver != *receiver));
         for receiver in wanted {
@@ -171,9 +176,9 @@ impl Receivers {
         names: &mut Vec<String>,
         stop: CancellationToken,
     ) -> BoxFuture<'static, ()> {
-        let (metrics, folder) = (self.metrics.0.clone(), self.data_dir.clone());
+        let (metrics, folder) = (self.outbound.metrics.clone(), self.data_dir.clone());
         let mut client = |destination: &Destination| {
-            let client = Client::for_notifications(destination.clone(), &self.metrics.0);
+            let client = Client::for_notifications(destination.clone(), &self.outbound);
             names.push(client.name().to_owned());
             client
         };
@@ -201,7 +206,7 @@ impl Receivers {
             }
             Receiver::Rules(links) => {
                 let exporting =
-                    standings::export(self.incidents.clone(), self.metrics.1.clone(), links);
+                    standings::export(self.incidents.clone(), self.incident_metrics.clone(), links);
                 stop.run_until_cancelled_owned(exporting).map(drop).boxed()
             }
             Receiver::Survey => {
@@ -246,7 +251,7 @@ impl Receivers {
             incidents: self.incidents.clone(),
             resend_interval: config.resend_interval.get(),
             folder: self.data_dir.clone(),
-            metrics: self.metrics.0.clone(),
+            metrics: self.outbound.metrics.clone(),
         }
     }
 }

@@ -82,12 +82,14 @@ impl Present {
 pub(crate) struct Incidents {
     present: watch::Sender<Arc<Present>>,
     pub(crate) mutes: Mutes,
+    /// Whether there are services that this daemon cannot see, so that an unknown name is no problem.
+    is_partial: bool,
     woken: Arc<Notify>,
 }
 
 impl Incidents {
-    pub(crate) fn new(mutes: Mutes) -> Self {
-        Self { mutes, ..Self::default() }
+    pub(crate) fn new(mutes: Mutes, is_partial: bool) -> Self {
+        Self { mutes, is_partial, ..Self::default() }
     }
 
     /// Says that a status has changed, so that the next sample does not wait for a tick.
@@ -179,6 +181,7 @@ impl Incidents {
         let sample = population::sample(population, &self.mutes);
         let findings = history.observe(sample, clock::now().millis(), is_starting);
         let mut problems = findings.problems;
+        problems.retain(|it| !(self.is_partial && matches!(it, Problem::Unknown(_))));
         metrics.opened.inc_by(findings.opened as u64);
         set_count(&metrics.open, history.incidents().filter(|it| it.ended.is_none()).count());
         let cycles = problems.iter().filter(|it| matches!(it, Problem::Cycle(_))).count();
