@@ -359,7 +359,8 @@ groups:
 
       # A new target is unknown until its first probe, so that counts only if probes of the check
       # are inconclusive, or after ten minutes. Pods that were never reached are left to
-      # RollcallPodUnreachable. The last term outlasts a failed scrape.
+      # RollcallPodUnreachable. The last term outlasts a failed scrape. A scrape that has the state
+      # passing but not another is a compact one, in which that other is 0.
       - alert: RollcallCheckUnknown
         expr: |
           label_replace(
@@ -374,6 +375,10 @@ groups:
                   or
                   min_over_time(rollcall_targets{state="unknown"}[10m]) > 0
                   and rollcall_targets{state="unknown"} offset 10m
+                  unless ignoring (state)
+                  count_over_time(rollcall_targets{state="unknown"}[10m])
+                    < ignoring (state)
+                  count_over_time(rollcall_targets{state="passing"}[10m])
                 )
                 unless on (job, instance, check, service_name, protocol)
                 sum by (job, instance, check, service_name, protocol) (rollcall_target_unreachable)
@@ -385,7 +390,10 @@ groups:
             )
             or
             sum by (job, target_namespace, check, service_name, protocol) (
+              rollcall_targets{state=~"unknown|stale"}
+              or
               last_over_time(rollcall_targets{state=~"unknown|stale"}[150s])
+              unless ignoring (state) rollcall_targets{state="passing"}
             ) > 0
             and on (job, target_namespace, check, service_name, protocol)
             ALERTS{alertname="RollcallCheckUnknown", alertstate="firing"},
@@ -532,7 +540,7 @@ groups:
               (
                 20 * max by (job, target_namespace, check, service_name) (rollcall_check_interval_seconds)
                   and min by (job, target_namespace, check, service_name) (
-                    rollcall_target_consecutive_failures
+                    rollcall_target_consecutive_failures or 0 * rollcall_probe_failures_total
                   ) > 0
                 or
                 5 * max by (job, target_namespace, check, service_name) (rollcall_check_interval_seconds)

@@ -8,7 +8,8 @@
 # was not observed has no ratio, instead of a ratio that is not a number.
 #
 # Write `le` in full ("1.0", never "1") in any rule you add, and keep ranges at least
-# four times the scrape interval.
+# four times the scrape interval. With `metrics.compact`, the states of rollcall_targets other than
+# passing are absent instead of 0, and so are a few other series; tests/compact.yml has such cases.
 
 groups:
   - name: rollcall-checks.rules
@@ -289,6 +290,8 @@ groups:
             min_over_time((
               sum by (job, check, service_name, protocol) (
                 rollcall_targets{service_name!="rollcall-peers", state="critical"}
+                or
+                0 * rollcall_targets{service_name!="rollcall-peers", state="passing"}
               )
                 > bool
               sum by (job, check, service_name, protocol) (
