@@ -5,6 +5,7 @@
 
 #![allow(missing_docs, reason = "the items are documented where they are defined")]
 
+pub(crate) mod exposition;
 pub(crate) mod file;
 mod forwarders;
 mod front;

@@ -25,7 +25,7 @@ use crate::{
         state::{Lifetimes, Sample},
     },
     runtime::metrics::{
-        Config, Daemon, PerTarget,
+        Daemon, PerTarget, Settings,
         catalogue::{self, Family},
         text::{Format, Value, Writer, push_label, push_label_of},
     },
@@ -130,8 +130,14 @@ struct Opened {
 }
 
 impl Scrape {
-    /// Starts a scrape of the current targets.
-    pub fn new(registry: &CheckTable, store: Arc<Store>, daemon: Daemon, config: &Config) -> Self {
+    /// Starts a scrape of the current targets. Protobuf needs native histograms to be on.
+    pub(crate) fn start(
+        registry: &CheckTable,
+        store: Arc<Store>,
+        daemon: Daemon,
+        config: &Settings,
+        format: Format,
+    ) -> Self {
         let (rows, checks) = match config.per_target {
             PerTarget::Off => (class::rows(registry.walk().flatten()), Vec::new()),
             PerTarget::State | PerTarget::Full => {
@@ -149,17 +155,10 @@ impl Scrape {
             per_target: config.per_target,
             store,
             daemon,
-            out: Out::new(config.max_series),
+            out: Out::new(Writer::new(format).compact(config.compact), config.max_series),
             section: 0,
             item: 0,
         }
-    }
-
-    /// The same scrape, which must not have begun, in another format. Protobuf needs native
-    /// histograms to be on.
-    fn in_format(mut self, format: Format) -> Self {
-        self.out.writer = Writer::new(format);
-        self
     }
 
     /// The next chunk; `None` at the end.
@@ -266,9 +265,9 @@ impl Scrape {
 }
 
 impl Out {
-    fn new(max_series: u64) -> Self {
+    fn new(writer: Writer, max_series: u64) -> Self {
         Self {
-            writer: Writer::default(),
+            writer,
             family: &catalogue::SERIES,
             series: 0,
             max_series,

@@ -50,7 +50,7 @@ pub(crate) struct DaemonView {
     /// Runs single probes requested through the API.
     pub(crate) on_demand: OnDemand,
     /// Settings of `/metrics`.
-    pub(crate) metrics_config: metrics::Config,
+    pub(crate) metrics_config: metrics::Settings,
     /// Whether the daemon is ready.
     pub(crate) readiness: watch::Receiver<Readiness>,
     /// Cancelled to stop the daemon.

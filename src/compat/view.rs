@@ -80,7 +80,7 @@ impl From<View> for DaemonView {
             metrics: view.metrics,
             self_health: view.doubt,
             on_demand: view.asking,
-            metrics_config: view.metrics_config,
+            metrics_config: view.metrics_config.into(),
             readiness: view.readiness,
             leave: view.leave,
             reload: view.reload,

@@ -13,6 +13,7 @@ use crate::model::section::{Flaw, Section};
 
 pub mod catalogue;
 pub(crate) mod cluster;
+mod compact;
 mod daemon;
 pub(crate) mod histogram;
 pub(crate) mod incidents;
@@ -29,31 +30,38 @@ pub(crate) mod tls;
 pub use daemon::{Daemon, Skip};
 pub use self_health::{SelfHealthMetrics, Void};
 
+pub use crate::compat::exposition::Config;
+
 /// What `/metrics` shows.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
-pub struct Config {
+#[schemars(rename = "Metrics")]
+pub(crate) struct Settings {
     /// Series for every target: `full` (nine each), `state` (health and state changes only), `off`.
-    pub per_target: PerTarget,
+    pub(crate) per_target: PerTarget,
     /// Most series a family may have; those beyond it are left out, counted in
     /// `rollcall_series_dropped_total` and alerted on.
-    pub max_series: u64,
+    pub(crate) max_series: u64,
     /// Keys of instance metadata shown as labels of `rollcall_target_info`. None by default, since
     /// every value is a label value in every scrape.
-    pub metadata_labels: Vec<String>,
+    pub(crate) metadata_labels: Vec<String>,
     /// Offer `rollcall_probe_duration_seconds` as a native histogram too, to scrapers that prefer
     /// protobuf. Prometheus then drops its `_bucket` series, which the shipped rules and dashboards
     /// use, unless the scrape job has `always_scrape_classic_histograms: true`.
-    pub native_histograms: bool,
+    pub(crate) native_histograms: bool,
+    /// Export only about what the shipped rules and the first screen of each dashboard need: a third
+    /// of the series if each service has one instance. See [Fewer series](kubernetes.md#fewer-series).
+    pub(crate) compact: bool,
 }
 
-impl Default for Config {
+impl Default for Settings {
     fn default() -> Self {
         Self {
             per_target: PerTarget::Full,
             max_series: 1_000_000,
             metadata_labels: Vec::new(),
             native_histograms: false,
+            compact: false,
         }
     }
 }
@@ -76,7 +84,7 @@ pub(crate) fn set_count(gauge: &prometheus::IntGauge, count: usize) {
     gauge.set(i64::try_from(count).unwrap_or(i64::MAX));
 }
 
-impl Section for Config {
+impl Section for Settings {
     fn problems(&self) -> Vec<Flaw> {
         let (label, more) = match self.per_target {
             PerTarget::Full => return Vec::new(),

@@ -220,6 +220,7 @@ fn the_daemon_does_not_use_the_released_fronts() {
     let fronts = [
         r"\b(probe|http|grpc)::(Spec|Auth|Protocol)\b",
         r"\bsink::(Webhook|Alerting)\b",
+        r"\bmetrics::Config\b|\bScrape::new\b",
         r"\bconfig::(File|Loaded|load)\b",
         r"\.protocol\(\)|\bparse_url\b|Daemon::bind\(|Malformed::new",
     ];

@@ -31,9 +31,9 @@ const PACKED_CHUNK: usize = 16 * 1024;
 /// Responds to a scrape with these request headers.
 pub(in crate::api) fn answer(view: &DaemonView, headers: &HeaderMap) -> Response {
     let DaemonView { check_table: registry, store, metrics, metrics_config, .. } = view;
-    let scrape = Scrape::new(registry, Arc::clone(store), metrics.clone(), metrics_config);
     let format = negotiate(headers, metrics_config.native_histograms);
-    let scrape = scrape.in_format(format);
+    let scrape =
+        Scrape::start(registry, Arc::clone(store), metrics.clone(), metrics_config, format);
     let takes_gzip = takes_gzip(headers);
     let body = if takes_gzip { packed(scrape) } else { plain(scrape) };
     let mut response = body.into_response();

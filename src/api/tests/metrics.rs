@@ -287,6 +287,36 @@ async fn per_target_series_can_be_cut_down_or_off() {
 }
 
 #[tokio::test]
+async fn a_compact_scrape_has_fewer_families_zeros_and_buckets() {
+    let mut rig = busy().await;
+    let full = rig.get("/metrics").await.body;
+    rig.view.metrics_config.compact = true;
+    let compact = rig.get("/metrics").await.body;
+    let families = parse(&compact);
+    assert!(names(&families).contains("rollcall_build_info"));
+    for name in ["rollcall_probe_phase_seconds_total", "rollcall_http_request_duration_seconds"] {
+        assert!(full.contains(name) && !compact.contains(name), "{name}");
+    }
+
+    let same_but = |name: &str, is_kept: fn(&str) -> bool| {
+        let all = lines(&full, name);
+        let kept: Vec<&str> = all.iter().copied().filter(|line| is_kept(line)).collect();
+        assert!(!kept.is_empty() && kept.len() < all.len(), "{name}");
+        assert_eq!(lines(&compact, name), kept);
+    };
+    same_but("rollcall_probe_failures_by_reason_total", |line| !line.ends_with(" 0"));
+    same_but("rollcall_target_consecutive_failures", |line| !line.ends_with(" 0"));
+    same_but("rollcall_targets", |line| !line.ends_with(" 0") || line.contains("\"passing\""));
+    same_but("rollcall_probe_duration_seconds_bucket", |line| {
+        let bounds = ["0.025", "0.25", "2.5", "30.0", "+Inf"];
+        bounds.iter().any(|bound| line.contains(&format!("le=\"{bound}\"")))
+    });
+    for name in ["rollcall_probe_failures_total", "rollcall_probe_duration_seconds_count"] {
+        assert_eq!(lines(&compact, name), lines(&full, name));
+    }
+}
+
+#[tokio::test]
 async fn series_beyond_the_limit_are_left_out_and_counted() {
     let mut rig = busy().await;
     rig.view.metrics_config.max_series = 3;

@@ -239,7 +239,7 @@ settings! {
         /// How flapping checks are published.
         damping: policy::damping::Config, Reload, problems;
         /// What `/metrics` exports.
-        metrics: metrics::Config, Restart, problems;
+        metrics: metrics::Settings, Restart, problems;
         /// The public status page.
         status_page: api::StatusPage, Reload;
         /// The modules of `blackbox_exporter`, and its `/probe` endpoint.

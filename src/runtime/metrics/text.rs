@@ -14,6 +14,7 @@ use prometheus::proto::{MetricFamily, MetricType};
 
 use super::{
     catalogue::{Family, Kind},
+    compact::{Merged, Shape},
     histogram::{Exemplar, Histogram},
     protobuf,
 };
@@ -79,11 +80,19 @@ pub struct Writer {
     out: String,
     format: Format,
     protobuf: protobuf::Encoder,
+    is_compact: bool,
+    /// That of the current family.
+    shape: Shape,
 }
 
 impl Writer {
     pub(crate) fn new(format: Format) -> Self {
         Self { format, ..Self::default() }
+    }
+
+    /// The same writer, which leaves out what `metrics.compact` does if `is_compact`.
+    pub(crate) fn compact(self, is_compact: bool) -> Self {
+        Self { is_compact, ..self }
     }
 
     pub(crate) const fn format(&self) -> Format {
@@ -136,6 +145,10 @@ impl Writer {
     }
 
     fn head(&mut self, name: &str, help: &str, kind: Kind) {
+        self.shape = if self.is_compact { Shape::of(name) } else { Shape::Whole };
+        if matches!(self.shape, Shape::LeftOut) {
+            return;
+        }
         let escaped = help.replace('\\', "\\\\").replace('\n', "\\n");
         let (name, help) = match self.format {
             Format::Text => (name, escaped),
@@ -151,6 +164,9 @@ impl Writer {
 
     /// Writes a sample. `labels` are strings built by [`push_label`], without braces.
     pub fn sample(&mut self, name: &str, labels: &[&str], value: Value) {
+        if self.shape.hides(labels, value) {
+            return;
+        }
         if self.format == Format::Protobuf {
             return self.protobuf.sample(labels, value.to_f64());
         }
@@ -166,6 +182,9 @@ impl Writer {
     /// Writes a sample whose series is already rendered except for the value of its last label:
     /// `opened` ends with that label's opening quote, and `last` is [escaped](push_escaped).
     pub fn close(&mut self, opened: &str, last: &str, value: Value) {
+        if self.shape.hides(&[], value) {
+            return;
+        }
         if self.format == Format::Protobuf {
             let labels = opened.split_once('{').map_or(opened, |(_, labels)| labels);
             return self.protobuf.sample(&[&[labels, last, "\""].concat()], value.to_f64());
@@ -223,6 +242,26 @@ impl Writer {
 
     /// Writes a histogram with as much of it as the format can carry.
     pub(crate) fn series(&mut self, name: &str, labels: &str, histogram: &Histogram<'_>) {
+        match self.shape {
+            Shape::LeftOut => {}
+            Shape::Buckets(kept) => {
+                let merged = Merged::new(histogram, kept);
+                let coarse = Histogram {
+                    bounds: &merged.bounds,
+                    counts: &merged.counts,
+                    sum: histogram.sum,
+                    exemplars: &merged.exemplars,
+                    native: histogram.native,
+                };
+                self.buckets(name, labels, &coarse);
+            }
+            Shape::Whole | Shape::NonZero | Shape::NonZeroOr(_) => {
+                self.buckets(name, labels, histogram);
+            }
+        }
+    }
+
+    fn buckets(&mut self, name: &str, labels: &str, histogram: &Histogram<'_>) {
         if self.format == Format::Protobuf {
             return self.protobuf.histogram(labels, histogram);
         }
