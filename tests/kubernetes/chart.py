@@ -125,6 +125,7 @@ def bad_values():
         "cluster.enabled=true": "config.cluster.etcd.endpoints",
         "hostnetwork=true": "hostnetwork",
         "config.kubernetes.pods=false": "pods",
+        "config.metrics.compact=third": "compact",
         "config.kubernetes.readiness_gate=true": "readinessGate.enabled",
         "config.listen.metrics=0.0.0.0:1": "metrics.port",
         "probe.enabled=true": "config.insecure",

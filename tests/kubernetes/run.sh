@@ -32,4 +32,8 @@ install_tools <<<"prometheus-alertmanager prometheus-alertmanager"
 [[ $1 != --install ]] || exit 0
 
 echo "kubernetes: testing $binary"
+status=0
+# shellcheck disable=SC2154 # setup.sh sets venv
+tests/netns.sh --strict "$venv/bin/python" tests/kubernetes/series.py "$binary" "$ROLLCALL_K8S_DIR/tools/bin/helm" || status=$?
 PROMETHEUS_OPERATOR_CRDS=$crds in_cluster 3 "$binary" "$PWD/target/kubernetes/stage" tests/kubernetes/stage.py
+exit "$status"

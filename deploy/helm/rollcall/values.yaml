@@ -22,6 +22,8 @@ config:
     # Whether to probe annotated Services and Ingresses. False also drops the permission to list them.
     services: true
     ingresses: true
+  # A third of the series, which is enough for the alerts and the first screen of each dashboard.
+  # metrics: { compact: true }
 
 # Names of Secrets and ConfigMaps in the release's namespace, for `bearer_file`, `ca_file`,
 # `service_files` and the like. Each key appears as /secrets/NAME/KEY or /configmaps/NAME/KEY.

@@ -1,0 +1,275 @@
+"""The series of a node with 30 workloads, by default and with `config.metrics.compact`.
+
+    tests/netns.sh python3 tests/kubernetes/series.py BINARY HELM
+
+Two agents run with the chart's configuration. One server stands in for the API server and all pods.
+"""
+
+import json
+import re
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+import urllib.request
+from collections import Counter
+from contextlib import ExitStack, contextmanager
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+
+import yaml
+
+ROOT = Path(__file__).resolve().parents[2]
+sys.path.append(str(ROOT / "dashboards"))
+import check as promql
+
+WORKLOADS, PEERS, PORT = 30, 3, 8080
+# Rows of Grafana's grid, of 38 pixels each, that a screen of 1080 pixels shows.
+FIRST_SCREEN = 24
+# These may be absent instead of 0. Before adding one, give alerts/tests/compact.yml its case.
+SPARSE = {
+    "rollcall_probe_failures_by_reason_total",
+    "rollcall_probe_inconclusive_total",
+    "rollcall_probes_in_flight",
+    "rollcall_series_dropped_total",
+    "rollcall_target_consecutive_failures",
+    "rollcall_targets",
+}
+# The series of one workload by default: this many of these metrics, and one of 18 others.
+SEVERAL = {
+    "rollcall_probe_duration_seconds_bucket": 13,
+    "rollcall_probe_failures_by_reason_total": 18,
+    "rollcall_probe_phase_seconds_total": 5,
+    "rollcall_targets": 6,
+}
+BROKEN = "w0.shop"
+is_broken = threading.Event()
+
+
+def expect(what, found, wanted=True):
+    if found != wanted:
+        sys.exit(f"FAIL  {what}: wanted {wanted!r}, found {found!r}")
+
+
+def pod(name, namespace, node, address):
+    probe = {
+        "httpGet": {"port": PORT, "path": f"/{name}.{namespace}"},
+        "periodSeconds": 1,
+        "timeoutSeconds": 30,
+    }
+    running = {"running": {"startedAt": "2026-01-01T00:00:00Z"}}
+    container = {"name": "app", "ready": True, "started": True, "state": running}
+    return {
+        "metadata": {"name": name, "namespace": namespace, "uid": name},
+        "spec": {
+            "nodeName": node,
+            "containers": [{"name": "app", "readinessProbe": probe}],
+        },
+        "status": {
+            "phase": "Running",
+            "podIP": address,
+            "conditions": [{"type": "Ready", "status": "True"}],
+            "containerStatuses": [container],
+        },
+    }
+
+
+LISTS = {
+    "/api/v1/pods": [
+        pod(f"w{n}", "shop", "node0", f"10.9.1.{n + 1}") for n in range(WORKLOADS)
+    ],
+    "/api/v1/namespaces/rollcall/pods": [
+        pod(f"a{n}", "rollcall", f"node{n}", f"10.9.2.{n + 1}")
+        for n in range(PEERS + 1)
+    ],
+}
+
+
+class Handler(BaseHTTPRequestHandler):
+    def do_GET(self):
+        path, _, query = self.path.partition("?")
+        self.send_response(500 if is_broken.is_set() and path == f"/{BROKEN}" else 200)
+        self.end_headers()
+        if "watch=true" in query:
+            time.sleep(25)
+        else:
+            found = {"metadata": {"resourceVersion": "1"}, "items": LISTS.get(path, [])}
+            self.wfile.write(json.dumps(found).encode())
+
+    def log_message(self, *_):
+        pass
+
+
+class Server(ThreadingHTTPServer):
+    request_queue_size = 256
+
+    def handle_error(self, *_):
+        """Probes hang up without reading the body."""
+
+
+def kubeconfig(folder):
+    context = {"cluster": "c", "user": "u", "namespace": "rollcall"}
+    content = {
+        "current-context": "c",
+        "clusters": [{"name": "c", "cluster": {"server": f"http://127.0.0.1:{PORT}"}}],
+        "users": [{"name": "u", "user": {}}],
+        "contexts": [{"name": "c", "context": context}],
+    }
+    (folder / "kubeconfig").write_text(json.dumps(content))
+    return folder / "kubeconfig"
+
+
+@contextmanager
+def agent(port, *values):
+    """Runs an agent as the chart would with these values, and gives the URL of its metrics."""
+    binary, helm = sys.argv[1:]
+    template = [helm, "template", ROOT / "deploy/helm/rollcall"]
+    template += ["--show-only=templates/configmap.yaml", f"--set=metrics.port={port}"]
+    done = subprocess.run([*template, *values], capture_output=True, check=False)
+    expect(f"helm: {done.stderr.decode()}", done.returncode, 0)
+    with tempfile.TemporaryDirectory() as name:
+        folder = Path(name)
+        config = folder / "rollcall.yml"
+        config.write_text(yaml.safe_load(done.stdout)["data"]["rollcall.yml"])
+        command = [binary, "run", f"--config={config}", f"--data-dir={folder}/data"]
+        command += ["--node-name=node0", "--http=127.0.0.1:0", "--grpc=127.0.0.1:0"]
+        env = {"KUBECONFIG": kubeconfig(folder)}
+        with subprocess.Popen([*command, "--log-filter=error"], env=env) as process:
+            try:
+                yield f"http://127.0.0.1:{port}/metrics"
+            finally:
+                process.kill()
+
+
+class Scrape:
+    def __init__(self, url):
+        direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        try:
+            text = direct.open(url, timeout=30).read().decode()
+        except OSError:
+            text = ""
+        # Each agent probes its peers at its own port.
+        text = re.sub(r':\d+"', '"', text)
+        self.families = set(re.findall(r"(?m)^# TYPE (\w+)", text))
+        self.values = {
+            (name, frozenset(re.findall(r'(\w+)="([^"]*)"', labels))): float(value)
+            for name, labels, value in re.findall(r"(?m)^(\w+)(.*) (\S+)$", text)
+        }
+
+    def of(self, metric, **wanted):
+        return {
+            labels: value
+            for (name, labels), value in self.values.items()
+            if name == metric and labels >= set(wanted.items())
+        }
+
+
+def settled(url, unhealthy):
+    """A scrape in which every target has its verdict."""
+    wanted = {1: WORKLOADS + PEERS - unhealthy, 0: unhealthy}
+    end = time.monotonic() + 60
+    while True:
+        found = Counter(Scrape(url).of("rollcall_target_healthy").values())
+        if found == Counter(wanted):
+            # The next one, since a scrape reads its families one after the other.
+            return Scrape(url)
+        if time.monotonic() > end:
+            expect(f"the targets by health at {url}", found, wanted)
+        time.sleep(0.2)
+
+
+def shipped_queries():
+    """Those of all rules, and of each dashboard's variables, annotations and first screen."""
+    for file in ROOT.glob("alerts/*.yml"):
+        for group in yaml.safe_load(file.read_text()).get("groups", []):
+            yield from (rule["expr"] for rule in group["rules"])
+    for file in ROOT.glob("dashboards/*.json"):
+        board = json.loads(file.read_text())
+        panels = [
+            panel
+            for panel in board["panels"]
+            if panel["gridPos"]["y"] + panel["gridPos"]["h"] <= FIRST_SCREEN
+        ]
+        expect(f"{file.name} has a first screen", bool(panels))
+        yield from promql.objects([panels, board.get("annotations")], "expr")
+        for variable in board["templating"]["list"]:
+            if variable["type"] == "query":
+                query = promql.query_text(variable)
+                yield re.fullmatch(r"label_values\((.*), \w+\)", query)[1]
+
+
+def shipped_selectors():
+    return [
+        selector
+        for query in shipped_queries()
+        for selector, _ in promql.selectors(promql.parse_promql(query))
+    ]
+
+
+def lost(selector, full, compact):
+    """What a selector reads by default, and misses in the compact scrape."""
+    metric = selector.metric
+    if metric in SPARSE:
+        return {metric} - compact.families
+    missing = full.of(metric).keys() - compact.of(metric).keys()
+    if all(label != "le" for label, _, _ in selector.matchers):
+        # A quantile needs the highest bound, to have the same range, and +Inf.
+        bounds = {dict(labels).get("le") for labels in full.of(metric)} - {None}
+        spare = {("le", bound) for bound in sorted(bounds, key=float)[:-2]}
+        missing = {labels for labels in missing if not labels & spare}
+    return {metric} if missing else set()
+
+
+def compare(full, compact, selectors):
+    counts = f"{len(compact.values)} series of {len(full.values)}"
+    expect(f"{counts} are at most a third", 3 * len(compact.values) <= len(full.values))
+    read = {it.metric for it in selectors if full.of(it.metric)}
+    expect(f"the queries read the agent's metrics: {read}", read > SPARSE)
+    missing = {name for it in selectors for name in lost(it, full, compact)}
+    expect("read by rules or first screens, but left out", missing, set())
+    return counts
+
+
+def default_is_unchanged(full):
+    own = ("service_name", "w1.shop")
+    found = Counter(name for name, labels in full.values if own in labels)
+    several = {name: count for name, count in found.items() if count > 1}
+    expect("the default series of a workload", several, SEVERAL)
+    expect("its metrics with one series", len(found) - len(several), 18)
+
+
+def failure_is_shown(full, compact):
+    for metric in SPARSE:
+        wanted = full.of(metric, service_name=BROKEN)
+        wanted = {labels for labels, value in wanted.items() if value}
+        # Only one of the agents may have stalled.
+        if metric != "rollcall_probe_inconclusive_total":
+            expect(f"absent from {metric}", wanted - compact.of(metric).keys(), set())
+    passing = compact.of("rollcall_targets", service_name=BROKEN, state="passing")
+    expect("the passing targets of a check that is down", list(passing.values()), [0])
+
+
+def main():
+    subprocess.run(["ip", "address", "add", "10.9.0.1/16", "dev", "lo"], check=True)
+    server = Server(("", PORT), Handler)
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    with ExitStack() as stack:
+        urls = [
+            stack.enter_context(agent(9850)),
+            stack.enter_context(agent(9851, "--set=config.metrics.compact=true")),
+        ]
+        selectors = shipped_selectors()
+        full, compact = (settled(url, 0) for url in urls)
+        default_is_unchanged(full)
+        counts = compare(full, compact, selectors)
+
+        is_broken.set()
+        full, compact = (settled(url, 1) for url in urls)
+        compare(full, compact, selectors)
+        failure_is_shown(full, compact)
+    print(f"ok    config.metrics.compact leaves {counts}, and all that alerts read")
+
+
+if __name__ == "__main__":
+    main()
