@@ -135,7 +135,7 @@ pub struct Probe(Kind, CommonSettings);
 struct CommonSettings {
     dial: Option<Arc<dial::Spec>>,
     origin: Origin,
-    /// Whether redirects stay within the origin and no response is a mere warning.
+    /// Whether a Kubernetes object defines the check. No response is a mere warning then.
     like_kubelet: bool,
     latency: Option<Box<LatencyBounds>>,
 }

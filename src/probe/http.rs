@@ -50,6 +50,7 @@ use tracing::debug;
 pub(crate) use self::{
     auth::AuthSpec,
     expected::ExpectedHeaders,
+    redirect::Redirects,
     reported::{components_first, reported_components},
     request::Headers,
     traceparent::Ids,
@@ -204,6 +205,9 @@ pub(crate) struct HttpSpec {
     /// Whose wording requests and messages use.
     #[serde(skip)]
     pub(crate) form: Dialect,
+    /// Where redirects may lead.
+    #[serde(skip)]
+    pub(crate) redirects: Redirects,
 }
 
 impl Default for HttpSpec {
@@ -233,6 +237,7 @@ impl Default for HttpSpec {
             keep_alive: false,
             traceparent: Traceparent::default(),
             form: Dialect::default(),
+            redirects: Redirects::default(),
         }
     }
 }
@@ -404,8 +409,10 @@ impl Probe {
         let request = spec.request(None);
         let scheme = spec.scheme();
         let needs_tls = scheme == Scheme::Https || spec.follow_redirects > 0;
+        let insecure_skip_verify = spec.redirects == Redirects::Kubelet;
+        let implied = || tls::Spec { insecure_skip_verify, ..tls::Spec::default() };
         let tls = needs_tls
-            .then(|| tls::Client::prepare(&spec.tls.clone().unwrap_or_default(), None))
+            .then(|| tls::Client::prepare(&spec.tls.clone().unwrap_or_else(implied), None))
             .transpose()?
             .map(|tls| match spec.version.protocols() {
                 [] => tls,

@@ -1,8 +1,8 @@
 //! Probes with the meaning that kubelet gives them, for checks that Kubernetes objects define.
 //!
 //! Whoever can write such an object need not be trusted with the daemon's network, so these probes
-//! name no files and follow no redirect to another origin. Such a redirect is judged by its own
-//! status, as kubelet does.
+//! name no files and follow no redirect to another host. Such a redirect is judged by its own status,
+//! as kubelet does.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use super::{
     Close, Probe, ProbeSpec,
     egress::Origin,
     grpc,
-    http::{self, HeaderName, HeaderValue, StatusSet},
+    http::{self, HeaderName, HeaderValue, Redirects, StatusSet},
     tcp, tls,
 };
 
@@ -20,6 +20,9 @@ use super::{
 const USER_AGENT: &str = concat!("kube-probe/1 rollcall/", env!("CARGO_PKG_VERSION"));
 
 const MAX_REDIRECTS: u8 = 10;
+
+/// kubelet makes ten requests at most.
+const KUBELETS_REDIRECTS: u8 = 9;
 
 /// What a probe does.
 #[derive(Debug, Clone, PartialEq)]
@@ -37,6 +40,8 @@ pub(crate) struct HttpGet {
     pub(crate) headers: Vec<(String, String)>,
     pub(crate) expected_status: Option<StatusSet>,
     pub(crate) body_contains: Option<String>,
+    /// Whether kubelet makes this request too. Redirects of other requests stay within the origin.
+    pub(crate) is_kubelets: bool,
 }
 
 /// Whether and how a request uses TLS.
@@ -84,26 +89,20 @@ impl Action {
 
 impl HttpGet {
     fn spec(&self) -> Result<http::HttpSpec, Box<dyn std::error::Error>> {
-        let mut host = None;
-        let mut headers = BTreeMap::<HeaderName, Vec<HeaderValue>>::new();
-        for (name, value) in &self.headers {
-            if name.eq_ignore_ascii_case("host") {
-                host = Some(value.parse()?);
-            // Headers that frame the message are left out. kubelet sends none with an empty value.
-            } else if let (Ok(name), false) = (name.parse(), value.is_empty()) {
-                headers.entry(name).or_default().push(value.parse()?);
-            }
-        }
-        if !headers.keys().any(|name| name.as_str().eq_ignore_ascii_case("user-agent")) {
-            headers.insert("User-Agent".parse()?, vec![USER_AGENT.parse()?]);
-        }
+        let host = self.headers.iter().find(|(name, _)| name.eq_ignore_ascii_case("host"));
+        let host = host.map(|(_, host)| host.trim()).filter(|host| !host.is_empty());
+        let (redirects, follow_redirects) = if self.is_kubelets {
+            (Redirects::Kubelet, KUBELETS_REDIRECTS)
+        } else {
+            (Redirects::SameOrigin, MAX_REDIRECTS)
+        };
         let path = self.path.split('#').next().unwrap_or_default();
         let path = path.strip_prefix('/').unwrap_or(path);
         let tls = |insecure_skip_verify| tls::Spec { insecure_skip_verify, ..tls::Spec::default() };
         Ok(http::HttpSpec {
             path: format!("/{}", utf8_percent_encode(path, &PATH_ESCAPES)).parse()?,
-            host,
-            headers: headers.into_iter().map(|(name, values)| (name, values.into())).collect(),
+            host: host.map(str::parse).transpose()?,
+            headers: self.headers()?,
             tls: match self.transport {
                 Transport::Plain => None,
                 Transport::UnverifiedTls => Some(tls(true)),
@@ -114,12 +113,47 @@ impl HttpGet {
                 None => "200-399".parse()?,
             },
             body_contains: self.body_contains.clone(),
-            follow_redirects: MAX_REDIRECTS,
+            follow_redirects,
+            redirects,
             cookies: false,
             close: Close::Fin,
             ..http::HttpSpec::default()
         })
     }
+
+    /// The headers besides `Host`. One without values is not sent, and neither is its default.
+    fn headers(&self) -> Result<http::Headers, http::FieldError> {
+        let mut all = BTreeMap::<HeaderName, Vec<HeaderValue>>::new();
+        for (name, value) in &self.headers {
+            // Those that frame the message are left out.
+            if let Ok(name) = canonical(name).parse() {
+                all.entry(name).or_default().push(value.trim_ascii().parse()?);
+            }
+        }
+        all.entry("User-Agent".parse()?).or_insert(vec![USER_AGENT.parse()?]).truncate(1);
+        if self.is_kubelets {
+            all.entry("Accept-Encoding".parse()?).or_default();
+        }
+        for (name, values) in &mut all {
+            let is_empty = values.first().is_some_and(|first| first.as_str().is_empty());
+            if is_empty && matches!(name.as_str(), "Accept" | "User-Agent") {
+                values.clear();
+            }
+        }
+        Ok(all.into_iter().map(|(name, values)| (name, values.into())).collect())
+    }
+}
+
+/// The name of a header as Go spells it: `X-Api-Key`.
+fn canonical(name: &str) -> String {
+    let words = name.split_inclusive('-').map(|word| {
+        let mut word = word.to_ascii_lowercase();
+        if let Some(first) = word.get_mut(..1) {
+            first.make_ascii_uppercase();
+        }
+        word
+    });
+    words.collect()
 }
 
 /// What a request line cannot hold, besides characters beyond ASCII.
@@ -133,6 +167,7 @@ mod tests {
     use crate::probe::{
         Endpoint, Network, Prober as _, Target, egress,
         testing::{Server, ask, verdict},
+        tls::testing::Authority,
     };
 
     fn target(request: HttpGet, destination: Destination, endpoint: Endpoint) -> Target {
@@ -156,9 +191,71 @@ mod tests {
         }
     }
 
+    fn redirect(to: &str) -> String {
+        format!("HTTP/1.1 302 x\r\nLocation: {to}\r\n\r\n")
+    }
+
+    async fn as_kubelet(server: &Server, headers: &[(&str, &str)]) -> String {
+        let headers = headers.iter().map(|&(name, value)| (name.into(), value.into())).collect();
+        let request = HttpGet { headers, is_kubelets: true, ..HttpGet::default() };
+        verdict(&ask(&target(request, Destination::Assigned, server.endpoint())).await)
+    }
+
     #[tokio::test]
-    async fn redirects_are_followed_only_within_the_origin() {
-        let redirect = |to: &str| format!("HTTP/1.1 302 x\r\nLocation: {to}\r\n\r\n");
+    async fn kubelet_follows_redirects_within_the_host() {
+        const MISSING: &str = "HTTP/1.1 404 x\r\n\r\n";
+        let (plain, requests) = Server::recording(MISSING).await;
+        let authority = Authority::new("unknown");
+        let secure = authority.serve_saying(MISSING, |_| ()).await;
+        let back = redirect(&format!("http://{}/", plain.address));
+        let back = authority.serve_saying(&back, |_| ()).await;
+        for (to, expected) in [
+            (format!("http://{}/", plain.address), "failure status 404"),
+            (format!("https://{}/", secure.address), "failure status 404"),
+            (format!("https://{}/", back.address), "failure status 404"),
+            (format!("http://localhost:{}/", plain.address.port()), "success 302"),
+        ] {
+            let server = Server::answering(redirect(&to)).await;
+            let headers = [("Host", "shop"), ("X-Key", "1")];
+            assert_eq!(as_kubelet(&server, &headers).await, expected, "{to}");
+        }
+        let sent = requests.lock().unwrap()[0].clone();
+        assert!(sent.contains("X-Key: 1\r\n") && !sent.contains("shop"), "{sent}");
+    }
+
+    #[tokio::test]
+    async fn kubelet_fails_at_the_tenth_redirect() {
+        let (server, requests) = Server::recording(redirect("/again")).await;
+        assert_eq!(as_kubelet(&server, &[("Host", "shop")]).await, "failure status 302");
+        let requests = requests.lock().unwrap();
+        assert_eq!(requests.len(), 10);
+        assert!(requests[9].starts_with("GET /again HTTP/1.1\r\nHost: shop\r\n"));
+    }
+
+    #[tokio::test]
+    async fn kubelets_headers_may_be_empty_and_only_the_first_host_counts() {
+        let sent = async |headers: &[(&str, &str)]| {
+            let (server, requests) = Server::recording("HTTP/1.1 200 OK\r\n\r\n").await;
+            assert_eq!(as_kubelet(&server, headers).await, "success 200");
+            let sent = requests.lock().unwrap()[0].replace(&server.address.to_string(), "POD");
+            sent.trim_end().lines().skip(1).collect::<Vec<_>>().join("|")
+        };
+        assert_eq!(
+            sent(&[("Host", ""), ("x-PROBE", "")]).await,
+            format!("Host: POD|Accept: */*|Connection: close|User-Agent: {USER_AGENT}|X-Probe:")
+        );
+        assert_eq!(
+            sent(&[("host", "a"), ("Host", "b"), ("accept", ""), ("user-agent", "")]).await,
+            "Host: a|Connection: close"
+        );
+        assert_eq!(
+            sent(&[("accept-encoding", "gzip"), ("User-Agent", "a"), ("user-agent", "b")]).await,
+            "Host: POD|Accept: */*|Connection: close|Accept-Encoding: gzip|User-Agent: a"
+        );
+    }
+
+    #[tokio::test]
+    async fn other_requests_follow_redirects_only_within_the_origin() {
         let elsewhere = Server::answering("HTTP/1.1 500 x\r\n\r\n").await;
         let leaving = Server::answering(redirect(&format!("http://{}/", elsewhere.address))).await;
         assert_eq!(get(&leaving).await, "success 302");

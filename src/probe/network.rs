@@ -102,7 +102,6 @@ impl Network {
     pub(super) fn trace(&self, target: &Target, timeout: Duration) -> Trace {
         let Probe(_, manner) = &*target.probe;
         let mut trace = Trace::new(timeout, self.gate(manner));
-        trace.stays_in_origin = manner.like_kubelet;
         trace.dial.clone_from(&manner.dial);
         let session = target.memory.as_ref().and_then(|memory| memory.session());
         trace.session = session.filter(|session| session.has_place(&self.sessions)).cloned();

@@ -40,8 +40,6 @@ pub(super) struct Trace {
     pub(super) gate: Arc<Gate>,
     /// How addresses are found and reached; `None` for the defaults.
     pub(super) dial: Option<Arc<dial::Spec>>,
-    /// Whether redirects to another origin are not followed.
-    pub(super) stays_in_origin: bool,
     /// The only address to use for this name, if a single address is being probed.
     pub(super) pinned: Option<(ArcStr, IpAddr)>,
     pub(super) answer: Answer,
@@ -80,7 +78,6 @@ impl Trace {
             phases: Phases::default(),
             gate,
             dial: None,
-            stays_in_origin: false,
             pinned: None,
             answer: Answer::None,
             peer: None,
@@ -106,7 +103,6 @@ impl Trace {
             phase_started: self.phase_started,
             phases: self.phases,
             dial: self.dial.clone(),
-            stays_in_origin: self.stays_in_origin,
             pinned: Some((name, ip)),
             ..Self::new(self.timeout, Arc::clone(&self.gate))
         }

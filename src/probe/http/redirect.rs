@@ -19,13 +19,28 @@ use super::{
     session::{self, Outgoing, Rendering},
     verdict,
 };
-use crate::probe::{
-    endpoint::Endpoint,
-    fault::Fault,
-    secrets,
-    trace::Trace,
-    url::{HttpUrl, Scheme, UrlError},
+use crate::{
+    model::Reason,
+    probe::{
+        endpoint::Endpoint,
+        fault::Fault,
+        secrets,
+        trace::Trace,
+        url::{HttpUrl, Scheme, UrlError},
+    },
 };
+
+/// Where redirects may lead. One that is not followed is judged by its own status.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) enum Redirects {
+    #[default]
+    Anywhere,
+    /// Only to the same scheme, host and port.
+    SameOrigin,
+    /// To the same host, on any port, with either scheme and any certificate. One more than is
+    /// allowed is a failure.
+    Kubelet,
+}
 
 /// The current request while redirects are followed.
 pub(super) struct Walk<'a> {
@@ -38,7 +53,6 @@ pub(super) struct Walk<'a> {
     origin: Origin,
     /// Whether the configured `Host` header still applies.
     has_host: bool,
-    stays_in_origin: bool,
     jar: Jar,
 }
 
@@ -57,7 +71,6 @@ pub(super) async fn follow(
         path: spec.path().clone(),
     };
     let mut walk = Walk::new(spec, at, spec.request(None));
-    walk.stays_in_origin = trace.stays_in_origin;
     let result = walk.run(probe, answer, trace).await;
     result.map_err(|fault| Fault { detail: walk.jar.secrets.hide(&fault.detail), ..fault })
 }
@@ -82,7 +95,6 @@ impl<'a> Walk<'a> {
             body,
             origin: Origin::Own,
             has_host: true,
-            stays_in_origin: false,
             jar: Jar::default(),
         }
     }
@@ -103,6 +115,13 @@ impl<'a> Walk<'a> {
             let hop = |fault| note(fault, &format!("; after a redirect to {}", shown(&self.at)));
             answer = self.ask(probe, trace).await.map_err(hop)?;
         }
+        if let (Redirects::Kubelet, Some(redirect)) = (spec.redirects, &answer.head.redirect)
+            && self.step(redirect, answer.head.status).is_ok()
+        {
+            let (count, to) = (u16::from(spec.follow_redirects) + 1, shown(&self.at));
+            let detail = format!("stopped after {count} redirects, the last to {to}");
+            return Err(Fault::new(Reason::Status, detail));
+        }
         let left = if answer.head.redirect.is_some() { "the last allowed" } else { "a" };
         verdict::judge(spec, &answer, trace).map_err(|fault| {
             note(fault, &format!("; after {left} redirect, to {}", shown(&self.at)))
@@ -111,16 +130,16 @@ impl<'a> Walk<'a> {
 
     /// Moves on to where a response points, or explains why not.
     pub(super) fn step(&mut self, redirect: &Redirect, status: u16) -> Result<(), String> {
-        let like_go = self.spec.form.is_consuls();
+        let like_go = self.spec.form.is_consuls() || self.spec.redirects == Redirects::Kubelet;
         let next = resolve(&self.at, &redirect.location).map_err(|error| error.to_string())?;
         if self.at.scheme == Scheme::Https && next.scheme == Scheme::Http && !like_go {
             return Err(format!("{} does not use https", shown(&next)));
         }
         let is_same = next.scheme == self.at.scheme && next.endpoint.is_at(&self.at.endpoint);
-        if !is_same && self.stays_in_origin {
+        let is_trusted = is_same || like_go && next.endpoint.host.is(&self.at.endpoint.host);
+        if !is_trusted && self.spec.redirects != Redirects::Anywhere {
             return Err(format!("{} is another origin", shown(&next)));
         }
-        let is_trusted = is_same || like_go && next.endpoint.host.is(&self.at.endpoint.host);
         // 303 requires GET; for 301 and 302 after POST, all clients do the same (RFC 9110, 15.4.2).
         let becomes_get = match status {
             301 | 302 if !like_go => self.method == "POST",

@@ -4,6 +4,7 @@
 //! has passed and the initial delay is over. From then on it runs until the pod is deleted or has
 //! ended, also while the container is restarted, since the pod is down then.
 
+mod path;
 mod probes;
 
 use std::{

@@ -7,6 +7,7 @@ use k8s_openapi::{
     apimachinery::pkg::util::intstr::IntOrString,
 };
 
+use super::path;
 use crate::{
     model::Schedule,
     probe::{
@@ -107,12 +108,13 @@ impl Inherited {
 fn request(http: &HTTPGetAction) -> HttpGet {
     let headers = http.http_headers.iter().flatten();
     HttpGet {
-        path: http.path.clone().unwrap_or_default(),
+        path: path::requested(http.path.as_deref().unwrap_or_default()),
         transport: match http.scheme.as_deref() {
             Some("HTTPS") => Transport::UnverifiedTls,
             Some(_) | None => Transport::Plain,
         },
         headers: headers.map(|header| (header.name.clone(), header.value.clone())).collect(),
+        is_kubelets: true,
         ..HttpGet::default()
     }
 }

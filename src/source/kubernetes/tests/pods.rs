@@ -6,6 +6,7 @@ use super::*;
 use crate::{
     model::clock::Timestamp,
     monitor::checks::grace::Grace,
+    probe::http::Redirects,
     source::kubernetes::{
         Pods,
         gate::Checks,
@@ -123,6 +124,29 @@ fn every_kind_of_probe_keeps_its_meaning() {
     }
     let https = with_container(&json!({ "readinessProbe": { "httpGet": { "scheme": "HTTPS" } } }));
     assert!(http(plan_at(&https, 0).instance.as_ref(), 0).tls.unwrap().insecure_skip_verify);
+}
+
+#[test]
+fn a_path_is_read_as_kubelet_reads_it() {
+    for (written, expected) in [
+        ("", "/"),
+        ("healthz", "/healthz"),
+        ("?deep=1", "/?deep=1"),
+        ("//healthz", "/"),
+        ("//base/healthz?a=b", "/healthz?a=b"),
+        ("///healthz", "///healthz"),
+        ("/a//b/../c#part", "/a//b/../c"),
+        ("http://localhost:8080/healthz", "/healthz"),
+        ("/a%2Fb(1)?c=%", "/a%2Fb(1)?c=%"),
+        ("/a%2Fb {\u{e4}}?c={d}", "/a/b%20%7B%C3%A4%7D?c={d}"),
+        ("/100%?a", "/100%25%3Fa"),
+        ("/healthz\n", "/healthz%0A"),
+    ] {
+        let patch =
+            with_container(&json!({ "readinessProbe": { "httpGet": { "path": written } } }));
+        let request = http(plan_at(&patch, 0).instance.as_ref(), 0);
+        assert_eq!((request.path.as_str(), request.redirects), (expected, Redirects::Kubelet));
+    }
 }
 
 #[test]
