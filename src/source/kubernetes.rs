@@ -24,6 +24,8 @@ pub(crate) mod gate;
 #[cfg(feature = "kubernetes")]
 mod pod;
 #[cfg(feature = "kubernetes")]
+mod retry;
+#[cfg(feature = "kubernetes")]
 mod service;
 #[cfg(test)]
 #[cfg(feature = "kubernetes")]

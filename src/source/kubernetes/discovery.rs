@@ -139,18 +139,17 @@ impl Discovery {
         let labelled = watcher::Config::default().labels(&config.agent_selector);
         let (complaints, queue) = Complaints::new(self.metrics.invalid_annotations.clone());
         // Boxed: each holds whole objects.
-        let pods_run =
-            is_on(PODS).then(|| Box::pin(of_pods.run(Api::all(client.clone()), on_node)));
-        let services_run = is_on(SERVICES)
-            .then(|| Box::pin(of_services.run(Api::all(client.clone()), selected())));
-        let ingresses_run = is_on(INGRESSES)
-            .then(|| Box::pin(of_ingresses.run(Api::all(client.clone()), selected())));
+        let pods_run = is_on(PODS).then(|| Box::pin(of_pods.run(client, Api::all, on_node)));
+        let services_run =
+            is_on(SERVICES).then(|| Box::pin(of_services.run(client, Api::all, selected())));
+        let ingresses_run =
+            is_on(INGRESSES).then(|| Box::pin(of_ingresses.run(client, Api::all, selected())));
         let (never, ..) = tokio::join!(
             self.reconcile(Caches { pods, services, ingresses, agents }, complaints),
             OptionFuture::from(pods_run),
             OptionFuture::from(services_run),
             OptionFuture::from(ingresses_run),
-            Box::pin(of_agents.run(Api::default_namespaced(client.clone()), labelled)),
+            Box::pin(of_agents.run(client, Api::default_namespaced, labelled)),
             Box::pin(events::send(client.clone(), &self.node, queue)),
         );
         never

@@ -7,6 +7,7 @@ use super::Config;
 use crate::{model::duration::Period, source::Discovered};
 
 mod agents;
+mod api;
 mod pods;
 mod services;
 mod watch;

@@ -1,7 +1,7 @@
 //! Follows one kind of object, and keeps a summary of each that matters.
 //!
 //! A list replaces the last one only when it is complete, so neither a lost connection nor a list
-//! that breaks off looks like a deletion.
+//! that breaks off looks like a deletion. A watch that is interrupted is resumed without a new list.
 
 use std::{
     collections::BTreeMap, error::Error as _, fmt::Debug, pin::pin, sync::Arc, time::Duration,
@@ -9,12 +9,19 @@ use std::{
 
 use futures_util::{Stream, StreamExt as _};
 use kube::{
-    Api, Resource, ResourceExt as _,
+    Api, Client, Resource, ResourceExt as _,
     runtime::{
         utils::Backoff as _,
-        watcher::{self, DefaultBackoff, Event},
+        watcher::{
+            self, DefaultBackoff,
+            Error::{
+                InitialListFailed, NoResourceVersion, WatchError, WatchFailed, WatchStartFailed,
+            },
+            Event,
+        },
     },
 };
+use prometheus::{IntCounter, IntGauge};
 use serde::de::DeserializeOwned;
 use tokio::{
     sync::watch,
@@ -22,11 +29,13 @@ use tokio::{
 };
 use tracing::{info, warn};
 
+use super::retry;
 use crate::{model::clock, runtime::metrics::kubernetes::Kubernetes as Metrics, source::SourceId};
 
 /// After how many seconds the API server ends a watch, which then continues on a new request. A
 /// server that has gone silent is noticed only when that time is over.
 pub(super) const WATCH_SECONDS: u32 = 30;
+const RENEWAL: Duration = Duration::from_secs(WATCH_SECONDS as u64);
 
 /// Objects in a page of a list. A whole pod takes far more memory than its summary.
 const PAGE_SIZE: u32 = 50;
@@ -62,6 +71,24 @@ fn describe(error: &watcher::Error) -> String {
     }
 }
 
+/// Whether the watcher can go on from the last version that it has seen. It is not the version that
+/// the server objects to then.
+fn is_resumable(error: &watcher::Error) -> bool {
+    match error {
+        WatchError(status) | WatchStartFailed(kube::Error::Api(status)) => status.code == 429,
+        WatchStartFailed(_) => true,
+        WatchFailed(_) | InitialListFailed(_) | NoResourceVersion => false,
+    }
+}
+
+fn set_up(metrics: &Metrics, SourceId(source): SourceId) {
+    let up = metrics.discovery_up.with_label_values(&[source]);
+    if up.get() == 0 {
+        info!(source, "Following Kubernetes");
+    }
+    up.set(1);
+}
+
 /// Keeps a cache up to date.
 pub(super) struct Watch<'a, T, F> {
     pub(super) source: SourceId,
@@ -71,34 +98,63 @@ pub(super) struct Watch<'a, T, F> {
 }
 
 impl<T: PartialEq, F> Watch<'_, T, F> {
-    /// Lists and watches for ever. After an error it lists again, which also shows when the API
-    /// server is back: a watch that merely continues may have nothing to say for hours.
-    pub(super) async fn run<K>(self, api: Api<K>, config: watcher::Config)
-    where
+    /// Lists, and watches for ever.
+    pub(super) async fn run<K>(
+        &self,
+        client: &Client,
+        api: fn(Client) -> Api<K>,
+        config: watcher::Config,
+    ) where
         K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
         F: Fn(&K) -> Option<T>,
     {
         let config = config.timeout(WATCH_SECONDS).page_size(PAGE_SIZE);
-        let (source, daemon) = (self.source.0, &self.metrics.daemon);
-        let up = self.metrics.discovery_up.with_label_values(&[source]);
-        let failures = daemon.discovery_refreshes.with_label_values(&[source, "failure"]);
-        let mut backoff = DefaultBackoff::default();
+        let (source, metrics) = (self.source, self.metrics.clone());
+        // A watch that is resumed may have nothing to say for hours.
+        let api = api(retry::patient(client.clone(), move || set_up(&metrics, source)));
+        let begin = || Box::pin(watcher::watcher(api.clone(), config.clone()));
+        let (mut events, mut backoff) = (begin(), DefaultBackoff::default());
+        // Its series exist from the start.
+        self.up();
+        self.failures();
         loop {
             let began = Instant::now();
-            let error = self.follow(watcher::watcher(api.clone(), config.clone())).await;
-            if up.get() == 1 && began.elapsed() > Duration::from_secs(WATCH_SECONDS.into()) {
+            let error = self.follow(&mut events).await;
+            if self.up().get() == 1 && began.elapsed() > RENEWAL {
                 backoff.reset();
             }
-            // The server may forget where a watch was at any time.
-            if !matches!(&error, Some(watcher::Error::WatchError(status)) if status.code == 410) {
-                up.set(0);
-                failures.inc();
-                self.cache.send_modify(|cache| cache.has_failed = true);
-                let error = error.as_ref().map(describe);
-                warn!(source, error, "Cannot follow Kubernetes; going on with the last list");
+            match &error {
+                // Nothing is wrong unless it cannot be resumed.
+                Some(WatchFailed(kube::Error::ReadEvents(_))) => {
+                    sleep(retry::PAUSE).await;
+                    continue;
+                }
+                // The server may forget where a watch was at any time.
+                Some(WatchError(status) | WatchStartFailed(kube::Error::Api(status)))
+                    if status.code == 410 => {}
+                error => self.report(error.as_ref()),
             }
-            sleep(backoff.next().unwrap_or(Duration::from_secs(WATCH_SECONDS.into()))).await;
+            if !error.as_ref().is_some_and(is_resumable) {
+                events = begin();
+            }
+            sleep(backoff.next().unwrap_or(RENEWAL)).await;
         }
+    }
+
+    fn up(&self) -> IntGauge {
+        self.metrics.discovery_up.with_label_values(&[self.source.0])
+    }
+
+    fn failures(&self) -> IntCounter {
+        self.metrics.daemon.discovery_refreshes.with_label_values(&[self.source.0, "failure"])
+    }
+
+    fn report(&self, error: Option<&watcher::Error>) {
+        self.up().set(0);
+        self.failures().inc();
+        self.cache.send_modify(|cache| cache.has_failed = true);
+        let (source, error) = (self.source.0, error.map(describe));
+        warn!(source, error, "Cannot follow Kubernetes; going on with the last list");
     }
 
     /// Applies events until the first error.
@@ -111,15 +167,14 @@ impl<T: PartialEq, F> Watch<'_, T, F> {
         F: Fn(&K) -> Option<T>,
     {
         let (source, daemon) = (self.source.0, &self.metrics.daemon);
-        let up = self.metrics.discovery_up.with_label_values(&[source]);
         let key = |object: &K| {
             format!("{}/{}", object.namespace().unwrap_or_default(), object.name_any())
         };
         let summary = |object: &K| (self.summarise)(object).map(Arc::new);
         let mut events = pin!(events);
-        let mut listing = Some(BTreeMap::new());
+        let mut listing = None::<BTreeMap<_, _>>;
         loop {
-            match timeout(Duration::from_secs(WATCH_SECONDS.into()), events.next()).await {
+            match timeout(RENEWAL, events.next()).await {
                 Err(_nothing_new) => {}
                 Ok(None) => return None,
                 Ok(Some(Err(error))) => return Some(error),
@@ -132,17 +187,14 @@ impl<T: PartialEq, F> Watch<'_, T, F> {
                 Ok(Some(Ok(Event::InitDone))) => {
                     self.cache.send_modify(|cache| cache.objects = listing.take());
                     daemon.discovery_refreshes.with_label_values(&[source, "success"]).inc();
-                    if up.get() == 0 {
-                        info!(source, "Following Kubernetes");
-                    }
-                    up.set(1);
+                    set_up(self.metrics, self.source);
                 }
                 Ok(Some(Ok(Event::Apply(object)))) => {
                     self.set(key(&object), summary(&object).as_ref());
                 }
                 Ok(Some(Ok(Event::Delete(object)))) => self.set(key(&object), None),
             }
-            if listing.is_none() {
+            if listing.is_none() && self.up().get() == 1 {
                 daemon
                     .discovery_last_success
                     .with_label_values(&[source])
