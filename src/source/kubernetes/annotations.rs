@@ -102,6 +102,8 @@ pub(super) struct Tuning {
     pub(super) expected_status: Option<StatusSet>,
     pub(super) body_contains: Option<String>,
     pub(super) slo_objective: Option<f64>,
+    /// Whether the target may end by itself, as the pod of a Job does. No annotation says this.
+    pub(super) may_complete: bool,
 }
 
 /// Which of an object's addresses are probed.

@@ -5,7 +5,7 @@ use std::{net::IpAddr, num::NonZeroU32, sync::Arc, time::Duration};
 use super::annotations::{Annotations, Family, Tuning};
 use crate::{
     judge::{Thresholds, Verdict},
-    model::{Pace, Schedule},
+    model::{Pace, Schedule, Tripwire},
     monitor::checks::{CheckSpec, Definition, Instance, Registration, discovered::SOURCE},
     probe::{
         Endpoint, Host,
@@ -80,13 +80,18 @@ impl Draft {
         let timing = self.timing;
         let failures = tuning.failures.unwrap_or(timing.failures);
         let successes = tuning.successes.unwrap_or(timing.successes);
+        // kubelet keeps its period whatever the results, so that a recovery is seen in time.
+        let mut pace = Pace { max_backoff: 1, heeds_wishes: false, ..Pace::default() };
+        if tuning.may_complete {
+            // Its ports close before the API server tells of its end, so haste would be wrong.
+            (pace.confirm_probes, pace.tripwire) = (0, Tripwire::Off);
+        }
         let schedule = Schedule {
             interval: tuning.interval.unwrap_or(timing.interval),
             timeout: tuning.timeout.unwrap_or(timing.timeout),
             jitter: Schedule::DEFAULT_JITTER,
             initial_delay: Duration::ZERO,
-            // kubelet keeps its period whatever the results, so that a recovery is seen in time.
-            pace: Pace { max_backoff: 1, heeds_wishes: false, ..Pace::default() },
+            pace,
         };
         Ok(Definition {
             id: id.parse().map_err(|error| format!("invalid id: {error}"))?,

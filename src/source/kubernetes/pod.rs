@@ -93,10 +93,7 @@ pub(super) struct Site<'a> {
 impl Pod {
     /// `None` for a pod that is being deleted or has ended: its address may be another's soon.
     pub(super) fn of(pod: &core::Pod, config: &Config) -> Option<Self> {
-        let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
-        if pod.metadata.deletion_timestamp.is_some()
-            || matches!(phase, Some("Succeeded" | "Failed"))
-        {
+        if pod.metadata.deletion_timestamp.is_some() || has_ended(pod) {
             return None;
         }
         let namespace = pod.namespace()?;
@@ -223,6 +220,42 @@ impl Life {
     }
 }
 
+/// Whether a pod's work is over. Its phase says so only once kubelet has stopped the sidecars too.
+fn has_ended(pod: &core::Pod) -> bool {
+    let (Some(spec), Some(status)) = (&pod.spec, &pod.status) else { return false };
+    let exit_code = |container| last_exit_code(spec, container, status_of(container, status)?);
+    let mut init = spec.init_containers.iter().flatten();
+    matches!(status.phase.as_deref(), Some("Succeeded" | "Failed"))
+        || init.any(|container| exit_code(container).is_some_and(|code| code != 0))
+        || (may_complete(spec) && spec.containers.iter().all(|it| exit_code(it).is_some()))
+}
+
+fn may_complete(spec: &core::PodSpec) -> bool {
+    matches!(spec.restart_policy.as_deref(), Some("Never" | "OnFailure"))
+}
+
+/// How a container has ended, if it will not be started again.
+fn last_exit_code(
+    spec: &core::PodSpec,
+    container: &core::Container,
+    status: &ContainerStatus,
+) -> Option<i32> {
+    let code = status.state.as_ref()?.terminated.as_ref()?.exit_code;
+    match container.restart_policy.as_deref().or(spec.restart_policy.as_deref())? {
+        "Never" => Some(code),
+        "OnFailure" if code == 0 => Some(code),
+        _ => None,
+    }
+}
+
+fn status_of<'a>(
+    container: &core::Container,
+    status: &'a core::PodStatus,
+) -> Option<&'a ContainerStatus> {
+    let statuses = [&status.container_statuses, &status.init_container_statuses];
+    statuses.into_iter().flatten().flatten().find(|of| of.name == container.name)
+}
+
 /// All checks of a pod; `None` until it has an address.
 fn checks(pod: &core::Pod, annotations: &mut Annotations) -> Option<Vec<Check>> {
     let (spec, status) = (pod.spec.as_ref()?, pod.status.as_ref()?);
@@ -233,6 +266,7 @@ fn checks(pod: &core::Pod, annotations: &mut Annotations) -> Option<Vec<Check>> 
     let primary = *addresses.first()?;
     let hosts = check::hosts(&addresses, annotations);
     let containers = containers(spec, status);
+    annotations.tuning.may_complete = may_complete(spec);
     let mut checks = Vec::new();
     for (container, life) in containers.iter().filter(|_| annotations.inherit != Some(false)) {
         let Some(probe) = Inherited::of(container) else { continue };
@@ -278,13 +312,9 @@ fn containers<'a>(
     spec: &'a core::PodSpec,
     status: &core::PodStatus,
 ) -> Vec<(&'a core::Container, Life)> {
-    let statuses = [&status.container_statuses, &status.init_container_statuses];
-    let may_complete = matches!(spec.restart_policy.as_deref(), Some("Never" | "OnFailure"));
     let each = spec_containers(spec).filter_map(|container| {
-        let status = statuses.into_iter().flatten().flatten().find(|of| of.name == container.name);
-        let ended = status.and_then(|status| status.state.as_ref()?.terminated.as_ref());
-        let has_completed =
-            may_complete && !is_sidecar(container) && ended.is_some_and(|end| end.exit_code == 0);
+        let status = status_of(container, status);
+        let has_completed = status.and_then(|it| last_exit_code(spec, container, it)) == Some(0);
         (!has_completed).then(|| (container, status.map(Life::of).unwrap_or_default()))
     });
     each.collect()

@@ -4,7 +4,7 @@ use k8s_openapi::api::core::v1 as core;
 
 use super::*;
 use crate::{
-    model::clock::Timestamp,
+    model::{Tripwire, clock::Timestamp},
     monitor::checks::grace::Grace,
     probe::http::Redirects,
     source::kubernetes::{
@@ -217,10 +217,58 @@ fn a_pod_that_ends_is_not_probed() {
     ] {
         assert_eq!(Pod::of(&whole(&patch), &config()), None, "{patch}");
     }
-    let done = status(&json!({ "state": { "running": null, "terminated": { "exitCode": 0 } } }));
-    let job =
-        json!({ "spec": { "restartPolicy": "Never" }, "status": { "containerStatuses": [done] } });
-    assert_eq!(probed(&job), [""; 0]);
+}
+
+#[test]
+fn a_sidecar_ends_with_the_work_of_its_pod() {
+    // The exit codes of `setup`, `app` and `more`, and the checks that are left.
+    let left = |policy: &str, codes: [Option<i32>; 3]| {
+        let names = ["setup", "app", "more"].map(|name| json!({ "name": name }));
+        let statuses = [0, 1, 2].map(|index| {
+            let ended = json!({ "running": null, "terminated": { "exitCode": codes[index] } });
+            let state = json!({ "state": codes[index].map_or(json!({}), |_| ended) });
+            status(&object(names[index].clone(), &state))
+        });
+        let proxy = json!({ "name": "proxy", "restartPolicy": "Always" });
+        let patch = json!({
+            "spec": {
+                "restartPolicy": policy,
+                "initContainers": [container(&proxy), container(&names[0])],
+                "containers": [container(&names[1]), container(&names[2])],
+            },
+            "status": {
+                "initContainerStatuses": [status(&proxy), statuses[0]],
+                "containerStatuses": statuses[1..],
+            },
+        });
+        let plan = Pod::of(&whole(&patch), &config())?.plan(SITE, Timestamp::default());
+        let checks = plan.instance.unwrap().registration.checks;
+        Some(checks.iter().map(|it| it.definition.id.to_string()).collect::<Vec<_>>().join(" "))
+    };
+    for (policy, codes, expected) in [
+        ("Never", [Some(0), None, None], Some("app more proxy")),
+        ("Never", [Some(0), Some(0), None], Some("more proxy")),
+        ("Never", [Some(0), Some(1), None], Some("app more proxy")),
+        ("Never", [Some(0), Some(0), Some(0)], None),
+        ("Never", [Some(0), Some(0), Some(1)], None),
+        ("Never", [Some(1), None, None], None),
+        ("OnFailure", [Some(0), Some(0), Some(0)], None),
+        ("OnFailure", [Some(0), Some(0), Some(1)], Some("more proxy")),
+        ("Always", [Some(0), Some(0), Some(0)], Some("app more proxy")),
+    ] {
+        assert_eq!(left(policy, codes).as_deref(), expected, "{policy} {codes:?}");
+    }
+}
+
+#[test]
+fn a_pod_that_may_complete_is_probed_at_kubelets_pace() {
+    let pace = |policy: &str| {
+        let instance = plan_at(&json!({ "spec": { "restartPolicy": policy } }), 0).instance;
+        let pace = instance.unwrap().registration.checks[0].definition.schedule.pace;
+        (pace.confirm_probes, pace.tripwire)
+    };
+    assert_eq!(pace("Always"), (3, Tripwire::Auto));
+    assert_eq!([pace("Never"), pace("OnFailure")], [(0, Tripwire::Off); 2]);
 }
 
 #[test]
