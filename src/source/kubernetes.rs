@@ -1,8 +1,9 @@
 //! Kubernetes as a source: the pods of this node, annotated Services and Ingresses, and some of the
 //! other agents.
 //!
-//! `watch` keeps a small summary of each object, which `pod`, `service` and `agents` make and turn
-//! into instances, without any I/O. `discovery` ties them together.
+//! `watch` keeps a small summary of each object, which `pod`, `service`, `ingress` and `agents` make
+//! and turn into instances, without any I/O. `targets` follows what belongs to no node, whoever
+//! probes it. `discovery` ties them together for one agent.
 
 mod config;
 
@@ -18,15 +19,23 @@ mod check;
 #[cfg(feature = "kubernetes")]
 pub(crate) mod discovery;
 #[cfg(feature = "kubernetes")]
+mod endpoints;
+#[cfg(feature = "kubernetes")]
 mod events;
 #[cfg(feature = "kubernetes")]
 pub(crate) mod gate;
+#[cfg(feature = "kubernetes")]
+mod ingress;
+#[cfg(feature = "kubernetes")]
+mod pattern;
 #[cfg(feature = "kubernetes")]
 mod pod;
 #[cfg(feature = "kubernetes")]
 mod retry;
 #[cfg(feature = "kubernetes")]
 mod service;
+#[cfg(feature = "kubernetes")]
+mod targets;
 #[cfg(test)]
 #[cfg(feature = "kubernetes")]
 mod tests;

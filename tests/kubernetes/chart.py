@@ -58,6 +58,8 @@ def least_permissions():
     default = always | {
         "list services",
         "watch services",
+        "list endpointslices",
+        "watch endpointslices",
         "list ingresses",
         "watch ingresses",
     }

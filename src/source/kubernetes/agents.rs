@@ -1,7 +1,7 @@
 //! The agents of the cluster: which share the targets that belong to no node, and which this one
 //! probes to learn whether their nodes can be reached.
 
-use std::{net::IpAddr, time::Duration};
+use std::{collections::BTreeSet, net::IpAddr, time::Duration};
 
 use arcstr::ArcStr;
 use k8s_openapi::api::core::v1::Pod;
@@ -12,6 +12,7 @@ use super::{
     check::{self, Draft, Timing},
     config::{AGENTS, PEERS},
     gate,
+    service::Shared,
 };
 use crate::{
     model::hash,
@@ -65,6 +66,18 @@ pub(super) fn sharding(agents: &[&Agent], own: &ArcStr, replicas: usize) -> Shar
     members.sort_unstable();
     members.dedup();
     Sharding { own: own.clone(), members, replicas }
+}
+
+/// Whether this agent probes a target. One that only some nodes reach is divided among their ready
+/// agents, since any other would see it fail.
+pub(super) fn owns(target: &Shared, agents: &[&Agent], sharding: &Sharding) -> bool {
+    if target.nodes.is_empty() {
+        return sharding.owns(&target.id);
+    }
+    let near = agents.iter().filter(|agent| agent.is_ready && target.nodes.contains(&agent.node));
+    let members = near.map(|agent| agent.node.clone()).collect::<BTreeSet<_>>();
+    let (own, replicas) = (sharding.own.clone(), sharding.replicas);
+    Sharding { own, members: members.into_iter().collect(), replicas }.owns(&target.id)
 }
 
 /// The agents that this one probes: those that follow it on a ring, up to the `count`th that is ready.

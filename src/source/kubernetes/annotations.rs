@@ -195,6 +195,11 @@ impl Annotations {
     }
 }
 
+/// Whether an annotation is one of those that are read here.
+pub(super) fn is_ours(key: &str) -> bool {
+    key.starts_with(PREFIX) || key == PROMETHEUS_PROBE
+}
+
 fn unknown(key: &str) -> String {
     let distances = KEYS.iter().map(|(known, _)| (spelling::distance(key, known), known));
     match distances.min() {

@@ -18,6 +18,10 @@ pub(super) const SERVICES: SourceId = SourceId("kubernetes-services");
 pub(super) const INGRESSES: SourceId = SourceId("kubernetes-ingresses");
 pub(super) const AGENTS: SourceId = SourceId("kubernetes-agents");
 
+/// Watches that have metrics like a source, but no instances.
+#[cfg(feature = "kubernetes")]
+pub(super) const SLICES: SourceId = SourceId("kubernetes-endpointslices");
+
 /// The service of the other agents. The shipped rules know it by this name.
 pub(crate) const PEERS: &str = "rollcall-peers";
 

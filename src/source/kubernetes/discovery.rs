@@ -1,24 +1,21 @@
-//! Runs the watches, and turns what they know into the lists of four sources.
+//! Runs the watches, and turns what they know into the lists of an agent's sources.
 
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
 use arcstr::ArcStr;
 use futures_util::future::OptionFuture;
-use k8s_openapi::api::{
-    core::{v1 as core, v1::Service},
-    networking::v1::Ingress,
-};
+use k8s_openapi::api::core::v1 as core;
 use kube::{Api, Client, runtime::watcher};
 use tokio::{sync::watch, time::sleep};
 
 use super::{
     Config,
     agents::{self, Agent},
-    config::{AGENTS, INGRESSES, PODS, SERVICES},
+    config::{AGENTS, PODS},
     events::{self, Complaints, Problems},
     gate::Gated,
     pod::{Pod, Site},
-    service::Shared,
+    targets::{Lists, Targets},
     watch::{Cache, WATCH_SECONDS, Watch},
 };
 use crate::{
@@ -102,8 +99,7 @@ impl Source for Objects {
 
 struct Caches {
     pods: watch::Receiver<Cache<Pod>>,
-    services: watch::Receiver<Cache<Shared>>,
-    ingresses: watch::Receiver<Cache<Shared>>,
+    shared: watch::Receiver<Lists>,
     agents: watch::Receiver<Cache<Agent>>,
 }
 
@@ -127,41 +123,25 @@ impl Discovery {
 
     pub(crate) async fn run(self) -> Infallible {
         let (config, client) = (&self.config, &self.client);
-        let selected = || watcher::Config::default().labels(&config.label_selector);
-        let is_on = |source| config.sources().contains(&source);
-        let (pods, of_pods) = self.watch(PODS, |pod: &core::Pod| Pod::of(pod, config));
-        let (services, of_services) =
-            self.watch(SERVICES, |it: &Service| Shared::of_service(it, config));
-        let (ingresses, of_ingresses) =
-            self.watch(INGRESSES, |it: &Ingress| Shared::of_ingress(it, config));
-        let (agents, of_agents) = self.watch(AGENTS, Agent::of);
-        let on_node = selected().fields(&format!("spec.nodeName={}", self.node));
+        let metrics = &self.metrics;
+        let (pods, of_pods) = Watch::new(PODS, |pod: &core::Pod| Pod::of(pod, config), metrics);
+        let (agents, of_agents) = Watch::new(AGENTS, Agent::of, metrics);
+        let (lists, shared) = watch::channel(Lists::new());
+        let selected = watcher::Config::default().labels(&config.label_selector);
+        let on_node = selected.fields(&format!("spec.nodeName={}", self.node));
         let labelled = watcher::Config::default().labels(&config.agent_selector);
         let (complaints, queue) = Complaints::new(self.metrics.invalid_annotations.clone());
         // Boxed: each holds whole objects.
-        let pods_run = is_on(PODS).then(|| Box::pin(of_pods.run(client, Api::all, on_node)));
-        let services_run =
-            is_on(SERVICES).then(|| Box::pin(of_services.run(client, Api::all, selected())));
-        let ingresses_run =
-            is_on(INGRESSES).then(|| Box::pin(of_ingresses.run(client, Api::all, selected())));
+        let has_pods = config.sources().contains(&PODS);
+        let pods_run = has_pods.then(|| Box::pin(of_pods.run(client, Api::all, on_node)));
         let (never, ..) = tokio::join!(
-            self.reconcile(Caches { pods, services, ingresses, agents }, complaints),
+            self.reconcile(Caches { pods, shared, agents }, complaints),
             OptionFuture::from(pods_run),
-            OptionFuture::from(services_run),
-            OptionFuture::from(ingresses_run),
+            Box::pin(Targets { config, client, metrics, lists }.run()),
             Box::pin(of_agents.run(client, Api::default_namespaced, labelled)),
             Box::pin(events::send(client.clone(), &self.node, queue)),
         );
         never
-    }
-
-    fn watch<T, F>(
-        &self,
-        source: SourceId,
-        summarise: F,
-    ) -> (watch::Receiver<Cache<T>>, Watch<'_, T, F>) {
-        let (cache, reader) = watch::channel(Cache::default());
-        (reader, Watch { source, summarise, cache, metrics: &self.metrics })
     }
 
     /// Passes on what the caches say, whenever that may have changed.
@@ -177,8 +157,7 @@ impl Discovery {
             let wait = expires.map(|at| at.since(clock::now()));
             tokio::select! {
                 Ok(()) = caches.pods.changed() => {}
-                Ok(()) = caches.services.changed() => {}
-                Ok(()) = caches.ingresses.changed() => {}
+                Ok(()) = caches.shared.changed() => {}
                 Ok(()) = caches.agents.changed() => {}
                 () = sleep(wait.unwrap_or(Duration::MAX)) => {}
             }
@@ -192,10 +171,7 @@ impl Discovery {
             (cache.list(), cache.has_failed)
         };
         let pods = caches.pods.borrow_and_update().list();
-        let shared = [
-            (SERVICES, caches.services.borrow_and_update().list()),
-            (INGRESSES, caches.ingresses.borrow_and_update().list()),
-        ];
+        let shared = caches.shared.borrow_and_update().clone();
         // Everything depends on the agents, but must not wait for ever if they cannot be listed.
         if agents.is_none() && !has_failed {
             return findings;
@@ -210,12 +186,11 @@ impl Discovery {
         }
         let sharding =
             agents::sharding(&known, &self.node, self.config.agents_per_target.get().into());
-        for (source, objects) in shared {
-            let Some(mut objects) = objects else { continue };
-            objects.retain(|object| sharding.owns(&object.id));
+        for (source, mut objects) in shared {
+            objects.retain(|object| agents::owns(object, &known, &sharding));
             findings.problems.extend(objects.iter().filter_map(|object| object.problems.clone()));
             let instances = objects.iter().filter_map(|object| object.instance.clone());
-            findings.lists.push((source, (instances.collect(), Vec::new())));
+            findings.lists.push((SourceId(source), (instances.collect(), Vec::new())));
         }
         publish(&self.sharding, Some(sharding));
         if let Some(pods) = pods {

@@ -1,10 +1,17 @@
-//! The checks of annotated Services and Ingresses, which belong to no node.
+//! Annotated objects that belong to no node, and the checks of a Service.
 
-use std::net::IpAddr;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
+};
 
-use k8s_openapi::api::{
-    core::v1::{Service, ServicePort},
-    networking::v1::{Ingress, IngressRule},
+use arcstr::ArcStr;
+use k8s_openapi::{
+    api::{
+        core::v1::{Service, ServicePort, ServiceSpec},
+        networking::v1::Ingress,
+    },
+    apimachinery::pkg::util::intstr::IntOrString,
 };
 use kube::{Resource, ResourceExt as _};
 
@@ -13,7 +20,9 @@ use super::{
     annotations::{Annotations, Kind, MAX_CHECKS},
     check::{self, Draft, Timing},
     config::{INGRESSES, SERVICES},
+    endpoints::{self, Slice},
     events::Problems,
+    ingress,
 };
 use crate::{
     model::InstanceId,
@@ -30,29 +39,46 @@ use crate::{
 
 const PROBE: &str = "rollcall.dev/probe";
 
-/// What is kept of a Service or an Ingress that is probed or has invalid annotations.
+/// The id of the check of an object that names no host.
+pub(super) const ANY_HOST: &str = "default";
+
+/// What is kept of such an object if it is probed or has invalid annotations.
 #[derive(Debug, PartialEq)]
 pub(super) struct Shared {
     /// Decides which agents are responsible for it.
     pub(super) id: InstanceId,
     pub(super) instance: Option<Discovered>,
     pub(super) problems: Option<Problems>,
+    /// The only nodes from which it can be reached. Empty if that does not depend on the node.
+    pub(super) nodes: BTreeSet<ArcStr>,
 }
 
 impl Shared {
-    pub(super) fn of_service(service: &Service, config: &Config) -> Option<Self> {
-        Self::of(service, (Kind::Service, SERVICES, "svc"), config, service_checks)
+    /// `slices` are its own, and only matter if it [`needs_slices`].
+    pub(super) fn of_service(
+        service: &Service,
+        slices: &[&Slice],
+        config: &Config,
+    ) -> Option<Self> {
+        let mut shared =
+            Self::of(service, (Kind::Service, SERVICES, "svc"), config, |it, read| {
+                service_checks(it, slices, read)
+            })?;
+        if service.spec.as_ref().is_some_and(is_node_local) {
+            shared.nodes = slices.iter().flat_map(|slice| &slice.nodes).cloned().collect();
+        }
+        Some(shared)
     }
 
     pub(super) fn of_ingress(ingress: &Ingress, config: &Config) -> Option<Self> {
-        Self::of(ingress, (Kind::Ingress, INGRESSES, "ing"), config, ingress_checks)
+        Self::of(ingress, (Kind::Ingress, INGRESSES, "ing"), config, ingress::checks)
     }
 
-    fn of<K: Resource<DynamicType = ()>>(
+    pub(super) fn of<K: Resource<DynamicType = ()>>(
         object: &K,
         naming: (Kind, SourceId, &str),
         config: &Config,
-        checks_of: fn(&K, &mut Annotations) -> Vec<CheckSpec>,
+        checks_of: impl FnOnce(&K, &mut Annotations) -> Vec<CheckSpec>,
     ) -> Option<Self> {
         let (kind, source, suffix) = naming;
         let namespace = object.namespace().filter(|namespace| config.selects(namespace))?;
@@ -73,12 +99,50 @@ impl Shared {
             .map(|registration| Discovered { registration, graces: Vec::new(), revision: 0 });
         let problems = Problems::of(object, kind, annotations.problems);
         let id = id.parse().ok()?;
-        (instance.is_some() || problems.is_some()).then_some(Self { id, instance, problems })
+        (instance.is_some() || problems.is_some()).then_some(Self {
+            id,
+            instance,
+            problems,
+            nodes: BTreeSet::new(),
+        })
+    }
+}
+
+/// Whether only its endpoints tell how a Service is probed.
+pub(super) fn needs_slices(service: &Service) -> bool {
+    service.spec.as_ref().is_some_and(|spec| {
+        let mut ports = spec.ports.iter().flatten();
+        is_node_local(spec) || ports.any(|port| stated_port(spec, port).is_none())
+    })
+}
+
+fn is_headless(spec: &ServiceSpec) -> bool {
+    spec.cluster_ip.as_deref() == Some("None")
+}
+
+/// Whether its cluster IP leads only to the endpoints on the client's node.
+fn is_node_local(spec: &ServiceSpec) -> bool {
+    spec.internal_traffic_policy.as_deref() == Some("Local") && !is_headless(spec)
+}
+
+/// The port that clients connect to, if the Service itself says. No proxy maps the ports of a
+/// headless one.
+fn stated_port(spec: &ServiceSpec, port: &ServicePort) -> Option<i32> {
+    match &port.target_port {
+        _ if !is_headless(spec) => Some(port.port),
+        _ if spec.selector.as_ref().is_none_or(BTreeMap::is_empty) => None,
+        Some(IntOrString::Int(number)) => Some(*number),
+        Some(IntOrString::String(_)) => None,
+        None => Some(port.port),
     }
 }
 
 /// The checks that the annotations define, or else one for each TCP port.
-fn service_checks(service: &Service, annotations: &mut Annotations) -> Vec<CheckSpec> {
+fn service_checks(
+    service: &Service,
+    slices: &[&Slice],
+    annotations: &mut Annotations,
+) -> Vec<CheckSpec> {
     let Some(spec) = &service.spec else { return Vec::new() };
     if spec.type_.as_deref() == Some("ExternalName") {
         let problem =
@@ -96,23 +160,24 @@ fn service_checks(service: &Service, annotations: &mut Annotations) -> Vec<Check
     }
     let is_tcp = |port: &&ServicePort| matches!(port.protocol.as_deref(), None | Some("TCP"));
     let ports: Vec<_> = spec.ports.iter().flatten().filter(is_tcp).collect();
+    let dialled = |port: &ServicePort| match stated_port(spec, port) {
+        Some(number) => check::port(number),
+        None => endpoints::port(slices, port.name.as_deref().unwrap_or_default())
+            .or(check::port(port.port)),
+    };
     if !annotations.checks.is_empty() {
         let port_of = |text: &str| {
             let is_meant = |port: &&&ServicePort| {
                 port.name.as_deref() == Some(text) || text.parse() == Ok(port.port)
             };
-            check::port(ports.iter().find(is_meant)?.port)
+            dialled(ports.iter().find(is_meant)?)
         };
         return check::annotated(annotations, &hosts, Destination::Chosen, &[], port_of);
     }
     let drafts = ports.iter().filter_map(|port| {
         let id = port.name.clone().unwrap_or_else(|| port.port.to_string());
-        let draft = Draft {
-            id,
-            action: guess(port),
-            port: check::port(port.port)?,
-            timing: Timing::default(),
-        };
+        let draft =
+            Draft { id, action: guess(port), port: dialled(port)?, timing: Timing::default() };
         Some((draft, hosts.clone()))
     });
     defaults(drafts, "the Service has no TCP port", annotations)
@@ -122,62 +187,29 @@ fn service_checks(service: &Service, annotations: &mut Annotations) -> Vec<Check
 fn guess(port: &ServicePort) -> Action {
     let protocol = port.app_protocol.as_deref().or(port.name.as_deref()).unwrap_or_default();
     match protocol.split('-').next() {
-        Some("http") => any_answer(None, Transport::Plain),
-        Some("https") => any_answer(None, Transport::UnverifiedTls),
+        Some("http") => Action::Http(any_answer(None, Transport::Plain)),
+        Some("https") => Action::Http(any_answer(None, Transport::UnverifiedTls)),
         Some(_) | None => Action::Tcp,
     }
 }
 
 /// A request for a path. Without one, any status below 500 shows that the server works: many have
 /// nothing at `/`, or ask for credentials.
-fn any_answer(path: Option<&str>, transport: Transport) -> Action {
+pub(super) fn any_answer(path: Option<&str>, transport: Transport) -> HttpGet {
     let expected_status = "200-499".parse().ok().filter(|_| path.is_none());
     let path = path.unwrap_or("/").to_owned();
-    Action::Http(HttpGet { path, transport, expected_status, ..HttpGet::default() })
+    HttpGet { path, transport, expected_status, ..HttpGet::default() }
 }
 
-/// One check for each host, by its name, as its users reach it.
-fn ingress_checks(ingress: &Ingress, annotations: &mut Annotations) -> Vec<CheckSpec> {
-    let Some(spec) = &ingress.spec else { return Vec::new() };
-    let secured = || spec.tls.iter().flatten().flat_map(|tls| tls.hosts.iter().flatten());
-    let mut drafts: Vec<(Draft, Vec<Host>)> = Vec::new();
-    for rule in spec.rules.iter().flatten() {
-        // One more than is probed shows that there are too many.
-        if drafts.len() > MAX_CHECKS {
-            break;
-        }
-        // A wildcard is no host.
-        let Some((name, Ok(host))) = rule.host.as_ref().map(|name| (name, name.parse())) else {
-            continue;
-        };
-        if drafts.iter().any(|(draft, _)| draft.id == *name) {
-            continue;
-        }
-        let wildcard = name.split_once('.').map(|(_, parent)| format!("*.{parent}"));
-        let has_tls = secured().any(|listed| listed == name || Some(listed) == wildcard.as_ref());
-        let (transport, port) =
-            if has_tls { (Transport::Tls, 443) } else { (Transport::Plain, 80) };
-        let mut action = any_answer(annotations.path.as_deref(), transport);
-        if let (Action::Http(request), None) = (&mut action, &annotations.path) {
-            first_path(rule).clone_into(&mut request.path);
-        }
-        drafts.push((
-            Draft { id: name.clone(), action, port, timing: Timing::default() },
-            vec![host],
-        ));
-    }
-    defaults(drafts, "the Ingress has no rule with a host that is not a wildcard", annotations)
-}
-
-/// The first path that a rule routes, unless it may be a pattern.
-fn first_path(rule: &IngressRule) -> &str {
-    let paths = rule.http.iter().flat_map(|http| &http.paths);
-    let mut literal = paths.filter(|path| path.path_type != "ImplementationSpecific");
-    literal.find_map(|path| path.path.as_deref()).unwrap_or("/")
+/// The first address of a load balancer that means something to a pod: one on a desktop has
+/// `localhost`.
+pub(super) fn first_address<'a>(all: impl Iterator<Item = &'a str>) -> Option<Host> {
+    let mut hosts = all.filter(|text| *text != "localhost").filter_map(|text| text.parse().ok());
+    hosts.find(|host| !matches!(host, Host::Ip(ip) if ip.is_loopback()))
 }
 
 /// The checks of an object whose annotations define none. Complains about what is not probed.
-fn defaults(
+pub(super) fn defaults(
     drafts: impl IntoIterator<Item = (Draft, Vec<Host>)>,
     if_none: &str,
     annotations: &mut Annotations,

@@ -10,6 +10,7 @@ mod agents;
 mod api;
 mod pods;
 mod services;
+mod targets;
 mod watch;
 
 /// An object from a base with a merge patch (RFC 7386) applied.

@@ -27,7 +27,7 @@ use tokio::{
     sync::watch,
     time::{Instant, sleep, timeout},
 };
-use tracing::{info, warn};
+use tracing::{debug, info, warn};
 
 use super::retry;
 use crate::{model::clock, runtime::metrics::kubernetes::Kubernetes as Metrics, source::SourceId};
@@ -40,6 +40,9 @@ const RENEWAL: Duration = Duration::from_secs(WATCH_SECONDS as u64);
 /// Objects in a page of a list. A whole pod takes far more memory than its summary.
 const PAGE_SIZE: u32 = 50;
 
+/// The longest wait before an absent kind is asked for again.
+const ABSENT_WAIT: Duration = Duration::from_secs(300);
+
 /// What is known of one kind of object.
 #[derive(Debug)]
 pub(super) struct Cache<T> {
@@ -47,11 +50,13 @@ pub(super) struct Cache<T> {
     pub(super) objects: Option<BTreeMap<String, Arc<T>>>,
     /// Whether an attempt to list has failed.
     pub(super) has_failed: bool,
+    /// Since when the cluster is known not to offer an optional kind.
+    absent_since: Option<Instant>,
 }
 
 impl<T> Default for Cache<T> {
     fn default() -> Self {
-        Self { objects: None, has_failed: false }
+        Self { objects: None, has_failed: false, absent_since: None }
     }
 }
 
@@ -91,13 +96,30 @@ fn set_up(metrics: &Metrics, SourceId(source): SourceId) {
 
 /// Keeps a cache up to date.
 pub(super) struct Watch<'a, T, F> {
-    pub(super) source: SourceId,
-    pub(super) summarise: F,
-    pub(super) cache: watch::Sender<Cache<T>>,
-    pub(super) metrics: &'a Metrics,
+    source: SourceId,
+    summarise: F,
+    cache: watch::Sender<Cache<T>>,
+    metrics: &'a Metrics,
+    is_optional: bool,
 }
 
-impl<T: PartialEq, F> Watch<'_, T, F> {
+impl<'a, T: PartialEq, F> Watch<'a, T, F> {
+    /// Also returns the reader of its cache.
+    pub(super) fn new(
+        source: SourceId,
+        summarise: F,
+        metrics: &'a Metrics,
+    ) -> (watch::Receiver<Cache<T>>, Self) {
+        let (cache, reader) = watch::channel(Cache::default());
+        (reader, Self { source, summarise, cache, metrics, is_optional: false })
+    }
+
+    /// Makes it no failure if the cluster lacks this kind, or has never allowed it to be listed. The
+    /// list is empty then.
+    pub(super) fn optional(self) -> Self {
+        Self { is_optional: true, ..self }
+    }
+
     /// Lists, and watches for ever.
     pub(super) async fn run<K>(
         &self,
@@ -114,12 +136,19 @@ impl<T: PartialEq, F> Watch<'_, T, F> {
         let api = api(retry::patient(client.clone(), move || set_up(&metrics, source)));
         let begin = || Box::pin(watcher::watcher(api.clone(), config.clone()));
         let (mut events, mut backoff) = (begin(), DefaultBackoff::default());
-        // Its series exist from the start.
-        self.up();
-        self.failures();
+        if !self.is_optional {
+            // Its series exist from the start.
+            self.up();
+            self.failures();
+        }
         loop {
             let began = Instant::now();
             let error = self.follow(&mut events).await;
+            if let Some(since) = self.absent_since(error.as_ref()) {
+                events = begin();
+                sleep(since.elapsed().clamp(RENEWAL, ABSENT_WAIT)).await;
+                continue;
+            }
             if self.up().get() == 1 && began.elapsed() > RENEWAL {
                 backoff.reset();
             }
@@ -139,6 +168,35 @@ impl<T: PartialEq, F> Watch<'_, T, F> {
             }
             sleep(backoff.next().unwrap_or(RENEWAL)).await;
         }
+    }
+
+    /// Since when the kind is absent, if it is after this error. Only a list ends that.
+    fn absent_since(&self, error: Option<&watcher::Error>) -> Option<Instant> {
+        if let Some(since) = self.cache.borrow().absent_since {
+            return Some(since);
+        }
+        let Some(InitialListFailed(kube::Error::Api(status))) = error else { return None };
+        // A permission that is taken away must not look like a deletion.
+        let is_new = self.cache.borrow().objects.is_none();
+        if !self.is_optional || !(status.code == 404 || (status.code == 403 && is_new)) {
+            return None;
+        }
+        debug!(source = self.source.0, status = status.code, "Kubernetes does not offer this kind");
+        self.forget();
+        let absent_since = Some(Instant::now());
+        self.cache.send_replace(Cache {
+            objects: Some(BTreeMap::new()),
+            has_failed: false,
+            absent_since,
+        });
+        absent_since
+    }
+
+    /// Removes the series that say whether the kind is followed.
+    pub(super) fn forget(&self) {
+        let labels = [self.source.0];
+        drop(self.metrics.discovery_up.remove_label_values(&labels));
+        drop(self.metrics.daemon.discovery_last_success.remove_label_values(&labels));
     }
 
     fn up(&self) -> IntGauge {
@@ -185,7 +243,9 @@ impl<T: PartialEq, F> Watch<'_, T, F> {
                         .extend(summary(&object).map(|it| (key(&object), it)));
                 }
                 Ok(Some(Ok(Event::InitDone))) => {
-                    self.cache.send_modify(|cache| cache.objects = listing.take());
+                    self.cache.send_modify(|cache| {
+                        (cache.objects, cache.absent_since) = (listing.take(), None);
+                    });
                     daemon.discovery_refreshes.with_label_values(&[source, "success"]).inc();
                     set_up(self.metrics, self.source);
                 }

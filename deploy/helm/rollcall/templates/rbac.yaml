@@ -23,6 +23,9 @@ rules:
   - apiGroups: [""]
     resources: [services]
     verbs: [list, watch]
+  - apiGroups: [discovery.k8s.io]
+    resources: [endpointslices]
+    verbs: [list, watch]
   {{- end }}
   {{- if dig "kubernetes" "ingresses" true $config }}
   - apiGroups: [networking.k8s.io]

@@ -1,7 +1,10 @@
 //! Which agents share the work, and which probe each other.
 
 use super::*;
-use crate::source::kubernetes::agents::{Agent, peers, sharding};
+use crate::source::kubernetes::{
+    agents::{Agent, owns, peers, sharding},
+    service::Shared,
+};
 
 fn agent(node: usize, is_ready: bool) -> Agent {
     let pod = json!({
@@ -39,5 +42,24 @@ fn every_agent_has_as_many_ready_observers_also_when_a_third_is_cut_off() {
             let observers = probed.iter().filter(|peers| peers.contains(agent)).count();
             assert_eq!(observers, 3.min(size - 1), "{} of {size}", agent.node);
         }
+    }
+}
+
+#[test]
+fn a_target_that_only_some_nodes_reach_is_probed_from_one_of_them() {
+    let all = [agent(1, true), agent(2, true), agent(3, true), agent(4, false)];
+    let all: Vec<_> = all.iter().collect();
+    for number in 0..20 {
+        let probers = |nodes: &[&str]| {
+            let id = format!("service-{number}").parse().unwrap();
+            let nodes = nodes.iter().map(|&node| node.into()).collect();
+            let target = Shared { id, instance: None, problems: None, nodes };
+            let own = all.iter().filter(|it| owns(&target, &all, &sharding(&all, &it.node, 1)));
+            own.map(|agent| agent.node.as_str()).collect::<Vec<_>>()
+        };
+        assert_eq!(probers(&[]).len(), 1);
+        assert_eq!(probers(&["node2", "node4"]), ["node2"]);
+        assert!(matches!(probers(&["node1", "node3"])[..], ["node1" | "node3"]));
+        assert_eq!(probers(&["node4"]), [""; 0]);
     }
 }

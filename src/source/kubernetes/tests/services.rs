@@ -1,7 +1,7 @@
 //! The checks of Services and Ingresses.
 
 use super::*;
-use crate::source::kubernetes::service::Shared;
+use crate::source::kubernetes::{pattern, service::Shared};
 
 fn metadata() -> Value {
     let annotations = json!({ "prometheus.io/probe": "true" });
@@ -16,7 +16,7 @@ fn service(patch: &Value) -> Option<Shared> {
     ]);
     let base =
         json!({ "metadata": metadata(), "spec": { "clusterIP": "10.96.0.7", "ports": ports } });
-    Shared::of_service(&object(base, patch), &config())
+    Shared::of_service(&object(base, patch), &[], &config())
 }
 
 fn ingress(patch: &Value) -> Shared {
@@ -76,4 +76,70 @@ fn an_ingress_is_probed_as_its_users_reach_it() {
     let chosen = http(ingress(&annotated(&[("path", "/up")])).instance.as_ref(), 0);
     assert_eq!((chosen.path.as_str(), &*chosen.expected_status.to_string()), ("/up", "200-399"));
     assert!(ingress(&json!({ "spec": { "rules": [] } })).problems.is_some());
+}
+
+#[test]
+fn a_headless_service_is_probed_at_its_target_port_under_the_same_name() {
+    let probed = |cluster_ip: &str, mut patch: Value| {
+        let ports = [json!({ "port": 80, "targetPort": 8080 })];
+        patch["spec"] =
+            json!({ "clusterIP": cluster_ip, "selector": { "a": "b" }, "ports": ports });
+        checks(service(&patch).unwrap().instance.as_ref())
+    };
+    assert_eq!(probed("None", json!({})), ["80 tcp web.shop.svc:8080 10s/2s 3/1"]);
+    assert_eq!(probed("10.96.0.7", json!({})), ["80 tcp 10.96.0.7:80 10s/2s 3/1"]);
+    let defined = annotated(&[("probe.http", ":80/up")]);
+    assert_eq!(probed("None", defined), ["http http web.shop.svc:8080 10s/2s 3/1"]);
+}
+
+#[test]
+fn a_pattern_gives_a_path_that_it_matches() {
+    for (pattern, expected) in [
+        ("", Some("/")),
+        ("/shop/index.html", Some("/shop/index.html")),
+        ("/*", Some("/")),
+        ("/shop/*", Some("/shop/")),
+        ("/shop(/|$)(.*)", Some("/shop/")),
+        ("/?(.*)", Some("/")),
+        (r"^/(api|v2)/v1.0/\d{2}/[^/]+\.js$", Some("/api/v1.0/11/a.js")),
+        ("/(.+)", Some("/a")),
+        ("(?i)/Shop", Some("/shop")),
+        ("/(?!admin).*", None),
+        ("/((a{1000}){1000}){1000}", None),
+    ] {
+        assert_eq!(pattern::example(pattern).as_deref(), expected, "{pattern}");
+    }
+}
+
+#[test]
+fn an_ingress_is_asked_for_a_path_that_it_routes() {
+    const OWN: &str = "ImplementationSpecific";
+    let asked = |paths: &[(&str, &str)], annotations: Value| {
+        let rules = paths.iter().map(|(kind, path)| {
+            let paths = [json!({ "path": path, "pathType": kind, "backend": {} })];
+            json!({ "host": "a.test", "http": { "paths": paths } })
+        });
+        let spec = json!({ "rules": rules.collect::<Vec<_>>() });
+        let patch = json!({ "metadata": { "annotations": annotations }, "spec": spec });
+        http(ingress(&patch).instance.as_ref(), 0).path.as_str().to_owned()
+    };
+    assert_eq!(asked(&[(OWN, "/shop")], json!({})), "/shop");
+    assert_eq!(asked(&[(OWN, "/(?!a)"), (OWN, "/b/*")], json!({})), "/b/");
+    assert_eq!(asked(&[(OWN, "/a"), ("Exact", "/b(1)")], json!({})), "/b(1)");
+    let nginx = json!({ "nginx.ingress.kubernetes.io/rewrite-target": "/$2" });
+    assert_eq!(asked(&[("Prefix", "/a(/|$)(.*)")], nginx), "/a/");
+}
+
+#[test]
+fn an_ingress_without_a_host_is_probed_at_its_address() {
+    let at = |address: Value, rule: Value| {
+        let status = json!({ "loadBalancer": { "ingress": [address] } });
+        let found = ingress(&json!({ "spec": { "rules": [rule], "tls": null }, "status": status }));
+        (checks(found.instance.as_ref()).concat(), found.problems.is_some())
+    };
+    let ip = || json!({ "ip": "192.0.2.1" });
+    assert_eq!(at(ip(), json!({})), ("default http 192.0.2.1:80 10s/2s 3/1".to_owned(), false));
+    assert_eq!(at(ip(), json!({ "host": "a.test" })).0, "a.test http a.test:80 10s/2s 3/1");
+    assert_eq!(at(ip(), json!({ "host": "*.test" })), (String::new(), true));
+    assert_eq!(at(json!({ "hostname": "localhost" }), json!({})), (String::new(), true));
 }

@@ -5,7 +5,7 @@ use std::{io::ErrorKind, time::Duration};
 use futures_util::stream;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt as _, runtime::watcher::Event};
-use tokio::{sync::watch, time::timeout};
+use tokio::time::timeout;
 
 use super::{
     api::{Answer, QUIET},
@@ -13,19 +13,15 @@ use super::{
 };
 use crate::{
     runtime::metrics::{Daemon, kubernetes::Kubernetes},
-    source::{
-        SourceId,
-        kubernetes::watch::{Cache, Watch},
-    },
+    source::{SourceId, kubernetes::watch::Watch},
 };
 
 #[tokio::test]
 async fn only_a_complete_list_replaces_the_last() {
     let pod = |name: &str| object::<Pod>(json!({ "metadata": { "name": name } }), &json!({}));
     let metrics = Kubernetes::register(&Daemon::new());
-    let (cache, mut reader) = watch::channel(Cache::default());
     let summarise = |pod: &Pod| Some(pod.name_any());
-    let watch = Watch { source: SourceId("test"), summarise, cache, metrics: &metrics };
+    let (mut reader, watch) = Watch::new(SourceId("test"), summarise, &metrics);
     let mut after = async |events: Vec<Event<Pod>>| {
         let events = events.into_iter().map(Ok).chain([Err("lost")]);
         assert_eq!(watch.follow(stream::iter(events)).await, Some("lost"));
@@ -67,9 +63,8 @@ async fn against(answers: Vec<Answer>, seconds: u64) -> Seen {
         answers.clone().into_iter().chain(answers.last().cloned().into_iter().cycle());
     let (client, log) = api::serve(move |_| answers.next().unwrap());
     let metrics = Kubernetes::register(&Daemon::new());
-    let (cache, reader) = watch::channel(Cache::default());
     let summarise = |pod: &Pod| Some(pod.name_any());
-    let watch = Watch { source: SourceId("test"), summarise, cache, metrics: &metrics };
+    let (reader, watch) = Watch::new(SourceId("test"), summarise, &metrics);
     let run =
         Box::pin(watch.run(&client, Api::<Pod>::all, kube::runtime::watcher::Config::default()));
     timeout(Duration::from_secs(seconds), run).await.unwrap_err();
