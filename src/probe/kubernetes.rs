@@ -29,7 +29,7 @@ const KUBELETS_REDIRECTS: u8 = 9;
 pub(crate) enum Action {
     Http(HttpGet),
     Tcp,
-    Grpc { service: String },
+    Grpc { service: String, transport: Transport },
 }
 
 /// A `GET` request, which succeeds with a status from 200 to 399 unless others are given.
@@ -63,6 +63,13 @@ pub(crate) enum Destination {
     Chosen,
 }
 
+impl Transport {
+    fn tls(self) -> Option<tls::Spec> {
+        let insecure_skip_verify = self == Self::UnverifiedTls;
+        (self != Self::Plain).then(|| tls::Spec { insecure_skip_verify, ..tls::Spec::default() })
+    }
+}
+
 impl Action {
     /// Prepares the probe, or says why it cannot be sent.
     pub(crate) fn prepare(&self, destination: Destination) -> Result<Probe, String> {
@@ -72,8 +79,9 @@ impl Action {
             }
             // Closed with a reset, which servers that count aborted handshakes do not see.
             Self::Tcp => ProbeSpec::Tcp(tcp::Spec::default()),
-            Self::Grpc { service } => ProbeSpec::Grpc(grpc::GrpcSpec {
+            Self::Grpc { service, transport } => ProbeSpec::Grpc(grpc::GrpcSpec {
                 service: service.clone(),
+                tls: transport.tls(),
                 keep_alive: false,
                 ..grpc::GrpcSpec::default()
             }),
@@ -98,16 +106,11 @@ impl HttpGet {
         };
         let path = self.path.split('#').next().unwrap_or_default();
         let path = path.strip_prefix('/').unwrap_or(path);
-        let tls = |insecure_skip_verify| tls::Spec { insecure_skip_verify, ..tls::Spec::default() };
         Ok(http::HttpSpec {
             path: format!("/{}", utf8_percent_encode(path, &PATH_ESCAPES)).parse()?,
             host: host.map(str::parse).transpose()?,
             headers: self.headers()?,
-            tls: match self.transport {
-                Transport::Plain => None,
-                Transport::UnverifiedTls => Some(tls(true)),
-                Transport::Tls => Some(tls(false)),
-            },
+            tls: self.transport.tls(),
             expected_status: match &self.expected_status {
                 Some(statuses) => statuses.clone(),
                 None => "200-399".parse()?,

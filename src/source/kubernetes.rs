@@ -1,9 +1,9 @@
-//! Kubernetes as a source: the pods of this node, annotated Services and Ingresses, and some of the
-//! other agents.
+//! Kubernetes as a source: the pods of this node, annotated Services, Ingresses and routes, and some
+//! of the other agents.
 //!
-//! `watch` keeps a small summary of each object, which `pod`, `service`, `ingress` and `agents` make
-//! and turn into instances, without any I/O. `targets` follows what belongs to no node, whoever
-//! probes it. `discovery` ties them together for one agent.
+//! `watch` keeps a small summary of each object, which `pod`, `service`, `ingress`, `route` and
+//! `agents` make and turn into instances, without any I/O. `targets` follows what belongs to no node,
+//! whoever probes it. `discovery` ties them together for one agent.
 
 mod config;
 
@@ -25,6 +25,8 @@ mod events;
 #[cfg(feature = "kubernetes")]
 pub(crate) mod gate;
 #[cfg(feature = "kubernetes")]
+mod gateway;
+#[cfg(feature = "kubernetes")]
 mod ingress;
 #[cfg(feature = "kubernetes")]
 mod pattern;
@@ -32,6 +34,8 @@ mod pattern;
 mod pod;
 #[cfg(feature = "kubernetes")]
 mod retry;
+#[cfg(feature = "kubernetes")]
+mod route;
 #[cfg(feature = "kubernetes")]
 mod service;
 #[cfg(feature = "kubernetes")]

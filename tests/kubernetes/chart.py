@@ -62,6 +62,11 @@ def least_permissions():
         "watch endpointslices",
         "list ingresses",
         "watch ingresses",
+        *(
+            f"{verb} {resource}"
+            for verb in ("list", "watch")
+            for resource in ("gateways", "httproutes", "grpcroutes")
+        ),
     }
     expect("by default", permissions(), default)
     expect(

@@ -20,6 +20,7 @@ config:
     # Whether to probe annotated Services and Ingresses. False also drops the permission to list them.
     services: true
     ingresses: true
+    # `routes` does the same for HTTPRoutes and GRPCRoutes. It is as `ingresses` unless you set it.
 
 # Names of Secrets and ConfigMaps in the release's namespace, for `bearer_file`, `ca_file`,
 # `service_files` and the like. Each key appears as /secrets/NAME/KEY or /configmaps/NAME/KEY.

@@ -37,11 +37,14 @@ pub(super) enum Kind {
     Pod,
     Service,
     Ingress,
+    HttpRoute,
+    GrpcRoute,
 }
 
 /// All keys, with the kinds they apply to.
 const KEYS: &[(&str, &[Kind])] = {
-    const ANY: &[Kind] = &[Kind::Pod, Kind::Service, Kind::Ingress];
+    const ANY: &[Kind] =
+        &[Kind::Pod, Kind::Service, Kind::Ingress, Kind::HttpRoute, Kind::GrpcRoute];
     const WITH_PORTS: &[Kind] = &[Kind::Pod, Kind::Service];
     &[
         ("probe", ANY),
@@ -50,7 +53,7 @@ const KEYS: &[(&str, &[Kind])] = {
         ("probe.tcp", WITH_PORTS),
         ("probe.grpc", WITH_PORTS),
         ("inherit", &[Kind::Pod]),
-        ("path", &[Kind::Ingress]),
+        ("path", &[Kind::Ingress, Kind::HttpRoute]),
         ("interval", ANY),
         ("timeout", ANY),
         ("failures-before-critical", ANY),
@@ -123,6 +126,8 @@ impl Kind {
             Self::Pod => "Pod",
             Self::Service => "Service",
             Self::Ingress => "Ingress",
+            Self::HttpRoute => "HTTPRoute",
+            Self::GrpcRoute => "GRPCRoute",
         }
     }
 }
@@ -221,7 +226,7 @@ fn check(protocol: &str, value: &str) -> Result<(String, Action), String> {
     let action = match protocol {
         "http" => http(Transport::Plain),
         "https" => http(Transport::UnverifiedTls),
-        "grpc" => Action::Grpc { service: rest.to_owned() },
+        "grpc" => Action::Grpc { service: rest.to_owned(), transport: Transport::Plain },
         _ if rest.is_empty() => Action::Tcp,
         _ => return Err("expected only a port, such as \":5432\"".to_owned()),
     };

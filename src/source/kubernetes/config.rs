@@ -16,11 +16,15 @@ use crate::{
 pub(super) const PODS: SourceId = SourceId("kubernetes-pods");
 pub(super) const SERVICES: SourceId = SourceId("kubernetes-services");
 pub(super) const INGRESSES: SourceId = SourceId("kubernetes-ingresses");
+pub(super) const HTTP_ROUTES: SourceId = SourceId("kubernetes-httproutes");
+pub(super) const GRPC_ROUTES: SourceId = SourceId("kubernetes-grpcroutes");
 pub(super) const AGENTS: SourceId = SourceId("kubernetes-agents");
 
 /// Watches that have metrics like a source, but no instances.
 #[cfg(feature = "kubernetes")]
 pub(super) const SLICES: SourceId = SourceId("kubernetes-endpointslices");
+#[cfg(feature = "kubernetes")]
+pub(super) const GATEWAYS: SourceId = SourceId("kubernetes-gateways");
 
 /// The service of the other agents. The shipped rules know it by this name.
 pub(crate) const PEERS: &str = "rollcall-peers";
@@ -40,8 +44,8 @@ pub struct Config {
     pub namespaces: Vec<String>,
     /// Namespaces whose objects are not probed.
     pub exclude_namespaces: Vec<String>,
-    /// Only pods, Services and Ingresses with these labels are seen, such as `team=shop,tier!=batch`.
-    /// A pod that is not seen does not get its readiness gate set. Default: all.
+    /// Only pods, Services, Ingresses and routes with these labels are seen, such as
+    /// `team=shop,tier!=batch`. A pod that is not seen does not get its readiness gate set. Default: all.
     pub label_selector: String,
     /// Which pods of the node are probed: `all` that do not opt out, those that are `annotated` to
     /// opt in, or none (`off`).
@@ -50,12 +54,15 @@ pub struct Config {
     pub services: bool,
     /// Whether annotated Ingresses are probed.
     pub ingresses: bool,
+    /// Whether annotated HTTP and gRPC routes of the Gateway API are probed, where the cluster has
+    /// them. Default: as `ingresses`.
+    pub routes: Option<bool>,
     /// For how long after a container's first start its failures do not count, unless a probe has
     /// succeeded.
     pub startup_grace: Period,
     /// The labels of the agents' pods, in this agent's namespace.
     pub agent_selector: String,
-    /// How many agents probe each Service, each Ingress and each instance of `services`.
+    /// How many agents probe each Service, Ingress and route, and each instance of `services`.
     pub agents_per_target: NonZeroU8,
     /// How many other agents this one probes, at the port of its own `listen.metrics`; 0 for none.
     pub peers: u8,
@@ -87,6 +94,7 @@ impl Default for Config {
             pods: Pods::All,
             services: true,
             ingresses: true,
+            routes: None,
             startup_grace: Period::from_secs(60),
             agent_selector: "app.kubernetes.io/name=rollcall".to_owned(),
             agents_per_target: NonZeroU8::MIN,
@@ -99,10 +107,13 @@ impl Default for Config {
 impl Config {
     /// The sources that run.
     pub(crate) fn sources(&self) -> Vec<SourceId> {
+        let routes = self.routes.unwrap_or(self.ingresses);
         let all = [
             (PODS, self.pods != Pods::Off || self.readiness_gate),
             (SERVICES, self.services),
             (INGRESSES, self.ingresses),
+            (HTTP_ROUTES, routes),
+            (GRPC_ROUTES, routes),
             (AGENTS, true),
         ];
         all.into_iter().filter(|(_, is_on)| self.enabled && *is_on).map(|(id, _)| id).collect()

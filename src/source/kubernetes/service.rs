@@ -37,7 +37,7 @@ use crate::{
     source::{Discovered, SourceId},
 };
 
-const PROBE: &str = "rollcall.dev/probe";
+pub(super) const PROBE: &str = "rollcall.dev/probe";
 
 /// The id of the check of an object that names no host.
 pub(super) const ANY_HOST: &str = "default";

@@ -17,8 +17,10 @@ use tokio::sync::watch;
 
 use super::{
     Config, annotations,
-    config::{INGRESSES, SERVICES, SLICES},
+    config::{GATEWAYS, HTTP_ROUTES, INGRESSES, SERVICES, SLICES},
     endpoints::{SERVICE_NAME, Slice},
+    gateway::{Gateway, GrpcMethod, HttpMethod, Route, RouteSpec, Spec},
+    route::{self, Gateways, Method},
     service::{self, Shared},
     watch::{Cache, Watch},
 };
@@ -51,8 +53,12 @@ struct Slices {
 impl Targets<'_> {
     /// Runs for as long as any source is on.
     pub(super) async fn run(self) {
-        let mut all =
-            vec![(SERVICES, self.services().boxed()), (INGRESSES, self.ingresses().boxed())];
+        let mut all = vec![
+            (SERVICES, self.services().boxed()),
+            (INGRESSES, self.ingresses().boxed()),
+            // Both kinds are on or off together.
+            (HTTP_ROUTES, self.all_routes().boxed()),
+        ];
         all.retain(|(source, _)| self.config.sources().contains(source));
         join_all(all.into_iter().map(|(_, run)| run).collect::<Vec<_>>()).await;
     }
@@ -76,6 +82,48 @@ impl Targets<'_> {
             }
         };
         tokio::join!(watch.run(self.client, Api::all, self.selected()), pass_on);
+    }
+
+    async fn all_routes(&self) {
+        // A route may be attached to a Gateway that the configuration does not select.
+        let summarise =
+            |it: &Gateway| Some(Gateway { metadata: essence(&it.metadata), ..it.clone() });
+        let (gateways, watch) = Watch::new(GATEWAYS, summarise, self.metrics);
+        let watch = watch.optional();
+        tokio::join!(
+            Box::pin(watch.run(self.client, Api::all, watcher::Config::default())),
+            Box::pin(self.routes::<HttpMethod>(gateways.clone())),
+            Box::pin(self.routes::<GrpcMethod>(gateways)),
+        );
+    }
+
+    async fn routes<M: Method>(&self, mut gateways: watch::Receiver<Cache<Gateway>>)
+    where
+        RouteSpec<M>: Spec,
+    {
+        let (_, source, _) = M::NAMING;
+        let summarise = |it: &Route<M>| {
+            // Without Gateways, one that asks to be probed has a complaint.
+            route::target(it, &Gateways::new(), self.config)?;
+            Some(Route { metadata: essence(&it.metadata), ..it.clone() })
+        };
+        let (mut routes, watch) = Watch::new(source, summarise, self.metrics);
+        let watch = watch.optional();
+        let derive = async {
+            loop {
+                tokio::select! {
+                    Ok(()) = routes.changed() => {}
+                    Ok(()) = gateways.changed() => {}
+                }
+                let Some(routes) = routes.borrow_and_update().list() else { continue };
+                if let Some(gateways) = &gateways.borrow_and_update().objects {
+                    let each =
+                        routes.iter().filter_map(|it| route::target(it, gateways, self.config));
+                    self.publish(source, each.map(Arc::new).collect());
+                }
+            }
+        };
+        tokio::join!(watch.run(self.client, Api::all, self.selected()), derive);
     }
 
     async fn services(&self) {

@@ -9,6 +9,7 @@ use crate::{model::duration::Period, source::Discovered};
 mod agents;
 mod api;
 mod pods;
+mod routes;
 mod services;
 mod targets;
 mod watch;

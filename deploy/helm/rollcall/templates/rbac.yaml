@@ -32,6 +32,11 @@ rules:
     resources: [ingresses]
     verbs: [list, watch]
   {{- end }}
+  {{- if dig "kubernetes" "routes" (dig "kubernetes" "ingresses" true $config) $config }}
+  - apiGroups: [gateway.networking.k8s.io]
+    resources: [gateways, httproutes, grpcroutes]
+    verbs: [list, watch]
+  {{- end }}
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create]

@@ -58,7 +58,7 @@ impl Inherited {
         } else {
             let grpc = probe.grpc.as_ref()?;
             let service = grpc.service.clone().unwrap_or_default();
-            (Action::Grpc { service }, check::port(grpc.port)?, None)
+            (Action::Grpc { service, transport: Transport::Plain }, check::port(grpc.port)?, None)
         };
         let positive = |value: Option<i32>, default: u32| {
             let given = value.and_then(|value| u32::try_from(value).ok());

@@ -152,3 +152,49 @@ async fn a_new_service_waits_for_its_slices_and_the_others_go_on() {
     assert_eq!(found.checks("kubernetes-services"), ["sql tcp db.shop.svc:5432 10s/2s 3/1"]);
     assert_eq!(found.up, ["endpointslices=0", "ingresses=1", "services=1"]);
 }
+
+/// A cluster with a route, whose Gateway API answers with the status that `refusal` gives for the
+/// second, if any.
+fn with_route(refusal: fn(u64) -> Option<u16>) -> impl FnMut(&str) -> Answer {
+    let began = tokio::time::Instant::now();
+    let listeners = [json!({ "name": "http", "port": 80, "protocol": "HTTP" })];
+    let gateway = named("edge", &json!({ "listeners": listeners }));
+    let spec =
+        json!({ "parentRefs": [{ "name": "edge" }], "hostnames": ["a.test"], "rules": [{}] });
+    move |url| match refusal(began.elapsed().as_secs()) {
+        Some(status) if url.starts_with("/apis/gateway.networking.k8s.io/v1/") => {
+            Answer::Refusal(status, None)
+        }
+        _ if url.contains("watch=true") => QUIET,
+        _ if url.contains("/gateways?") => page(std::slice::from_ref(&gateway)),
+        _ if url.contains("/httproutes?") => page(&[named("web", &spec)]),
+        _ => page(&[]),
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn routes_are_silently_absent_where_they_are_unknown_forbidden_or_removed() {
+    let refusals: [fn(u64) -> Option<u16>; 4] = [
+        |_| Some(404),
+        |_| Some(403),
+        |second| Some(if second < 10 { 404 } else { 500 }),
+        |second| (second > 10).then_some(404),
+    ];
+    for refusal in refusals {
+        let found = after(100, with_route(refusal)).await;
+        assert_eq!(found.checks("kubernetes-httproutes"), [""; 0]);
+        assert_eq!(found.checks("kubernetes-grpcroutes"), [""; 0]);
+        assert_eq!(found.up, ["ingresses=1", "services=1"]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn routes_are_found_when_they_come_and_kept_when_they_are_forbidden_later() {
+    let route = ["a.test http a.test:80 10s/2s 3/1"];
+    let found = after(1301, with_route(|second| (second < 1000).then_some(404))).await;
+    assert_eq!(found.checks("kubernetes-httproutes"), route);
+    assert_eq!(found.up[..3], ["gateways=1", "grpcroutes=1", "httproutes=1"]);
+    let found = after(100, with_route(|second| (second > 10).then_some(403))).await;
+    assert_eq!(found.checks("kubernetes-httproutes"), route);
+    assert_eq!(found.up[..3], ["gateways=0", "grpcroutes=0", "httproutes=0"]);
+}
