@@ -17,7 +17,7 @@ metadata:
     {{- include "rollcall.labels" . | nindent 4 }}
 rules:
   - apiGroups: [""]
-    resources: [pods]
+    resources: [pods, nodes]
     verbs: [list, watch]
   {{- if dig "kubernetes" "services" true $config }}
   - apiGroups: [""]
