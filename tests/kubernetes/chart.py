@@ -181,7 +181,9 @@ def rules_and_dashboards():
     files = {name: text for it in probing for name, text in it.get("data", {}).items()}
     expect("the dashboard of /probe", "rollcall-blackbox.json" in files)
     expect("its rules", "BlackboxProbeFailed" in str(only("PrometheusRule", probing)))
-    expect("its modules", "http_2xx" in yaml.safe_load(files["blackbox.yml"])["modules"])
+    expect(
+        "its modules", "http_2xx" in yaml.safe_load(files["blackbox.yml"])["modules"]
+    )
     expect(
         "its settings",
         yaml.safe_load(files["rollcall.yml"])["blackbox"],

@@ -32,6 +32,8 @@ GROUPS = {
     "daemonsets": "apis/apps/v1",
     "deployments": "apis/apps/v1",
     "endpointslices": "apis/discovery.k8s.io/v1",
+    "gateways": "apis/gateway.networking.k8s.io/v1",
+    "httproutes": "apis/gateway.networking.k8s.io/v1",
     "ingresses": "apis/networking.k8s.io/v1",
     "leases": "apis/coordination.k8s.io/v1",
 }

@@ -96,6 +96,7 @@ def scenarios():
     create_deployment("shop", "cart", 3)
     create_deployment("shop", "api", 1, nodeName="node1")
     create_service("shop", "api", {"probe": "true", "interval": "2s"})
+    shared.prepare()
 
     step(chart.kustomization, chart.operator_objects, pods.host_network_agent)
     if not step(install):
@@ -110,6 +111,8 @@ def scenarios():
         pods.host_network_pod,
         pods.left_alone,
         shared.ingress,
+        shared.route,
+        shared.kinds_of_services,
     )
     gate.create_workloads()
     if not step(upgrade):
