@@ -54,12 +54,19 @@ def manifests_in_step():
 
 def least_permissions():
     """the agents get no permission that their settings do not need"""
-    always = {"list pods", "watch pods", "create events"}
+    always = {"list pods", "watch pods", "list nodes", "watch nodes", "create events"}
     default = always | {
         "list services",
         "watch services",
+        "list endpointslices",
+        "watch endpointslices",
         "list ingresses",
         "watch ingresses",
+        *(
+            f"{verb} {resource}"
+            for verb in ("list", "watch")
+            for resource in ("gateways", "httproutes", "grpcroutes")
+        ),
     }
     expect("by default", permissions(), default)
     expect(
@@ -198,7 +205,9 @@ def rules_and_dashboards():
     files = {name: text for it in probing for name, text in it.get("data", {}).items()}
     expect("the dashboard of /probe", "rollcall-blackbox.json" in files)
     expect("its rules", "BlackboxProbeFailed" in str(only("PrometheusRule", probing)))
-    expect("its modules", "http_2xx" in yaml.safe_load(files["blackbox.yml"])["modules"])
+    expect(
+        "its modules", "http_2xx" in yaml.safe_load(files["blackbox.yml"])["modules"]
+    )
     expect(
         "its settings",
         yaml.safe_load(files["rollcall.yml"])["blackbox"],

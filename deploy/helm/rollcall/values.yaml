@@ -22,6 +22,7 @@ config:
     # Whether to probe annotated Services and Ingresses. False also drops the permission to list them.
     services: true
     ingresses: true
+    # `routes` does the same for HTTPRoutes and GRPCRoutes. It is as `ingresses` unless you set it.
   # A third of the series, which is enough for the alerts and the first screen of each dashboard.
   # metrics: { compact: true }
 

@@ -1,7 +1,7 @@
 //! The agents of the cluster: which share the targets that belong to no node, and which this one
 //! probes to learn whether their nodes can be reached.
 
-use std::{net::IpAddr, time::Duration};
+use std::{collections::BTreeSet, net::IpAddr, sync::Arc, time::Duration};
 
 use arcstr::ArcStr;
 use k8s_openapi::api::core::v1::Pod;
@@ -12,6 +12,7 @@ use super::{
     check::{self, Draft, Timing},
     config::{AGENTS, PEERS},
     gate,
+    service::Shared,
 };
 use crate::{
     model::hash,
@@ -54,10 +55,40 @@ impl Agent {
     }
 }
 
-/// Divides shared targets among the ready agents. This one takes part anyway if none is ready or it
-/// does not find itself, since nobody might probe them otherwise.
-pub(super) fn sharding(agents: &[&Agent], own: &ArcStr, replicas: usize) -> Sharding {
-    let ready = agents.iter().filter(|agent| agent.is_ready);
+/// The agents whose nodes are being taken away on purpose, so that their end is no failure.
+#[derive(Debug, Default)]
+pub(super) struct Leaving {
+    uids: BTreeSet<String>,
+}
+
+impl Leaving {
+    /// Returns the other agents. One leaves when its node is cordoned, and is back when it is ready on a
+    /// node that is not: the pod outlasts a Node that is deleted.
+    pub(super) fn staying<'a>(
+        &mut self,
+        agents: &[&'a Agent],
+        cordoned: &[Arc<String>],
+    ) -> Vec<&'a Agent> {
+        let cordoned: BTreeSet<_> = cordoned.iter().map(|node| node.as_str()).collect();
+        let (leaving, staying): (Vec<&Agent>, _) = agents.iter().copied().partition(|agent| {
+            cordoned.contains(&*agent.node) || (!agent.is_ready && self.uids.contains(&agent.uid))
+        });
+        self.uids = leaving.iter().map(|agent| agent.uid.clone()).collect();
+        staying
+    }
+}
+
+/// Divides shared targets among the ready agents, and those that are `staying` if any of them is ready.
+/// This one takes part anyway if none is ready or it does not find itself, since nobody might probe
+/// them otherwise.
+pub(super) fn sharding(
+    agents: &[&Agent],
+    staying: &[&Agent],
+    own: &ArcStr,
+    replicas: usize,
+) -> Sharding {
+    let able = if staying.iter().any(|agent| agent.is_ready) { staying } else { agents };
+    let ready = able.iter().filter(|agent| agent.is_ready);
     let mut members: Vec<_> = ready.map(|agent| agent.node.clone()).collect();
     if members.is_empty() || agents.iter().all(|agent| agent.node != *own) {
         members.push(own.clone());
@@ -65,6 +96,18 @@ pub(super) fn sharding(agents: &[&Agent], own: &ArcStr, replicas: usize) -> Shar
     members.sort_unstable();
     members.dedup();
     Sharding { own: own.clone(), members, replicas }
+}
+
+/// Whether this agent probes a target. One that only some nodes reach is divided among their ready
+/// agents, since any other would see it fail.
+pub(super) fn owns(target: &Shared, agents: &[&Agent], sharding: &Sharding) -> bool {
+    if target.nodes.is_empty() {
+        return sharding.owns(&target.id);
+    }
+    let near = agents.iter().filter(|agent| agent.is_ready && target.nodes.contains(&agent.node));
+    let members = near.map(|agent| agent.node.clone()).collect::<BTreeSet<_>>();
+    let (own, replicas) = (sharding.own.clone(), sharding.replicas);
+    Sharding { own, members: members.into_iter().collect(), replicas }.owns(&target.id)
 }
 
 /// The agents that this one probes: those that follow it on a ring, up to the `count`th that is ready.

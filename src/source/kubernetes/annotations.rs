@@ -38,11 +38,14 @@ pub(super) enum Kind {
     Pod,
     Service,
     Ingress,
+    HttpRoute,
+    GrpcRoute,
 }
 
 /// All keys, with the kinds they apply to.
 const KEYS: &[(&str, &[Kind])] = {
-    const ANY: &[Kind] = &[Kind::Pod, Kind::Service, Kind::Ingress];
+    const ANY: &[Kind] =
+        &[Kind::Pod, Kind::Service, Kind::Ingress, Kind::HttpRoute, Kind::GrpcRoute];
     const WITH_PORTS: &[Kind] = &[Kind::Pod, Kind::Service];
     &[
         ("probe", ANY),
@@ -51,7 +54,7 @@ const KEYS: &[(&str, &[Kind])] = {
         ("probe.tcp", WITH_PORTS),
         ("probe.grpc", WITH_PORTS),
         ("inherit", &[Kind::Pod]),
-        ("path", &[Kind::Ingress]),
+        ("path", &[Kind::Ingress, Kind::HttpRoute]),
         ("interval", ANY),
         ("timeout", ANY),
         ("failures-before-critical", ANY),
@@ -106,6 +109,8 @@ pub(super) struct Tuning {
     pub(super) expected_status: Option<StatusSet>,
     pub(super) body_contains: Option<String>,
     pub(super) slo_objective: Option<f64>,
+    /// Whether the target may end by itself, as the pod of a Job does. No annotation says this.
+    pub(super) may_complete: bool,
 }
 
 /// Which of an object's addresses are probed.
@@ -125,6 +130,8 @@ impl Kind {
             Self::Pod => "Pod",
             Self::Service => "Service",
             Self::Ingress => "Ingress",
+            Self::HttpRoute => "HTTPRoute",
+            Self::GrpcRoute => "GRPCRoute",
         }
     }
 }
@@ -207,6 +214,11 @@ impl Annotations {
     }
 }
 
+/// Whether an annotation is one of those that are read here.
+pub(super) fn is_ours(key: &str) -> bool {
+    key.starts_with(PREFIX) || key == PROMETHEUS_PROBE
+}
+
 fn unknown(key: &str) -> String {
     let distances = KEYS.iter().map(|(known, _)| (spelling::distance(key, known), known));
     match distances.min() {
@@ -228,7 +240,7 @@ fn check(protocol: &str, value: &str) -> Result<(String, Action), String> {
     let action = match protocol {
         "http" => http(Transport::Plain),
         "https" => http(Transport::UnverifiedTls),
-        "grpc" => Action::Grpc { service: rest.to_owned() },
+        "grpc" => Action::Grpc { service: rest.to_owned(), transport: Transport::Plain },
         _ if rest.is_empty() => Action::Tcp,
         _ => return Err("expected only a port, such as \":5432\"".to_owned()),
     };

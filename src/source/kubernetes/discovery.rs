@@ -1,24 +1,21 @@
-//! Runs the watches, and turns what they know into the lists of four sources.
+//! Runs the watches, and turns what they know into the lists of an agent's sources.
 
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
 use arcstr::ArcStr;
 use futures_util::future::OptionFuture;
-use k8s_openapi::api::{
-    core::{v1 as core, v1::Service},
-    networking::v1::Ingress,
-};
-use kube::{Api, Client, runtime::watcher};
+use k8s_openapi::api::core::v1 as core;
+use kube::{Api, Client, api::PartialObjectMeta, runtime::watcher};
 use tokio::{sync::watch, time::sleep};
 
 use super::{
     Config,
-    agents::{self, Agent},
-    config::{AGENTS, INGRESSES, PODS, SERVICES},
+    agents::{self, Agent, Leaving},
+    config::{AGENTS, NODES, PODS},
     events::{self, Complaints, Problems},
     gate::Gated,
     pod::{Pod, Site},
-    service::Shared,
+    targets::{Lists, Targets},
     watch::{Cache, WATCH_SECONDS, Watch},
 };
 use crate::{
@@ -102,9 +99,11 @@ impl Source for Objects {
 
 struct Caches {
     pods: watch::Receiver<Cache<Pod>>,
-    services: watch::Receiver<Cache<Shared>>,
-    ingresses: watch::Receiver<Cache<Shared>>,
+    shared: watch::Receiver<Lists>,
     agents: watch::Receiver<Cache<Agent>>,
+    /// The names of the cordoned nodes.
+    cordoned: watch::Receiver<Cache<String>>,
+    leaving: Leaving,
 }
 
 /// What follows from the caches at one moment.
@@ -127,42 +126,33 @@ impl Discovery {
 
     pub(crate) async fn run(self) -> Infallible {
         let (config, client) = (&self.config, &self.client);
-        let selected = || watcher::Config::default().labels(&config.label_selector);
-        let is_on = |source| config.sources().contains(&source);
-        let (pods, of_pods) = self.watch(PODS, |pod: &core::Pod| Pod::of(pod, config));
-        let (services, of_services) =
-            self.watch(SERVICES, |it: &Service| Shared::of_service(it, config));
-        let (ingresses, of_ingresses) =
-            self.watch(INGRESSES, |it: &Ingress| Shared::of_ingress(it, config));
-        let (agents, of_agents) = self.watch(AGENTS, Agent::of);
-        let on_node = selected().fields(&format!("spec.nodeName={}", self.node));
+        let metrics = &self.metrics;
+        let (pods, of_pods) = Watch::new(PODS, |pod: &core::Pod| Pod::of(pod, config), metrics);
+        let (agents, of_agents) = Watch::new(AGENTS, Agent::of, metrics);
+        let name = |node: &PartialObjectMeta<core::Node>| node.metadata.name.clone();
+        let (cordoned, of_nodes) = Watch::new(NODES, name, metrics);
+        let of_nodes = of_nodes.optional();
+        let unschedulable = watcher::Config::default().fields("spec.unschedulable=true");
+        let (lists, shared) = watch::channel(Lists::new());
+        let selected = watcher::Config::default().labels(&config.label_selector);
+        let on_node = selected.fields(&format!("spec.nodeName={}", self.node));
         let labelled = watcher::Config::default().labels(&config.agent_selector);
         let (complaints, queue) = Complaints::new(self.metrics.invalid_annotations.clone());
         // Boxed: each holds whole objects.
-        let pods_run =
-            is_on(PODS).then(|| Box::pin(of_pods.run(Api::all(client.clone()), on_node)));
-        let services_run = is_on(SERVICES)
-            .then(|| Box::pin(of_services.run(Api::all(client.clone()), selected())));
-        let ingresses_run = is_on(INGRESSES)
-            .then(|| Box::pin(of_ingresses.run(Api::all(client.clone()), selected())));
+        let has_pods = config.sources().contains(&PODS);
+        let pods_run = has_pods.then(|| Box::pin(of_pods.run(client, Api::all, on_node)));
         let (never, ..) = tokio::join!(
-            self.reconcile(Caches { pods, services, ingresses, agents }, complaints),
+            self.reconcile(
+                Caches { pods, shared, agents, cordoned, leaving: Leaving::default() },
+                complaints
+            ),
             OptionFuture::from(pods_run),
-            OptionFuture::from(services_run),
-            OptionFuture::from(ingresses_run),
-            Box::pin(of_agents.run(Api::default_namespaced(client.clone()), labelled)),
+            Box::pin(Targets { config, client, metrics, lists }.run()),
+            Box::pin(of_agents.run(client, Api::default_namespaced, labelled)),
+            Box::pin(of_nodes.run(client, Api::all, unschedulable)),
             Box::pin(events::send(client.clone(), &self.node, queue)),
         );
         never
-    }
-
-    fn watch<T, F>(
-        &self,
-        source: SourceId,
-        summarise: F,
-    ) -> (watch::Receiver<Cache<T>>, Watch<'_, T, F>) {
-        let (cache, reader) = watch::channel(Cache::default());
-        (reader, Watch { source, summarise, cache, metrics: &self.metrics })
     }
 
     /// Passes on what the caches say, whenever that may have changed.
@@ -178,9 +168,9 @@ impl Discovery {
             let wait = expires.map(|at| at.since(clock::now()));
             tokio::select! {
                 Ok(()) = caches.pods.changed() => {}
-                Ok(()) = caches.services.changed() => {}
-                Ok(()) = caches.ingresses.changed() => {}
+                Ok(()) = caches.shared.changed() => {}
                 Ok(()) = caches.agents.changed() => {}
+                Ok(()) = caches.cordoned.changed() => {}
                 () = sleep(wait.unwrap_or(Duration::MAX)) => {}
             }
         }
@@ -193,30 +183,32 @@ impl Discovery {
             (cache.list(), cache.has_failed)
         };
         let pods = caches.pods.borrow_and_update().list();
-        let shared = [
-            (SERVICES, caches.services.borrow_and_update().list()),
-            (INGRESSES, caches.ingresses.borrow_and_update().list()),
-        ];
+        let shared = caches.shared.borrow_and_update().clone();
+        let cordoned = caches.cordoned.borrow_and_update().list().unwrap_or_default();
         // Everything depends on the agents, but must not wait for ever if they cannot be listed.
         if agents.is_none() && !has_failed {
             return findings;
         }
         let known: Vec<&Agent> = agents.iter().flatten().map(Arc::as_ref).collect();
         set_count(&self.metrics.agents, known.iter().filter(|agent| agent.is_ready).count());
+        let staying = caches.leaving.staying(&known, &cordoned);
         if agents.is_some() {
-            let peers = agents::peers(&known, &self.node, self.config.peers.into());
+            let peers = agents::peers(&staying, &self.node, self.config.peers.into());
             let each =
                 peers.iter().filter_map(|peer| agents::peer(peer, &self.node, self.peer_port?));
             findings.lists.push((AGENTS, (each.collect(), Vec::new())));
         }
-        let sharding =
-            agents::sharding(&known, &self.node, self.config.agents_per_target.get().into());
-        for (source, objects) in shared {
-            let Some(mut objects) = objects else { continue };
-            objects.retain(|object| sharding.owns(&object.id));
+        let sharding = agents::sharding(
+            &known,
+            &staying,
+            &self.node,
+            self.config.agents_per_target.get().into(),
+        );
+        for (source, mut objects) in shared {
+            objects.retain(|object| agents::owns(object, &known, &sharding));
             findings.problems.extend(objects.iter().filter_map(|object| object.problems.clone()));
             let instances = objects.iter().filter_map(|object| object.instance.clone());
-            findings.lists.push((source, (instances.collect(), Vec::new())));
+            findings.lists.push((SourceId(source), (instances.collect(), Vec::new())));
         }
         publish(&self.sharding, Some(sharding));
         if let Some(pods) = pods {

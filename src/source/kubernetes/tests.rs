@@ -7,8 +7,11 @@ use super::Config;
 use crate::{model::duration::Period, source::Discovered};
 
 mod agents;
+mod api;
 mod pods;
+mod routes;
 mod services;
+mod targets;
 mod watch;
 
 /// An object from a base with a merge patch (RFC 7386) applied.

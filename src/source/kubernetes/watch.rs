@@ -1,7 +1,7 @@
 //! Follows one kind of object, and keeps a summary of each that matters.
 //!
 //! A list replaces the last one only when it is complete, so neither a lost connection nor a list
-//! that breaks off looks like a deletion.
+//! that breaks off looks like a deletion. A watch that is interrupted is resumed without a new list.
 
 use std::{
     collections::BTreeMap, error::Error as _, fmt::Debug, pin::pin, sync::Arc, time::Duration,
@@ -9,27 +9,39 @@ use std::{
 
 use futures_util::{Stream, StreamExt as _};
 use kube::{
-    Api, Resource, ResourceExt as _,
+    Api, Client, Resource, ResourceExt as _,
     runtime::{
         utils::Backoff as _,
-        watcher::{self, DefaultBackoff, Event},
+        watcher::{
+            self, DefaultBackoff,
+            Error::{
+                InitialListFailed, NoResourceVersion, WatchError, WatchFailed, WatchStartFailed,
+            },
+            Event,
+        },
     },
 };
+use prometheus::{IntCounter, IntGauge};
 use serde::de::DeserializeOwned;
 use tokio::{
     sync::watch,
     time::{Instant, sleep, timeout},
 };
-use tracing::{info, warn};
+use tracing::{debug, info, warn};
 
+use super::retry;
 use crate::{model::clock, runtime::metrics::kubernetes::Kubernetes as Metrics, source::SourceId};
 
 /// After how many seconds the API server ends a watch, which then continues on a new request. A
 /// server that has gone silent is noticed only when that time is over.
 pub(super) const WATCH_SECONDS: u32 = 30;
+const RENEWAL: Duration = Duration::from_secs(WATCH_SECONDS as u64);
 
 /// Objects in a page of a list. A whole pod takes far more memory than its summary.
 const PAGE_SIZE: u32 = 50;
+
+/// The longest wait before an absent kind is asked for again.
+const ABSENT_WAIT: Duration = Duration::from_secs(300);
 
 /// What is known of one kind of object.
 #[derive(Debug)]
@@ -38,11 +50,13 @@ pub(super) struct Cache<T> {
     pub(super) objects: Option<BTreeMap<String, Arc<T>>>,
     /// Whether an attempt to list has failed.
     pub(super) has_failed: bool,
+    /// Since when the cluster is known not to offer an optional kind.
+    absent_since: Option<Instant>,
 }
 
 impl<T> Default for Cache<T> {
     fn default() -> Self {
-        Self { objects: None, has_failed: false }
+        Self { objects: None, has_failed: false, absent_since: None }
     }
 }
 
@@ -62,43 +76,143 @@ fn describe(error: &watcher::Error) -> String {
     }
 }
 
-/// Keeps a cache up to date.
-pub(super) struct Watch<'a, T, F> {
-    pub(super) source: SourceId,
-    pub(super) summarise: F,
-    pub(super) cache: watch::Sender<Cache<T>>,
-    pub(super) metrics: &'a Metrics,
+/// Whether the watcher can go on from the last version that it has seen. It is not the version that
+/// the server objects to then.
+fn is_resumable(error: &watcher::Error) -> bool {
+    match error {
+        WatchError(status) | WatchStartFailed(kube::Error::Api(status)) => status.code == 429,
+        WatchStartFailed(_) => true,
+        WatchFailed(_) | InitialListFailed(_) | NoResourceVersion => false,
+    }
 }
 
-impl<T: PartialEq, F> Watch<'_, T, F> {
-    /// Lists and watches for ever. After an error it lists again, which also shows when the API
-    /// server is back: a watch that merely continues may have nothing to say for hours.
-    pub(super) async fn run<K>(self, api: Api<K>, config: watcher::Config)
-    where
+fn set_up(metrics: &Metrics, SourceId(source): SourceId) {
+    let up = metrics.discovery_up.with_label_values(&[source]);
+    if up.get() == 0 {
+        info!(source, "Following Kubernetes");
+    }
+    up.set(1);
+}
+
+/// Keeps a cache up to date.
+pub(super) struct Watch<'a, T, F> {
+    source: SourceId,
+    summarise: F,
+    cache: watch::Sender<Cache<T>>,
+    metrics: &'a Metrics,
+    is_optional: bool,
+}
+
+impl<'a, T: PartialEq, F> Watch<'a, T, F> {
+    /// Also returns the reader of its cache.
+    pub(super) fn new(
+        source: SourceId,
+        summarise: F,
+        metrics: &'a Metrics,
+    ) -> (watch::Receiver<Cache<T>>, Self) {
+        let (cache, reader) = watch::channel(Cache::default());
+        (reader, Self { source, summarise, cache, metrics, is_optional: false })
+    }
+
+    /// Makes it no failure if the cluster lacks this kind, or has never allowed it to be listed. The
+    /// list is empty then.
+    pub(super) fn optional(self) -> Self {
+        Self { is_optional: true, ..self }
+    }
+
+    /// Lists, and watches for ever.
+    pub(super) async fn run<K>(
+        &self,
+        client: &Client,
+        api: fn(Client) -> Api<K>,
+        config: watcher::Config,
+    ) where
         K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
         F: Fn(&K) -> Option<T>,
     {
         let config = config.timeout(WATCH_SECONDS).page_size(PAGE_SIZE);
-        let (source, daemon) = (self.source.0, &self.metrics.daemon);
-        let up = self.metrics.discovery_up.with_label_values(&[source]);
-        let failures = daemon.discovery_refreshes.with_label_values(&[source, "failure"]);
-        let mut backoff = DefaultBackoff::default();
+        let (source, metrics) = (self.source, self.metrics.clone());
+        // A watch that is resumed may have nothing to say for hours.
+        let api = api(retry::patient(client.clone(), move || set_up(&metrics, source)));
+        let begin = || Box::pin(watcher::watcher(api.clone(), config.clone()));
+        let (mut events, mut backoff) = (begin(), DefaultBackoff::default());
+        if !self.is_optional {
+            // Its series exist from the start.
+            self.up();
+            self.failures();
+        }
         loop {
             let began = Instant::now();
-            let error = self.follow(watcher::watcher(api.clone(), config.clone())).await;
-            if up.get() == 1 && began.elapsed() > Duration::from_secs(WATCH_SECONDS.into()) {
+            let error = self.follow(&mut events).await;
+            if let Some(since) = self.absent_since(error.as_ref()) {
+                events = begin();
+                sleep(since.elapsed().clamp(RENEWAL, ABSENT_WAIT)).await;
+                continue;
+            }
+            if self.up().get() == 1 && began.elapsed() > RENEWAL {
                 backoff.reset();
             }
-            // The server may forget where a watch was at any time.
-            if !matches!(&error, Some(watcher::Error::WatchError(status)) if status.code == 410) {
-                up.set(0);
-                failures.inc();
-                self.cache.send_modify(|cache| cache.has_failed = true);
-                let error = error.as_ref().map(describe);
-                warn!(source, error, "Cannot follow Kubernetes; going on with the last list");
+            match &error {
+                // Nothing is wrong unless it cannot be resumed.
+                Some(WatchFailed(kube::Error::ReadEvents(_))) => {
+                    sleep(retry::PAUSE).await;
+                    continue;
+                }
+                // The server may forget where a watch was at any time.
+                Some(WatchError(status) | WatchStartFailed(kube::Error::Api(status)))
+                    if status.code == 410 => {}
+                error => self.report(error.as_ref()),
             }
-            sleep(backoff.next().unwrap_or(Duration::from_secs(WATCH_SECONDS.into()))).await;
+            if !error.as_ref().is_some_and(is_resumable) {
+                events = begin();
+            }
+            sleep(backoff.next().unwrap_or(RENEWAL)).await;
         }
+    }
+
+    /// Since when the kind is absent, if it is after this error. Only a list ends that.
+    fn absent_since(&self, error: Option<&watcher::Error>) -> Option<Instant> {
+        if let Some(since) = self.cache.borrow().absent_since {
+            return Some(since);
+        }
+        let Some(InitialListFailed(kube::Error::Api(status))) = error else { return None };
+        // A permission that is taken away must not look like a deletion.
+        let is_new = self.cache.borrow().objects.is_none();
+        if !self.is_optional || !(status.code == 404 || (status.code == 403 && is_new)) {
+            return None;
+        }
+        debug!(source = self.source.0, status = status.code, "Kubernetes does not offer this kind");
+        self.forget();
+        let absent_since = Some(Instant::now());
+        self.cache.send_replace(Cache {
+            objects: Some(BTreeMap::new()),
+            has_failed: false,
+            absent_since,
+        });
+        absent_since
+    }
+
+    /// Removes the series that say whether the kind is followed.
+    pub(super) fn forget(&self) {
+        let labels = [self.source.0];
+        drop(self.metrics.discovery_up.remove_label_values(&labels));
+        drop(self.metrics.daemon.discovery_last_success.remove_label_values(&labels));
+    }
+
+    fn up(&self) -> IntGauge {
+        self.metrics.discovery_up.with_label_values(&[self.source.0])
+    }
+
+    fn failures(&self) -> IntCounter {
+        self.metrics.daemon.discovery_refreshes.with_label_values(&[self.source.0, "failure"])
+    }
+
+    fn report(&self, error: Option<&watcher::Error>) {
+        self.up().set(0);
+        self.failures().inc();
+        self.cache.send_modify(|cache| cache.has_failed = true);
+        let (source, error) = (self.source.0, error.map(describe));
+        warn!(source, error, "Cannot follow Kubernetes; going on with the last list");
     }
 
     /// Applies events until the first error.
@@ -111,15 +225,14 @@ impl<T: PartialEq, F> Watch<'_, T, F> {
         F: Fn(&K) -> Option<T>,
     {
         let (source, daemon) = (self.source.0, &self.metrics.daemon);
-        let up = self.metrics.discovery_up.with_label_values(&[source]);
         let key = |object: &K| {
             format!("{}/{}", object.namespace().unwrap_or_default(), object.name_any())
         };
         let summary = |object: &K| (self.summarise)(object).map(Arc::new);
         let mut events = pin!(events);
-        let mut listing = Some(BTreeMap::new());
+        let mut listing = None::<BTreeMap<_, _>>;
         loop {
-            match timeout(Duration::from_secs(WATCH_SECONDS.into()), events.next()).await {
+            match timeout(RENEWAL, events.next()).await {
                 Err(_nothing_new) => {}
                 Ok(None) => return None,
                 Ok(Some(Err(error))) => return Some(error),
@@ -130,19 +243,18 @@ impl<T: PartialEq, F> Watch<'_, T, F> {
                         .extend(summary(&object).map(|it| (key(&object), it)));
                 }
                 Ok(Some(Ok(Event::InitDone))) => {
-                    self.cache.send_modify(|cache| cache.objects = listing.take());
+                    self.cache.send_modify(|cache| {
+                        (cache.objects, cache.absent_since) = (listing.take(), None);
+                    });
                     daemon.discovery_refreshes.with_label_values(&[source, "success"]).inc();
-                    if up.get() == 0 {
-                        info!(source, "Following Kubernetes");
-                    }
-                    up.set(1);
+                    set_up(self.metrics, self.source);
                 }
                 Ok(Some(Ok(Event::Apply(object)))) => {
                     self.set(key(&object), summary(&object).as_ref());
                 }
                 Ok(Some(Ok(Event::Delete(object)))) => self.set(key(&object), None),
             }
-            if listing.is_none() {
+            if listing.is_none() && self.up().get() == 1 {
                 daemon
                     .discovery_last_success
                     .with_label_values(&[source])

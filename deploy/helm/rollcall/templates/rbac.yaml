@@ -24,16 +24,24 @@ metadata:
     {{- include "rollcall.labels" . | nindent 4 }}
 rules:
   - apiGroups: [""]
-    resources: [pods]
+    resources: [pods, nodes]
     verbs: [list, watch]
   {{- if dig "kubernetes" "services" true $config }}
   - apiGroups: [""]
     resources: [services]
     verbs: [list, watch]
+  - apiGroups: [discovery.k8s.io]
+    resources: [endpointslices]
+    verbs: [list, watch]
   {{- end }}
   {{- if dig "kubernetes" "ingresses" true $config }}
   - apiGroups: [networking.k8s.io]
     resources: [ingresses]
+    verbs: [list, watch]
+  {{- end }}
+  {{- if dig "kubernetes" "routes" (dig "kubernetes" "ingresses" true $config) $config }}
+  - apiGroups: [gateway.networking.k8s.io]
+    resources: [gateways, httproutes, grpcroutes]
     verbs: [list, watch]
   {{- end }}
   - apiGroups: [events.k8s.io]
