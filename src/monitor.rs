@@ -199,8 +199,10 @@ impl Monitor {
     ) {
         let mut recording = self.check_table.recent().begin();
         let verdict = machine.verdict();
-        // A shared check is not on this node, and has never been out of service.
-        let keeps_verdict = check.slot.is_shared() || keeps_verdict(check, verdict, maintenance);
+        // A shared check is not on this node: only its owner takes it out of service.
+        let is_in_service = check.slot.is_shared()
+            && !matches!(check.slot.status(), Status::Unknown | Status::Maintenance);
+        let keeps_verdict = is_in_service || keeps_verdict(check, verdict, maintenance);
         let input = if keeps_verdict { Input::Maintenance(maintenance) } else { Input::Reinstated };
         self.offer(check, || Entry::new(check, clock::now(), Duration::ZERO, input));
         let change =

@@ -133,7 +133,8 @@ pub(super) fn put(tx: &mut Tx<'_>, node: &ArcStr, id: &str, reason: Option<&ArcS
     tx.put(Check { since, ..row });
 }
 
-fn row(node: &ArcStr, id: &str, reason: &ArcStr, now: Timestamp) -> Check {
+/// The maintenance check of an instance, or of the node if the id is empty.
+pub(crate) fn row(node: &ArcStr, id: &str, reason: &ArcStr, now: Timestamp) -> Check {
     let name = if id.is_empty() { "Node Maintenance Mode" } else { "Service Maintenance Mode" };
     let shape = CheckShape {
         node: node.clone(),
@@ -177,7 +178,7 @@ pub(super) fn is_out(tables: &Tables, node: &str, instance: &str) -> bool {
 }
 
 /// The id of the maintenance check of an instance, or of the node if the id is empty.
-fn check_id(instance: &str) -> String {
+pub(crate) fn check_id(instance: &str) -> String {
     match instance {
         "" => NODE_MAINTENANCE.to_owned(),
         id => format!("{SERVICE_MAINTENANCE}{id}"),

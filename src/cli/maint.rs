@@ -58,7 +58,8 @@ pub(super) struct Target {
 #[derive(Debug, clap::Args)]
 #[group(required = true, multiple = false)]
 struct What {
-    /// The id of an instance, or else the name of a service, for all its instances at this daemon.
+    /// The id of an instance, or else the name of a service, for its shared instances and those
+    /// of this daemon.
     #[arg(value_name = "ID")]
     id: Option<String>,
     /// A service, even if an instance has its name as id.

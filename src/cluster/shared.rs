@@ -18,6 +18,7 @@ mod announcer;
 mod board;
 mod driver;
 mod election;
+pub(crate) mod maintenance;
 mod owner;
 mod population;
 mod slots;
@@ -38,6 +39,7 @@ use crate::{
     agent::{
         Admission, Agent, Delegate, FileDefinitions, LocalNode, Setup,
         publish::holds::{Holds, Scope},
+        upkeep::maintenance::Planner,
     },
     judge::self_health::SelfHealth,
     model::{CheckKey, ServiceName, pattern, sync::Mutex},
@@ -112,7 +114,7 @@ impl SharedChecks {
     /// Has a member take part in shared probing until `stop`.
     pub(crate) fn start(
         self: &Arc<Self>,
-        (cluster, agent): (&Cluster, &Agent),
+        (cluster, agent, planner): (&Cluster, &Agent, Arc<Planner>),
         prober: impl Prober,
         tasks: &mut Tasks,
         stop: &CancellationToken,
@@ -122,7 +124,8 @@ impl SharedChecks {
         tasks.spawn_thread("voter", move || async move {
             end.run_until_cancelled(Box::pin(voter.run(prober))).await;
         })?;
-        let driver = Driver::new(Arc::clone(self), cluster.members.clone(), agent.local.clone());
+        let driver =
+            Driver::new(Arc::clone(self), cluster.members.clone(), agent.local.clone(), planner);
         tasks.spawn_until(stop, "shared checks", driver.run(Arc::clone(&agent.reconciler)));
         tasks.spawn_until(stop, "claims and votes", Arc::clone(self).keep_board(cluster.clone()));
         Ok(())

@@ -1,6 +1,6 @@
 //! Makes the daemon a member of its cluster, and prepares a single daemon's data for that.
 
-use std::{io, net::SocketAddr, time::Duration};
+use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
 use anyhow::{Context as _, bail};
 use tokio::time::Instant;
@@ -31,7 +31,10 @@ pub(super) fn start(
     let cluster = Cluster::new(connection, &core.store, agent.node(), http, &core.metrics);
     let cluster = &*core.cluster.insert(cluster);
     cluster.start(tasks, stop).map_err(Fault::Thread)?;
-    shared.start((cluster, agent), core.network.clone(), tasks, stop).map_err(Fault::Thread)
+    let planner = Arc::clone(&core.maintenance);
+    shared
+        .start((cluster, agent, planner), core.network.clone(), tasks, stop)
+        .map_err(Fault::Thread)
 }
 
 /// Gives the node a moment to appear in the catalog before the daemon is ready, so that its first

@@ -60,7 +60,7 @@ pub(super) struct Core {
     pub(super) shared: Option<Arc<SharedChecks>>,
     pub(super) agent: Arc<Agent>,
     tag_expiry: Arc<TagExpiry>,
-    maintenance: Arc<Planner>,
+    pub(super) maintenance: Arc<Planner>,
     pub(super) datacenters: Arc<Datacenters>,
     pub(super) leases: Renewer,
     pub(super) check_table: Arc<CheckTable>,

@@ -124,6 +124,16 @@ impl Agreement {
             .then(|| std::mem::replace(&mut self.reported, self.agreed))
     }
 
+    /// Has the agreed verdict reported as if there had been none, unless a write is in flight.
+    /// Returns whether it will be.
+    pub(crate) fn report_afresh(&mut self) -> bool {
+        let is_possible = self.write != Write::InFlight;
+        if is_possible {
+            self.reported = Verdict::Unknown;
+        }
+        is_possible
+    }
+
     /// Whether the catalog has the agreed verdict.
     pub(crate) fn is_stored(self) -> bool {
         self.stored == self.agreed

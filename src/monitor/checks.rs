@@ -412,7 +412,19 @@ impl CheckTable {
         self.flush().await;
     }
 
-    /// The ids of the instances that are in maintenance themselves, and an empty one if the node is,
+    /// Sets the maintenance of a shared instance, even if it is still to be registered. Call
+    /// [`CheckTable::flush`] afterwards.
+    pub(crate) fn maintain_shared(&self, id: &InstanceId, reason: Option<ArcStr>) {
+        let mut state = self.state.write();
+        let before = match &reason {
+            Some(reason) => state.maintenance.shared.insert(id.clone(), reason.clone()),
+            None => state.maintenance.shared.remove(id),
+        };
+        let one = state.instances.get(id.as_str()).filter(|_| before.is_some() != reason.is_some());
+        self.outbox.leave(state.maintenance_commands(one, reason));
+    }
+
+    /// The ids of the own instances that are in maintenance themselves, and an empty one if the node is,
     /// with the reasons.
     pub(crate) fn in_maintenance(&self) -> Vec<(ArcStr, ArcStr)> {
         self.read().maintenance.each().collect()

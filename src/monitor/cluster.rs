@@ -10,7 +10,7 @@ pub(crate) struct SharedCheck {
     pub(crate) instance: InstanceId,
     /// `None` until it has a status.
     pub(crate) check: Option<CheckId>,
-    /// What the daemons agree on.
+    /// What the daemons agree on, unless the instance is in maintenance.
     pub(crate) status: Status,
 }
 

@@ -1,5 +1,6 @@
 //! Three real daemons share checks through a real etcd.
 
+mod maintenance;
 mod rig;
 
 use std::{collections::BTreeSet, fmt::Write as _, thread, time::Duration};

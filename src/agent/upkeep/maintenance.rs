@@ -26,8 +26,8 @@ mod plan;
 mod reason;
 mod window;
 
-use self::plan::Plan;
 pub(crate) use self::{
+    plan::Plan,
     reason::{End, Reason, Requester},
     window::Window,
 };
@@ -69,7 +69,7 @@ impl Request {
     }
 
     /// The last request decides about the end, but as in Consul, an operator's first reason stays.
-    fn replacing(&self, current: Option<&ArcStr>, plan: &Plan<'_>) -> ArcStr {
+    pub(crate) fn replacing(&self, current: Option<&ArcStr>, plan: &Plan<'_>) -> ArcStr {
         let first = current.map(|text| Reason::parse(text)).filter(|it| it.is_operators(plan.now));
         let text = first.map_or(self.reason.as_str(), |first| first.text);
         Reason { by: Requester::Operator, until: self.until, text }.to_string().into()

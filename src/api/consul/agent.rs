@@ -19,6 +19,7 @@ use crate::{
     api::{
         auth::rule::{READ_CHECKS, READ_SERVICES, WRITE_OWN_NODE, WRITE_SERVICES},
         error::{ApiError, ApiResult},
+        native::maintenance::set_if_shared,
         offload::Shown as _,
         params::Params,
         request::ApiRequest,
@@ -83,6 +84,9 @@ async fn services(asked: ApiRequest) -> ApiResult {
 async fn maintain(Path(id): Path<String>, asked: ApiRequest) -> ApiResult<()> {
     asked.caller.require_own_instance(&asked.app.view, &id)?;
     let reason = reason(&asked.params, NO_SERVICE_REASON)?;
+    if set_if_shared(&asked.app.view, &asked.caller, &id, reason.as_ref()).await? {
+        return Ok(());
+    }
     asked.app.view.maintenance.set_instance(&id, reason).await.map_err(|error| match error {
         Unmaintained::Unwritten(write_error) => write_error.into(),
         Unmaintained::Unknown(_) => {

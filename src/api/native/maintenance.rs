@@ -13,7 +13,7 @@ use crate::{
         upkeep::maintenance::{End, Reason, Request, State},
     },
     api::{
-        auth::{Level, Resource, rule},
+        auth::{Caller, Level, Resource, rule},
         consul::maintenance_reason,
         error::{ApiError, ApiResult},
         params::Params,
@@ -21,6 +21,7 @@ use crate::{
         route::{Routes, get, put},
         view::DaemonView,
     },
+    cluster::shared::maintenance::{self as shared, SharedInstance},
     model::{clock, duration::Period},
 };
 
@@ -74,6 +75,11 @@ async fn list(asked: ApiRequest) -> Json<Report> {
     let (view, caller, now) = (&asked.app.view, &asked.caller, clock::now());
     let states = view.check_table.in_maintenance().into_iter();
     let mut current = entries(view, states.map(|(id, reason)| (id, Some(reason))));
+    if let Some(shared) = &view.shared {
+        // Without etcd, the last catalog is all there is.
+        drop(view.catalog().catch_up().await);
+        current.extend(shared.in_maintenance().into_iter().map(shared_entry));
+    }
     current.retain(|entry| match &entry.service {
         Some(service) => caller.reads(Resource::Services, service),
         None => caller.reads(Resource::Nodes, &view.node_name),
@@ -95,34 +101,77 @@ async fn set_node(asked: ApiRequest) -> ApiResult<Json<Vec<Entry>>> {
 }
 
 async fn set(Path(name): Path<String>, asked: ApiRequest) -> ApiResult<Json<Vec<Entry>>> {
-    let (view, ids) = (&asked.app.view, instances(&asked, &name)?);
-    let states = view.maintenance.set(&ids, request(&asked.params, NO_SERVICE_REASON)?).await?;
-    if states.is_empty() {
+    let view = &asked.app.view;
+    let caught_up = view.catalog().catch_up().await;
+    let (own, shared) = instances(&asked, &name)?;
+    let request = request(&asked.params, NO_SERVICE_REASON)?;
+    // These first, so that nothing changes if etcd is away.
+    let shared = set_shared(view, &shared, request.as_ref()).await?;
+    let mut all = entries(view, view.maintenance.set(&own, request).await?);
+    all.extend(shared.into_iter().map(shared_entry));
+    if all.is_empty() {
+        caught_up?;
+        let or_shared = if view.shared.is_some() { ", or shared" } else { "" };
         return Err(ApiError::not_found(format!(
-            "no instance or service {name:?} is registered with this daemon itself"
+            "no instance or service {name:?} is registered with this daemon itself{or_shared}"
         )));
     }
-    Ok(Json(entries(view, states)))
+    Ok(Json(all))
 }
 
-/// The instance with this id, or else those of the service with this name.
-fn instances(asked: &ApiRequest, name: &str) -> ApiResult<Vec<ArcStr>> {
+/// Begins maintenance without an end, or ends it, if `id` names a shared instance and none of the
+/// daemon's own. Returns whether it does.
+pub(in crate::api) async fn set_if_shared(
+    view: &DaemonView,
+    caller: &Caller,
+    id: &str,
+    reason: Option<&ArcStr>,
+) -> ApiResult<bool> {
+    let is_own = || view.store.read().instance(view.agent.node(), id).is_some();
+    let Some(shared) = view.shared.as_ref().filter(|_| !is_own()) else { return Ok(false) };
+    // Without etcd, the write tells so.
+    drop(view.catalog().catch_up().await);
+    let Some(instance) = shared.instance_named(id) else { return Ok(false) };
+    caller.require(Level::Write, Resource::Services, &instance.service)?;
+    let request = reason.cloned().map(Request::without_end);
+    Ok(!set_shared(view, &[instance], request.as_ref()).await?.is_empty())
+}
+
+async fn set_shared(
+    view: &DaemonView,
+    instances: &[SharedInstance],
+    request: Option<&Request>,
+) -> ApiResult<Vec<shared::State>> {
+    let Some(shared) = &view.shared else { return Ok(Vec::new()) };
+    Ok(shared.maintain(instances, request, &view.maintenance.windows()).await?)
+}
+
+/// The instance with this id, or else those of the service with this name: the daemon's own, and the
+/// shared ones.
+fn instances(asked: &ApiRequest, name: &str) -> ApiResult<(Vec<ArcStr>, Vec<SharedInstance>)> {
     let is_service = match asked.params.get("scope") {
         None => false,
         Some("service") => true,
         Some(_) => return Err(ApiError::bad("`scope` must be `service`, or be left out")),
     };
-    let (tables, node) = (asked.app.view.store.read(), asked.app.view.agent.node());
-    if let Some(row) = tables.instance(node, name).filter(|it| !is_service && it.origin.is_local())
-    {
+    let (view, node) = (&asked.app.view, asked.app.view.agent.node());
+    let own = view.store.read().instance(node, name).cloned();
+    if let Some(row) = own.filter(|it| !is_service && it.origin.is_local()) {
         asked.caller.require(Level::Write, Resource::Services, &row.name)?;
-        return Ok(vec![row.id.clone()]);
+        return Ok((vec![row.id.clone()], Vec::new()));
+    }
+    let shared = view.shared.as_deref();
+    if let Some(one) = shared.filter(|_| !is_service).and_then(|it| it.instance_named(name)) {
+        asked.caller.require(Level::Write, Resource::Services, &one.service)?;
+        return Ok((Vec::new(), vec![one]));
     }
     asked.caller.require(Level::Write, Resource::Services, name)?;
+    let shared = shared.map(|it| it.instances_of(name)).unwrap_or_default();
+    let tables = view.store.read();
     let rows = tables.service(name).filter(|row| row.name == name && row.node == *node);
     let mut ids: Vec<_> = rows.map(|row| row.id.clone()).collect();
     ids.sort_unstable();
-    Ok(ids)
+    Ok((ids, shared))
 }
 
 /// `None` if maintenance is to end.
@@ -150,14 +199,25 @@ fn entries(view: &DaemonView, states: impl IntoIterator<Item = State>) -> Vec<En
     let tables = view.store.read();
     let entry = |(id, reason): State| {
         let row = if id.is_empty() { None } else { Some(tables.instance(view.agent.node(), &id)?) };
-        let reason = reason.as_deref().map(Reason::parse);
-        Some(Entry {
-            instance: row.map(|row| row.id.to_string()),
-            service: row.map(|row| row.name.to_string()),
+        Some(Entry::new(row.map(|row| (row.id.as_str(), row.name.as_str())), reason.as_deref()))
+    };
+    states.into_iter().filter_map(entry).collect()
+}
+
+fn shared_entry((instance, reason): shared::State) -> Entry {
+    Entry::new(Some((instance.id(), instance.service.as_str())), reason.as_deref())
+}
+
+impl Entry {
+    /// For an instance with this id and service, or else for the node.
+    fn new(instance: Option<(&str, &str)>, reason: Option<&str>) -> Self {
+        let reason = reason.map(Reason::parse);
+        Self {
+            instance: instance.map(|(id, _)| id.to_owned()),
+            service: instance.map(|(_, service)| service.to_owned()),
             by: reason.map(|reason| reason.by.as_str().to_owned()),
             reason: reason.map(|reason| reason.text.to_owned()),
             until: reason.and_then(|reason| reason.until).map(|end| end.to_string()),
-        })
-    };
-    states.into_iter().filter_map(entry).collect()
+        }
+    }
 }

@@ -10,7 +10,10 @@ use url::form_urlencoded;
 use super::{Directory, filter::Filter, page::Problem};
 use crate::{
     agent::maintain::{NO_SERVICE_REASON, Unmaintained},
-    api::{auth::Resource, consul::maintenance_reason, error::ApiError, params::Params},
+    api::{
+        auth::Resource, consul::maintenance_reason, error::ApiError,
+        native::maintenance::set_if_shared, params::Params,
+    },
     model::Status,
     monitor::checks::InstanceView,
 };
@@ -62,14 +65,18 @@ pub(in crate::api) async fn maintain(
     let reason = maintenance_reason(&form, NO_SERVICE_REASON);
     let reason = reason.map_err(|error| Problem::bad(error.text()))?;
     let (view, begins) = (directory.view(), reason.is_some());
-    let changed = view.maintenance.set_instance(listed.instance.id.as_str(), reason).await;
+    let id = listed.instance.id.as_str();
+    let is_shared = set_if_shared(view, &directory.caller, id, reason.as_ref()).await;
+    let is_shared =
+        is_shared.map_err(|error| Problem::new(StatusCode::SERVICE_UNAVAILABLE, error.text()))?;
+    let changed = if is_shared { Ok(()) } else { view.maintenance.set_instance(id, reason).await };
     changed.map_err(|error| match error {
         Unmaintained::Unknown(error) => Problem::not_found(error.to_string()),
         Unmaintained::Unwritten(error) => {
             Problem::new(StatusCode::INTERNAL_SERVER_ERROR, ApiError::from(error).text())
         }
     })?;
-    let is_out = begins || view.check_table.node_maintenance().is_some();
+    let is_out = begins || (!is_shared && view.check_table.node_maintenance().is_some());
     let checks = &listed.checks;
     soon(|| checks.iter().all(|check| (check.slot.status() == Status::Maintenance) == is_out))
         .await;

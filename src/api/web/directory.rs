@@ -24,7 +24,7 @@ const INSTANCE_COST: usize = 32;
 #[derive(Debug)]
 pub(in crate::api) struct Directory {
     app: Arc<App>,
-    caller: Caller,
+    pub(super) caller: Caller,
 }
 
 impl FromRequestParts<Arc<App>> for Directory {

@@ -19,7 +19,7 @@ use super::{
     },
 };
 use crate::{
-    agent::{LocalNode, Reconciler},
+    agent::{LocalNode, Reconciler, upkeep::maintenance::Planner},
     cluster::member::{Membership, StopGuard},
     model::Transition,
     outbound::etcd::{op, pb},
@@ -43,18 +43,33 @@ pub(super) struct Driver {
     shared: Arc<SharedChecks>,
     members: Membership,
     local: LocalNode,
+    /// Has the windows of maintenance.
+    planner: Arc<Planner>,
     /// Keeps a planned stop waiting until the slots have been handed over.
     stop_guard: Option<StopGuard>,
     in_flight: FuturesUnordered<BoxFuture<'static, Event<'static>>>,
 }
 
 impl Driver {
-    pub(super) fn new(shared: Arc<SharedChecks>, members: Membership, local: LocalNode) -> Self {
+    pub(super) fn new(
+        shared: Arc<SharedChecks>,
+        members: Membership,
+        local: LocalNode,
+        planner: Arc<Planner>,
+    ) -> Self {
         // Other daemons and earlier processes have other rounds; all fit a JSON number.
         let first_round = rand::random_range(0..1 << 52);
         let owner = Owner::new(Arc::clone(&shared.context), Instant::now(), first_round);
         let stop_guard = Some(members.hold_stop());
-        Self { owner, shared, members, local, stop_guard, in_flight: FuturesUnordered::new() }
+        Self {
+            owner,
+            shared,
+            members,
+            local,
+            planner,
+            stop_guard,
+            in_flight: FuturesUnordered::new(),
+        }
     }
 
     /// Never returns.
@@ -132,6 +147,7 @@ impl Driver {
         self.follow_cluster();
         // Apart, so that the mirror need not wait while all checks are looked at.
         self.owner.handle(began, Event::ReviewChecks(&self.shared.board.borrow()));
+        self.owner.handle(began, Event::ReviewMaintenance(&self.planner.windows()));
         self.owner.handle(began, Event::ReviewHolds(&self.shared.catalog.read()));
         Instant::now() + (began.elapsed() * REVIEW_SHARE).clamp(REVIEW, REVIEW_AT_LATEST)
     }

@@ -2,8 +2,8 @@
 //!
 //! It is given [`Event`]s and the time, and answers with [`Request`]s; one for [`claims`] and one
 //! status [`write`] can be in flight. [`table`] keeps the check table in step with the catalog and the
-//! slots, and [`judge`] finds the verdict that the daemons agree on. The results of probes are read
-//! from the check table, and their ages from the wall clock.
+//! slots, and [`judge`] finds the verdict that the daemons agree on, which [`maintenance`] may hide. The
+//! results of probes are read from the check table, and their ages from the wall clock.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, VecDeque},
@@ -17,6 +17,7 @@ use tokio::time::Instant;
 
 mod claims;
 mod judge;
+mod maintenance;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -33,7 +34,7 @@ use super::{
     subject::{Configured, Subject},
 };
 use crate::{
-    agent::survey::Surveyor,
+    agent::{survey::Surveyor, upkeep::maintenance::Window},
     cluster::member::Incarnation,
     model::{CheckKey, InstanceId, Transition},
     outbound::etcd::pb,
@@ -55,8 +56,10 @@ struct Known {
     cases: Vec<Case>,
     /// How many of its checks should run here, but cannot.
     unprobed: usize,
-    /// Whether its rows do not follow the configuration yet.
+    /// Whether its rows do not follow the configuration and the windows yet.
     has_other_rows: bool,
+    /// The reason of the maintenance that its checks are in.
+    maintenance: Option<ArcStr>,
 }
 
 #[derive(Debug, Default)]
@@ -87,6 +90,8 @@ pub(super) enum Event<'a> {
     ReviewChecks(&'a Board),
     /// The same for what the guard and the damping hold back.
     ReviewHolds(&'a Tables),
+    /// The same for maintenance, with the windows of the configuration.
+    ReviewMaintenance(&'a [Window]),
 }
 
 /// What the owner wants done.
@@ -143,7 +148,11 @@ pub(super) struct Owner {
     /// The time of the event or step at hand.
     now: Instant,
     requests: Vec<Request>,
+    /// Whether the check table has commands to send.
+    has_commands: bool,
     configured: Option<Arc<Configured>>,
+    /// The windows of maintenance that were open at the last review.
+    open_windows: Arc<[Window]>,
     started: Instant,
     link: Link,
     is_draining: bool,
@@ -185,7 +194,9 @@ impl Owner {
             context,
             now,
             requests: Vec::new(),
+            has_commands: false,
             configured: None,
+            open_windows: Arc::default(),
             started: now,
             link: Link {
                 incarnation: None,
@@ -230,6 +241,7 @@ impl Owner {
             Event::Written(batch, outcome) => self.written(batch, &outcome),
             Event::ReviewChecks(board) => self.review_cases(board),
             Event::ReviewHolds(tables) => self.review_holds(tables),
+            Event::ReviewMaintenance(windows) => self.review_maintenance(windows),
         }
     }
 
@@ -240,12 +252,12 @@ impl Owner {
         for turn in [&mut self.claiming, &mut self.writing] {
             turn.not_before.take_if(|at| *at <= now);
         }
-        let has_commands = self.update_table(tables) | self.recheck();
+        self.has_commands = self.update_table(tables) | self.recheck();
         self.judge_some(board, tables);
         self.announce_calls(board);
         self.request_claims(board);
         self.request_write(board, tables);
-        self.requests.extend(has_commands.then_some(Request::Flush));
+        self.requests.extend(self.has_commands.then_some(Request::Flush));
         mem::take(&mut self.requests)
     }
 

@@ -6,10 +6,10 @@ use arcstr::ArcStr;
 
 use super::slots::Slot;
 use crate::{
-    agent::{Admission, FileDefinitions, rows},
+    agent::{Admission, FileDefinitions, SERVICE_MAINTENANCE, publish::holds::status, rows},
     definition::{UniqueIds, external},
     judge::Verdict,
-    model::{InstanceId, hash},
+    model::{InstanceId, Status, hash},
     monitor::checks::{CheckSpec, Instance, Registration},
     probe::{Endpoint, Host, Target},
     store::{
@@ -21,8 +21,10 @@ use crate::{
 /// The node of the catalog that has the configured shared services.
 pub(super) const NODE: &str = "rollcall-shared";
 
+const TALLY_END: &str = " daemons see it fail)";
+
 /// A shared instance, or an external node with the checks of its own.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct Subject {
     pub(super) slot: Slot,
     /// Its id in the check table: `node/instance`.
@@ -86,8 +88,30 @@ pub(super) fn has_probe(row: CheckRef<'_>) -> bool {
     // Every daemon asks this of every row, so the definition is not parsed. The catalog writes it.
     const KEYS: [&str; 5] = ["\"HTTP\":", "\"TCP\":", "\"UDP\":", "\"GRPC\":", "\"H2PING\":"];
     let definition = row.definition();
-    row.node == NODE
-        || (row.origin == Origin::Catalog && KEYS.iter().any(|key| definition.contains(key)))
+    let is_probed = row.node == NODE
+        || (row.origin == Origin::Catalog && KEYS.iter().any(|key| definition.contains(key)));
+    is_probed && !is_maintenance(row)
+}
+
+/// Whether a row puts its instance into maintenance.
+pub(super) fn is_maintenance(row: CheckRef<'_>) -> bool {
+    row.id().strip_prefix(SERVICE_MAINTENANCE).is_some_and(|id| *row.service() == id)
+}
+
+/// The status that counts for alerts and incidents. A failure from within maintenance is not `judged`.
+pub(super) fn observed(row: CheckRef<'_>) -> Status {
+    if row.judged { status(agreed(row)) } else { Status::Unknown }
+}
+
+/// An output that says how many daemons see the check fail.
+pub(super) fn with_tally(output: &str, (critical, of): (usize, usize)) -> String {
+    format!("{output} ({critical} of {of}{TALLY_END}").trim_start().to_owned()
+}
+
+/// The reverse of [`with_tally`]; any other output stays as it is.
+pub(super) fn without_tally(output: &str) -> &str {
+    let cut = output.strip_suffix(TALLY_END).and_then(|rest| rest.rsplit_once('('));
+    cut.map_or(output, |(own, _)| own.trim_end())
 }
 
 /// The verdict of the daemons according to a row: not the status that a client has registered, and
@@ -202,5 +226,18 @@ impl Definitions<'_> {
             }
         };
         Some(Instance { id: subject.id.clone(), ..instance })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_tally_can_be_taken_off_an_output() {
+        for output in ["", "503: redis: DOWN", "503: redis: DOWN (timeout)"] {
+            assert_eq!(without_tally(&with_tally(output, (2, 3))), output);
+            assert_eq!(without_tally(output), output);
+        }
     }
 }

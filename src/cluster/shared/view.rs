@@ -78,6 +78,12 @@ impl SharedChecks {
         Subject::new(node, instance).filter(|it| it.is_in(tables)).map(|it| it.id.shared())
     }
 
+    /// The reason of the maintenance of the shared instance with this id.
+    pub(crate) fn maintenance(&self, instance: &str) -> Option<ArcStr> {
+        let tables = self.catalog.read();
+        Subject::find(&tables, instance)?.maintenance(&tables)
+    }
+
     /// The row of a check of the shared instance with this id, and the status that the daemons agree on.
     pub(crate) fn row(&self, instance: &str, check: &str) -> Option<(Check, Status)> {
         let tables = self.catalog.read();
@@ -134,10 +140,12 @@ impl ClusterChecks for SharedChecks {
             tables
                 .node(&row.node)
                 .filter(|node| subject::is_shared_node(node) && subject::has_probe(row))?;
+            let subject = Subject::new(&row.node, row.service())?;
+            let is_out = subject.maintenance(&tables).is_some();
             Some(SharedCheck {
-                instance: Subject::new(&row.node, row.service())?.id,
+                instance: subject.id,
                 check: row.run.clone().try_into().ok(),
-                status: status(subject::agreed(row)),
+                status: if is_out { Status::Maintenance } else { subject::observed(row) },
             })
         };
         if service.as_str() == rows::NODE_INSTANCE {
@@ -159,7 +167,7 @@ impl ClusterChecks for SharedChecks {
             Some(SharedCheck {
                 instance: Subject::new(&row.node, row.service()).filter(|_| is_probed)?.id,
                 check: Some(row.run.clone().try_into().ok()?),
-                status: if row.judged { status(subject::agreed(row)) } else { Status::Unknown },
+                status: subject::observed(row),
             })
         };
         let rows = instances.flat_map(crate::store::Checked::checks);

@@ -47,6 +47,8 @@ pub struct Maintained {
     /// Why the whole node is in maintenance, if it is.
     pub node: Option<ArcStr>,
     instances: BTreeMap<InstanceId, ArcStr>,
+    /// Those of a cluster, whose catalog keeps them. They are not saved.
+    pub(super) shared: BTreeMap<InstanceId, ArcStr>,
 }
 
 impl Maintained {
@@ -60,7 +62,7 @@ impl Maintained {
 
     /// Why the instance itself is in maintenance, if it is.
     pub fn get(&self, instance: &InstanceId) -> Option<ArcStr> {
-        self.instances.get(instance).cloned()
+        self.instances.get(instance).or_else(|| self.shared.get(instance)).cloned()
     }
 
     /// The node under an empty id, then the instances by id, with their reasons.
@@ -71,7 +73,7 @@ impl Maintained {
 
     /// Whether an instance is in maintenance, by itself or with the whole node.
     pub fn of(&self, instance: &InstanceId) -> Maintenance {
-        if self.node.is_some() || self.instances.contains_key(instance) {
+        if self.node.is_some() || self.get(instance).is_some() {
             Maintenance::On
         } else {
             Maintenance::Off

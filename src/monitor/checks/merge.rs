@@ -158,6 +158,7 @@ impl State {
     /// Removes an instance. Returns the resulting commands.
     pub(super) fn remove(&mut self, id: &InstanceId) -> Vec<Command> {
         self.maintenance.set(id, None);
+        self.maintenance.shared.remove(id);
         let Some(existing) = self.instances.remove(id) else { return Vec::new() };
         self.leave_classes(existing.checks());
         existing.checks().iter().map(|check| Command::Stop(check.key())).collect()

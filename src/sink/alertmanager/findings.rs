@@ -64,6 +64,7 @@ impl Elsewhere {
                 found.unhealthy.insert((instance.shared(), check));
             }
             match check.as_ref().map(|check| found.counts.entry(check.shared()).or_default()) {
+                _ if *status == Status::Maintenance => {}
                 Some(count) if *status == Status::Critical => count.critical += 1,
                 Some(count) if *status != Status::Unknown => count.healthy += 1,
                 Some(_) | None => found.unknown += 1,

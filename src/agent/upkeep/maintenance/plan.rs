@@ -21,14 +21,14 @@ const DISMISSED: &str = "maintenance-dismissed/";
 
 /// What asks for maintenance at one moment.
 #[derive(Debug)]
-pub(super) struct Plan<'a> {
-    pub(super) now: Timestamp,
+pub(crate) struct Plan<'a> {
+    pub(crate) now: Timestamp,
     open: Vec<(&'a Window, End)>,
     reads_annotations: bool,
 }
 
 impl<'a> Plan<'a> {
-    pub(super) fn new(windows: &'a [Window], reads_annotations: bool, now: Timestamp) -> Self {
+    pub(crate) fn new(windows: &'a [Window], reads_annotations: bool, now: Timestamp) -> Self {
         let open = windows.iter().filter_map(|window| {
             let occurrence = window.occurrence(now).filter(|it| it.start <= now)?;
             Some((window, End::at(occurrence.end)))
@@ -37,12 +37,17 @@ impl<'a> Plan<'a> {
     }
 
     /// Whether only operators can have asked for maintenance, so that no instance need be looked at.
-    pub(super) const fn is_empty(&self) -> bool {
+    pub(crate) const fn is_empty(&self) -> bool {
         self.open.is_empty() && !self.reads_annotations
     }
 
+    /// The windows that are open.
+    pub(crate) fn windows(&self) -> impl Iterator<Item = &'a Window> {
+        self.open.iter().map(|(window, _)| *window)
+    }
+
     /// What asks for the maintenance of an instance, dismissed or not.
-    pub(super) fn requests(&self, instance: &Service) -> impl Iterator<Item = Reason<'a>> {
+    pub(crate) fn requests(&self, instance: &Service) -> impl Iterator<Item = Reason<'a>> {
         let windows = self.open.iter().filter(move |(window, _)| window.covers(instance));
         let windows = windows.map(|&(window, end)| Reason {
             by: Requester::Window,
@@ -56,7 +61,7 @@ impl<'a> Plan<'a> {
     }
 
     /// The reason that should follow the `current` one. There is no `instance` for the node.
-    pub(super) fn next(
+    pub(crate) fn next(
         &self,
         tables: &Tables,
         instance: Option<&Service>,
@@ -73,7 +78,7 @@ impl<'a> Plan<'a> {
     }
 
     /// Keeps what asks for the maintenance of an instance now from beginning it again.
-    pub(super) fn dismiss(&self, tx: &mut Tx<'_>, instance: &Service) {
+    pub(crate) fn dismiss(&self, tx: &mut Tx<'_>, instance: &Service) {
         let ends = self.requests(instance).filter_map(|reason| reason.until);
         let text = ends.map(|end| end.to_string()).collect::<Vec<_>>().join(" ");
         if !text.is_empty() {
@@ -83,7 +88,7 @@ impl<'a> Plan<'a> {
     }
 
     /// The notes that dismiss only what is over anyway.
-    pub(super) fn spent_notes(&self, tables: &Tables) -> Vec<Key> {
+    pub(crate) fn spent_notes(&self, tables: &Tables) -> Vec<Key> {
         let notes = tables.notes(DISMISSED);
         let spent = notes.filter(|note| ends(note).all(|end| end.has_passed(self.now)));
         spent.map(|note| Key::Note(note.name.clone())).collect()

@@ -80,7 +80,11 @@ impl<'a> Reason<'a> {
 
     /// Whether an operator's request is in force, which nothing but another one may change.
     pub(super) fn is_operators(&self, now: Timestamp) -> bool {
-        self.by == Requester::Operator && !self.until.is_some_and(|end| end.has_passed(now))
+        self.by == Requester::Operator && !self.has_ended(now)
+    }
+
+    pub(crate) fn has_ended(&self, now: Timestamp) -> bool {
+        self.until.is_some_and(|end| end.has_passed(now))
     }
 }
 

@@ -65,7 +65,12 @@ fn maintenance(case: &Case<'_>) -> Option<Holding> {
             (None, Some(reason)) => ("the whole node", reason),
             (None, None) => return None,
         };
-    let Reason { by, until, text } = Reason::parse(&reason);
+    Some(of_maintenance(what, &reason))
+}
+
+/// Says who has put `what` into maintenance, and until when.
+pub(super) fn of_maintenance(what: &str, reason: &str) -> Holding {
+    let Reason { by, until, text } = Reason::parse(reason);
     let who = match by {
         Requester::Operator => "an operator",
         Requester::Window => "a window",
@@ -76,7 +81,7 @@ fn maintenance(case: &Case<'_>) -> Option<Holding> {
         "{who} put {what} into maintenance ({text}); until {until} it is published as critical, \
          whatever its probes say"
     );
-    Some(Holding::new("maintenance", text))
+    Holding::new("maintenance", text)
 }
 
 /// The guard or damping holds the published status.

@@ -1,10 +1,11 @@
 //! Explains shared checks: their votes, and those that another daemon probes.
 
-use super::{Explanation, Holding, Observed, Published, Thresholds};
+use super::{Explanation, Holding, Observed, Published, Thresholds, holding::of_maintenance};
 use crate::{
     api::{auth::Caller, error::ApiResult, view::DaemonView},
     cluster::shared::Ownership,
     judge::quorum::Vote,
+    model::Status,
     monitor::{
         checks::{CheckSpec, Instance, Registration},
         state::Stats,
@@ -65,7 +66,10 @@ fn explain(view: &DaemonView, instance: &Instance, check: &CheckSpec) -> Option<
         Some(owner) => format!("the daemon {owner} probes it and has its results"),
         None => "it is on its way to another daemon".to_owned(),
     };
-    let mut holding = vec![Holding::new("owner", owner)];
+    let maintenance = shared.maintenance(instance.id.as_str());
+    let status = if maintenance.is_some() { Status::Maintenance } else { status };
+    let mut holding = Vec::from_iter(maintenance.map(|it| of_maintenance("the instance", &it)));
+    holding.push(Holding::new("owner", owner));
     holding.extend(votes(view, Some(&row)));
     let endpoint = check.endpoint.as_ref().unwrap_or(&instance.endpoint).clone();
     let known = Stats { status, changed: row.judged.then(|| row.since()), ..Stats::default() };

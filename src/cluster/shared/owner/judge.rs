@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::{CHUNK, Owner, Request};
 use crate::{
-    agent::{publish::holds::status, survey},
+    agent::{publish::holds::status, survey, upkeep::maintenance::Plan},
     cluster::shared::{
         board::{self, Board, Calls, encode},
         slots::{Holder, Slot},
@@ -21,10 +21,10 @@ use crate::{
         policy::Evidence,
         quorum::{self, Agreement, Vote},
     },
-    model::{Cause, Observation, Outcome, Reason, Transition, clock},
+    model::{Cause, Observation, Outcome, Reason, Status, Transition, clock},
     monitor::{checks::Check, state::Stats},
     runtime::metrics::set_count,
-    store::Tables,
+    store::{CheckRef, Tables},
 };
 
 /// How long, beyond the timeout of the check, the vote of a daemon that has its lease is waited for.
@@ -47,6 +47,16 @@ pub(super) struct Case {
     outdated_results: u64,
     /// Whether nothing is to do until its own verdict changes.
     is_calm: bool,
+    pub(super) duty: Duty,
+}
+
+/// Whether the agreed verdict of a check is its status. It is kept up to date in any case.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Duty {
+    InService,
+    Maintenance,
+    /// Its maintenance has ended, and no new results have decided yet.
+    Returning,
 }
 
 /// A call for votes.
@@ -74,6 +84,7 @@ pub(super) struct Sources<'a> {
     pub(super) board: &'a Board,
     pub(super) tables: &'a Tables,
     pub(super) subject: &'a Subject,
+    pub(super) plan: &'a Plan<'a>,
 }
 
 const fn results(stats: &Stats) -> u64 {
@@ -81,10 +92,57 @@ const fn results(stats: &Stats) -> u64 {
 }
 
 impl Case {
-    pub(super) fn new(check: Arc<Check>, stored: Verdict) -> Self {
-        check.slot.agree(status(stored));
+    /// Continues from the row of the check.
+    pub(super) fn new(check: Arc<Check>, row: Option<CheckRef<'_>>, is_out: bool) -> Self {
+        let stored = row.map_or(Verdict::Unknown, subject::agreed);
+        let duty = if is_out {
+            Duty::Maintenance
+        } else if stored == Verdict::Critical && row.is_some_and(|row| !row.judged) {
+            Duty::Returning
+        } else {
+            Duty::InService
+        };
         let agreement = Agreement::new(stored);
-        Self { check, agreement, call: None, outdated_results: 0, is_calm: false }
+        let case = Self { check, agreement, call: None, outdated_results: 0, is_calm: false, duty };
+        case.check.slot.agree(case.status());
+        case
+    }
+
+    fn status(&self) -> Status {
+        match self.duty {
+            Duty::InService => status(self.agreement.agreed),
+            Duty::Maintenance => Status::Maintenance,
+            Duty::Returning => Status::Unknown,
+        }
+    }
+
+    /// Whether its row is to count for the alerts and incidents of all daemons.
+    pub(super) fn is_judged(&self) -> bool {
+        self.duty == Duty::InService || self.agreement.agreed != Verdict::Critical
+    }
+
+    /// Begins maintenance with a reason, or ends it. Returns the transition, if that is one.
+    pub(super) fn maintain(&mut self, reason: Option<&ArcStr>) -> Option<Transition> {
+        if reason.is_some() == (self.duty == Duty::Maintenance) {
+            return None;
+        }
+        let (from, at) = (self.status(), clock::now());
+        self.duty = if reason.is_some() { Duty::Maintenance } else { Duty::Returning };
+        if reason.is_none() {
+            (self.call, self.outdated_results) = (None, results(&self.check.slot.read_numbers()));
+        }
+        self.check.slot.agree(self.status());
+        self.check.slot.changed(at);
+        let reason = reason.cloned().unwrap_or_else(|| "maintenance ended".into());
+        let (service, key) = (self.check.service.clone(), self.check.key());
+        Some(Transition {
+            service,
+            key,
+            from,
+            to: self.status(),
+            at,
+            cause: Cause::Operator { reason },
+        })
     }
 
     /// The case of the check that has taken the place of this one's.
@@ -163,9 +221,7 @@ impl Case {
             self.check.current_output(stats).or_else(|| stats.detail.as_deref().map(Into::into));
         let own = own.filter(|_| stats.verdict == self.agreement.agreed).unwrap_or_default();
         match self.call.as_ref().map(|call| call.tally).filter(|(_, of)| *of > 1) {
-            Some((critical, of)) => {
-                format!("{own} ({critical} of {of} daemons see it fail)").trim_start().to_owned()
-            }
+            Some(tally) => subject::with_tally(&own, tally),
             None => own,
         }
     }
@@ -174,9 +230,14 @@ impl Case {
 impl Owner {
     pub(super) fn judge_some(&mut self, board: &Board, tables: &Tables) {
         self.surveyor.begin();
+        let windows = Arc::clone(&self.open_windows);
+        let plan = Plan::new(&windows, false, clock::now());
         for _ in 0..CHUNK {
             let Some(subject) = self.unjudged.pop_first() else { break };
-            let sources = Sources { board, tables, subject: &subject };
+            let sources = Sources { board, tables, subject: &subject, plan: &plan };
+            if self.slots[subject.slot.index()].is_probed {
+                self.follow_maintenance(sources);
+            }
             let needs_write = self.with_cases(&subject, |owner, cases| {
                 cases.iter_mut().fold(false, |needs, case| owner.judge(case, sources) | needs)
             });
@@ -206,10 +267,10 @@ impl Owner {
 
     /// Returns whether its row may have to be written.
     pub(super) fn judge(&mut self, case: &mut Case, sources: Sources<'_>) -> bool {
-        let Sources { board, tables, subject } = sources;
+        let Sources { board, tables, subject, .. } = sources;
         let stats = case.check.slot.read_numbers();
         let row = subject.row(tables, &case.check.public_id());
-        let before = case.agreement.agreed;
+        let before = case.status();
         let has_claim = board.slot(subject.slot).holder(&self.context.name) == Holder::This;
         if case.agreement.follow(row.map_or(Verdict::Unknown, subject::agreed), has_claim) {
             case.outdated_results = results(&stats);
@@ -226,20 +287,31 @@ impl Owner {
         };
         let agreed = verdict.unwrap_or(case.agreement.agreed);
         case.agreement.agreed = agreed;
-        case.check.slot.agree(status(agreed));
-        let now = clock::now();
-        if agreed != before {
+        if case.duty == Duty::Returning && verdict.is_some() && case.agreement.report_afresh() {
+            case.duty = Duty::InService;
+        }
+        let (shown, now) = (case.status(), clock::now());
+        case.check.slot.agree(shown);
+        if shown != before {
             case.check.slot.changed(now);
             self.context.check_table.touch();
             self.requests.push(Request::Touch(case.check.service.shared()));
         }
         let is_overdue =
-            agreed == before && stats.changed.is_some_and(|at| now.since(at) >= OVERDUE);
-        if let Some(from) = case.agreement.take_report(is_overdue) {
+            shown == before && stats.changed.is_some_and(|at| now.since(at) >= OVERDUE);
+        if let Some(from) = case.agreement.take_report(is_overdue)
+            && case.duty == Duty::InService
+        {
             self.requests.push(Request::Report(case.transition(from)));
         }
-        let needs_write = !case.agreement.is_stored() || row.is_some_and(|row| row.remarks().held);
-        case.is_calm = !needs_write && case.call.is_none() && own != Vote::Pending;
+        let needs_write = !case.agreement.is_stored()
+            || row.is_some_and(|row| {
+                row.remarks().held || (agreed != Verdict::Unknown && row.judged != case.is_judged())
+            });
+        case.is_calm = !needs_write
+            && case.call.is_none()
+            && own != Vote::Pending
+            && case.duty != Duty::Returning;
         needs_write && case.is_writable()
     }
 

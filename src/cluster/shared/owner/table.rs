@@ -6,7 +6,7 @@ use tracing::warn;
 
 use super::{CHUNK, Known, Owner, Request, judge::Case};
 use crate::{
-    agent::rows,
+    agent::{rows, upkeep::maintenance::Plan},
     cluster::shared::{
         board::Claim,
         slots::Slot,
@@ -151,15 +151,16 @@ impl Owner {
         let Some(configured) = self.configured.clone() else { return false };
         let admission = &Arc::clone(&self.context.admission);
         let definitions = Definitions { admission, tables, configured: &configured };
-        let mut has_changed = false;
+        let windows = Arc::clone(&self.open_windows);
+        let (plan, mut has_changed) = (Plan::new(&windows, false, clock::now()), false);
         for _ in 0..CHUNK {
             let Some(subject) = self.outdated.pop_first() else { break };
-            has_changed |= self.update(subject, definitions);
+            has_changed |= self.update(subject, definitions, &plan);
         }
         has_changed
     }
 
-    fn update(&mut self, subject: Subject, definitions: Definitions<'_>) -> bool {
+    fn update(&mut self, subject: Subject, definitions: Definitions<'_>, plan: &Plan<'_>) -> bool {
         let Definitions { tables, configured, .. } = definitions;
         let is_listed =
             subject.is_configured() && configured.instances.contains_key(subject.instance());
@@ -167,8 +168,15 @@ impl Owner {
         let share = &mut self.slots[subject.slot.index()];
         let is_probed = exists && share.is_probed;
         let before = share.instances.remove(&subject.id);
-        let (mut former, unprobed) = before.map(|it| (it.cases, it.unprobed)).unwrap_or_default();
+        let (mut former, unprobed, maintenance) =
+            before.map(|it| (it.cases, it.unprobed, it.maintenance)).unwrap_or_default();
         let was_probed = !former.is_empty();
+        // A new owner goes on from the catalog, and so reports an end that the former one has missed.
+        let maintenance = if was_probed || !is_probed {
+            maintenance.filter(|_| is_probed)
+        } else {
+            subject.maintenance(tables).or_else(|| self.due_maintenance(&subject, tables, plan))
+        };
         let (registration, mut problems) =
             if is_probed { definitions.registration(&subject) } else { (None, Vec::new()) };
         let mut registration = registration.filter(|it| !it.checks.is_empty());
@@ -180,7 +188,10 @@ impl Owner {
             warn!(instance = %subject.id, problems = problems.join("; "), "Shared check not probed");
         }
         let cases = match registration {
-            Some(registration) => self.schedule(&subject, registration, tables, &mut former),
+            Some(registration) => {
+                self.context.check_table.maintain_shared(&subject.id, maintenance.clone());
+                self.schedule(&subject, registration, tables, &mut former)
+            }
             None if was_probed => {
                 self.context.check_table.remove(&subject.id);
                 Vec::new()
@@ -202,7 +213,13 @@ impl Owner {
             let instances = &mut self.slots[subject.slot.index()].instances;
             instances.insert(
                 subject.id.clone(),
-                Known { subject, cases, unprobed: problems.len(), has_other_rows: false },
+                Known {
+                    subject,
+                    cases,
+                    unprobed: problems.len(),
+                    has_other_rows: false,
+                    maintenance,
+                },
             );
         }
         has_changed
@@ -228,6 +245,7 @@ impl Owner {
         self.requests.push(Request::Touch(registration.instance.service.shared()));
         self.context.check_table.put(registration, Source::Api);
         let checks = self.context.check_table.instance(subject.id.as_str()).map(|view| view.checks);
+        let is_out = self.context.check_table.maintenance(&subject.id).is_some();
         let cases = checks.unwrap_or_default().into_iter().map(|check| {
             let is_same = |case: &Case| {
                 case.check.key() == check.key() && case.check.consul_id() == check.consul_id()
@@ -236,7 +254,7 @@ impl Owner {
                 return former.swap_remove(at).continued_by(check);
             }
             let row = subject.row(tables, &check.public_id());
-            Case::new(check, row.map_or(Verdict::Unknown, subject::agreed))
+            Case::new(check, row, is_out)
         });
         let mut cases: Vec<_> = cases.collect();
         cases.shrink_to_fit();

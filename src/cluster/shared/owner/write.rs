@@ -12,7 +12,7 @@ use tracing::debug;
 
 use super::{
     CHUNK, Owner, Request,
-    judge::{Case, Sources},
+    judge::{Case, Duty, Sources},
 };
 use crate::{
     agent::{
@@ -21,10 +21,12 @@ use crate::{
             holds::{Candidate, Report},
         },
         rows,
+        upkeep::maintenance::Plan,
     },
     cluster::shared::{
         Context,
         board::{Board, encode},
+        maintenance,
         slots::Slot,
         subject::{self, NODE, Subject},
     },
@@ -124,6 +126,12 @@ impl Batch {
             if matches!(row, Some(Row::Service(_))) && tx.node(NODE).is_none() {
                 tx.put(Node { name: NODE.into(), ..Node::default() });
             }
+            if let Some(Row::Check(row)) = row
+                && !row.service.is_empty()
+                && tx.instance(&row.node, &row.service).is_none()
+            {
+                return Err(Outcome::Overtaken);
+            }
             match row {
                 Some(row) => tx.put(row.clone()),
                 None => tx.delete(key.clone()),
@@ -162,7 +170,8 @@ impl Owner {
     fn plan(&mut self, board: &Board, tables: &Tables) -> Batch {
         let (mut batch, mut reports) = (Batch::default(), Vec::new());
         self.context.holds.begin();
-        let may_delete = self.may_delete(board);
+        let (may_delete, windows) = (self.may_delete(board), Arc::clone(&self.open_windows));
+        let plan = Plan::new(&windows, false, clock::now());
         for _ in 0..CHUNK {
             if batch.edits.len() >= self.batch_size || batch.tokens.len() >= MAX_SLOTS {
                 break;
@@ -170,7 +179,7 @@ impl Owner {
             let Some(subject) = self.unwritten.pop_first() else { break };
             // Without the claim, the next review brings it back.
             let Some(token) = self.token(board, subject.slot) else { continue };
-            let sources = Sources { board, tables, subject: &subject };
+            let sources = Sources { board, tables, subject: &subject, plan: &plan };
             let before = batch.edits.len();
             batch
                 .edits
@@ -209,12 +218,19 @@ impl Owner {
         let agreed = Stats { verdict, stale: false, ..own.clone() };
         let candidate = Candidate { check: &check, stats: &agreed, row: &row };
         let decision = self.context.holds.decide(tables, candidate, reports);
-        let Some(new) = publish::decided(candidate, &decision, &case.output(&own), clock::now())
-        else {
+        // Not the time of the write, which may have waited for etcd.
+        let is_in_service = case.duty == Duty::InService;
+        let changed = own.changed.filter(|_| is_in_service).unwrap_or_else(clock::now);
+        let Some(new) = publish::decided(candidate, &decision, &case.output(&own), changed) else {
             return;
         };
+        // A failure that outlasts maintenance counts from its end.
+        let is_confirmed = !row.judged && is_in_service && !row.run.is_empty();
+        let since = if is_confirmed { changed.millis() } else { new.since };
+        let new = Check { judged: case.is_judged(), since, ..new };
         // Nor when only its output does.
-        let essence = |row: &Check| (row.status, row.remarks().held, row.remarks().forecast);
+        let essence =
+            |row: &Check| (row.status, row.judged, row.remarks().held, row.remarks().forecast);
         if subject::agreed(found) != Verdict::Unknown && essence(&new) == essence(&row) {
             return;
         }
@@ -225,10 +241,10 @@ impl Owner {
             check: check.definition.id.clone(),
             verdict,
             stored: if decision.held == Some(HeldBy::Damping) { Verdict::Passing } else { verdict },
-            transition: (from != verdict).then(|| case.transition(from)),
+            transition: (from != verdict && is_in_service).then(|| case.transition(from)),
             takes_room: is_taken_out && !row.remarks().held,
         });
-        let new = Check { judged: true, ..new }.run_as(check.definition.id.shared());
+        let new = new.run_as(check.definition.id.shared());
         batch.edits.extend(put(tables, new.into()));
     }
 
@@ -240,8 +256,32 @@ impl Owner {
             && self.now - self.link.daemons_changed >= self.lease_time()
     }
 
-    /// What makes the rows of a configured instance follow the configuration, their statuses aside.
+    /// What makes the rows of an instance as they should be, their statuses aside.
     pub(super) fn other_rows(&self, sources: Sources<'_>, may_delete: bool) -> Vec<Edit> {
+        let mut edits = self.configured_rows(sources, may_delete);
+        let is_deleted = |edit: &Edit| matches!((&edit.key, &edit.row), (Key::Service(..), None));
+        if !edits.iter().any(is_deleted) {
+            edits.extend(self.maintenance_row(sources));
+        }
+        edits
+    }
+
+    /// What begins, changes or ends the maintenance of an instance, if that is due.
+    fn maintenance_row(&self, sources: Sources<'_>) -> Option<Edit> {
+        let Sources { tables, subject, plan, .. } = sources;
+        // What is not shared any more is not this daemon's to change.
+        self.known(&subject.id)?;
+        let due = self.due_maintenance(subject, tables, plan);
+        if due == subject.maintenance(tables) {
+            return None;
+        }
+        let Some(reason) = due else { return delete(tables, subject.maintenance_key()) };
+        let instance = self.instance_row(subject, tables)?;
+        put(tables, maintenance::row(tables, &instance, &reason, plan.now).into())
+    }
+
+    /// What makes the rows of a configured instance follow the configuration.
+    fn configured_rows(&self, sources: Sources<'_>, may_delete: bool) -> Vec<Edit> {
         let Sources { tables, subject, .. } = sources;
         let Some(configured) = self.configured.as_ref().filter(|_| subject.is_configured()) else {
             return Vec::new();
@@ -266,8 +306,9 @@ impl Owner {
             ids.push(row.id.clone());
             edits.extend(put(tables, rows::going_on(row, existing.as_ref()).into()));
         }
+        let existing = tables.instance_checks(NODE, subject.instance());
         let existing =
-            tables.instance_checks(NODE, subject.instance()).map(|row| ArcStr::from(row.id()));
+            existing.filter(|row| !subject::is_maintenance(*row)).map(|row| ArcStr::from(row.id()));
         let gone = existing.filter(|id| may_delete && !ids.contains(id));
         edits.extend(gone.filter_map(|id| delete(tables, Key::Check(node.clone(), id))));
         edits
@@ -291,6 +332,7 @@ impl Owner {
         let is_committed = matches!(outcome, Outcome::Committed);
         let is_unsure = matches!(failure, Some(Failure::Unknown(_)));
         for update in batch.updates {
+            let is_out = self.known(&update.subject.id).is_some_and(|it| it.maintenance.is_some());
             self.with_cases(&update.subject, |_, cases| {
                 match cases.iter_mut().find(|case| case.check.definition.id == update.check) {
                     Some(case) if is_committed => {
@@ -301,7 +343,7 @@ impl Owner {
                 }
             });
             if is_committed {
-                self.requests.extend(update.transition.map(Request::Report));
+                self.requests.extend(update.transition.filter(|_| !is_out).map(Request::Report));
             } else if update.takes_room {
                 self.context.holds.discount(&update.subject.id);
             }
