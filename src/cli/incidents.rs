@@ -64,7 +64,10 @@ fn list(report: &Report, out: &mut impl Write) -> anyhow::Result<Exit> {
         writeln!(out, "and {} more; raise --limit to see them", report.more)?;
     }
     if report.stale {
-        writeln!(out, "warning: etcd cannot be reached, so this list is out of date")?;
+        writeln!(
+            out,
+            "warning: etcd is away or full, so what other daemons have found may be missing"
+        )?;
     }
     for problem in &report.dependency_problems {
         writeln!(out, "warning: {}", printable::line(&problem.text))?;

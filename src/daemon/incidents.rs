@@ -20,8 +20,8 @@ pub(super) async fn start(
     tasks: &mut Tasks,
 ) {
     core.incidents.load(data_dir).await;
-    let population: Arc<dyn Population> = if core.shared.is_some() {
-        Arc::new(Catalog::new(Arc::clone(&core.catalog)))
+    let population: Arc<dyn Population> = if let Some(shared) = &core.shared {
+        Arc::new(Catalog::new(Arc::clone(shared)))
     } else {
         Arc::new(Local::new(Arc::clone(&core.check_table)))
     };

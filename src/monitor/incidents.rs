@@ -20,7 +20,7 @@ pub(crate) mod population;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use self::local::Local;
+pub(crate) use self::local::{Held, Local};
 use self::population::Population;
 use crate::{
     judge::incident::{History, dependencies::Problem},
@@ -53,7 +53,7 @@ const MAX_PROBLEMS: usize = 1000;
 pub(crate) struct Present {
     pub(crate) history: Arc<History>,
     pub(crate) problems: Vec<Problem>,
-    /// Whether they stand still, because the catalog of a cluster is out of date.
+    /// Whether what other daemons have found may be missing, because the catalog is out of date.
     pub(crate) is_stale: bool,
 }
 
@@ -109,11 +109,6 @@ impl Incidents {
         let (mut first, mut logged) = (None, BTreeSet::new());
         loop {
             let began = Instant::now();
-            if population.is_stale() {
-                self.publish(Present { is_stale: true, ..Present::clone(&self.present()) });
-                sleep(TICK).await;
-                continue;
-            }
             let is_starting = first.get_or_insert(began).elapsed() < STARTUP;
             let (own, population_now, metrics) =
                 (self.clone(), Arc::clone(&population), metrics.clone());
@@ -127,7 +122,9 @@ impl Incidents {
             }
             let patience = if present.history.is_active() { WHILE_ACTIVE } else { AT_REST };
             sleep((began.elapsed() * SHARE).clamp(TICK, MAX_PAUSE)).await;
-            while !population.has_changed() && !population.is_stale() && began.elapsed() < patience
+            while !population.has_changed()
+                && population.is_stale() == present.is_stale
+                && began.elapsed() < patience
             {
                 sleep(TICK).await;
             }
@@ -143,6 +140,7 @@ impl Incidents {
     ) {
         let before = Arc::clone(&self.present().history);
         let mut history = History::clone(&before);
+        let is_stale = population.is_stale();
         let sample = population::sample(population);
         let findings = history.observe(sample, clock::now().millis(), is_starting);
         let mut problems = findings.problems;
@@ -153,7 +151,7 @@ impl Incidents {
         set_count(&metrics.unknown, problems.len() - cycles);
         problems.truncate(MAX_PROBLEMS);
         let history = if history == *before { before } else { Arc::new(history) };
-        self.publish(Present { history, problems, is_stale: false });
+        self.publish(Present { history, problems, is_stale });
     }
 
     fn publish(&self, new: Present) {

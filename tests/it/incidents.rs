@@ -107,6 +107,71 @@ fn the_daemons_of_a_cluster_show_the_same_incident() {
     everywhere("it is out of date", &|report| report["stale"] == true);
 }
 
+#[cfg(feature = "live")]
+#[test]
+fn an_outage_without_etcd_is_an_incident_that_goes_on_when_etcd_is_back() {
+    let mut etcd = crate::support::etcd::Etcd::start(1);
+    let (own, shared, folder) = (Web::start(), Web::start(), tempfile::tempdir().unwrap());
+    let (config, endpoint) = (folder.path().join("rollcall.yml"), etcd.endpoints().remove(0));
+    let text = format!(
+        "node_name: a\nservices:\n{}{}\
+         cluster: {{ etcd: {{ endpoints: ['{endpoint}'] }}, lease: 3s, shared_services: [web] }}\n",
+        service("db", &own, ""),
+        service("web", &shared, ""),
+    );
+    fs::write(&config, text).unwrap();
+    let daemon = Daemon::start(folder.path(), Some(&config));
+    let published = |daemon: &Daemon, service: &str, status: &str| {
+        let answer = daemon.get(&format!("/v1/health/checks/{service}?stale"));
+        answer.text().contains(&format!("\"Status\":\"{status}\""))
+    };
+    wait_for("they pass", || ["db", "web"].iter().all(|it| published(&daemon, it, "passing")));
+    let states = |daemon: &Daemon| {
+        let state =
+            |it: &Value| format!("{} {} {}", it["cause"][0]["text"], it["status"], it["relapses"]);
+        let mut all: Vec<_> = incidents(daemon).iter().map(state).collect();
+        all.sort();
+        all.join(", ").replace('"', "")
+    };
+    let both = |db: &str, web: &str| {
+        let fails = |name| format!("the only instance of {name} fails with status");
+        format!("{} {db} 0, {} {web} 0", fails("db"), fails("web"))
+    };
+    etcd.kill(0);
+    wait_for("etcd is missed", || daemon.json("/v1/rollcall/incidents")["stale"] == true);
+    shared.answers(503);
+    wait_for("the shared one has begun", || incidents(&daemon).len() == 1);
+    own.answers(503);
+    wait_for("both are open", || states(&daemon) == both("open", "open"));
+    own.answers(200);
+    wait_for("one has ended", || states(&daemon) == both("ended", "open"));
+    let before = incidents(&daemon);
+
+    etcd.restart(0);
+    wait_for("the catalog has the failure", || published(&daemon, "web", "critical"));
+    wait_for("etcd is back", || daemon.json("/v1/rollcall/incidents")["stale"] == false);
+    assert_eq!(states(&daemon), both("ended", "open"));
+    let ids = |all: &[Value]| all.iter().map(|it| it["id"].to_string()).collect::<Vec<_>>();
+    assert_eq!(ids(&incidents(&daemon)), ids(&before));
+
+    // A daemon that has missed it all reads the same incident from the catalog.
+    let other = tempfile::tempdir().unwrap();
+    let text = fs::read_to_string(&config).unwrap().replace("node_name: a", "node_name: b");
+    fs::write(other.path().join("b.yml"), text).unwrap();
+    let late = Daemon::start(other.path(), Some(&other.path().join("b.yml")));
+    let open = before.iter().find(|it| it["status"] == "open").unwrap();
+    wait_for("it has the id", || ids(&incidents(&late)) == [open["id"].to_string()]);
+    drop(late);
+
+    etcd.kill(0);
+    daemon.stop();
+    let daemon = Daemon::start(folder.path(), Some(&config));
+    own.answers(503);
+    wait_for("it works without a catalog", || {
+        states(&daemon).contains("db fails with status open 1")
+    });
+}
+
 /// Whether a file with `web` and `redis` is valid, and what is said about it.
 fn validated(folder: &Path, web: &str, redis: &str) -> (bool, String) {
     let check = "checks: [{ http: 'http://127.0.0.1:1/' }]";

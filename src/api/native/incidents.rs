@@ -31,7 +31,7 @@ pub(crate) struct Report {
     /// How many more there are beyond the limit.
     pub(crate) more: usize,
     pub(crate) dependency_problems: Vec<Statement>,
-    /// Whether they stand still, because etcd cannot be reached.
+    /// Whether what other daemons have found may be missing, because etcd is away or full.
     pub(crate) stale: bool,
 }
 

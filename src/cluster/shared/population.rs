@@ -1,72 +1,139 @@
 //! The instances of the whole cluster, as incidents see them.
 //!
-//! Every daemon reads the same rows of the catalog, and so derives the same incidents.
+//! Every daemon reads the same rows of the catalog, and so derives the same incidents. While these
+//! cannot be read or written, it lays its [`own`] statuses over them.
 
 use std::{
+    collections::HashMap,
     net::IpAddr,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
+    time::Duration,
 };
 
 use arcstr::ArcStr;
+use tokio::time::Instant;
 
-use super::subject;
+mod own;
+
+use self::own::{Overlay, Pass};
+use super::{SharedChecks, slots::Slot, subject};
 use crate::{
-    agent::{NODE_MAINTENANCE, SERVICE_MAINTENANCE, publish::holds::status},
+    agent::NODE_MAINTENANCE,
     judge::{
         self,
         incident::{Millis, sample::Failure},
     },
-    model::{Status, clock, compact::Pairs},
-    monitor::incidents::population::{Population, Subject},
+    model::{CheckKey, Outcome, Reason, Status, clock, compact::Pairs, sync::Mutex},
+    monitor::{
+        checks::Changes,
+        cluster::ClusterChecks as _,
+        incidents::population::{Population, Subject},
+    },
     probe::http::reported_components,
-    store::{CheckRef, Checked, Store, Tables},
+    store::{CheckRef, Checked, Tables},
 };
 
 /// The catalog does not say when a check last passed. This long ago is assumed.
 const PASSED_AGO: Millis = 30_000;
 
+/// How long a daemon that starts waits for the catalog, so that it names incidents as the others do.
+const FIRST_READ: Duration = Duration::from_secs(5);
+
 /// The instances in a mirror of etcd.
 #[derive(Debug)]
 pub(crate) struct Catalog {
-    store: Arc<Store>,
-    /// The index at the last look.
+    shared: Arc<SharedChecks>,
+    /// The index at the last look, and none that there is before the first.
     seen: AtomicU64,
+    /// Those of the check table since then.
+    changes: Mutex<Changes>,
+    overlay: Mutex<Overlay>,
+    started: Instant,
 }
 
+/// What the owners of failing shared checks have found, by the instance's `NODE/ID` and the check.
+type Reasons = HashMap<(subject::Subject, ArcStr), Reason>;
+
 impl Catalog {
-    pub(crate) const fn new(store: Arc<Store>) -> Self {
-        Self { store, seen: AtomicU64::new(0) }
+    pub(crate) fn new(shared: Arc<SharedChecks>) -> Self {
+        Self {
+            changes: Mutex::new(shared.context.check_table.changes()),
+            shared,
+            seen: AtomicU64::new(u64::MAX),
+            overlay: Mutex::default(),
+            started: Instant::now(),
+        }
+    }
+
+    fn reasons(&self) -> Reasons {
+        let board = self.shared.board.borrow();
+        let calls = Slot::all().flat_map(|slot| board.slot(slot).calls.values());
+        let found = calls.flat_map(|calls| &calls.checks).filter_map(|call| {
+            let reason =
+                Reason::ALL.iter().copied().find(|it| it.as_str() == call.reason.as_str())?;
+            let key = (subject::Subject::new(&call.node, &call.instance)?, call.check.clone());
+            (call.vote == judge::quorum::Vote::Critical).then_some((key, reason))
+        });
+        found.collect()
     }
 }
 
 impl Population for Catalog {
     fn each(&self, look: &mut dyn FnMut(&dyn Subject)) {
-        self.seen.store(self.store.read().index(), Relaxed);
-        let names: Vec<_> = self.store.read().service_names().cloned().collect();
-        let now = clock::now().millis();
+        let (shared, store) = (&*self.shared, &self.shared.catalog);
+        if store.is_blank() && self.started.elapsed() < FIRST_READ {
+            return;
+        }
+        self.seen.store(store.read().index(), Relaxed);
+        self.changes.lock().look();
+        let mut overlay = self.overlay.lock();
+        overlay.follow(self.is_stale(), Instant::now());
+        let mut pass = Pass::begin(shared, &mut overlay, look);
+        let names: Vec<_> = store.read().service_names().cloned().collect();
+        let (now, reasons) = (clock::now().millis(), self.reasons());
         for name in names {
             // The mirror waits for one service at most.
-            let tables = self.store.read();
+            let tables = store.read();
             for instance in tables.checked_service(&name) {
-                look(&Listed { tables: &tables, instance, now });
+                let listed = Listed { shared, tables: &tables, reasons: &reasons, instance, now };
+                if !pass.replaces(&instance.row, &listed) {
+                    look(&listed);
+                }
             }
         }
+        pass.end();
     }
 
     fn has_changed(&self) -> bool {
-        self.store.read().index() != self.seen.load(Relaxed)
+        let is_overlaid = self.is_stale() || self.overlay.lock().is_anywhere();
+        self.shared.index() != self.seen.load(Relaxed)
+            || (is_overlaid && self.changes.lock().are_there())
     }
 
     fn is_stale(&self) -> bool {
-        self.store.is_stale() || self.store.is_blank()
+        self.shared.is_stale() || self.shared.catalog.is_blank()
     }
 }
 
+/// The host and the node of an instance.
+fn location(node: &ArcStr, address: &str) -> (Option<ArcStr>, Option<ArcStr>) {
+    if node == subject::NODE {
+        return (Some(address.into()), None);
+    }
+    // Every node has a loopback address of its own.
+    let is_loopback =
+        address == "localhost" || address.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback());
+    let is_own = !address.is_empty() && !is_loopback;
+    (is_own.then(|| address.into()), Some(node.clone()))
+}
+
 struct Listed<'a> {
+    shared: &'a SharedChecks,
     tables: &'a Tables,
+    reasons: &'a Reasons,
     instance: &'a Checked,
     now: Millis,
 }
@@ -77,15 +144,29 @@ impl Listed<'_> {
         let node = self.tables.node(&self.instance.row.node);
         let is_shared = node.is_some_and(|node| subject::is_shared_node(node));
         self.instance.checks().filter_map(move |row| {
-            let is_judged = if is_shared && subject::has_probe(row) {
-                true
-            } else if row.origin.is_local() && !row.run.is_empty() {
-                row.judged
-            } else {
-                return None;
-            };
-            Some((row, if is_judged { status(subject::agreed(row)) } else { Status::Unknown }))
+            let is_run = (is_shared && subject::has_probe(row))
+                || (row.origin.is_local() && !row.run.is_empty());
+            is_run.then(|| (row, subject::observed(row)))
         })
+    }
+
+    /// Why a check fails, if this daemon probes it or its owner has called for votes.
+    fn reason(&self, row: CheckRef<'_>) -> Option<Reason> {
+        let context = &self.shared.context;
+        let instance = if row.origin.is_local() {
+            (row.node == context.name).then(|| row.service().parse().ok())??
+        } else {
+            let key = (subject::Subject::new(&row.node, row.service())?, row.id().into());
+            if let Some(reason) = self.reasons.get(&key) {
+                return Some(*reason);
+            }
+            key.0.id
+        };
+        let key = CheckKey { instance, check: row.run.clone().try_into().ok()? };
+        let check = context.check_table.check(&key)?;
+        let Outcome::Failure(reason) = check.slot.read_numbers().last_outcome? else { return None };
+        // A heartbeat has no reason but its output.
+        check.definition.probe.pushed().is_none().then_some(reason)
     }
 }
 
@@ -100,7 +181,7 @@ impl Subject for Listed<'_> {
 
     fn status(&self) -> Status {
         if self.tables.check_ref(&self.instance.row.node, NODE_MAINTENANCE).is_some()
-            || self.instance.checks().any(|row| row.id().starts_with(SERVICE_MAINTENANCE))
+            || self.instance.checks().any(subject::is_maintenance)
         {
             return Status::Maintenance;
         }
@@ -108,15 +189,7 @@ impl Subject for Listed<'_> {
     }
 
     fn location(&self) -> (Option<ArcStr>, Option<ArcStr>) {
-        let row = &self.instance.row;
-        if row.node == subject::NODE {
-            return (Some(row.address.as_str().into()), None);
-        }
-        // Every node has a loopback address of its own.
-        let is_loopback = row.address == "localhost"
-            || row.address.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback());
-        let is_own = !row.address.is_empty() && !is_loopback;
-        (is_own.then(|| row.address.as_str().into()), Some(row.node.clone()))
+        location(&self.instance.row.node, &self.instance.row.address)
     }
 
     fn failure(&self) -> Option<Failure> {
@@ -129,7 +202,8 @@ impl Subject for Listed<'_> {
                 // A row that is held back has the time of the status before.
                 since: if remarks.held { self.now } else { stamp },
                 stamp,
-                components: reported_components(&row.kind, &detail),
+                reason: self.reason(row),
+                components: reported_components(&row.kind, subject::without_tally(&detail)),
                 detail,
                 ..Failure::default()
             }

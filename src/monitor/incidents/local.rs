@@ -50,7 +50,7 @@ impl Population for Local {
     }
 }
 
-struct Held<'a>(InstanceRef<'a>);
+pub(crate) struct Held<'a>(pub(crate) InstanceRef<'a>);
 
 impl Subject for Held<'_> {
     fn service(&self) -> ArcStr {

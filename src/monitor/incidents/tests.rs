@@ -74,7 +74,7 @@ impl Subject for Single {
 }
 
 #[tokio::test(start_paused = true)]
-async fn changes_are_told_and_saved_and_a_stale_population_changes_nothing() {
+async fn changes_are_told_and_saved_and_a_stale_population_is_still_followed() {
     let (folder, stop) = (tempfile::tempdir().unwrap(), CancellationToken::new());
     let (incidents, single) = (Incidents::default(), Arc::new(Single::default()));
     let (metrics, mut changes) = (Daemon::new().incidents, incidents.changes());
@@ -93,7 +93,7 @@ async fn changes_are_told_and_saved_and_a_stale_population_changes_nothing() {
         single.is_stale.store(true, SeqCst);
         single.set(false);
         sleep(TICK * 5).await;
-        assert_eq!((incidents.present().is_stale, metrics.open.get()), (true, 1));
+        assert_eq!((incidents.present().is_stale, metrics.open.get()), (true, 0));
         single.is_stale.store(false, SeqCst);
         sleep(TICK * 2).await;
         assert_eq!((incidents.present().is_stale, metrics.open.get()), (false, 0));

@@ -1,0 +1,202 @@
+//! The instances that this daemon probes, in place of their rows while those cannot follow them.
+
+use std::{
+    collections::{HashMap, HashSet},
+    time::Duration,
+};
+
+use arcstr::ArcStr;
+use tokio::time::Instant;
+
+use super::location;
+use crate::{
+    cluster::shared::{SharedChecks, subject},
+    judge::incident::{Millis, sample::Failure},
+    model::{Status, compact::Pairs},
+    monitor::{
+        checks::{InstanceRef, NODE_INSTANCE},
+        incidents::{Held, population::Subject},
+    },
+    store::{Tables, folded, row::Service},
+};
+
+/// How long after etcd's return a row may take to follow. Failures are first put to the vote.
+const CATCH_UP: Duration = Duration::from_secs(120);
+
+/// Where the check table counts instead of the catalog. Instances are called `NODE/ID`, with the node
+/// in lower case.
+#[derive(Debug, Default)]
+pub(super) enum Overlay {
+    #[default]
+    Nowhere,
+    /// The catalog is stale. These differed from it at the last look.
+    Everywhere(HashSet<String>),
+    /// It has been current since then, but still lacks what these have done meanwhile.
+    Behind(Instant, HashSet<String>),
+}
+
+impl Overlay {
+    pub(super) fn follow(&mut self, is_stale: bool, now: Instant) {
+        *self = match std::mem::take(self) {
+            _ if is_stale => Self::Everywhere(HashSet::new()),
+            Self::Everywhere(ids) => Self::Behind(now, ids),
+            Self::Behind(since, ids) if !ids.is_empty() && now - since < CATCH_UP => {
+                Self::Behind(since, ids)
+            }
+            Self::Behind(..) | Self::Nowhere => Self::Nowhere,
+        };
+    }
+
+    pub(super) const fn is_anywhere(&self) -> bool {
+        !matches!(self, Self::Nowhere)
+    }
+
+    fn covers(&self, id: &str) -> bool {
+        match self {
+            Self::Nowhere => false,
+            Self::Everywhere(_) => true,
+            Self::Behind(_, ids) => ids.contains(id),
+        }
+    }
+}
+
+/// One pass over all instances with an overlay.
+#[derive(Debug)]
+pub(super) struct Pass<'a> {
+    shared: &'a SharedChecks,
+    overlay: &'a mut Overlay,
+    /// What the check table has given, and no row has been compared with yet.
+    shown: HashMap<String, Status>,
+    differing: HashSet<String>,
+}
+
+impl<'a> Pass<'a> {
+    /// Calls `look` for the instances of the check table that count.
+    pub(super) fn begin(
+        shared: &'a SharedChecks,
+        overlay: &'a mut Overlay,
+        look: &mut dyn FnMut(&dyn Subject),
+    ) -> Self {
+        let (mut visit, mut shown) = (shared.context.check_table.visit(), HashMap::new());
+        let mut has_more = overlay.is_anywhere();
+        while has_more {
+            // The mirror is always locked before the check table.
+            let tables = shared.catalog.read();
+            has_more = visit.advance(|instance| {
+                let own = Own::new(instance, &shared.context.name, &tables);
+                if let Some(own) = own.filter(|own| overlay.covers(&own.id)) {
+                    look(&own);
+                    let status = own.status();
+                    shown.insert(own.id, status);
+                }
+            });
+        }
+        Self { shared, overlay, shown, differing: HashSet::new() }
+    }
+
+    /// Whether a row is to be left out: its instance has been shown, or has been deregistered here.
+    pub(super) fn replaces(&mut self, row: &Service, listed: &dyn Subject) -> bool {
+        if !self.overlay.is_anywhere() {
+            return false;
+        }
+        let id = name(&row.node, &row.id);
+        let shown = self.shown.remove(&id);
+        let is_own = row.origin.is_local() && row.node == self.shared.context.name;
+        let is_replaced = shown.is_some() || (is_own && self.overlay.covers(&id));
+        if is_replaced && shown != Some(listed.status()) {
+            self.differing.insert(id);
+        }
+        is_replaced
+    }
+
+    /// Call it after the last row.
+    pub(super) fn end(self) {
+        if let Overlay::Everywhere(ids) | Overlay::Behind(_, ids) = self.overlay {
+            *ids = self.differing;
+            ids.extend(self.shown.into_keys());
+        }
+    }
+}
+
+fn name(node: &str, id: &str) -> String {
+    format!("{}/{id}", folded(node))
+}
+
+/// An instance of the check table, with the name and the place that the catalog gives it.
+struct Own<'a> {
+    held: Held<'a>,
+    id: String,
+    node: ArcStr,
+    /// Its id on that node.
+    instance: &'a str,
+    tables: &'a Tables,
+}
+
+impl<'a> Own<'a> {
+    fn new(held: InstanceRef<'a>, daemon: &ArcStr, tables: &'a Tables) -> Option<Self> {
+        if held.service().as_str() == NODE_INSTANCE {
+            return None;
+        }
+        let id = held.id().as_str();
+        let (node, instance) = if held.checks().iter().any(|check| check.slot.is_shared()) {
+            let found = subject::Subject::find(tables, id).map(|it| it.node().len());
+            let (node, rest) = id.split_at(found.or_else(|| id.find('/'))?);
+            (tables.node(node).map_or_else(|| node.into(), |row| row.name.clone()), &rest[1..])
+        } else {
+            (daemon.clone(), id)
+        };
+        Some(Self { held: Held(held), id: name(&node, instance), node, instance, tables })
+    }
+}
+
+impl Subject for Own<'_> {
+    fn service(&self) -> ArcStr {
+        self.held.service()
+    }
+
+    fn meta(&self) -> &Pairs {
+        self.held.meta()
+    }
+
+    fn status(&self) -> Status {
+        self.held.status()
+    }
+
+    fn location(&self) -> (Option<ArcStr>, Option<ArcStr>) {
+        match self.tables.instance(&self.node, self.instance) {
+            Some(row) => location(&self.node, &row.address),
+            None => location(&self.node, &self.held.location().0.unwrap_or_default()),
+        }
+    }
+
+    fn failure(&self) -> Option<Failure> {
+        let instance = format!("{}/{}", self.node, self.instance).into();
+        Some(Failure { instance, ..self.held.failure()? })
+    }
+
+    fn last_passed(&self) -> Option<Millis> {
+        self.held.last_passed()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn after_etcds_return_only_what_differs_is_covered_and_not_for_ever() {
+        let (mut overlay, start) = (Overlay::default(), Instant::now());
+        let covered = |overlay: &Overlay| ["a/1", "a/2"].map(|id| overlay.covers(id));
+        overlay.follow(false, start);
+        assert_eq!(covered(&overlay), [false, false]);
+        overlay.follow(true, start);
+        assert_eq!(covered(&overlay), [true, true]);
+        overlay = Overlay::Everywhere(["a/1".to_owned()].into());
+        for now in [start, start + CATCH_UP / 2] {
+            overlay.follow(false, now);
+            assert_eq!(covered(&overlay), [true, false]);
+        }
+        overlay.follow(false, start + CATCH_UP);
+        assert!(!overlay.is_anywhere());
+    }
+}
