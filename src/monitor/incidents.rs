@@ -21,7 +21,7 @@ pub(crate) mod suspects;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use self::local::Local;
+pub(crate) use self::local::{Held, Local};
 use self::population::Population;
 use crate::{
     judge::incident::{History, Standings, dependencies::Problem},
@@ -59,7 +59,7 @@ pub(crate) struct Present {
     pub(crate) problems: Vec<Problem>,
     /// Whether failures may be missing, because not everything has been listed and probed yet.
     pub(crate) is_starting: bool,
-    /// Whether they stand still, because the catalog of a cluster is out of date.
+    /// Whether what other daemons have found may be missing, because the catalog is out of date.
     pub(crate) is_stale: bool,
 }
 
@@ -144,11 +144,6 @@ impl Incidents {
         let (mut first, mut logged) = (None, BTreeSet::new());
         loop {
             let began = Instant::now();
-            if population.is_stale() {
-                self.publish(Present { is_stale: true, ..Present::clone(&self.present()) });
-                sleep(TICK).await;
-                continue;
-            }
             let is_starting = first.get_or_insert(began).elapsed() < STARTUP;
             let (own, population_now, metrics) =
                 (self.clone(), Arc::clone(&population), metrics.clone());
@@ -162,7 +157,9 @@ impl Incidents {
             }
             let patience = present.patience();
             sleep((began.elapsed() * SHARE).clamp(MIN_PAUSE, MAX_PAUSE)).await;
-            while !population.has_changed() && !population.is_stale() && began.elapsed() < patience
+            while !population.has_changed()
+                && population.is_stale() == present.is_stale
+                && began.elapsed() < patience
             {
                 drop(timeout(TICK, self.woken.notified()).await);
             }
@@ -178,6 +175,7 @@ impl Incidents {
     ) {
         let before = Arc::clone(&self.present().history);
         let mut history = History::clone(&before);
+        let is_stale = population.is_stale();
         let sample = population::sample(population, &self.mutes);
         let findings = history.observe(sample, clock::now().millis(), is_starting);
         let mut problems = findings.problems;
@@ -194,7 +192,7 @@ impl Incidents {
             standings: findings.standings.into(),
             problems,
             is_starting,
-            is_stale: false,
+            is_stale,
         });
     }
 
