@@ -78,12 +78,12 @@ pub(super) async fn run(
         let format = json!(webhook.format);
         let name = format!("webhook {number} ({})", format.as_str().unwrap_or_default());
         let answer = Box::pin(to_webhook(client(&hook.destination), &hook, &config)).await;
-        is_well &= report(out, &name, &hook.destination, answer)?;
+        is_well &= report(out, &name, &hook.destination, &answer)?;
     }
     for (number, url) in (1..).zip(alertmanagers) {
         let to = config.alerting.destination(url).map_err(anyhow::Error::msg)?;
         let answer = client(&to).post_json(alert(&config)).await;
-        is_well &= report(out, &format!("Alertmanager {number}"), &to, answer)?;
+        is_well &= report(out, &format!("Alertmanager {number}"), &to, &answer)?;
     }
     Ok(if is_well { Exit::Ok } else { Exit::Failure })
 }
@@ -93,9 +93,9 @@ fn report(
     out: &mut impl Write,
     name: &str,
     to: &Destination,
-    answer: Answer,
+    answer: &Answer,
 ) -> anyhow::Result<bool> {
-    let said = match &answer {
+    let said = match answer {
         Ok(answer) if answer.body().is_empty() => format!("accepted: {}", answer.status()),
         Ok(answer) => format!("accepted: {}: {}", answer.status(), answer.body()),
         Err(error) => format!("failed: {error}"),

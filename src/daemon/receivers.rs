@@ -6,7 +6,10 @@
 use std::{panic::resume_unwind, path::PathBuf, sync::Arc};
 
 use futures_util::future::{BoxFuture, FutureExt as _, select_all};
-use tokio::{sync::watch, task::JoinHandle};
+use tokio::{
+    sync::watch,
+    task::{JoinError, JoinSet},
+};
 use tokio_util::sync::CancellationToken;
 
 use super::{config::Settings, core::Core};
@@ -101,7 +104,8 @@ struct Running {
     /// Those of its clients in metrics.
     names: Vec<String>,
     stop: CancellationToken,
-    task: JoinHandle<()>,
+    /// Holds its one task.
+    task: JoinSet<()>,
 }
 
 impl Receivers {
@@ -129,7 +133,7 @@ impl Receivers {
     /// Applies every new list until the daemon stops, and then waits for all tasks.
     pub(super) async fn run(mut self, mut wanted: watch::Receiver<Vec<Receiver>>) {
         loop {
-            let ended = select_all(self.running.iter_mut().map(|it| &mut it.task));
+            let ended = select_all(self.running.iter_mut().map(|it| it.task.join_next().boxed()));
             let ended = tokio::select! {
                 biased;
                 () = self.stop.cancelled() => break,
@@ -148,8 +152,8 @@ impl Receivers {
             let receivers = wanted.borrow_and_update().clone();
             self.apply(receivers).await;
         }
-        for running in self.running {
-            pass_on_panic(running.task.await);
+        for mut running in self.running {
+            pass_on_panic(running.task.join_next().await);
         }
     }
 
@@ -157,15 +161,20 @@ impl Receivers {
     pub(super) async fn apply(&mut self, mut wanted: Vec<Receiver>) {
         let gone: Vec<_> =
             self.running.extract_if(.., |it| !wanted.contains(&it.receiver)).collect();
-        gone.iter().for_each(|running| running.stop.cancel());
-        for Running { task, names, .. } in gone {
-            pass_on_panic(task.await);
-            names.iter().for_each(|name| self.outbound.release(name));
+        for running in &gone {
+            running.stop.cancel();
+        }
+        for Running { mut task, names, .. } in gone {
+            pass_on_panic(task.join_next().await);
+            for name in &names {
+                self.outbound.release(name);
+            }
         }
         wanted.retain(|receiver| self.running.iter().all(|it| it.receiver != *receiver));
         for receiver in wanted {
             let (stop, mut names) = (self.stop.child_token(), Vec::new());
-            let task = tokio::spawn(self.task(receiver.clone(), &mut names, stop.clone()));
+            let mut task = JoinSet::new();
+            task.spawn(self.task(receiver.clone(), &mut names, stop.clone()));
             self.running.push(Running { receiver, names, stop, task });
         }
     }
@@ -187,8 +196,8 @@ impl Receivers {
             Receiver::Transitions(hook, nth) => {
                 let (client, events) = (client(&hook.destination), events());
                 Box::pin(async move {
-                    let named = (client.name(), &metrics);
-                    let poster = Poster::open((&hook, nth), named, &folder, observed, encode).await;
+                    let label = (client.name(), &metrics);
+                    let poster = Poster::open((&hook, nth), label, &folder, observed, encode).await;
                     poster.run(client, events, stop).await;
                 })
             }
@@ -197,7 +206,7 @@ impl Receivers {
                     self.announcer((&hook, nth), links, sees_all.unwrap_or(self.sees_all));
                 let messenger = Messenger { client: client(&hook.destination), format };
                 Box::pin(async move {
-                    announcer.run(messenger, (&hook, nth), (&folder, &metrics), stop).await
+                    announcer.run(messenger, (&hook, nth), (&folder, &metrics), stop).await;
                 })
             }
             Receiver::Alertmanagers(destinations, config) => {
@@ -261,8 +270,8 @@ pub(crate) fn encode(event: &Event) -> serde_json::Value {
     serde_json::to_value(native::Event::of(event)).expect("an event is JSON")
 }
 
-fn pass_on_panic(ended: Result<(), tokio::task::JoinError>) {
-    if let Err(Ok(panic)) = ended.map_err(tokio::task::JoinError::try_into_panic) {
+fn pass_on_panic(ended: Option<Result<(), JoinError>>) {
+    if let Some(panic) = ended.and_then(|ended| ended.err()?.try_into_panic().ok()) {
         resume_unwind(panic);
     }
 }

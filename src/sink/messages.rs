@@ -4,7 +4,12 @@
 //! words the difference. A message waits in the outbox as data; `format` makes the body when it is sent,
 //! so that no key is ever stored.
 
-use std::{collections::VecDeque, path::Path, sync::Arc, time::Duration};
+use std::{
+    collections::{HashSet, VecDeque},
+    path::Path,
+    sync::Arc,
+    time::Duration,
+};
 
 use http::Response;
 use tokio::time::{Instant, sleep};
@@ -78,26 +83,25 @@ impl Announcer {
     }
 
     async fn follow(&self, delivery: &Delivery<Message>) {
-        let mut plan = {
+        let (mut plan, mut own) = {
             let outbox = delivery.outbox();
-            Plan::new(
-                outbox.subjects().filter_map(|key| outbox.latest(key)).cloned(),
-                clock::now().millis(),
-            )
+            let told = outbox.subjects().filter_map(|key| outbox.latest(key)).cloned();
+            let waiting = outbox.subjects().filter(|key| outbox.is_waiting(key)).cloned();
+            (Plan::new(told, clock::now().millis()), waiting.collect::<HashSet<_>>())
         };
         let (mut changes, mut standby) = (self.incidents.changes(), VecDeque::new());
         loop {
             let present = Arc::clone(&changes.borrow_and_update());
             let due = plan.next(&present, &self.audience, clock::now().millis());
             standby.extend(due.into_iter().map(|message| (Instant::now(), message)));
-            if self.candidacy.as_ref().is_none_or(|candidacy| candidacy.leads()) {
-                delivery.extend(standby.drain(..).map(|(_, message)| message));
-            }
-            let old = standby.partition_point(|(since, _)| since.elapsed() >= STANDBY);
-            for (_, message) in standby.drain(..old) {
-                // What it has accepted as the leader is its own to deliver, and to follow up.
-                if delivery.outbox().is_waiting(&message.key) {
+            let leads = self.candidacy.as_ref().is_none_or(|candidacy| candidacy.leads());
+            for (since, message) in std::mem::take(&mut standby) {
+                // It ends what it has begun: without etcd, the leader has given that another key.
+                if own.remove(&message.key) || leads {
+                    own.extend((!message.event.is_last()).then(|| message.key.clone()));
                     delivery.extend([message]);
+                } else if since.elapsed() < STANDBY {
+                    standby.push_back((since, message));
                 } else {
                     delivery.assume(&message);
                 }

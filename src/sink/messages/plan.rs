@@ -101,7 +101,9 @@ impl Plan {
             due.extend(unmatched.values().map(|told| told.last.closed(Event::Ended)));
         }
         let due: Vec<_> = due.into_iter().map(Arc::new).collect();
-        due.iter().for_each(|message| self.note(Arc::clone(message), now));
+        for message in &due {
+            self.note(Arc::clone(message), now);
+        }
         due
     }
 

@@ -315,6 +315,9 @@ async fn a_new_leader_sends_what_the_last_one_may_not_have() {
             assert!(chat.within(takeover).await.is_empty());
             leads.store(true, Relaxed);
             assert_eq!(chat.within(100.0).await.len(), expected);
+            leads.store(false, Relaxed);
+            announcer.incidents.publish(Present::default());
+            assert_eq!(chat.within(100.0).await.len(), expected, "it ends what it has begun");
             stop.cancel();
         };
         tokio::join!(

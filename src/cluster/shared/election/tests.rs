@@ -36,7 +36,8 @@ impl Daemon {
         let etcd = etcd::Config { endpoints: etcd.endpoints(), ..Default::default() };
         // No stall of the machine may end a lease.
         let config = Config { etcd, lease: Period::from_secs(60), ..Config::default() };
-        let (connection, _) = Connection::open(config).unwrap();
+        let (connection, _) =
+            Connection::open(config, &crate::outbound::proxy::Proxies::default()).unwrap();
         let commands = CommandSenders::probed(mpsc::channel(1).0);
         let local = LocalNode {
             node: name.into(),

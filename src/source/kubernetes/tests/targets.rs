@@ -117,7 +117,7 @@ async fn endpoints_tell_the_port_and_the_nodes_where_a_service_does_not() {
     );
     let nodes = found.lists["kubernetes-services"]
         .iter()
-        .map(|it| it.nodes.iter().map(|node| node.as_str()).collect());
+        .map(|it| it.nodes.iter().map(arcstr::ArcStr::as_str).collect());
     assert_eq!(nodes.collect::<Vec<String>>(), ["", "node2", "", ""]);
 }
 
