@@ -204,7 +204,8 @@ pub(super) fn any_answer(path: Option<&str>, transport: Transport) -> HttpGet {
 /// The first address of a load balancer that means something to a pod: one on a desktop has
 /// `localhost`.
 pub(super) fn first_address<'a>(all: impl Iterator<Item = &'a str>) -> Option<Host> {
-    let mut hosts = all.filter(|text| *text != "localhost").filter_map(|text| text.parse().ok());
+    let mut hosts =
+        all.filter(|text| *text != "localhost").filter_map(|text| text.parse::<Host>().ok());
     hosts.find(|host| !matches!(host, Host::Ip(ip) if ip.is_loopback()))
 }
 

@@ -41,7 +41,7 @@ pub(super) fn serve(mut answer: impl FnMut(&str) -> Answer + Send + 'static) -> 
     let service = tower::service_fn(move |request: Request<Body>| {
         let (path, query) = (request.uri().path(), request.uri().query().unwrap_or_default());
         let pairs: Vec<_> = url::form_urlencoded::parse(query.as_bytes()).collect();
-        let get = |key| pairs.iter().find(|(name, _)| name == key).map(|(_, value)| &**value);
+        let get = |key: &str| pairs.iter().find(|(name, _)| name == key).map(|(_, value)| &**value);
         let verb = if get("watch").is_some() { "watch" } else { "list" };
         let from = get("continue").or(get("resourceVersion")).unwrap_or("-");
         let (second, resource) = (began.elapsed().as_secs(), path.rsplit('/').next().unwrap());
