@@ -40,7 +40,7 @@ const RENEWAL: Duration = Duration::from_secs(WATCH_SECONDS as u64);
 /// Objects in a page of a list. A whole pod takes far more memory than its summary.
 const PAGE_SIZE: u32 = 50;
 
-/// The longest wait before an absent kind is asked for again.
+/// The wait before an absent kind is asked for again.
 const ABSENT_WAIT: Duration = Duration::from_secs(300);
 
 /// What is known of one kind of object.
@@ -50,13 +50,13 @@ pub(super) struct Cache<T> {
     pub(super) objects: Option<BTreeMap<String, Arc<T>>>,
     /// Whether an attempt to list has failed.
     pub(super) has_failed: bool,
-    /// Since when the cluster is known not to offer an optional kind.
-    absent_since: Option<Instant>,
+    /// Whether the cluster is known not to offer an optional kind.
+    is_absent: bool,
 }
 
 impl<T> Default for Cache<T> {
     fn default() -> Self {
-        Self { objects: None, has_failed: false, absent_since: None }
+        Self { objects: None, has_failed: false, is_absent: false }
     }
 }
 
@@ -144,9 +144,9 @@ impl<'a, T: PartialEq, F> Watch<'a, T, F> {
         loop {
             let began = Instant::now();
             let error = self.follow(&mut events).await;
-            if let Some(since) = self.absent_since(error.as_ref()) {
+            if self.finds_absent(error.as_ref()) {
                 events = begin();
-                sleep(since.elapsed().clamp(RENEWAL, ABSENT_WAIT)).await;
+                sleep(ABSENT_WAIT).await;
                 continue;
             }
             if self.up().get() == 1 && began.elapsed() > RENEWAL {
@@ -170,26 +170,25 @@ impl<'a, T: PartialEq, F> Watch<'a, T, F> {
         }
     }
 
-    /// Since when the kind is absent, if it is after this error. Only a list ends that.
-    fn absent_since(&self, error: Option<&watcher::Error>) -> Option<Instant> {
-        if let Some(since) = self.cache.borrow().absent_since {
-            return Some(since);
+    /// Whether the kind is absent after this error. Only a list ends that.
+    fn finds_absent(&self, error: Option<&watcher::Error>) -> bool {
+        if self.cache.borrow().is_absent {
+            return true;
         }
-        let Some(InitialListFailed(kube::Error::Api(status))) = error else { return None };
+        let Some(InitialListFailed(kube::Error::Api(status))) = error else { return false };
         // A permission that is taken away must not look like a deletion.
         let is_new = self.cache.borrow().objects.is_none();
         if !self.is_optional || !(status.code == 404 || (status.code == 403 && is_new)) {
-            return None;
+            return false;
         }
         debug!(source = self.source.0, status = status.code, "Kubernetes does not offer this kind");
         self.forget();
-        let absent_since = Some(Instant::now());
         self.cache.send_replace(Cache {
             objects: Some(BTreeMap::new()),
             has_failed: false,
-            absent_since,
+            is_absent: true,
         });
-        absent_since
+        true
     }
 
     /// Removes the series that say whether the kind is followed.
@@ -244,7 +243,7 @@ impl<'a, T: PartialEq, F> Watch<'a, T, F> {
                 }
                 Ok(Some(Ok(Event::InitDone))) => {
                     self.cache.send_modify(|cache| {
-                        (cache.objects, cache.absent_since) = (listing.take(), None);
+                        (cache.objects, cache.is_absent) = (listing.take(), false);
                     });
                     daemon.discovery_refreshes.with_label_values(&[source, "success"]).inc();
                     set_up(self.metrics, self.source);

@@ -181,7 +181,7 @@ async fn routes_are_silently_absent_where_they_are_unknown_forbidden_or_removed(
         |second| (second > 10).then_some(404),
     ];
     for refusal in refusals {
-        let found = after(100, with_route(refusal)).await;
+        let found = after(400, with_route(refusal)).await;
         assert_eq!(found.checks("kubernetes-httproutes"), [""; 0]);
         assert_eq!(found.checks("kubernetes-grpcroutes"), [""; 0]);
         assert_eq!(found.up, ["ingresses=1", "services=1"]);
