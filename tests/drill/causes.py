@@ -7,8 +7,8 @@ The steps are methods of Shop.
 from dataclasses import replace
 from signal import SIGCONT, SIGSTOP
 
-from lab import CHAT, DIRECT, RULES, step
-from scenes import LONG_ENOUGH, PAGE_ENDS, Scene, calm, silence_for, told
+from lab import CHAT, DIRECT, PATIENCE, RULES, step
+from scenes import LONG_ENOUGH, PAGE_ENDS, Scene, calm, sees, silence_for, told
 from shop import NGINX, REDIS, SPRING, Opening, Service, Shop, ShopSetup
 
 opens, page_names, shows_down = step(Shop.opens), step(Shop.page_names), step(Shop.shows_down)
@@ -131,6 +131,7 @@ CAUSES = [
         [
             kill("redis"),
             opens(REDIS_AND_DEPENDENTS),
+            sees("critical", 7),
             fault("web", "disk-full"),
             start("redis"),
             opens(
@@ -267,7 +268,8 @@ CAUSES = [
 
 REDIS_PAGE = [
     told("page: RollcallCheckDown redis from {sender}"),
-    page_names("*redis*"),
+    # A rule's alert begins over a minute after the outage.
+    page_names("*redis*", 50),
 ]
 
 TELLING = [
@@ -283,10 +285,12 @@ TELLING = [
         [
             kill("redis"),
             *REDIS_PAGE,
+            sees("critical", 7),
             fault("web", "disk-full"),
             start("redis"),
             told(PAGE_ENDS, "page: RollcallCheckDown web from {sender}"),
-            page_names("*web still fails although redis has recovered*"),
+            # Its own incident begins when it leaves that of redis.
+            page_names("web still fails although redis has recovered*diskSpace: DOWN*", PATIENCE),
         ],
         (DIRECT, RULES),
     ),

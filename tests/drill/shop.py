@@ -201,16 +201,15 @@ class Shop(Lab):
             said = self.receiver.chat.messages
             opening.check([it for it in said if fnmatchcase(it.title, opening.title)][-1])
 
-    def page_names(self, cause):
-        """The last page has this in its cause, the beginning of the outage, and a link."""
+    def page_names(self, cause, within):
+        """The last page has this cause, a link, and a `since` within so many seconds of the kill."""
         (alert,) = self.receiver.last_page["alerts"]
         said = alert["annotations"]
         try:
             since = timestamp(said.get("since", ""))
         except AssertionError as error:
             raise Failure(f"{error}: {said}") from error
-        # A rule's alert begins over a minute after the outage.
-        is_timely = timedelta(seconds=-2) <= since - self.failed_at <= timedelta(seconds=50)
+        is_timely = -2 <= (since - self.failed_at).total_seconds() <= within
         has_link = said.get("link", "").startswith(f"{EXTERNAL_URL}/")
         if not (fnmatchcase(said.get("cause", ""), cause) and is_timely and has_link):
             raise Failure(f"expected {cause!r} since {self.failed_at} with a link, not: {said}")
