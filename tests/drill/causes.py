@@ -51,9 +51,9 @@ REDIS_AND_DEPENDENTS = Opening(
     "redis is down, and with it api and web",
     true=(
         "redis went down; api and web depend on it",
+        f"all 3 failing instances of api report {NO_REDIS}",
+        f"all 3 failing instances of web report {NO_REDIS}",
         REDIS_REFUSES,
-        f"* of api report* {NO_REDIS}",
-        f"* of web report* {NO_REDIS}",
     ),
     wrong=("assets", *COMPONENTS, *NO_PATTERN),
 )
@@ -252,17 +252,20 @@ CAUSES = [
                 lose_hosts(*hosts),
                 opens(
                     Opening(
-                        "*",
-                        (f"{3 * len(hosts)} instances of 3 services fail at {place}; none passes there",),
+                        f"{count} instances of assets, images and sessions fail",
+                        (f"{count} instances of 3 services fail at {place}; none passes there",),
                         wrong=(other, "version", "common cause", "is down"),
                     )
                 ),
                 NO_UPDATE,
                 lose_hosts(),
-                *resolved("*"),
+                *resolved(f"{count} instances of assets, images and sessions failed"),
             ],
         )
-        for hosts, place, other in (((2,), "host=10.0.1.2", "zone"), ((4, 5, 6), "zone=b", "host"))
+        for hosts, count, place, other in (
+            ((2,), 3, "host=10.0.1.2", "zone"),
+            ((4, 5, 6), 9, "zone=b", "host"),
+        )
     ),
 ]
 
@@ -322,7 +325,8 @@ TELLING = [
         SHOP,
         [
             kill("redis"),
-            opens(replace(REDIS_AND_DEPENDENTS, true=REDIS_AND_DEPENDENTS.true[:1])),
+            # The catalog does not have the reason of a failure.
+            opens(replace(REDIS_AND_DEPENDENTS, true=REDIS_AND_DEPENDENTS.true[:-1])),
             NO_UPDATE,
             start("redis"),
             *resolved(REDIS_WAS_DOWN),
