@@ -208,7 +208,7 @@ class Stage:
         (self.folder / name).write_text(f"{text}\n")
         return str(self.folder / name)
 
-    def configure(self, services: list[Json], key: str = ROUTING_KEY) -> str:
+    def webhooks(self, key: str = ROUTING_KEY) -> list[Json]:
         base = f"http://127.0.0.1:{RECEIVERS + self.number}"
         token = {"Authorization": {"file": self.file("token", TOKEN)}}
         own = {"template_file": self.file("template", TEMPLATE), "headers": {"X-Team": "shop"}}
@@ -220,12 +220,15 @@ class Stage:
             {"url": f"{base}/v2/enqueue", "routing_key_file": self.file("key", key)},
             {"url": f"{base}/own", **own},
         ]
+        return [it | {"format": name} for name, it in zip(FORMATS, webhooks, strict=True)]
+
+    def configure(self, services: list[Json], webhooks: list[Json]) -> str:
         listen = {"http": f"127.0.0.1:{DAEMONS + self.number}", "grpc": "127.0.0.1:0", "dns": "off"}
         config = {
             "data_dir": str(self.folder / "data"),
             "listen": listen,
             "alerting": {"external_url": EXTERNAL_URL},
-            "webhooks": [it | {"format": name} for name, it in zip(FORMATS, webhooks, strict=True)],
+            "webhooks": webhooks,
             "services": services,
         }
         return self.file("rollcall.json", json.dumps(config, ensure_ascii=False))
@@ -241,6 +244,11 @@ class Stage:
 
         wait(f"message {count} in every format", have_come)
         return {message.service: message for message in self.inbox.messages}
+
+    def incident_sizes(self) -> list[int]:
+        _, answer = call(DAEMONS + self.number, "GET", "/v1/rollcall/incidents")
+        incidents = json.loads(answer)["incidents"]
+        return [len(it["services"]) + it["more_services"] for it in incidents]
 
     def passing(self) -> float:
         text = call(DAEMONS + self.number, "GET", "/metrics")[1].decode()
@@ -263,13 +271,18 @@ def services_of(number: int) -> list[Json]:
 
 
 def play(stage: Stage) -> None:
-    outage = OUTAGES[stage.number]
-    config = stage.configure(services_of(stage.number))
+    outage, services = OUTAGES[stage.number], services_of(stage.number)
+    config = stage.configure(services, [])
     with running(stage.folder / "log", stage.binary, "run", "--config", config) as daemon:
         count = len(outage.services)
         wait("the start", lambda: daemon.poll() is not None or stage.passing() == count)
         require(daemon.poll() is None, "the daemon does not start")
         going_on.add(stage.number)
+        # The receivers come only now, so that the message is the same however slow the machine is.
+        wait("the whole incident", lambda: stage.incident_sizes() == [count])
+        stage.configure(services, stage.webhooks())
+        status, answer = call(DAEMONS + stage.number, "POST", "/-/reload")
+        require(status == 200, f"the reload: {status} {answer!r}")
         openings = stage.received(1)
         for message in openings.values():
             for text in outage.shows:
@@ -287,7 +300,7 @@ def play(stage: Stage) -> None:
 
 def notify_test(stage: Stage) -> None:
     def run(key: str) -> subprocess.CompletedProcess[str]:
-        config = stage.configure([], key)
+        config = stage.configure([], stage.webhooks(key))
         command = [stage.binary, "notify", "test", "--config", config]
         return subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, check=False)
 
