@@ -19,7 +19,7 @@ metadata:
     app.kubernetes.io/version: "0.1.0"
 rules:
   - apiGroups: [""]
-    resources: [pods, nodes]
+    resources: [pods]
     verbs: [list, watch]
   - apiGroups: [""]
     resources: [services]

@@ -54,7 +54,7 @@ def manifests_in_step():
 
 def least_permissions():
     """the agents get no permission that their settings do not need"""
-    always = {"list pods", "watch pods", "list nodes", "watch nodes", "create events"}
+    always = {"list pods", "watch pods", "create events"}
     default = always | {
         "list services",
         "watch services",

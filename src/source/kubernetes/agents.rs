@@ -1,7 +1,7 @@
 //! The agents of the cluster: which share the targets that belong to no node, and which this one
 //! probes to learn whether their nodes can be reached.
 
-use std::{collections::BTreeSet, net::IpAddr, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, net::IpAddr, time::Duration};
 
 use arcstr::ArcStr;
 use k8s_openapi::api::core::v1::Pod;
@@ -55,40 +55,10 @@ impl Agent {
     }
 }
 
-/// The agents whose nodes are being taken away on purpose, so that their end is no failure.
-#[derive(Debug, Default)]
-pub(super) struct Leaving {
-    uids: BTreeSet<String>,
-}
-
-impl Leaving {
-    /// Returns the other agents. One leaves when its node is cordoned, and is back when it is ready on a
-    /// node that is not: the pod outlasts a Node that is deleted.
-    pub(super) fn staying<'a>(
-        &mut self,
-        agents: &[&'a Agent],
-        cordoned: &[Arc<String>],
-    ) -> Vec<&'a Agent> {
-        let cordoned: BTreeSet<_> = cordoned.iter().map(|node| node.as_str()).collect();
-        let (leaving, staying): (Vec<&Agent>, _) = agents.iter().copied().partition(|agent| {
-            cordoned.contains(&*agent.node) || (!agent.is_ready && self.uids.contains(&agent.uid))
-        });
-        self.uids = leaving.iter().map(|agent| agent.uid.clone()).collect();
-        staying
-    }
-}
-
-/// Divides shared targets among the ready agents, and those that are `staying` if any of them is ready.
-/// This one takes part anyway if none is ready or it does not find itself, since nobody might probe
-/// them otherwise.
-pub(super) fn sharding(
-    agents: &[&Agent],
-    staying: &[&Agent],
-    own: &ArcStr,
-    replicas: usize,
-) -> Sharding {
-    let able = if staying.iter().any(|agent| agent.is_ready) { staying } else { agents };
-    let ready = able.iter().filter(|agent| agent.is_ready);
+/// Divides shared targets among the ready agents. This one takes part anyway if none is ready or it
+/// does not find itself, since nobody might probe them otherwise.
+pub(super) fn sharding(agents: &[&Agent], own: &ArcStr, replicas: usize) -> Sharding {
+    let ready = agents.iter().filter(|agent| agent.is_ready);
     let mut members: Vec<_> = ready.map(|agent| agent.node.clone()).collect();
     if members.is_empty() || agents.iter().all(|agent| agent.node != *own) {
         members.push(own.clone());

@@ -25,8 +25,6 @@ pub(super) const AGENTS: SourceId = SourceId("kubernetes-agents");
 pub(super) const SLICES: SourceId = SourceId("kubernetes-endpointslices");
 #[cfg(feature = "kubernetes")]
 pub(super) const GATEWAYS: SourceId = SourceId("kubernetes-gateways");
-#[cfg(feature = "kubernetes")]
-pub(super) const NODES: SourceId = SourceId("kubernetes-nodes");
 
 /// The service of the other agents. The shipped rules know it by this name.
 pub(crate) const PEERS: &str = "rollcall-peers";

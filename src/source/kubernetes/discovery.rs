@@ -5,13 +5,13 @@ use std::{convert::Infallible, sync::Arc, time::Duration};
 use arcstr::ArcStr;
 use futures_util::future::OptionFuture;
 use k8s_openapi::api::core::v1 as core;
-use kube::{Api, Client, api::PartialObjectMeta, runtime::watcher};
+use kube::{Api, Client, runtime::watcher};
 use tokio::{sync::watch, time::sleep};
 
 use super::{
     Config,
-    agents::{self, Agent, Leaving},
-    config::{AGENTS, NODES, PODS},
+    agents::{self, Agent},
+    config::{AGENTS, PODS},
     events::{self, Complaints, Problems},
     gate::Gated,
     pod::{Pod, Site},
@@ -101,9 +101,6 @@ struct Caches {
     pods: watch::Receiver<Cache<Pod>>,
     shared: watch::Receiver<Lists>,
     agents: watch::Receiver<Cache<Agent>>,
-    /// The names of the cordoned nodes.
-    cordoned: watch::Receiver<Cache<String>>,
-    leaving: Leaving,
 }
 
 /// What follows from the caches at one moment.
@@ -129,10 +126,6 @@ impl Discovery {
         let metrics = &self.metrics;
         let (pods, of_pods) = Watch::new(PODS, |pod: &core::Pod| Pod::of(pod, config), metrics);
         let (agents, of_agents) = Watch::new(AGENTS, Agent::of, metrics);
-        let name = |node: &PartialObjectMeta<core::Node>| node.metadata.name.clone();
-        let (cordoned, of_nodes) = Watch::new(NODES, name, metrics);
-        let of_nodes = of_nodes.optional();
-        let unschedulable = watcher::Config::default().fields("spec.unschedulable=true");
         let (lists, shared) = watch::channel(Lists::new());
         let selected = watcher::Config::default().labels(&config.label_selector);
         let on_node = selected.fields(&format!("spec.nodeName={}", self.node));
@@ -142,14 +135,10 @@ impl Discovery {
         let has_pods = config.sources().contains(&PODS);
         let pods_run = has_pods.then(|| Box::pin(of_pods.run(client, Api::all, on_node)));
         let (never, ..) = tokio::join!(
-            self.reconcile(
-                Caches { pods, shared, agents, cordoned, leaving: Leaving::default() },
-                complaints
-            ),
+            self.reconcile(Caches { pods, shared, agents }, complaints),
             OptionFuture::from(pods_run),
             Box::pin(Targets { config, client, metrics, lists }.run()),
             Box::pin(of_agents.run(client, Api::default_namespaced, labelled)),
-            Box::pin(of_nodes.run(client, Api::all, unschedulable)),
             Box::pin(events::send(client.clone(), &self.node, queue)),
         );
         never
@@ -170,7 +159,6 @@ impl Discovery {
                 Ok(()) = caches.pods.changed() => {}
                 Ok(()) = caches.shared.changed() => {}
                 Ok(()) = caches.agents.changed() => {}
-                Ok(()) = caches.cordoned.changed() => {}
                 () = sleep(wait.unwrap_or(Duration::MAX)) => {}
             }
         }
@@ -184,26 +172,20 @@ impl Discovery {
         };
         let pods = caches.pods.borrow_and_update().list();
         let shared = caches.shared.borrow_and_update().clone();
-        let cordoned = caches.cordoned.borrow_and_update().list().unwrap_or_default();
         // Everything depends on the agents, but must not wait for ever if they cannot be listed.
         if agents.is_none() && !has_failed {
             return findings;
         }
         let known: Vec<&Agent> = agents.iter().flatten().map(Arc::as_ref).collect();
         set_count(&self.metrics.agents, known.iter().filter(|agent| agent.is_ready).count());
-        let staying = caches.leaving.staying(&known, &cordoned);
         if agents.is_some() {
-            let peers = agents::peers(&staying, &self.node, self.config.peers.into());
+            let peers = agents::peers(&known, &self.node, self.config.peers.into());
             let each =
                 peers.iter().filter_map(|peer| agents::peer(peer, &self.node, self.peer_port?));
             findings.lists.push((AGENTS, (each.collect(), Vec::new())));
         }
-        let sharding = agents::sharding(
-            &known,
-            &staying,
-            &self.node,
-            self.config.agents_per_target.get().into(),
-        );
+        let sharding =
+            agents::sharding(&known, &self.node, self.config.agents_per_target.get().into());
         for (source, mut objects) in shared {
             objects.retain(|object| agents::owns(object, &known, &sharding));
             findings.problems.extend(objects.iter().filter_map(|object| object.problems.clone()));

@@ -24,7 +24,7 @@ metadata:
     {{- include "rollcall.labels" . | nindent 4 }}
 rules:
   - apiGroups: [""]
-    resources: [pods, nodes]
+    resources: [pods]
     verbs: [list, watch]
   {{- if dig "kubernetes" "services" true $config }}
   - apiGroups: [""]

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::source::kubernetes::{
-    agents::{Agent, Leaving, owns, peers, sharding},
+    agents::{Agent, owns, peers, sharding},
     service::Shared,
 };
 
@@ -21,8 +21,7 @@ fn agent(node: usize, is_ready: bool) -> Agent {
 #[test]
 fn shared_targets_go_to_ready_agents_and_never_to_nobody() {
     let members = |agents: &[Agent]| {
-        let all: Vec<_> = agents.iter().collect();
-        sharding(&all, &all, &"node1".into(), 1).members.join(" ")
+        sharding(&agents.iter().collect::<Vec<_>>(), &"node1".into(), 1).members.join(" ")
     };
     assert_eq!(members(&[agent(1, true), agent(2, true), agent(3, false)]), "node1 node2");
     assert_eq!(members(&[agent(1, false), agent(2, true)]), "node2");
@@ -55,8 +54,7 @@ fn a_target_that_only_some_nodes_reach_is_probed_from_one_of_them() {
             let id = format!("service-{number}").parse().unwrap();
             let nodes = nodes.iter().map(|&node| node.into()).collect();
             let target = Shared { id, instance: None, problems: None, nodes };
-            let own =
-                all.iter().filter(|it| owns(&target, &all, &sharding(&all, &all, &it.node, 1)));
+            let own = all.iter().filter(|it| owns(&target, &all, &sharding(&all, &it.node, 1)));
             own.map(|agent| agent.node.as_str()).collect::<Vec<_>>()
         };
         assert_eq!(probers(&[]).len(), 1);
@@ -64,25 +62,4 @@ fn a_target_that_only_some_nodes_reach_is_probed_from_one_of_them() {
         assert!(matches!(probers(&["node1", "node3"])[..], ["node1" | "node3"]));
         assert_eq!(probers(&["node4"]), [""; 0]);
     }
-}
-
-#[test]
-fn a_cordoned_node_is_left_alone_until_it_is_back() {
-    let mut leaving = Leaving::default();
-    // The peers of node1, and who shares the targets.
-    let mut seen = |is_ready, cordoned: &[&str]| {
-        let all = [agent(1, true), agent(2, is_ready)];
-        let all: Vec<_> = all.iter().collect();
-        let cordoned: Vec<_> = cordoned.iter().map(|&node| node.to_owned().into()).collect();
-        let staying = leaving.staying(&all, &cordoned);
-        let members = sharding(&all, &staying, &"node1".into(), 1).members.join(" ");
-        format!("{}: {members}", peers(&staying, "node1", 3).len())
-    };
-    assert_eq!(seen(true, &[]), "1: node1 node2");
-    assert_eq!(seen(true, &["node2"]), "0: node1");
-    assert_eq!(seen(false, &["node2"]), "0: node1");
-    assert_eq!(seen(false, &[]), "0: node1", "the Node is deleted before its pods");
-    assert_eq!(seen(true, &[]), "1: node1 node2");
-    assert_eq!(seen(false, &[]), "1: node1", "a lost node is probed");
-    assert_eq!(seen(true, &["node1", "node2"]), "0: node1 node2");
 }
