@@ -3,7 +3,7 @@
 //! A receiver whose settings have changed is stopped and started again. It goes on from its file in the
 //! data directory, as after a restart; the others are not disturbed.
 
-use std::{panic::resume_unwind, path::PathBuf, sync::Arc};
+use std::{panic::resume_unwind, path::PathBuf, sync::Arc, time::Duration};
 
 use futures_util::future::{BoxFuture, FutureExt as _, select_all};
 use tokio::{
@@ -30,7 +30,7 @@ use crate::{
         AlertingConfig, Hook,
         alertmanager::{Alerter, Place, Rules},
         links::Links,
-        messages::{Announcer, Audience, Format, Messenger, Severity},
+        messages::{Announcer, Audience, Format, Messenger, Severity, Standby},
         observed::Observed,
         standings,
         webhook::Poster,
@@ -88,7 +88,8 @@ pub(super) struct Receivers {
     observed: Arc<Observed>,
     incidents: Incidents,
     events: events::Log,
-    elections: Option<Arc<dyn Elections>>,
+    /// With the time after which a daemon that has failed leaves them.
+    elections: Option<(Arc<dyn Elections>, Duration)>,
     outbound: Outbound,
     incident_metrics: IncidentMetrics,
     data_dir: PathBuf,
@@ -120,7 +121,11 @@ impl Receivers {
             observed,
             incidents: core.incidents.clone(),
             events: core.events.clone(),
-            elections: core.shared.clone().map(|shared| shared as _),
+            elections: core
+                .shared
+                .clone()
+                .zip(config.cluster.as_ref())
+                .map(|(shared, cluster)| (shared as _, cluster.lease.get())),
             outbound: core.outbound.clone(),
             incident_metrics: core.metrics.incidents.clone(),
             data_dir: config.data_dir.clone(),
@@ -236,15 +241,18 @@ impl Receivers {
             is_partial: !sees_all,
         };
         // Daemons stand in for each other only if they would tell the same people the same.
-        let (format, services, severity) =
-            (&hook.format, &audience.services, audience.min_severity);
-        let name = hash::check(
-            &hook.url,
-            &format!("{nth} {}", serde_json::json!([format, services, severity])),
-        );
-        let elections = self.elections.as_ref().filter(|_| sees_all);
-        let candidacy = elections.map(|elections| elections.campaign(&format!("{name:016x}")));
-        Announcer { incidents: self.incidents.clone(), audience, candidacy }
+        let Audience { services, min_severity, .. } = &audience;
+        let same = serde_json::json!([
+            nth,
+            hook.destination.credentials(),
+            hook.format,
+            services,
+            min_severity
+        ]);
+        let name = format!("{:016x}", hash::check(&hook.url, &same.to_string()));
+        let elections = self.elections.clone().filter(|_| sees_all);
+        let standby = elections.map(|(elections, lease)| Standby::new(elections, name, lease));
+        Announcer { incidents: self.incidents.clone(), audience, standby }
     }
 
     fn alerter(&self, config: &AlertingConfig) -> Alerter {

@@ -4,7 +4,16 @@
 //! them. Whoever tells people of incidents reads [`Incidents::present`], and waits on
 //! [`Incidents::changes`].
 
-use std::{collections::BTreeSet, panic::resume_unwind, path::Path, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeSet,
+    panic::resume_unwind,
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
 use tokio::{
     sync::{Notify, watch},
@@ -85,11 +94,17 @@ pub(crate) struct Incidents {
     /// Whether there are services that this daemon cannot see, so that an unknown name is no problem.
     is_partial: bool,
     woken: Arc<Notify>,
+    is_followed: Arc<AtomicBool>,
 }
 
 impl Incidents {
     pub(crate) fn new(mutes: Mutes, is_partial: bool) -> Self {
         Self { mutes, is_partial, ..Self::default() }
+    }
+
+    /// Whether a failure is going to show in a moment.
+    pub(crate) fn is_followed(&self) -> bool {
+        self.is_followed.load(Relaxed)
     }
 
     /// Says that a status has changed, so that the next sample does not wait for a tick.
@@ -141,7 +156,8 @@ impl Incidents {
 
     /// Samples a population again and again. Never returns.
     pub(crate) async fn follow(&self, population: Arc<dyn Population>, metrics: &IncidentMetrics) {
-        let (mut first, mut logged) = (None, BTreeSet::new());
+        let (mut first, mut logged, mut took_before) = (None, BTreeSet::new(), Duration::ZERO);
+        self.is_followed.store(true, Relaxed);
         loop {
             let began = Instant::now();
             let is_starting = first.get_or_insert(began).elapsed() < STARTUP;
@@ -156,7 +172,9 @@ impl Incidents {
                 logged = present.problems.iter().cloned().collect();
             }
             let patience = present.patience();
-            sleep((began.elapsed() * SHARE).clamp(MIN_PAUSE, MAX_PAUSE)).await;
+            // One slow sample says more about the machine than about the population.
+            let took = std::mem::replace(&mut took_before, began.elapsed()).min(began.elapsed());
+            sleep((took * SHARE).clamp(MIN_PAUSE, MAX_PAUSE)).await;
             while !population.has_changed()
                 && population.is_stale() == present.is_stale
                 && began.elapsed() < patience

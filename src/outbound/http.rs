@@ -118,6 +118,14 @@ impl Destination {
         Ok(Self { headers: headers.clone(), ..self })
     }
 
+    /// The values of the headers that may say who is calling, as they are now.
+    pub(crate) fn credentials(&self) -> Vec<String> {
+        let headers = headers::read(&self.headers).unwrap_or_default();
+        let values = headers.iter().filter(|(name, _)| *name != header::CONTENT_TYPE);
+        let values = values.filter_map(|(_, value)| Some(value.to_str().ok()?.to_owned()));
+        values.chain(self.auth.as_ref().and_then(|auth| auth.header().ok())).collect()
+    }
+
     /// The same with a secret that is taken out of answers.
     pub(crate) fn hiding(mut self, secret: &str) -> Self {
         self.secrets.push(secret.to_owned());
@@ -307,12 +315,11 @@ impl Client {
         let url = &self.destination.url;
         // Short parts are words such as `api`, and too short to be a secret.
         let parts = url.path().split('/').chain(url.query().unwrap_or_default().split(['&', '=']));
-        let headers = headers::read(&self.destination.headers).unwrap_or_default();
-        let values = headers.iter().filter(|(name, _)| *name != header::CONTENT_TYPE);
-        let values =
-            values.filter_map(|(_, value)| value.to_str().ok()).flat_map(|it| it.split(' '));
-        let secrets =
-            parts.chain(values).chain(self.destination.secrets.iter().map(String::as_str));
+        let proxy = self.destination.forwarder().and_then(|proxy| proxy.credentials().ok()?);
+        let mut sent = self.destination.credentials();
+        sent.extend(proxy.and_then(|value| Some(value.to_str().ok()?.to_owned())));
+        let words = sent.iter().flat_map(|value| value.split(' '));
+        let secrets = parts.chain(words).chain(self.destination.secrets.iter().map(String::as_str));
         for secret in secrets.filter(|part| part.len() >= 8) {
             text = text.replace(secret, "[hidden]");
         }

@@ -207,7 +207,7 @@ impl Alerter {
             let started = Instant::now();
             if is_review {
                 services.extend(self.to_review(&ledger, &mut reviewed));
-                services.append(&mut withheld);
+                services.extend(withheld.iter().cloned());
             }
             if is_resend {
                 let all = self.observed.check_table.services();
@@ -322,10 +322,11 @@ impl Alerter {
             let shared = self.observed.cluster.as_ref().map(|cluster| cluster.of_service(&service));
             let (shared, now) = (shared.unwrap_or_default(), clock::now());
             let seen = Service { instances: &instances, shared: &shared, snapshot: &snapshot };
+            let was_withheld = withheld.remove(&service);
             let mut take = |mut findings| {
                 let (service, instances, incidents) = (&service, &instances, &self.incidents);
                 let pages = self.rules.check_down;
-                if (Context { service, instances, incidents, ledger, pages, now })
+                if (Context { service, instances, incidents, ledger, pages, was_withheld, now })
                     .apply(&mut findings)
                 {
                     withheld.insert(service.clone());

@@ -4,20 +4,16 @@
 //! words the difference. A message waits in the outbox as data; `format` makes the body when it is sent,
 //! so that no key is ever stored.
 
-use std::{
-    collections::{HashSet, VecDeque},
-    path::Path,
-    sync::Arc,
-    time::Duration,
-};
+use std::{path::Path, sync::Arc, time::Duration};
 
 use http::Response;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 mod format;
 mod message;
 mod plan;
+mod standby;
 mod template;
 #[cfg(test)]
 mod tests;
@@ -26,6 +22,7 @@ mod view;
 pub(crate) use self::{
     format::Format,
     message::{Message, Severity, whole_seconds},
+    standby::Standby,
     template::Template,
     view::Audience,
 };
@@ -36,7 +33,7 @@ use super::{
 };
 use crate::{
     model::clock,
-    monitor::{election::Candidacy, incidents::Incidents},
+    monitor::incidents::Incidents,
     outbound::http::{Client, Error},
     runtime::metrics::outbound::Outbound as Metrics,
 };
@@ -44,17 +41,13 @@ use crate::{
 /// How often the incidents are looked at while one is active, since messages also fall due by time.
 const TICK: Duration = Duration::from_secs(1);
 
-/// For how long a daemon keeps a message that another should have sent. If that one has failed, its
-/// lease has ended by then, and this one may have taken its place.
-const STANDBY: Duration = Duration::from_secs(60);
-
 /// The task of one webhook with a format.
 #[derive(Debug)]
 pub(crate) struct Announcer {
     pub(crate) incidents: Incidents,
     pub(crate) audience: Audience,
     /// In a cluster, only the leader sends.
-    pub(crate) candidacy: Option<Box<dyn Candidacy>>,
+    pub(crate) standby: Option<Standby>,
 }
 
 /// A receiver of messages.
@@ -67,7 +60,7 @@ pub(crate) struct Messenger {
 impl Announcer {
     /// Continues with the receiver's file in `folder`. `nth` tells apart webhooks with the same URL.
     pub(crate) async fn run(
-        self,
+        mut self,
         messenger: Messenger,
         (hook, nth): (&Hook, usize),
         (folder, metrics): (&Path, &Metrics),
@@ -82,33 +75,25 @@ impl Announcer {
         );
     }
 
-    async fn follow(&self, delivery: &Delivery<Message>) {
-        let (mut plan, mut own) = {
+    async fn follow(&mut self, delivery: &Delivery<Message>) {
+        let mut plan = {
             let outbox = delivery.outbox();
             let told = outbox.subjects().filter_map(|key| outbox.latest(key)).cloned();
-            let waiting = outbox.subjects().filter(|key| outbox.is_waiting(key)).cloned();
-            (Plan::new(told, clock::now().millis()), waiting.collect::<HashSet<_>>())
+            Plan::new(told, clock::now().millis())
         };
-        let (mut changes, mut standby) = (self.incidents.changes(), VecDeque::new());
+        let mut changes = self.incidents.changes();
         loop {
             let present = Arc::clone(&changes.borrow_and_update());
             let due = plan.next(&present, &self.audience, clock::now().millis());
-            standby.extend(due.into_iter().map(|message| (Instant::now(), message)));
-            let leads = self.candidacy.as_ref().is_none_or(|candidacy| candidacy.leads());
-            for (since, message) in std::mem::take(&mut standby) {
-                // It ends what it has begun: without etcd, the leader has given that another key.
-                if own.remove(&message.key) || leads {
-                    own.extend((!message.event.is_last()).then(|| message.key.clone()));
-                    delivery.extend([message]);
-                } else if since.elapsed() < STANDBY {
-                    standby.push_back((since, message));
-                } else {
-                    delivery.assume(&message);
-                }
+            match &mut self.standby {
+                Some(standby) => standby.pass_on(due, delivery),
+                None => delivery.extend(due),
             }
+            let is_idle =
+                !present.history.is_active() && self.standby.as_ref().is_none_or(Standby::is_idle);
             tokio::select! {
                 Ok(()) = changes.changed() => {}
-                () = sleep(TICK), if present.history.is_active() || !standby.is_empty() => {}
+                () = sleep(TICK), if !is_idle => {}
             }
         }
     }

@@ -30,7 +30,11 @@ struct Inbox {
 impl Inbox {
     fn start() -> Self {
         let take = |State(posts): State<Posts>, uri: Uri, headers: HeaderMap, Json(body)| async move {
-            let key = headers.get("x-key").map_or("", |key| key.to_str().unwrap()).to_owned();
+            let key = headers
+                .get("x-key")
+                .or(headers.get("authorization"))
+                .map_or("", |key| key.to_str().unwrap())
+                .to_owned();
             posts.lock().unwrap().push((uri.path().to_owned(), key.clone(), body));
             let status =
                 if uri.path() == "/refusing" { StatusCode::FORBIDDEN } else { StatusCode::OK };
@@ -129,7 +133,7 @@ fn a_sample_goes_to_each_receiver_and_no_secret_is_printed() {
 webhooks:
   - {{ url_file: url, format: slack, headers: {{ X-Key: {{ file: key }} }} }}
   - {{ url: 'http://{to}/pager', format: pagerduty, routing_key_file: key }}
-  - {{ url: 'http://{to}/refusing', headers: {{ X-Key: abc }} }}
+  - {{ url: 'http://{to}/refusing', auth: {{ bearer_file: key }} }}
 "
     );
     fs::write(folder.path().join("a.yml"), config).unwrap();
@@ -146,7 +150,7 @@ webhooks:
     let expected = format!(
         "webhook 1 (slack) at {to} accepted: 200 OK: thanks [hidden]
 webhook 2 (pagerduty) at {to} accepted: 200 OK: thanks
-webhook 3 (transitions) at {to} failed: the server answered 403 Forbidden: thanks abc
+webhook 3 (transitions) at {to} failed: the server answered 403 Forbidden: thanks Bearer [hidden]
 Alertmanager 1 at {to} accepted: 200 OK: thanks
 "
     );

@@ -157,6 +157,12 @@ families! {
         "1 while the daemon sends this alert itself and all of that name arrive, otherwise 0. The shipped rules use `rollcall_alert_delivered` instead.";
     ALERT_DELIVERED = "rollcall_alert_delivered" Gauge Target ["alert", "service_name", "check", "protocol", "target"]
         "1 for a firing alert whose last repetition an Alertmanager has accepted; otherwise absent. The shipped rule of that name then stands down. At most 10,000 series.";
+    SERVICE_FAILING = "rollcall_service_failing_timestamp_seconds" Gauge Check ["service_name", "incident", "cause", "link"]
+        "Since when a service fails; absent if it does not. The shipped rules take their annotations from it. At most 1,000 series.";
+    SERVICE_FOLLOWS = "rollcall_service_follows" Gauge Check ["service_name", "dependency"]
+        "1 while the failure of a service belongs to the outage of a declared dependency; otherwise absent. The shipped rules then raise no alert about it.";
+    SERVICE_MUTED = "rollcall_service_muted" Gauge Check ["service_name"]
+        "1 while a window mutes all failing instances of a service; otherwise absent. The shipped rules then raise no alert about it.";
     NOTIFICATIONS_SENT = "rollcall_notifications_sent_total" Counter Process ["alertmanager"]
         "Alerts delivered to an Alertmanager, and changes or messages delivered to a webhook.";
     NOTIFICATIONS_ERRORS = "rollcall_notifications_errors_total" Counter Process ["alertmanager"]
@@ -341,12 +347,6 @@ families! {
         "Incidents that have not ended. In a cluster, every daemon counts all of them.";
     INCIDENTS = "rollcall_incidents_total" Counter Process []
         "Incidents that have opened, including those that were later merged into another.";
-    SERVICE_FAILING = "rollcall_service_failing_timestamp_seconds" Gauge Check ["service_name", "incident", "cause", "link"]
-        "Since when a service fails; absent if it does not. The shipped rules take their annotations from it. At most 1,000 series.";
-    SERVICE_FOLLOWS = "rollcall_service_follows" Gauge Check ["service_name", "dependency"]
-        "1 while the failure of a service belongs to the outage of a declared dependency; otherwise absent. The shipped rules then raise no alert about it.";
-    SERVICE_MUTED = "rollcall_service_muted" Gauge Check ["service_name"]
-        "1 while a window mutes all failing instances of a service; otherwise absent. The shipped rules then raise no alert about it.";
     DEPENDENCY_PROBLEMS = "rollcall_dependency_problems" Gauge Process ["problem"]
         "Declared dependencies that are ignored: sets of services that depend on each other (cycle), and names of no service (unknown).";
 
@@ -395,7 +395,7 @@ pub fn markdown() -> String {
     table(KUBERNETES, &mut out);
     out.push_str(
         "\n## Calls to other systems\n\n\
-         A daemon has these metrics for its [Alertmanagers and webhooks](alerts.md), \
+         A daemon has these metrics for its [alerts and webhooks](alerts.md), \
          [lists of targets](discovery.md) and [trace collector](traces.md).\n\n",
     );
     table(OUTBOUND, &mut out);

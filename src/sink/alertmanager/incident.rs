@@ -21,6 +21,13 @@ use crate::{
 /// For how long alerts that an incident could withhold wait for it to open.
 const SAMPLE_WAIT: Duration = incidents::MAX_PAUSE.saturating_add(Duration::from_secs(2));
 
+/// For how long others wait for their cause. Alertmanager does not notify again for an annotation.
+const CAUSE_WAIT: Duration = Duration::from_secs(5);
+
+/// How long ago an alert that was withheld may have begun. Alertmanager skips `group_wait` for an old
+/// one, and a ticket would then overtake the page that mutes it.
+const MAX_AGE: Duration = Duration::from_secs(15);
+
 /// What decides about the alerts of one service.
 #[derive(Debug)]
 pub(super) struct Context<'a> {
@@ -30,6 +37,7 @@ pub(super) struct Context<'a> {
     pub(super) ledger: &'a Ledger,
     /// Whether this daemon sends pages, and not only warnings.
     pub(super) pages: bool,
+    pub(super) was_withheld: bool,
     pub(super) now: Timestamp,
 }
 
@@ -52,6 +60,13 @@ impl Context<'_> {
                 .firing
                 .retain(|it| !is_of_outage(it) || self.ledger.knows(self.service, &it.labels));
         }
+        if self.was_withheld {
+            for alert in findings.firing.iter_mut().filter(|alert| is_of_outage(alert)) {
+                if self.now.since(Timestamp::from_millis(alert.since_ms)) > MAX_AGE {
+                    alert.since_ms = self.now.millis();
+                }
+            }
+        }
         if let Some(standing) = standing {
             let said = [
                 (CAUSE, standing.cause.clone()),
@@ -65,16 +80,21 @@ impl Context<'_> {
         findings.firing.len() < before
     }
 
-    /// Whether the service has only just failed, and the next sample may find it muted or dependent.
+    /// Whether the service has only just failed, and the next sample will say more about it.
     fn awaits_sample(&self, findings: &Findings) -> bool {
+        let depends = |view: &InstanceView| view.instance.meta.get(dependencies::KEY).is_some();
+        let wait = if self.incidents.mutes.concern(self.service.as_str())
+            || self.instances.iter().any(depends)
+        {
+            SAMPLE_WAIT
+        } else if self.incidents.is_followed() {
+            CAUSE_WAIT
+        } else {
+            return false;
+        };
         let first =
             findings.firing.iter().filter(|it| is_of_outage(it)).map(|it| it.since_ms).min();
-        let is_recent =
-            |since: i64| u128::from(self.now.millis().abs_diff(since)) < SAMPLE_WAIT.as_millis();
-        let depends = |view: &InstanceView| view.instance.meta.get(dependencies::KEY).is_some();
-        first.is_some_and(is_recent)
-            && (self.incidents.mutes.concern(self.service.as_str())
-                || self.instances.iter().any(depends))
+        first.is_some_and(|since| u128::from(self.now.millis().abs_diff(since)) < wait.as_millis())
     }
 }
 

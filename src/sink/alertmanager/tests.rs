@@ -582,6 +582,7 @@ async fn an_incident_keeps_alerts_from_beginning_and_ends_none() {
         Standing { follows: Some("redis".into()), ..Standing::default() },
         Standing { suspects: vec!["redis".into()], ..Standing::default() },
     ];
+    let _clock = clock::played::begin(clock::now());
     for reason in reasons {
         let folder = tempfile::tempdir().unwrap();
         let rig = Rig::new(folder.path(), &["a"]);
@@ -589,8 +590,11 @@ async fn an_incident_keeps_alerts_from_beginning_and_ends_none() {
             rig.stands(reason.clone());
             rig.observe("a", FAILS);
             assert_eq!(rig.sent_within(70_000).await, "", "{reason:?}");
+            let released = clock::now().millis();
             rig.stands(Standing::default());
-            assert_eq!(rig.sent_within(5).await, "+* +a");
+            sleep(Duration::from_millis(5)).await;
+            assert!(rig.sent.borrow().iter().all(|alert| alert.since_ms >= released));
+            assert_eq!(rig.sent_within(0).await, "+* +a");
             rig.stands(reason);
             assert_eq!(rig.sent_within(60_000).await, "+* +a");
         })

@@ -121,7 +121,7 @@ impl<N: Notification> Outbox<N> {
         self.serial = self.serial.max(serial);
     }
 
-    pub(super) const fn len(&self) -> usize {
+    pub(in crate::sink) const fn len(&self) -> usize {
         self.waiting
     }
 

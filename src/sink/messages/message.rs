@@ -88,6 +88,8 @@ pub(super) struct Memory {
     pub(super) troubles: Vec<Trouble>,
     /// Whether an end of the same incident has been told.
     pub(super) is_relapse: bool,
+    /// Whether its incident was first told without etcd, and so under a key of this daemon alone.
+    pub(super) is_alone: bool,
     /// Whether it is about a further outage, long after the last message.
     pub(super) rings_again: bool,
 }

@@ -84,18 +84,24 @@ impl Plan {
             told.sort_by_key(|it| (it.last.severity, -it.last.memory.at));
             let Some(mut gravest) = told.pop() else {
                 let since = ids(incident).filter_map(|id| waiting.get(id)).min();
-                due.extend(self.opening(&view, since.copied().unwrap_or(now)));
+                if let Some(mut message) = self.opening(&view, since.copied().unwrap_or(now)) {
+                    message.memory.is_alone = present.is_stale;
+                    due.push(message);
+                }
                 continue;
             };
             for other in told {
                 due.push(other.last.closed(Event::Merged));
                 gravest.known.extend(other.known);
             }
-            due.extend(gravest.follow_up(&view));
+            // Without etcd, what other daemons have found may be all that is left of it.
+            let is_blind = present.is_stale && !gravest.last.memory.is_alone;
+            let is_bad_news = |message: &Message| message.event == Event::Updated;
+            due.extend(gravest.follow_up(&view).filter(|it| !is_blind || is_bad_news(it)));
             self.told.insert(gravest.last.key.clone(), gravest);
         }
         // An incident that was not saved before a kill is found again, under the same id.
-        if present.is_starting {
+        if present.is_starting || present.is_stale {
             self.told.extend(unmatched);
         } else {
             due.extend(unmatched.values().map(|told| told.last.closed(Event::Ended)));
@@ -141,6 +147,7 @@ impl Told {
         let message = |event, severity| {
             let mut message = Message::new(view, &last.key, event, severity);
             message.memory.is_relapse = last.memory.is_relapse;
+            message.memory.is_alone = last.memory.is_alone;
             message
         };
         let eased = self.eased.take();

@@ -1,13 +1,16 @@
 //! Which messages a receiver gets, and what is in them.
 
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU16, Ordering::Relaxed};
 
 use serde_json::{Value, json};
 
 use super::*;
 use crate::{
     judge::incident::{sample::Failure, testing::World},
-    monitor::incidents::Present,
+    monitor::{
+        election::{Candidacy, Elections},
+        incidents::Present,
+    },
     runtime::metrics::Daemon,
     sink::{WebhookConfig, testing::Fake},
 };
@@ -291,8 +294,15 @@ fn muted_services_are_no_part_of_the_message_about_another() {
     assert_eq!(rig.within(60), ["Resolved after 1m1s: web was down"]);
 }
 
-#[derive(Debug)]
+/// An election whose result the test sets.
+#[derive(Debug, Clone, Default)]
 struct Seat(Arc<AtomicBool>);
+
+impl Elections for Seat {
+    fn campaign(&self, _: &str) -> Box<dyn Candidacy> {
+        Box::new(self.clone())
+    }
+}
 
 impl Candidacy for Seat {
     fn leads(&self) -> bool {
@@ -300,31 +310,68 @@ impl Candidacy for Seat {
     }
 }
 
+type Chat = Fake<Message, Box<dyn Fn(&[Arc<Message>]) -> u16 + Sync>>;
+
+/// Plays a script to a daemon of a cluster at which `web` is down, and whose lease is three minutes.
+async fn in_a_cluster(is_stale: bool, script: impl AsyncFnOnce(&Seat, &Chat, &AtomicU16)) {
+    let (folder, seat) = (tempfile::tempdir().unwrap(), Seat::default());
+    let (incidents, stop) = (Incidents::default(), CancellationToken::new());
+    incidents.publish(Present { is_stale, ..present(World::of(&["web-1"]).fail("web").wait(1)) });
+    let standby = Standby::new(Arc::new(seat.clone()), String::new(), Duration::from_secs(180));
+    let mut announcer =
+        Announcer { incidents, audience: Audience::default(), standby: Some(standby) };
+    let metrics = Metrics::register(&Daemon::new()).notifications("chat");
+    let delivery = Delivery::open("chat", folder.path().join("outbox"), metrics).await;
+    let status = Arc::new(AtomicU16::new(200));
+    let answer = Arc::clone(&status);
+    let chat: Chat = Fake::new(Box::new(move |_: &[Arc<Message>]| answer.load(Relaxed)) as _);
+    let playing = async {
+        script(&seat, &chat, &status).await;
+        stop.cancel();
+    };
+    let following = stop.run_until_cancelled(announcer.follow(&delivery));
+    tokio::join!(following, delivery.run(&chat, &stop), playing);
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_new_leader_sends_what_the_last_one_may_not_have() {
-    for (takeover, expected) in [(30.0, 1), (70.0, 0)] {
-        let (folder, leads) = (tempfile::tempdir().unwrap(), Arc::new(AtomicBool::new(false)));
-        let (incidents, stop) = (Incidents::default(), CancellationToken::new());
-        incidents.publish(present(World::of(&["web-1"]).fail("web").wait(1)));
-        let candidacy = Some(Box::new(Seat(Arc::clone(&leads))) as _);
-        let announcer = Announcer { incidents, audience: Audience::default(), candidacy };
-        let metrics = Metrics::register(&Daemon::new()).notifications("chat");
-        let delivery = Delivery::open("chat", folder.path().join("outbox"), metrics).await;
-        let chat = Fake::new(|_: &[Arc<Message>]| 200);
-        let script = async {
+    for (takeover, expected) in [(230.0, 1), (250.0, 0)] {
+        in_a_cluster(false, async |seat, chat, _| {
             assert!(chat.within(takeover).await.is_empty());
-            leads.store(true, Relaxed);
+            seat.0.store(true, Relaxed);
             assert_eq!(chat.within(100.0).await.len(), expected);
-            leads.store(false, Relaxed);
-            announcer.incidents.publish(Present::default());
-            assert_eq!(chat.within(100.0).await.len(), expected, "it ends what it has begun");
-            stop.cancel();
+        })
+        .await;
+    }
+    in_a_cluster(true, async |_, chat, _| assert_eq!(chat.within(5.0).await.len(), 1)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_cannot_deliver_makes_room_until_it_can() {
+    in_a_cluster(false, async |seat, chat, status| {
+        // Besides those of the script and of the elections.
+        let candidacies = || Arc::strong_count(&seat.0) - 2;
+        status.store(0, Relaxed);
+        seat.0.store(true, Relaxed);
+        assert_eq!((chat.within(25.0).await.len(), candidacies()), (0, 1));
+        assert_eq!((chat.within(10.0).await.len(), candidacies()), (0, 0));
+        status.store(200, Relaxed);
+        assert_eq!((chat.within(15.0).await.len(), candidacies()), (1, 1));
+    })
+    .await;
+}
+
+#[test]
+fn without_etcd_only_what_was_told_without_it_is_ended() {
+    for is_alone in [false, true] {
+        let (mut world, mut plan) = (World::of(&["web-1"]), Plan::default());
+        let mut count = |world: &World, is_stale| {
+            plan.next(&Present { is_stale, ..present(world) }, &Audience::default(), world.now)
+                .len()
         };
-        tokio::join!(
-            stop.run_until_cancelled(announcer.follow(&delivery)),
-            delivery.run(&chat, &stop),
-            script
-        );
+        assert_eq!(count(world.fail("web").wait(1), is_alone), 1);
+        assert_eq!(count(world.heal("web").wait(30), true), usize::from(is_alone));
+        assert_eq!(count(&world, false), usize::from(!is_alone));
     }
 }
 

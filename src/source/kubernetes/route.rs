@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 
 use super::{
     Config,
-    annotations::{Annotations, Kind},
+    annotations::{Annotations, Kind, MAX_CHECKS},
     check::{self, Draft, Timing},
     config::{GRPC_ROUTES, HTTP_ROUTES},
     gateway::{
@@ -24,9 +24,9 @@ use crate::{
     monitor::checks::CheckSpec,
     probe::{
         Host,
-        kubernetes::{Action, Transport},
+        kubernetes::{Action, HttpGet, Transport},
     },
-    source::SourceId,
+    source::{Discovered, SourceId},
 };
 
 /// The largest compiled pattern of a gRPC method, in bytes.
@@ -44,16 +44,16 @@ pub(super) trait Method:
     /// The complaint if no match has a probe.
     const UNMATCHED: &str;
 
-    /// A probe that satisfies a match, if there is one. `path` is that of the annotation.
-    fn probe(wanted: &Match<Self>, path: Option<&str>, transport: Transport) -> Option<Action>;
+    /// An unencrypted probe that satisfies a match, if there is one. `path` is that of the annotation.
+    fn probe(wanted: &Match<Self>, path: Option<&str>) -> Option<Action>;
 }
 
 impl Method for HttpMethod {
     const NAMING: (Kind, SourceId, &str) = (Kind::HttpRoute, HTTP_ROUTES, "httproute");
     const UNMATCHED: &str = "no GET request that the route matches was found; name a path";
 
-    fn probe(wanted: &Match<Self>, path: Option<&str>, transport: Transport) -> Option<Action> {
-        let mut request = service::any_answer(path, transport);
+    fn probe(wanted: &Match<Self>, path: Option<&str>) -> Option<Action> {
+        let mut request = service::any_answer(path, Transport::Plain);
         let literal = wanted.headers.iter().filter(|header| !header.is_pattern());
         request.headers = literal.map(|it| (it.name.clone(), it.value.clone())).collect();
         if path.is_some() {
@@ -87,7 +87,7 @@ impl Method for GrpcMethod {
     const NAMING: (Kind, SourceId, &str) = (Kind::GrpcRoute, GRPC_ROUTES, "grpcroute");
     const UNMATCHED: &str = "the route does not match grpc.health.v1.Health/Check without headers";
 
-    fn probe(wanted: &Match<Self>, _: Option<&str>, transport: Transport) -> Option<Action> {
+    fn probe(wanted: &Match<Self>, _: Option<&str>) -> Option<Action> {
         let method = wanted.method.clone().unwrap_or_default();
         let admits = |wanted: Option<&str>, name: &str| match wanted {
             Some(pattern) if method.r#type == "RegularExpression" => {
@@ -101,7 +101,7 @@ impl Method for GrpcMethod {
         let is_routed = wanted.headers.is_empty()
             && admits(method.service.as_deref(), "grpc.health.v1.Health")
             && admits(method.method.as_deref(), "Check");
-        is_routed.then(|| Action::Grpc { service: String::new(), transport })
+        is_routed.then(|| Action::Grpc { service: String::new(), transport: Transport::Plain })
     }
 }
 
@@ -125,6 +125,37 @@ where
     Shared::of(route, M::NAMING, config, |route, read| checks(route, gateways, read))
 }
 
+/// Keeps probing the routes that have lost their Gateway or their match, as they were probed last: their
+/// clients are without an answer now.
+#[derive(Debug, Default)]
+pub(super) struct Probed(BTreeMap<Option<String>, Discovered>);
+
+impl Probed {
+    pub(super) fn targets<M: Method>(
+        &mut self,
+        routes: &[Arc<Route<M>>],
+        gateways: &Gateways,
+        config: &Config,
+    ) -> Vec<Arc<Shared>>
+    where
+        RouteSpec<M>: Spec,
+    {
+        let mut before = std::mem::take(&mut self.0);
+        let each = routes.iter().filter_map(|route| {
+            let (mut shared, uid) = (target(route, gateways, config)?, route.uid());
+            let is_wanted = || {
+                let annotations = Annotations::read(M::NAMING.0, route.annotations());
+                annotations.probe == Some(true) && route.metadata.deletion_timestamp.is_none()
+            };
+            shared.instance =
+                shared.instance.or_else(|| before.remove(&uid).filter(|_| is_wanted()));
+            self.0.extend(shared.instance.clone().map(|instance| (uid, instance)));
+            Some(Arc::new(shared))
+        });
+        each.collect()
+    }
+}
+
 fn checks<M: Method>(
     route: &Route<M>,
     gateways: &Gateways,
@@ -143,17 +174,25 @@ where
     if entrances.len() > 1 {
         entrances.retain(|it| it.name.is_some());
     }
+    // One more than is probed shows that there are too many.
+    entrances.truncate(MAX_CHECKS + 1);
+    // It may take a pattern for each match, so it is looked for once.
+    let found = action(&route.spec, annotations.path.as_deref());
     let mut drafts = Vec::new();
     for Entrance { name, host, port, has_tls } in entrances {
-        let transport = match (has_tls, name) {
-            (false, _) => Transport::Plain,
-            (true, Some(_)) => Transport::Tls,
-            (true, None) => Transport::UnverifiedTls,
-        };
-        let Some(action) = action(&route.spec, annotations.path.as_deref(), transport) else {
+        let Some(mut action) = found.clone() else {
             annotations.complain(PROBE, M::UNMATCHED);
             return Vec::new();
         };
+        if let Action::Http(HttpGet { transport, .. }) | Action::Grpc { transport, .. } =
+            &mut action
+        {
+            *transport = match (has_tls, name) {
+                (false, _) => Transport::Plain,
+                (true, Some(_)) => Transport::Tls,
+                (true, None) => Transport::UnverifiedTls,
+            };
+        }
         let id = name.unwrap_or(ANY_HOST).to_owned();
         drafts.push((Draft { id, action, port, timing: Timing::default() }, vec![host]));
     }
@@ -161,19 +200,18 @@ where
     service::defaults(drafts, if_none, annotations)
 }
 
-/// The probe of the first match that has one. Those that lead to a backend go first, and among them
-/// those without headers.
-fn action<M: Method>(
-    spec: &RouteSpec<M>,
-    path: Option<&str>,
-    transport: Transport,
-) -> Option<Action> {
+/// The probe of the first match that has one. Those that cover the annotation's `path` go first, then
+/// those that lead to a backend, and among them those without headers.
+fn action<M: Method>(spec: &RouteSpec<M>, path: Option<&str>) -> Option<Action> {
     let any = [Match::default()];
     let all = spec.rules.iter().flat_map(|rule| {
         let matches = if rule.matches.is_empty() { &any[..] } else { &rule.matches[..] };
         matches.iter().filter_map(move |wanted| {
-            let rank = (rule.backend_refs.is_empty(), !wanted.headers.is_empty());
-            Some((rank, M::probe(wanted, path, transport)?))
+            let both = path.zip(wanted.path.as_ref());
+            let misses = both
+                .is_some_and(|(path, term)| !term.is_pattern() && !path.starts_with(&term.value));
+            let rank = (misses, rule.backend_refs.is_empty(), !wanted.headers.is_empty());
+            Some((rank, M::probe(wanted, path)?))
         })
     });
     all.min_by_key(|(rank, _)| *rank).map(|(_, action)| action)

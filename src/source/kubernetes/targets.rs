@@ -110,6 +110,7 @@ impl Targets<'_> {
         let (mut routes, watch) = Watch::new(source, summarise, self.metrics);
         let watch = watch.optional();
         let derive = async {
+            let mut probed = route::Probed::default();
             loop {
                 tokio::select! {
                     Ok(()) = routes.changed() => {}
@@ -117,9 +118,7 @@ impl Targets<'_> {
                 }
                 let Some(routes) = routes.borrow_and_update().list() else { continue };
                 if let Some(gateways) = &gateways.borrow_and_update().objects {
-                    let each =
-                        routes.iter().filter_map(|it| route::target(it, gateways, self.config));
-                    self.publish(source, each.map(Arc::new).collect());
+                    self.publish(source, probed.targets(&routes, gateways, self.config));
                 }
             }
         };
@@ -151,7 +150,8 @@ impl Targets<'_> {
     async fn with_slices(&self, services: &mut watch::Receiver<Cache<Kept>>, known: &mut Slices) {
         let names = needing_slices(&services.borrow());
         let (mut slices, watch) = Watch::new(SLICES, Slice::of, self.metrics);
-        let watch = watch.optional();
+        // A permission that is taken away must not look like a deletion.
+        let watch = if known.all.is_empty() { watch.optional() } else { watch };
         let mut run = pin!(async {
             if names.is_empty() {
                 watch.forget();

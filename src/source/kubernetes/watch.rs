@@ -134,8 +134,8 @@ impl<'a, T: PartialEq, F> Watch<'a, T, F> {
         let (source, metrics) = (self.source, self.metrics.clone());
         // A watch that is resumed may have nothing to say for hours.
         let api = api(retry::patient(client.clone(), move || set_up(&metrics, source)));
-        let begin = || Box::pin(watcher::watcher(api.clone(), config.clone()));
-        let (mut events, mut backoff) = (begin(), DefaultBackoff::default());
+        let restart = || Box::pin(watcher::watcher(api.clone(), config.clone()));
+        let (mut events, mut backoff) = (restart(), DefaultBackoff::default());
         if !self.is_optional {
             // Its series exist from the start.
             self.up();
@@ -145,7 +145,7 @@ impl<'a, T: PartialEq, F> Watch<'a, T, F> {
             let began = Instant::now();
             let error = self.follow(&mut events).await;
             if self.finds_absent(error.as_ref()) {
-                events = begin();
+                events = restart();
                 sleep(ABSENT_WAIT).await;
                 continue;
             }
@@ -164,7 +164,7 @@ impl<'a, T: PartialEq, F> Watch<'a, T, F> {
                 error => self.report(error.as_ref()),
             }
             if !error.as_ref().is_some_and(is_resumable) {
-                events = begin();
+                events = restart();
             }
             sleep(backoff.next().unwrap_or(RENEWAL)).await;
         }

@@ -129,6 +129,8 @@ fn the_request_is_one_that_reaches_a_backend() {
     assert_eq!(asked(json!([canary, pattern]), json!({})), "/items/1 ");
     assert_eq!(asked(json!([{ "method": "POST" }]), json!({})), "/old ");
     assert_eq!(asked(json!([canary]), annotated(&[("path", "/up")])), "/up Canary");
+    let other = json!({ "path": { "value": "/public" } });
+    assert_eq!(asked(json!([other, canary]), annotated(&[("path", "/new")])), "/new Canary");
     let posts = json!({ "spec": { "rules": [{ "matches": [{ "method": "POST" }] }] } });
     assert_eq!(places(&both(), &posts), [""; 0]);
 }
@@ -164,4 +166,26 @@ fn routes_are_off_with_ingresses_unless_they_are_named() {
     };
     assert!(is_on(true, None) && is_on(false, Some(true)));
     assert!(!is_on(false, None) && !is_on(true, Some(false)));
+}
+
+#[test]
+fn a_route_that_loses_its_gateway_is_still_probed() {
+    let gateway = json!({ "metadata": { "namespace": "infra" }, "spec": { "listeners": both() } });
+    let gateways =
+        Gateways::from([("infra/edge".to_owned(), Arc::new(object(gateway, &json!({}))))]);
+    let mut probed = route::Probed::default();
+    let mut is_probed = |gateways: &Gateways, uid: &str| {
+        let route = json!({
+            "metadata": { "name": "web", "namespace": "shop", "uid": uid },
+            "spec": { "parentRefs": [parent(&json!({}))], "hostnames": ["a.shop.test"], "rules": [{}] },
+        });
+        let routes = [Arc::new(object(route, &annotated(&[("probe", "true")])))];
+        probed.targets::<HttpMethod>(&routes, gateways, &config())[0].instance.is_some()
+    };
+    let none = Gateways::new();
+    let seen = [(&none, "1"), (&gateways, "1"), (&none, "1"), (&none, "1"), (&none, "2")];
+    assert_eq!(
+        seen.map(|(gateways, uid)| is_probed(gateways, uid)),
+        [false, true, true, true, false]
+    );
 }
