@@ -200,8 +200,8 @@ where
     service::defaults(drafts, if_none, annotations)
 }
 
-/// The probe of the first match that has one. Those that cover the annotation's `path` go first, then
-/// those that lead to a backend, and among them those without headers.
+/// The probe of the first match that has one. Those that lead to a backend go first, among them those
+/// that cover the annotation's `path`, and then those without headers.
 fn action<M: Method>(spec: &RouteSpec<M>, path: Option<&str>) -> Option<Action> {
     let any = [Match::default()];
     let all = spec.rules.iter().flat_map(|rule| {
@@ -210,7 +210,7 @@ fn action<M: Method>(spec: &RouteSpec<M>, path: Option<&str>) -> Option<Action> 
             let both = path.zip(wanted.path.as_ref());
             let misses = both
                 .is_some_and(|(path, term)| !term.is_pattern() && !path.starts_with(&term.value));
-            let rank = (misses, rule.backend_refs.is_empty(), !wanted.headers.is_empty());
+            let rank = (rule.backend_refs.is_empty(), misses, !wanted.headers.is_empty());
             Some((rank, M::probe(wanted, path)?))
         })
     });
