@@ -221,7 +221,10 @@ def operator_objects():
     crds = os.environ["PROMETHEUS_OPERATOR_CRDS"]
     if not crds:
         return "the PodMonitor and the PrometheusRule: PROMETHEUS_OPERATOR_CRDS names no directory"
-    run("kubectl", "apply", "--server-side", "--filename", Path(crds))
+    # The directory may also have those of the Gateway API, which shared.py defines.
+    for file in sorted(Path(crds).glob("*.y*ml")):
+        if "group: monitoring.coreos.com" in file.read_text():
+            run("kubectl", "apply", "--server-side", "--filename", file)
     run(
         "kubectl",
         "wait",

@@ -47,8 +47,10 @@ pub(crate) fn the_exposition_is_clean(stage: &mut Stage) {
 
 pub(crate) fn every_metric_is_in_the_catalogue(stage: &mut Stage) {
     let of_ours = |name: &str| name.starts_with("rollcall_");
+    // A service fails at this point.
     let known: BTreeMap<String, String> = catalogue::ALL
         .iter()
+        .chain([&catalogue::SERVICE_FAILING])
         .map(|family| (family.name.to_owned(), family.kind.as_str().to_owned()))
         .filter(|(name, _)| of_ours(name))
         .collect();
@@ -92,7 +94,8 @@ pub(crate) fn every_rule_is_healthy(stage: &mut Stage) {
         .map(|rule| rule["name"].as_str().unwrap())
         .collect();
     assert!(!recorded.is_empty());
-    for name in &recorded {
+    // Nothing here is muted or has a dependency; the drill has both.
+    for name in recorded.iter().filter(|name| **name != "service:rollcall_withheld:group") {
         wait_for(&format!("{name} has data"), SOON, || {
             let series = stage.monitoring.query(name);
             let any = series.iter().any(|one| one.values[0].is_finite());
