@@ -59,7 +59,7 @@ pub(crate) struct Incident {
     /// When it was noticed, which may be long after it began.
     pub(crate) opened: Millis,
     /// Whether it takes the failures for which there would be too many incidents.
-    is_widespread: bool,
+    pub(crate) is_widespread: bool,
     place: Option<PlaceEvidence>,
 }
 

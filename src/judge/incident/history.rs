@@ -24,6 +24,9 @@ pub(crate) const RELAPSE: Millis = 5 * 60_000;
 const MAX_BURST: usize = 5;
 const BURST_TIME: Millis = 2 * 60_000;
 
+/// A burst takes in the single services that have failed this shortly before: they were only seen first.
+const BURST_ONSET: Millis = 15_000;
+
 /// Most incidents that are not closed. Further failures share one.
 const MAX_ACTIVE: usize = 500;
 
@@ -176,7 +179,14 @@ impl History {
         }
         if self.is_burst(&new, round) {
             let services = new.into_iter().flat_map(|group| group.services).collect();
-            known.push((self.widespread(round.now), Group { services, ..Group::default() }));
+            let widespread = self.widespread(round.now);
+            for (index, group) in &mut known {
+                let is_unexplained = matches!(group.services[..], [(_, None)]);
+                if is_unexplained && round.now < self.active[*index].opened + BURST_ONSET {
+                    *index = widespread;
+                }
+            }
+            known.push((widespread, Group { services, ..Group::default() }));
         } else {
             known.extend(new.into_iter().map(|group| (self.open(round.now, false), group)));
         }

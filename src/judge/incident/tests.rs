@@ -197,7 +197,7 @@ fn a_place_where_nothing_passes_joins_its_services() {
 }
 
 #[test]
-fn ten_thousand_failures_are_a_handful_of_incidents() {
+fn ten_thousand_failures_are_one_incident() {
     let lines: Vec<_> = (0..10_000).map(|n| format!("s{n:04}-1 host=h{}", n / 2)).collect();
     let mut world = World::of(&lines);
     for prefixes in ["s0000", "s0002 s0004", "s1 s2 s3 s4 s5 s6 s7 s8 s9", "s01 s02", "s"] {
@@ -210,10 +210,10 @@ fn ten_thousand_failures_are_a_handful_of_incidents() {
     }
     let sizes =
         |world: &World| world.incidents().iter().map(|it| it.services.len()).collect::<Vec<_>>();
-    assert_eq!(sizes(&world), [1, 1, 1, 9997]);
-    assert_eq!(world.cause(3)[0], "9997 services fail; no common cause is known");
+    assert_eq!(sizes(&world), [10_000]);
+    assert_eq!(world.cause(0)[0], "10000 services fail; no common cause is known");
     world.heal("s").wait(1).skip(300_000);
-    assert_eq!((sizes(&world)[3], world.incidents()[3].omitted), (100, 9897));
+    assert_eq!((sizes(&world)[0], world.incidents()[0].omitted), (100, 9900));
     assert!(serde_json::to_vec(&world.history).unwrap().len() < 100_000);
 }
 

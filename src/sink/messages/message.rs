@@ -86,6 +86,7 @@ pub(super) struct Memory {
     /// The service that it names first.
     pub(super) lead: ArcStr,
     pub(super) troubles: Vec<Trouble>,
+    pub(super) is_widespread: bool,
     /// Whether an end of the same incident has been told.
     pub(super) is_relapse: bool,
     /// Whether its incident was first told without etcd, and so under a key of this daemon alone.
@@ -142,7 +143,13 @@ impl Message {
             },
             node: audience.node.clone(),
             is_test: false,
-            memory: Memory { at: now, lead, troubles, ..Memory::default() },
+            memory: Memory {
+                at: now,
+                lead,
+                troubles,
+                is_widespread: incident.is_widespread,
+                ..Memory::default()
+            },
         }
     }
 

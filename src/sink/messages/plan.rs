@@ -166,9 +166,9 @@ impl Told {
                 .get(&last.memory.lead)
                 .is_some_and(|it| it.dependency.is_some());
             let is_news = news >= Some(view.audience.min_severity) || has_other_root;
-            if severity > last.severity
-                || (is_news && has_passed(last.memory.at, GROWTH_PAUSE, now))
-            {
+            let has_spread = view.incident.is_widespread && !last.memory.is_widespread;
+            let is_due = has_spread || has_passed(last.memory.at, GROWTH_PAUSE, now);
+            if severity > last.severity || (is_news && is_due) {
                 let mut update = message(Event::Updated, severity.max(last.severity));
                 update.memory.rings_again =
                     news == Some(Severity::Critical) && has_passed(last.memory.at, RELAPSE, now);

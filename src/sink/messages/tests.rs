@@ -161,6 +161,18 @@ fn a_thousand_services_are_a_handful_of_messages() {
 }
 
 #[test]
+fn the_services_that_are_seen_first_belong_to_the_burst() {
+    let mut rig = Rig::new(World::of(&Vec::from_iter((0..100).map(|n| format!("s{n}-1")))));
+    rig.world.fail("s0-");
+    rig.within(3);
+    rig.world.fail("s");
+    assert_eq!(rig.within(1), ["Update: 100 services fail"]);
+    rig.world.heal("s");
+    assert_eq!(rig.within(60), ["Resolved after 5s: 100 services failed"]);
+    assert_eq!(rig.all.len(), 3);
+}
+
+#[test]
 fn incidents_that_turn_out_to_be_one_go_on_under_one_key() {
     let mut rig = Rig::new(World::shop());
     rig.world.fail("web api");
