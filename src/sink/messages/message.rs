@@ -81,6 +81,7 @@ pub(super) struct Service {
 
 /// What decides whether a further message is news.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts about a message")]
 pub(super) struct Memory {
     pub(super) at: Millis,
     /// The service that it names first.

@@ -162,7 +162,8 @@ fn a_thousand_services_are_a_handful_of_messages() {
 
 #[test]
 fn the_services_that_are_seen_first_belong_to_the_burst() {
-    let mut rig = Rig::new(World::of(&Vec::from_iter((0..100).map(|n| format!("s{n}-1")))));
+    let lines: Vec<_> = (0..100).map(|n| format!("s{n}-1")).collect();
+    let mut rig = Rig::new(World::of(&lines));
     rig.world.fail("s0-");
     rig.within(3);
     rig.world.fail("s");
