@@ -15,7 +15,7 @@ from pathlib import Path
 
 from lab import ROOT, TIMEOUT, Failure, Lab, Setup
 from receivers import timestamp
-from servers import Receiver, serve
+from servers import Receiver, call, serve
 
 EXTERNAL_URL = "https://rollcall.example.org"
 
@@ -274,6 +274,17 @@ class Shop(Lab):
         drops = "".join(f"ip daddr {address(host)} drop; " for host in hosts)
         chain = f"chain in {{ type filter hook input priority 0; {drops}}}"
         run("nft", "-f", "-", input=f"flush ruleset\ntable ip lost {{\n{chain}\n}}\n")
+        services = self.catalog.values()
+        lost = [f"{it.name}-{host}" for it in services for host in it.hosts if host in hosts]
+
+        # A starved daemon discards a timeout, and its next probe would be too late for the message.
+        def are_found():
+            found = self.count("critical")
+            for name in lost if 0 < found < len(lost) else ():
+                call(self.ports["d1"], "PUT", f"/v1/rollcall/recheck/{name}")
+            return found >= len(lost)
+
+        self.wait_for("the lost instances are critical", are_found)
 
     def mute(self, seconds, *services):
         """Opens a window with `mute_only`, which has begun with this minute."""
