@@ -33,6 +33,7 @@ SCHEMA_VERSION = 39
 # Names of the chained query variables, in their order. A dashboard has the start of one chain.
 CHAINS = [
     ["job", "instance", "service", "check", "target"],
+    ["job", "instance", "incident"],
     ["job", "instance", "namespace", "workload", "pod", "node"],
 ]
 # Variables that only these narrow, not all before them: a node without pods can be selected too.
@@ -44,7 +45,7 @@ TRANSFORMATIONS = {"organize", "merge", "labelsToFields"}
 # Unit ids of Grafana that make sense here. Add to the list what is needed.
 UNITS = {
     "none", "short", "string", "percent", "percentunit",
-    "s", "ms", "dtdurations", "dtdurationms", "dtdhms", "dateTimeAsIso", "dateTimeFromNow",
+    "s", "ms", "dtdurations", "dtdurationms", "dtdhms", "dateTimeAsIso", "dateTimeAsIsoNoDateIfToday", "dateTimeFromNow",
     "bytes", "decbytes", "Bps", "binBps", "hertz",
     "ops", "reqps", "rps", "wps", "iops", "cps", "opm", "rpm", "cpm",
     "bool", "bool_yes_no", "bool_on_off",
@@ -68,8 +69,14 @@ HOUSE_RULES = {
     "json-format", "dashboard-essentials", "unique-uid", "import-inputs", "datasource-uid",
     "variables-used", "variables-defined", "variable-chain", "panel-type", "panel-id", "panel-grid",
     "panel-complete", "panel-options", "panel-targets", "health-mappings", "transformations",
-    "query-range", "query-le", "links", "data-links", "annotations",
+    "query-range", "query-le", "links", "data-links", "annotations", "series-limit", "no-false-calm",
 }
+
+# Labels that can have thousands of values, and the most series by them that a graph may draw.
+MANY_VALUES = {"service_name", "target", "target_namespace", "target_node", "peer_node"}
+MAX_SERIES = 12
+# In pixels: a row of the grid, a row of a timeline with its label, and a timeline's title, axis and legend.
+GRID_ROW, TIMELINE_ROW, TIMELINE_FRAME = 38, 24, 110
 
 
 # --------------------------------------------------------------------------
@@ -87,6 +94,7 @@ class Node:
         self.name = name
         self.kind = kind
         self.children = list(children)
+        self.pinned = False  # whether it has an @ modifier
         self.__dict__.update(extra)
 
     def walk(self, parents=()):
@@ -270,6 +278,7 @@ class Parser:
                 self.take("-")
                 self.duration("the offset")
             elif self.take("@"):
+                node.pinned = True
                 if self.take("start", "end"):
                     self.expect("(")
                     self.expect(")")
@@ -289,7 +298,7 @@ class Parser:
             return self.selector("")
         text = self.kind("number")
         if text is not None:
-            return Node("number", S)
+            return Node("number", S, value=text)
         text = self.kind("string")
         if text is not None:
             return Node("string", T, value=unquote(text))
@@ -404,6 +413,20 @@ def selectors(tree):
     for node, parents in tree.walk():
         if node.name == "selector":
             yield node, parents
+
+
+def series_limit(tree):
+    """N of `... and on (...) topk(N, ...)`, or None.
+
+    Only a ranking that is pinned with @ counts: any other picks anew at each step, and so limits nothing.
+    """
+    if tree.name != "binary" or tree.operator != "and":
+        return None
+    ranking = tree.children[1]
+    if ranking.name != "aggregation" or ranking.operator not in ("topk", "bottomk") or ranking.children[0].name != "number":
+        return None
+    pinned = all(node.pinned or parents[-1].pinned for node, parents in selectors(ranking))
+    return int(ranking.children[0].value) if pinned else None
 
 
 def show(selector):
@@ -902,6 +925,14 @@ class Checker:
             report(options.get("mergeValues") is True, "panel-options", "equal values are not merged")
         if kind in ("stat", "gauge"):
             report((options.get("reduceOptions") or {}).get("calcs"), "panel-options", "no calculation to reduce the values")
+        if kind == "stat":
+            report(options.get("graphMode") == "none", "panel-options", "a sparkline has no axis, so any change looks like a fall to zero")
+            report(all(target.get("instant") for target in targets), "no-false-calm",
+                   "a range query goes on showing the last value of a daemon that is dead")
+            report(any(mapping.get("type") == "special" for mapping in defaults.get("mappings") or []), "no-false-calm",
+                   "missing data is not mapped, and gets the colour of the lowest threshold")
+        report(not re.search(r"\b(pass|healthy)\b", defaults.get("noValue") or ""), "no-false-calm",
+               "noValue also shows when the daemon is dead")
         if kind == "timeseries":
             report((options.get("legend") or {}).get("showLegend") is True, "panel-options", "no legend")
         if kind == "heatmap":
@@ -914,6 +945,10 @@ class Checker:
             if item.get("id") == "links":
                 for link in item.get("value") or []:
                     self.url(title, name, "data-links", link.get("url") or "")
+
+        columns = {column for found in objects(panel.get("transformations"), "indexByName") for column in found}
+        linked = {field for text in strings(config) for field in re.findall(r"__data\.fields\.(\w+)", text)}
+        report(linked <= columns, "data-links", f"links use {sorted(linked - columns)}, which are no columns")
 
         for index, target in enumerate(targets):
             self.target(title, name, panel, index, target, panels)
@@ -947,6 +982,17 @@ class Checker:
             report(False, "target-promql-rule", f"query {index}: {error} in {expr!r}")
             return
         report(True, "target-promql-rule", "")
+
+        is_timeline = kind in ("state-timeline", "status-history")
+        named = set(re.findall(r"\{\{(\w+)\}\}", target.get("legendFormat") or ""))
+        if is_timeline or kind == "timeseries" and named & MANY_VALUES:
+            height = (panel.get("gridPos") or {}).get("h", 0) * GRID_ROW
+            most = (height - TIMELINE_FRAME) // TIMELINE_ROW if is_timeline else MAX_SERIES
+            report(0 < (series_limit(tree) or 0) <= most, "series-limit",
+                   f"query {index}: does not end with `and on (...) topk(N, ... @ end())` for an N of at most {most}")
+        if kind == "stat":
+            report(not any(node.name == "call" and node.function == "vector" for node, _ in tree.walk()), "no-false-calm",
+                   f"query {index}: vector() also has a value when the daemon is dead")
 
         for node, parents in tree.walk():
             if node.name not in ("range", "subquery"):

@@ -14,14 +14,16 @@ use std::{sync::Arc, time::Duration};
 
 mod answer;
 mod class;
+mod failures;
 mod registry;
 mod target;
 
-use self::{class::Row, target::Targets};
+use self::{class::Row, failures::Failures, target::Targets};
 use crate::{
     model::Status,
     monitor::{
         checks::{Check, CheckTable, Class, discovered},
+        incidents::Present,
         state::{Lifetimes, Sample},
     },
     runtime::metrics::{
@@ -49,6 +51,8 @@ enum Section {
     Info(&'static Family),
     /// The same samples for each class of checks.
     Class(&'static Family, fn(&mut Out, &Row)),
+    /// A limited number of samples about what fails now.
+    Failures(&'static Family, fn(&Failures) -> &[failures::Line]),
     /// The number of series written, store metrics, and metrics about the daemon.
     Tail,
 }
@@ -90,6 +94,8 @@ const SECTIONS: &[Section] = &[
     Section::Class(&catalogue::CHECK_INTERVAL, class::interval),
     Section::Class(&catalogue::CHECK_TIMEOUT, class::timeout),
     Section::Class(&catalogue::CHECK_SLO, class::slo),
+    Section::Failures(&catalogue::TARGET_FAILING, Failures::targets),
+    Section::Failures(&catalogue::INCIDENT_START, Failures::incidents),
     Section::Tail,
 ];
 
@@ -100,6 +106,7 @@ pub struct Scrape {
     rows: Vec<Row>,
     /// The checks that work for kubelet but have never been reached.
     unreachable: Vec<Arc<Check>>,
+    failures: Failures,
     info_labels: Vec<(String, String)>,
     per_target: PerTarget,
     store: Arc<Store>,
@@ -151,6 +158,7 @@ impl Scrape {
             rows,
             unreachable: with_grace.filter(|check| graces.is_unreachable(check)).collect(),
             targets: Targets::new(checks),
+            failures: Failures::default(),
             info_labels: info_labels(&config.metadata_labels),
             per_target: config.per_target,
             store,
@@ -159,6 +167,12 @@ impl Scrape {
             section: 0,
             item: 0,
         }
+    }
+
+    /// The same scrape with the open incidents and the failing targets.
+    fn with_failures(self, present: &Present) -> Self {
+        let targets = (self.per_target == PerTarget::Full).then_some(&self.targets);
+        Self { failures: Failures::new(targets, present), ..self }
     }
 
     /// The next chunk; `None` at the end.
@@ -209,6 +223,7 @@ impl Scrape {
                 PerTarget::State | PerTarget::Off,
             ) => 0,
             (Section::Class(..), _) => self.rows.len(),
+            (Section::Failures(_, lines), _) => lines(&self.failures).len(),
             (Section::Tail, _) => 1,
         }
     }
@@ -225,6 +240,10 @@ impl Scrape {
             }
             Section::Info(_) => self.out.info(self.targets.check(self.item), &self.info_labels),
             Section::Class(_, write) => write(&mut self.out, &self.rows[self.item]),
+            Section::Failures(_, lines) => {
+                let (labels, since) = &lines(&self.failures)[self.item];
+                self.out.plain(labels, Value::At(*since));
+            }
             Section::Tail => self.tail(),
         }
         self.item += 1;
@@ -283,7 +302,8 @@ impl Out {
             Section::Target(family, _)
             | Section::Lifetime(family, _)
             | Section::Info(family)
-            | Section::Class(family, _) => {
+            | Section::Class(family, _)
+            | Section::Failures(family, _) => {
                 self.family = family;
             }
             Section::Tail => {}
@@ -294,7 +314,11 @@ impl Out {
 
     fn end(&mut self, section: &Section, daemon: &Daemon) {
         match section {
-            Section::Target(..) | Section::Lifetime(..) | Section::Info(_) | Section::Class(..) => {
+            Section::Target(..)
+            | Section::Lifetime(..)
+            | Section::Info(_)
+            | Section::Class(..)
+            | Section::Failures(..) => {
                 self.shown.push((self.family, self.series));
                 let dropped = daemon.series_dropped.with_label_values(&[self.family.name]);
                 dropped.inc_by(self.dropped);

@@ -292,6 +292,7 @@ fn family_of(name: &str) -> &str {
 fn metric_names_are_in_step() {
     let families = catalogue::ALL
         .iter()
+        .chain(catalogue::FAILURES)
         .chain(catalogue::KUBERNETES)
         .chain(catalogue::OUTBOUND)
         .chain(catalogue::CLUSTER)

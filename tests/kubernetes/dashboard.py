@@ -17,15 +17,17 @@ def every_panel_has_data(began):
         each for each in dashboard["templating"]["list"] if each["type"] == "query"
     ]
     values = {each["name"]: each["allValue"] for each in variables} | {
-        "__rate_interval": "15s"
+        "__rate_interval": "15s",
+        "__interval": "5s",
+        "__range": f"{int(time.time() - began)}s",
     }
 
     def filled(expression):
         return re.sub(r"\$([a-z_]+)", lambda found: values[found[1]], expression)
 
     def numbers(expression):
-        # A panel that falls back to zero must have had data of its own during the stage.
-        expression = filled(expression).strip().removesuffix("or vector(0)")
+        # A panel that falls back to zero or a note must have had data of its own during the stage.
+        expression, *_ = filled(expression).partition("# Otherwise")
         answer = ask(
             "query_range", query=expression, start=began, end=time.time(), step=2
         )["result"]

@@ -43,6 +43,12 @@ SEVERAL = {
     "rollcall_probe_phase_seconds_total": 5,
     "rollcall_targets": 6,
 }
+# A failure has one series of each, some of them a moment after its verdict.
+OF_A_FAILURE = [
+    "rollcall_incident_start_timestamp_seconds",
+    "rollcall_service_failing_timestamp_seconds",
+    "rollcall_target_failing_timestamp_seconds",
+]
 BROKEN = "w0.shop"
 is_broken = threading.Event()
 
@@ -151,6 +157,8 @@ class Scrape:
             text = ""
         # Each agent probes its peers at its own port.
         text = re.sub(r':\d+"', '"', text)
+        # The id of an incident follows from the moment at which an agent saw it begin.
+        text = re.sub(r'incident="\w+"', 'incident=""', text)
         self.families = set(re.findall(r"(?m)^# TYPE (\w+)", text))
         self.values = {
             (name, frozenset(re.findall(r'(\w+)="([^"]*)"', labels))): float(value)
@@ -166,11 +174,14 @@ class Scrape:
 
 
 def settled(url, unhealthy):
-    """A scrape in which every target has its verdict."""
+    """A scrape in which every target has its verdict, and every failure its series."""
     wanted = {1: WORKLOADS + PEERS - unhealthy, 0: unhealthy}
+    wanted |= dict.fromkeys(OF_A_FAILURE, unhealthy)
     end = time.monotonic() + 60
     while True:
-        found = Counter(Scrape(url).of("rollcall_target_healthy").values())
+        scrape = Scrape(url)
+        found = Counter(scrape.of("rollcall_target_healthy").values())
+        found.update({metric: len(scrape.of(metric)) for metric in OF_A_FAILURE})
         if found == Counter(wanted):
             # The next one, since a scrape reads its families one after the other.
             return Scrape(url)

@@ -20,12 +20,22 @@ const EMPTY_OK: &[Excuse] = &[
     ("rollcall-daemon", "Notification errors", NOTIFIES),
     ("rollcall-daemon", "Notification queue fill", NOTIFIES),
     ("rollcall-daemon", "Open circuits", NOTIFIES),
+    ("rollcall-check", "Maintenance", MAINTAINS),
+    ("rollcall-overview", "Maintenance", MAINTAINS),
+    ("rollcall-slo", "Maintenance", MAINTAINS),
+    ("rollcall-target", "Maintenance", MAINTAINS),
     ("rollcall-daemon", "Members", "this daemon is in no cluster"),
     ("rollcall-daemon", "Instances waiting for etcd", "this daemon is in no cluster"),
 ];
 
 /// Why a panel is empty here. [`crate::direct`] shows that it has data otherwise.
 const NOTIFIES: &str = "this daemon sends no notifications itself";
+
+/// Why a panel or annotation is empty at first. [`crate::answering`] shows that it has data later.
+const MAINTAINS: &str = "nothing is in maintenance yet";
+
+/// Begins the part of a query that says why there is nothing to show. That does not count as data.
+const OTHERWISE: &str = "# Otherwise";
 
 /// Queries that may answer "not a number" for some of their series.
 const NAN_OK: &[Excuse] = &[
@@ -41,11 +51,13 @@ const NAN_OK: &[Excuse] = &[
 const SUBSTITUTES: &[(&str, &str)] = &[
     ("$__rate_interval", "15s"),
     ("$__range", "60s"),
+    ("$__interval", "1s"),
     ("$job", ".+"),
     ("$instance", ".+"),
     ("$service", ".+"),
     ("$check", ".+"),
     ("$target", ".+"),
+    ("$incident", ".+"),
 ];
 
 /// A query of a dashboard.
@@ -149,7 +161,11 @@ fn substitute(expr: &str) -> String {
         // `${job}` and `${job:regex}` do not occur; what is left over is found below.
         text.replace(name, value)
     });
-    assert!(!filled.contains('$'), "a variable that this test does not know: {filled}");
+    // `$1` is a group of `label_replace`.
+    assert!(
+        !filled.replace("$1", "").contains('$'),
+        "a variable that this test does not know: {filled}"
+    );
     filled
 }
 
@@ -169,11 +185,20 @@ impl Query {
             .any(|(dashboard, title, _)| *dashboard == self.dashboard && *title == self.title)
     }
 
+    /// The expression without what stands in for missing data.
+    pub(crate) fn own(&self) -> &str {
+        self.expr.split_once(OTHERWISE).map_or(&self.expr, |(own, _)| own)
+    }
+
+    pub(crate) fn is_instant(&self) -> bool {
+        self.kind == Kind::Instant
+    }
+
     /// Asks, and says what is wrong with the answer.
     pub(crate) fn problem(&self, monitoring: &Monitoring) -> Option<String> {
-        let range = monitoring.query_range(&self.expr);
+        let range = monitoring.query_range(self.own());
         let problem = self.judge(&range).or_else(|| {
-            let now = (self.kind == Kind::Instant).then(|| monitoring.query(&self.expr))?;
+            let now = (self.kind == Kind::Instant).then(|| monitoring.query(self.own()))?;
             self.judge(&now).map(|problem| format!("{problem} now"))
         });
         problem.map(|said| format!("{}, {}: {said}: {}", self.dashboard, self.title, self.expr))

@@ -19,6 +19,7 @@
 )]
 
 mod alerting;
+mod answering;
 mod backend;
 mod beside_consul;
 mod blackbox;
@@ -111,6 +112,9 @@ const STATEMENTS: &[Statement] = &[
     ),
     ("every variable of every dashboard has values", observing::every_variable_has_values),
     ("every query of every dashboard has data", observing::every_query_has_data),
+    ("the dashboards tell what is down, since when and why", answering::what_is_down),
+    ("the error budget shows between two evaluations", answering::the_budget_stays),
+    ("the dashboards show maintenance", answering::maintenance_shows),
     (
         "a target that comes back is passing after exactly the threshold",
         probing::a_target_that_comes_back_is_passing,
@@ -137,6 +141,7 @@ const STATEMENTS: &[Statement] = &[
         alerting::the_heartbeat_goes_on,
     ),
     ("a daemon that is gone pages, and mutes what it said", alerting::a_daemon_that_is_gone_pages),
+    ("without the daemon, no dashboard says that all is well", answering::nothing_passes),
     (
         "every notification went to the receiver of its severity, in whole sentences",
         alerting::every_notification_is_in_order,

@@ -74,6 +74,14 @@ impl Monitoring {
         }
     }
 
+    /// Evaluates an expression as if nothing were scraped or recorded for this many seconds more.
+    #[track_caller]
+    pub(crate) fn query_later(&self, expr: &str, seconds: f64) -> Vec<Series> {
+        let time = self.query("time()")[0].values[0] + seconds;
+        let data = self.api(&format!("query?query={}&time={time}", encode(expr)));
+        series(&data["result"], |one| vec![number(&one["value"])])
+    }
+
     /// Evaluates an expression over the last while.
     #[track_caller]
     pub(crate) fn query_range(&self, expr: &str) -> Vec<Series> {

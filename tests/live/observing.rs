@@ -50,6 +50,7 @@ pub(crate) fn every_metric_is_in_the_catalogue(stage: &mut Stage) {
     // A service fails at this point.
     let known: BTreeMap<String, String> = catalogue::ALL
         .iter()
+        .chain(catalogue::FAILURES)
         .chain([&&catalogue::SERVICE_FAILING])
         .map(|family| (family.name.to_owned(), family.kind.as_str().to_owned()))
         .filter(|(name, _)| of_ours(name))

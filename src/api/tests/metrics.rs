@@ -65,7 +65,8 @@ fn pairs(labels: &str) -> BTreeMap<String, String> {
 }
 
 fn family(name: &str) -> &'static Family {
-    catalogue::ALL.iter().find(|family| family.name == name).unwrap_or_else(|| panic!("{name}"))
+    let mut all = catalogue::ALL.iter().chain(catalogue::FAILURES);
+    all.find(|family| family.name == name).unwrap_or_else(|| panic!("{name}"))
 }
 
 fn names(families: &[(String, Vec<Sample>)]) -> BTreeSet<&str> {
@@ -104,7 +105,8 @@ async fn every_family_of_the_catalogue_is_there_and_nothing_else() {
     let answer = rig.get("/metrics").await;
     assert_eq!(answer.header("content-type"), "text/plain; version=0.0.4; charset=utf-8");
     let families = parse(&answer.body);
-    let expected: BTreeSet<_> = catalogue::ALL.iter().map(|family| family.name).collect();
+    let all = catalogue::ALL.iter().chain([&&catalogue::TARGET_FAILING]);
+    let expected: BTreeSet<_> = all.map(|family| family.name).collect();
     assert_eq!(names(&families), expected);
     for (name, samples) in &families {
         let family = family(name);
@@ -187,6 +189,8 @@ async fn what_is_not_known_is_absent() {
         &catalogue::TARGET_LAST_CHANGE,
         &catalogue::TARGET_CERT_EXPIRY,
         &catalogue::PROBE_HTTP_RESPONSES,
+        &catalogue::TARGET_FAILING,
+        &catalogue::INCIDENT_START,
     ] {
         assert!(!names.contains(absent.name), "{}", absent.name);
     }
@@ -261,6 +265,54 @@ async fn time_is_counted_up_to_the_scrape_and_without_per_target_series() {
     // Paused time may also pass while a scrape waits.
     assert!((14.999..began.elapsed().as_secs_f64() + 0.001).contains(&failing), "{failing}");
     assert!((failing / observed - 0.5).abs() < 1e-6, "{failing} of {observed}");
+}
+
+#[tokio::test]
+async fn a_failure_has_its_start_reason_and_cause_while_it_lasts() {
+    let rig = busy().await;
+    rig.derive_incidents();
+    let since = rig.check("web-2").slot.read().changed.unwrap().seconds();
+    let shown = async |family: &Family| -> Vec<String> {
+        let text = rig.get("/metrics").await.body;
+        let labels = |line: &str| {
+            let (series, value) = line.rsplit_once(' ').unwrap();
+            assert!((value.parse::<f64>().unwrap() - since).abs() < 0.001, "{line}");
+            series[family.name.len()..].replace('"', "")
+        };
+        lines(&text, family.name).into_iter().map(labels).collect()
+    };
+    assert_eq!(
+        shown(&catalogue::TARGET_FAILING).await,
+        ["{check=http,service_name=web,protocol=http,target=web-2,reason=connection_refused}"]
+    );
+    let id = rig.view.incidents.present().history.incidents().next().unwrap().id.clone();
+    let cause = "1 of 2 instances of web fails with connection_refused";
+    assert_eq!(
+        shown(&catalogue::INCIDENT_START).await,
+        [format!("{{incident={id},services=web,cause={cause}}}")]
+    );
+
+    rig.pass("web-2");
+    rig.derive_incidents();
+    for family in catalogue::FAILURES {
+        assert_eq!(shown(family).await, Vec::<String>::new());
+    }
+}
+
+#[tokio::test]
+async fn a_large_outage_has_limited_series_and_crowds_out_no_service() {
+    let mut ids: Vec<_> = (0..1100).map(|n| ("web", format!("web-{n:04}"))).collect();
+    ids.push(("zoo", "zoo-1".to_owned()));
+    let written = |(service, id): &(&str, String)| format!("{service} {id} http http://10.0.0.1/");
+    let many: Vec<_> = ids.iter().map(written).collect();
+    let rig = Rig::new(&many.iter().map(String::as_str).collect::<Vec<_>>()).await;
+    for (_, id) in &ids {
+        rig.probed(id, Outcome::Failure(Reason::ConnectionRefused), Answer::None);
+    }
+    let text = rig.get("/metrics").await.body;
+    let failing = lines(&text, catalogue::TARGET_FAILING.name);
+    assert_eq!(failing.len(), 1000);
+    assert!(failing[999].contains("\"zoo-1\""), "{}", failing[999]);
 }
 
 #[tokio::test]

@@ -182,6 +182,16 @@ impl Incident {
         all.take(MAX_EVIDENCE).collect()
     }
 
+    /// The cause in one line: what explains most, and how the instances fail. It has nothing of what
+    /// targets have written about their components.
+    pub(crate) fn gist(&self) -> String {
+        let cause = self.cause();
+        let first = cause.first();
+        let failure = cause.iter().find(|it| it.kind == Kind::Failure);
+        let both = first.into_iter().chain(failure.filter(|it| Some(*it) != first));
+        both.map(Fact::gist).collect::<Vec<_>>().join(". ")
+    }
+
     pub(super) fn place(&self) -> Option<Fact> {
         self.place.as_ref().map(|place| Fact { kind: Kind::Place, text: place.text.clone() })
     }

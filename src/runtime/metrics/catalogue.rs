@@ -184,6 +184,15 @@ families! {
 }
 
 families! {
+    /// The families that have series only while something fails, in the order of the documentation.
+    FAILURES:
+    TARGET_FAILING = "rollcall_target_failing_timestamp_seconds" Gauge Target ["check", "service_name", "protocol", "target", "reason"]
+        "Since when a target is critical, in seconds since the Unix epoch. The reason is that of its last probe, and empty if that did not fail; a check that is not probed, such as a heartbeat, has its protocol instead. At most 1,000 series, shared evenly among the services.";
+    INCIDENT_START = "rollcall_incident_start_timestamp_seconds" Gauge Check ["incident", "services", "cause"]
+        "When an open incident began, in seconds since the Unix epoch, with the first three of its failing services and its cause in short. At most 100 series, for the incidents with the most failing instances.";
+}
+
+families! {
     /// The families of every daemon, in the order of the documentation.
     ALL:
     PROBES = "rollcall_probes_total" Counter Target ["check", "service_name", "protocol", "target"]
@@ -381,6 +390,12 @@ pub fn markdown() -> String {
          grows with. This file is generated from `src/runtime/metrics/catalogue.rs`.\n\n",
     );
     table(ALL, &mut out);
+    out.push_str(
+        "\n## While something fails\n\n\
+         The [dashboards](../dashboards/README.md) list [incidents](incidents.md) and failing \
+         targets from these. No label holds the output of a probe.\n\n",
+    );
+    table(FAILURES, &mut out);
     out.push_str("\n## With TLS\n\nA daemon whose listeners use TLS also has these metrics.\n\n");
     table(TLS, &mut out);
     out.push_str(
@@ -445,9 +460,13 @@ mod tests {
         "owner",
     ];
 
+    fn all() -> Vec<&'static Family> {
+        [ALL, FAILURES, KUBERNETES, OUTBOUND, TLS, CLUSTER].concat()
+    }
+
     #[test]
     fn names_follow_the_rules_of_promlint() {
-        for family in ALL.iter().chain(KUBERNETES).chain(OUTBOUND).chain(TLS).chain(CLUSTER) {
+        for family in all() {
             let counter = family.kind == Kind::Counter;
             assert_eq!(counter, family.name.ends_with("_total"), "{}", family.name);
             assert!(family.help.ends_with('.'), "{}", family.name);
@@ -461,25 +480,15 @@ mod tests {
 
     #[test]
     fn names_are_unique() {
-        let mut names: Vec<_> = ALL
-            .iter()
-            .chain(KUBERNETES)
-            .chain(OUTBOUND)
-            .chain(TLS)
-            .chain(CLUSTER)
-            .map(|family| family.name)
-            .collect();
+        let mut names: Vec<_> = all().iter().map(|family| family.name).collect();
         names.sort_unstable();
         names.dedup();
-        assert_eq!(
-            names.len(),
-            ALL.len() + KUBERNETES.len() + OUTBOUND.len() + TLS.len() + CLUSTER.len()
-        );
+        assert_eq!(names.len(), all().len());
     }
 
     #[test]
     fn no_label_collides_with_a_target_label() {
-        for family in ALL.iter().chain(KUBERNETES).chain(OUTBOUND).chain(TLS).chain(CLUSTER) {
+        for family in all() {
             for label in family.labels {
                 assert!(!RESERVED.contains(label), "{} has label {label}", family.name);
             }

@@ -1,0 +1,131 @@
+//! The series that only failing targets and open incidents have: what is down, since when and why.
+//!
+//! Their number is limited, so that a large outage does not flood Prometheus when it is needed most.
+
+use std::{cmp::Reverse, collections::HashMap};
+
+use super::target::Targets;
+use crate::{
+    judge::incident::{Incident, Standings, list},
+    model::{Outcome, Status, clock::Timestamp},
+    monitor::{checks::Check, incidents::Present},
+    runtime::metrics::text::push_label,
+};
+
+/// Most failing targets, and most open incidents, that have a series.
+const MAX_TARGETS: usize = 1000;
+const MAX_INCIDENTS: usize = 100;
+
+/// Most services of an incident that are named, and most characters of its cause.
+const MAX_NAMED: usize = 3;
+const MAX_CAUSE: usize = 256;
+
+/// The labels of a series, and when its failure began.
+pub(super) type Line = (String, Timestamp);
+
+/// What fails at the moment of a scrape.
+#[derive(Debug, Default)]
+pub(super) struct Failures {
+    targets: Vec<Line>,
+    incidents: Vec<Line>,
+}
+
+impl Failures {
+    pub(super) fn new(targets: Option<&Targets>, present: &Present) -> Self {
+        Self {
+            targets: targets.map(|all| failing(all, &present.standings)).unwrap_or_default(),
+            incidents: open(present.history.incidents()),
+        }
+    }
+
+    pub(super) fn targets(&self) -> &[Line] {
+        &self.targets
+    }
+
+    pub(super) fn incidents(&self) -> &[Line] {
+        &self.incidents
+    }
+}
+
+/// The critical targets. Each service gets one series before any gets another, and a service that
+/// fails by itself comes before one that follows a dependency.
+fn failing(targets: &Targets, standings: &Standings) -> Vec<Line> {
+    let (mut taken, mut ranked) = (HashMap::<&str, usize>::new(), Vec::new());
+    let all = targets.starting_at(0).enumerate();
+    for (index, (seen, ..)) in all.filter(|(_, (seen, ..))| seen.status == Status::Critical) {
+        let service = targets.check(index).service.as_str();
+        let standing = standings.get(service);
+        // A check that was registered as critical has never changed.
+        let since = seen.last_change().map(Timestamp::millis);
+        let Some(since) = since.or(standing.map(|it| it.since)) else { continue };
+        let nth = taken.entry(service).or_default();
+        *nth += 1;
+        ranked.push((*nth, standing.is_some_and(|it| it.follows.is_some()), since, index));
+    }
+    if ranked.len() > MAX_TARGETS {
+        ranked.select_nth_unstable(MAX_TARGETS);
+        ranked.truncate(MAX_TARGETS);
+    }
+    ranked.sort_unstable_by_key(|&(.., index)| index);
+    let lines = ranked
+        .into_iter()
+        .map(|(.., since, index)| (labels(targets.check(index)), Timestamp::from_millis(since)));
+    lines.collect()
+}
+
+fn labels(check: &Check) -> String {
+    let probe = &check.definition.probe;
+    let reason = match check.slot.read_numbers().last_outcome {
+        _ if probe.pushed().is_some() => probe.probe_type().as_str(),
+        Some(Outcome::Failure(reason)) => reason.as_str(),
+        Some(Outcome::Success | Outcome::Warning(_) | Outcome::Inconclusive(_)) | None => "",
+    };
+    let mut labels = check.class.labels.to_string();
+    push_label(&mut labels, "target", check.instance.as_str());
+    push_label(&mut labels, "reason", reason);
+    labels
+}
+
+/// The open incidents, those with the most failing instances first.
+fn open<'a>(incidents: impl Iterator<Item = &'a Incident>) -> Vec<Line> {
+    let mut open: Vec<_> = incidents.filter(|it| it.ended.is_none()).collect();
+    open.sort_by_cached_key(|it| Reverse(it.services.values().map(|it| it.failing).sum::<usize>()));
+    open.into_iter().take(MAX_INCIDENTS).map(summary).collect()
+}
+
+fn summary(incident: &Incident) -> Line {
+    let mut members: Vec<_> =
+        incident.services.iter().filter(|(_, member)| member.ended.is_none()).collect();
+    members.sort_by_key(|(_, member)| member.dependency.is_some());
+    let names: Vec<_> = members.into_iter().map(|(name, _)| name.clone()).collect();
+    let cause: String = incident.gist().chars().take(MAX_CAUSE).collect();
+    let mut labels = String::new();
+    push_label(&mut labels, "incident", &incident.id);
+    push_label(&mut labels, "services", &list(&names, MAX_NAMED));
+    push_label(&mut labels, "cause", &cause);
+    (labels, Timestamp::from_millis(incident.began))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::judge::incident::Member;
+
+    #[test]
+    fn the_largest_open_incidents_have_a_series() {
+        let incident = |failing: usize| {
+            let (mut incident, mut member) = (Incident::default(), Member::default());
+            member.failing = failing;
+            incident.id = failing.to_string();
+            incident.ended = (failing == 150).then_some(1);
+            incident.services.insert("web".into(), member);
+            incident
+        };
+        let all: Vec<_> = (1..=150).map(incident).collect();
+        let ids: Vec<usize> = open(all.iter())
+            .iter()
+            .map(|(labels, _)| labels.split('"').nth(1).unwrap().parse().unwrap())
+            .collect();
+        assert_eq!(ids, (50..150).rev().collect::<Vec<_>>());
+    }
+}
