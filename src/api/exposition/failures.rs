@@ -16,8 +16,11 @@ use crate::{
 const MAX_TARGETS: usize = 1000;
 const MAX_INCIDENTS: usize = 100;
 
-/// Most services of an incident that are named, and most characters of its cause.
+/// Most services of an incident that are named. Fewer are if the list would not fit a table's column.
 const MAX_NAMED: usize = 3;
+const COLUMN: usize = 40;
+
+/// Most characters of a cause.
 const MAX_CAUSE: usize = 256;
 
 /// The labels of a series, and when its failure began.
@@ -98,10 +101,12 @@ fn summary(incident: &Incident) -> Line {
         incident.services.iter().filter(|(_, member)| member.ended.is_none()).collect();
     members.sort_by_key(|(_, member)| member.dependency.is_some());
     let names: Vec<_> = members.into_iter().map(|(name, _)| name.clone()).collect();
+    let fitting =
+        (2..=MAX_NAMED).rev().map(|most| list(&names, most)).find(|it| it.len() <= COLUMN);
     let cause: String = incident.gist().chars().take(MAX_CAUSE).collect();
     let mut labels = String::new();
     push_label(&mut labels, "incident", &incident.id);
-    push_label(&mut labels, "services", &list(&names, MAX_NAMED));
+    push_label(&mut labels, "services", &fitting.unwrap_or_else(|| list(&names, 1)));
     push_label(&mut labels, "cause", &cause);
     (labels, Timestamp::from_millis(incident.began))
 }
@@ -110,6 +115,24 @@ fn summary(incident: &Incident) -> Line {
 mod tests {
     use super::*;
     use crate::judge::incident::Member;
+
+    #[test]
+    fn an_incident_names_what_fails_by_itself_first_and_as_much_as_fits() {
+        let named = |names: &[&str]| {
+            let mut incident = Incident::default();
+            for name in names {
+                let mut member = Member::default();
+                member.dependency = (*name != "redis").then(|| "redis".into());
+                member.ended = (*name == "recovered").then_some(1);
+                incident.services.insert((*name).into(), member);
+            }
+            summary(&incident).0.split('"').nth(3).unwrap().to_owned()
+        };
+        assert_eq!(named(&["api", "recovered", "redis", "web"]), "redis, api and web");
+        assert_eq!(named(&["api", "cart", "redis", "web"]), "redis, api, cart and 1 more");
+        let long = ["recommendations-of-the-day", "recommendations-of-the-week", "redis"];
+        assert_eq!(named(&long), "redis and 2 more");
+    }
 
     #[test]
     fn the_largest_open_incidents_have_a_series() {

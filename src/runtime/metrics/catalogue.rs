@@ -189,7 +189,7 @@ families! {
     TARGET_FAILING = "rollcall_target_failing_timestamp_seconds" Gauge Target ["check", "service_name", "protocol", "target", "reason"]
         "Since when a target is critical, in seconds since the Unix epoch. The reason is that of its last probe, and empty if that did not fail; a check that is not probed, such as a heartbeat, has its protocol instead. At most 1,000 series, shared evenly among the services.";
     INCIDENT_START = "rollcall_incident_start_timestamp_seconds" Gauge Check ["incident", "services", "cause"]
-        "When an open incident began, in seconds since the Unix epoch, with the first three of its failing services and its cause in short. At most 100 series, for the incidents with the most failing instances.";
+        "When an open incident began, in seconds since the Unix epoch, with up to three of its failing services and its cause in short. At most 100 series, for the incidents with the most failing instances.";
 }
 
 families! {
