@@ -19,6 +19,7 @@ mod alias;
 mod delegate;
 mod files;
 mod history;
+pub(crate) mod jobs;
 mod local;
 pub mod maintain;
 mod notes;

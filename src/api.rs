@@ -20,6 +20,7 @@ pub mod exposition;
 mod fired;
 mod grpc;
 mod gzip;
+mod heartbeat;
 mod idempotency;
 mod limits;
 mod listen;

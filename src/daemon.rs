@@ -152,6 +152,7 @@ pub struct Daemon {
     grpc: TcpListener,
     dns: Option<dns::Sockets>,
     metrics: Option<TcpListener>,
+    heartbeats: Option<TcpListener>,
     data: DataDir,
     stop: Stop,
     hang_up: tokio::signal::unix::Signal,
@@ -168,6 +169,7 @@ impl Daemon {
             grpc: listen("gRPC", config.listen.grpc).await?,
             dns: dns::Sockets::bind(config.listen.dns).await?,
             metrics: listen_for_metrics(config.listen.metrics).await?,
+            heartbeats: listen_if_on("heartbeats", config.heartbeat_listen.0).await?,
             config,
             reloader,
         })
@@ -187,16 +189,21 @@ impl Daemon {
     fn announce(&self) {
         if let Ok((http, grpc, dns)) = self.addresses() {
             let metrics = self.metrics_address().map(tracing::field::display);
-            info!(%http, %grpc, %dns, metrics, data_dir = %self.config.data_dir.display(), "Listening");
+            let heartbeats = self.heartbeats.as_ref().and_then(|socket| socket.local_addr().ok());
+            let heartbeats = heartbeats.map(tracing::field::display);
+            info!(%http, %grpc, %dns, metrics, heartbeats, data_dir = %self.config.data_dir.display(), "Listening");
         }
     }
 
     /// Runs until the daemon is told to stop or a part fails.
-    pub async fn run(self) -> Result<Stopped, Fault> {
+    pub async fn run(mut self) -> Result<Stopped, Fault> {
         self.announce();
         let bound = self.addresses();
         let metrics_port = self.metrics_address().map(|address| address.port());
-        let Self { config, mut reloader, http, grpc, dns, metrics, data, mut stop, hang_up } = self;
+        let for_jobs = self.heartbeats.take();
+        let Self {
+            config, mut reloader, http, grpc, dns, metrics, data, mut stop, hang_up, ..
+        } = self;
         let config = Box::pin(reloader.resume_remote(config)).await;
         let DataDir { store, mut store_writer, _lock } = data;
         let stops = Stops::default();
@@ -223,6 +230,10 @@ impl Daemon {
         tasks.spawn("http", api::serve::http_on(http, view.clone(), limits.clone(), end()));
         if let Some(open) = metrics.map(|socket| tls.on(Port::Metrics, socket)) {
             tasks.spawn("metrics", api::serve::metrics(open, view.clone(), limits.clone(), end()));
+        }
+        if let Some(open) = for_jobs.map(|socket| tls.on(Port::Http, socket)) {
+            let serving = api::serve::heartbeats(open, view.clone(), limits.clone(), end());
+            tasks.spawn("reports", serving);
         }
         dns::start(dns, &config, &core, &mut tasks, &end());
         tasks.spawn("sessions", sessions.run(end()));
@@ -319,15 +330,22 @@ async fn listen(what: &'static str, address: SocketAddr) -> Result<TcpListener, 
     TcpListener::bind(address).await.map_err(|source| BindError::Listen { what, address, source })
 }
 
-/// One configuration has to serve nodes with and without IPv6.
 async fn listen_for_metrics(binding: Binding) -> Result<Option<TcpListener>, BindError> {
+    listen_if_on("metrics", binding).await
+}
+
+/// One configuration has to serve nodes with and without IPv6.
+async fn listen_if_on(
+    what: &'static str,
+    binding: Binding,
+) -> Result<Option<TcpListener>, BindError> {
     let Some(address) = binding.address() else { return Ok(None) };
     let no_ipv6 = Some(rustix::io::Errno::AFNOSUPPORT.raw_os_error());
-    match listen("metrics", address).await {
+    match listen(what, address).await {
         Err(BindError::Listen { source, .. })
             if address.ip() == Ipv6Addr::UNSPECIFIED && source.raw_os_error() == no_ipv6 =>
         {
-            listen("metrics", (Ipv4Addr::UNSPECIFIED, address.port()).into()).await.map(Some)
+            listen(what, (Ipv4Addr::UNSPECIFIED, address.port()).into()).await.map(Some)
         }
         result => result.map(Some),
     }

@@ -67,6 +67,8 @@ pub struct Heartbeat {
     result: Option<(Health, Box<str>)>,
     /// If set, it is only a hint that the sender, last heard at this time, is gone.
     gone_since: Option<Instant>,
+    /// Whether the result stands for a heartbeat that has not come.
+    is_missed: bool,
     /// Notified when it has been recorded; dropped if there is no such check.
     taken: oneshot::Sender<()>,
 }
@@ -79,12 +81,13 @@ impl Heartbeat {
         output: Box<str>,
     ) -> (Self, oneshot::Receiver<()>) {
         let (taken, done) = oneshot::channel();
-        (Self { key, result: Some((status, output)), gone_since: None, taken }, done)
+        let result = Some((status, output));
+        (Self { key, result, gone_since: None, is_missed: false, taken }, done)
     }
 
     /// Restarts a check's time to live without a result, unless it has expired.
     pub(super) fn renewal(key: CheckKey) -> Self {
-        Self { key, result: None, gone_since: None, taken: oneshot::channel().0 }
+        Self { key, result: None, gone_since: None, is_missed: false, taken: oneshot::channel().0 }
     }
 }
 
@@ -263,7 +266,7 @@ impl Engine {
     }
 
     fn heartbeat(&mut self, heartbeat: Heartbeat) {
-        let Heartbeat { key, result, gone_since, taken } = heartbeat;
+        let Heartbeat { key, result, gone_since, is_missed, taken } = heartbeat;
         let Some(entry) = self.entries.get_mut(&key) else { return };
         let Some(Passive::Ttl(ttl)) = entry.check.definition.probe.pushed() else { return };
         if let Some(last) = gone_since {
@@ -274,8 +277,12 @@ impl Engine {
             return;
         }
         if let Some((status, output)) = result {
-            observe(&self.monitor, entry, status, output);
-            self.agent.local.metrics.heartbeats.inc();
+            if is_missed {
+                miss(&self.agent, &self.monitor, entry, output);
+            } else {
+                observe(&self.monitor, entry, status, output);
+                self.agent.local.metrics.heartbeats.inc();
+            }
         } else if entry.alarm.is_none() {
             return;
         }
@@ -319,15 +326,12 @@ impl Engine {
 
     fn expire(&mut self, key: &CheckKey) {
         let Some(entry) = self.entries.get_mut(key) else { return };
-        self.agent.local.metrics.heartbeats_missed.inc();
         let last = entry.check.slot.read().detail.filter(|last| !last.is_empty());
         let output = match last {
             Some(last) => format!("TTL expired (last output before timeout follows): {last}"),
             None => "TTL expired".to_owned(),
         };
-        let outcome = Outcome::Failure(Reason::TimeoutResponse);
-        let observation = observation(outcome, output.into());
-        self.monitor.observe(&entry.check, &mut entry.machine, observation);
+        miss(&self.agent, &self.monitor, entry, output.into());
     }
 
     /// Has the aliases updated on which these changes may have an effect.
@@ -385,6 +389,12 @@ fn observe(monitor: &Monitor, entry: &mut Entry, status: Health, output: Box<str
         Health::Warning => Outcome::Warning(Reason::Status),
         Health::Critical | Health::Other => Outcome::Failure(Reason::Status),
     };
+    monitor.observe(&entry.check, &mut entry.machine, observation(outcome, output));
+}
+
+fn miss(agent: &Agent, monitor: &Monitor, entry: &mut Entry, output: Box<str>) {
+    agent.local.metrics.heartbeats_missed.inc();
+    let outcome = Outcome::Failure(Reason::TimeoutResponse);
     monitor.observe(&entry.check, &mut entry.machine, observation(outcome, output));
 }
 

@@ -54,6 +54,7 @@ mod expiring;
 mod forecast;
 mod heartbeat;
 mod holds;
+mod jobs;
 mod maintenance;
 mod many;
 mod planned;

@@ -19,6 +19,7 @@ use super::{
     consul::forward,
     drain::Rest,
     error::{ApiError, ApiResult},
+    heartbeat,
     idempotency::idempotent,
     native,
     overload::Permit,
@@ -61,6 +62,8 @@ fn max_body(handler: &str) -> usize {
         | "/v1/agent/check/update/{id}"
         | "/v1/agent/service/register"
         | "/v1/catalog/register"
+        | heartbeat::SUCCESS
+        | heartbeat::RESULT
         | native::REGISTER => MAX_VALUE,
         _ => MAX_BODY,
     }

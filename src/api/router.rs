@@ -18,7 +18,7 @@ use super::{
     blackbox::{self, config::Listener},
     consul,
     error::{ApiError, ApiResult},
-    exposition,
+    exposition, heartbeat,
     limits::Limits,
     middleware, native,
     params::Params,
@@ -42,6 +42,7 @@ pub(super) fn routes() -> Routes {
         .route("/", get(ANY_ROLE, index))
         .route("/-/reload", put_or_post(OPERATE, reload))
         .merge(blackbox::routes(Listener::Http))
+        .merge(heartbeat::routes())
         .merge(native::routes())
         .merge(consul::routes())
         .merge(web::routes())
@@ -57,6 +58,19 @@ pub(super) fn monitoring_router(
         monitoring_routes().merge(blackbox::routes(Listener::Metrics)).into_parts();
     let app = Arc::new(App::new(view, rules, limits, stop));
     let text = "this port serves only /metrics, /-/healthy and /-/ready\n";
+    let routes = routes.fallback(async move || ApiError::not_found(text));
+    middleware::around(routes, &app).with_state(app)
+}
+
+/// What `heartbeat_listen` serves.
+pub(super) fn heartbeat_router(
+    view: DaemonView,
+    limits: &Limits,
+    stop: CancellationToken,
+) -> Router {
+    let (routes, rules) = heartbeat::routes().into_parts();
+    let app = Arc::new(App::new(view, rules, limits, stop));
+    let text = "this port serves only /heartbeat/NAME/TOKEN\n";
     let routes = routes.fallback(async move || ApiError::not_found(text));
     middleware::around(routes, &app).with_state(app)
 }

@@ -109,6 +109,17 @@ pub(crate) async fn metrics(
     http1(listener, room, router::monitoring_router(view, &limits, stop.clone()), stop).await;
 }
 
+/// Like [`http_on`], but takes only the reports of scheduled jobs.
+pub(crate) async fn heartbeats(
+    listener: Listener,
+    view: DaemonView,
+    limits: Limits,
+    stop: CancellationToken,
+) {
+    let room = ConnectionLimit::new(&limits, &view.metrics, listener.too_many());
+    http1(listener, room, router::heartbeat_router(view, &limits, stop.clone()), stop).await;
+}
+
 /// Like [`http_on`], for a server that is not the daemon, with the default limits.
 pub(crate) async fn routed(
     listener: Listener,

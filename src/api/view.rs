@@ -10,6 +10,7 @@ use super::{auth::Access, listen::Listeners, on_demand::OnDemand, reload::Reload
 use crate::{
     agent::{
         Agent,
+        jobs::Jobs,
         register::Refused,
         upkeep::{TagExpiry, maintenance::Planner},
     },
@@ -71,6 +72,7 @@ pub(crate) struct DaemonView {
     pub(crate) shared: Option<Arc<SharedChecks>>,
     pub(crate) tag_expiry: Arc<TagExpiry>,
     pub(crate) maintenance: Arc<Planner>,
+    pub(crate) jobs: Arc<Jobs>,
 }
 
 impl DaemonView {

@@ -9,6 +9,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     agent::{
         Agent,
+        jobs::Jobs,
         upkeep::{TagExpiry, maintenance::Planner, tag_expiry},
     },
     api::{
@@ -69,6 +70,7 @@ impl From<View> for DaemonView {
         Self {
             tag_expiry: Arc::new(TagExpiry::new(&view.agent, tag_expiry::Config::default())),
             maintenance: Arc::new(Planner::new(&view.agent, Vec::new(), false)),
+            jobs: Arc::new(Jobs::new(&view.agent, &[])),
             node_name: view.node_name,
             node_address: view.node_address,
             agent: view.agent,

@@ -128,6 +128,7 @@ fn assemble(
     let mut reader = Reader { source, dialect: Dialect::Strict, may, problems };
     let mut roll = Roll::default();
     let services = reader.take_list(&mut root, "services");
+    let jobs = reader.take_list(&mut root, "heartbeats");
     let lists = reader.take_list(&mut root, "discovery");
     let defaults = check::defaults(&mut reader, &mut root);
     let patterns = root.get("service_files").cloned();
@@ -150,6 +151,7 @@ fn assemble(
     }
     // The file's own services have been validated, since the next start may need them.
     roll = remote.map_or(roll, |services| services.read(&mut reader, common));
+    let heartbeats = service::heartbeat::read_all(&mut reader, &mut roll, jobs);
     let discovery = discovery::read_all(&mut reader, lists, common, inputs.folder());
     urls::read(&mut reader, &mut roll, &inputs.urls, common);
     if let Some(file) = &file {
@@ -173,7 +175,7 @@ fn assemble(
     let auth = file.as_ref().and_then(|file| auth::policy(&mut reader, &root, file));
     let blackbox = blackbox.unwrap_or_default();
     let (registrations, file_definitions) = (roll.registrations, roll.definitions);
-    let settings = Settings::resolve(file?, overrides.clone());
+    let settings = Settings { heartbeats, ..Settings::resolve(file?, overrides.clone()) };
     Some(Settings { auth, blackbox, discovery, registrations, file_definitions, ..settings })
 }
 

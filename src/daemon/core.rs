@@ -9,6 +9,7 @@ use super::{COMMAND_DEPTH, Fault, reload::Reloaded, sources, state, stops::Stops
 use crate::{
     agent::{
         Admission, Agent, LocalNode, Setup,
+        jobs::Jobs,
         passive::{Engine, Heartbeat},
         upkeep::{Reaper, Sweeper, TagExpiry, maintenance::Planner},
     },
@@ -61,6 +62,7 @@ pub(super) struct Core {
     pub(super) agent: Arc<Agent>,
     tag_expiry: Arc<TagExpiry>,
     pub(super) maintenance: Arc<Planner>,
+    jobs: Arc<Jobs>,
     pub(super) datacenters: Arc<Datacenters>,
     pub(super) leases: Renewer,
     pub(super) check_table: Arc<CheckTable>,
@@ -112,11 +114,13 @@ impl Core {
             .reusing_sockets(config.scheduler.reuse_sockets);
         let (windows, has_pods) = (config.maintenance_windows.clone(), config.kubernetes.enabled);
         let maintenance = Arc::new(Planner::new(&agent, windows, has_pods));
+        let agent = Arc::new(agent);
         let core = Self {
             incidents: Incidents::new(maintenance.mutes.clone(), has_pods),
             maintenance,
             tag_expiry: Arc::new(TagExpiry::new(&agent, config.tag_expiry.clone())),
-            agent: Arc::new(agent),
+            jobs: Arc::new(Jobs::new(&agent, &config.heartbeats)),
+            agent,
             datacenters: Arc::new(datacenters.map_err(Fault::of("datacenters"))?),
 
             cluster: None,
@@ -221,6 +225,7 @@ impl Core {
         tasks.spawn("reaper", Reaper::of(agent).run(end.clone()));
         tasks.spawn_until(end, "tags", Arc::clone(&self.tag_expiry).run());
         tasks.spawn_until(end, "maintenance", Arc::clone(&self.maintenance).run_when_configured());
+        tasks.spawn_until(end, "jobs", Arc::clone(&self.jobs).run());
         tasks.spawn_until(end, "stale", Arc::clone(&agent.stale).run());
         self.readiness.send_replace(Readiness::Starting);
         Ok(())
@@ -241,6 +246,7 @@ impl Core {
             agent: Arc::clone(&self.agent),
             tag_expiry: Arc::clone(&self.tag_expiry),
             maintenance: Arc::clone(&self.maintenance),
+            jobs: Arc::clone(&self.jobs),
         }
     }
 
@@ -258,6 +264,7 @@ impl Core {
             shared: self.shared.clone(),
             tag_expiry: Arc::clone(&self.tag_expiry),
             maintenance: Arc::clone(&self.maintenance),
+            jobs: Arc::clone(&self.jobs),
             node_name: config.node_name.as_str().into(),
             node_address: config.node_address(),
             agent: Arc::clone(&self.agent),

@@ -29,6 +29,7 @@ use super::{
 use crate::{
     agent::{
         Agent, Reconciler,
+        jobs::Jobs,
         upkeep::{TagExpiry, maintenance::Planner},
     },
     api::{ReloadHandle, ReloadRequests, StatusPage, auth::Access},
@@ -75,6 +76,7 @@ pub(super) struct Reloaded {
     pub(super) agent: Arc<Agent>,
     pub(super) tag_expiry: Arc<TagExpiry>,
     pub(super) maintenance: Arc<Planner>,
+    pub(super) jobs: Arc<Jobs>,
 }
 
 impl Reloaded {
@@ -347,6 +349,7 @@ impl Reloader {
     ) -> String {
         // First, since a revocation must not wait for the disk.
         self.access.reload(config.auth.as_ref(), &config.allowed_hosts);
+        parts.jobs.configure(&config.heartbeats);
         warnings.log();
         let registrations = self.own(&mut config);
         parts.reconciler().define(std::mem::take(&mut config.file_definitions));

@@ -22,6 +22,7 @@ mod example;
 mod explain;
 mod exposed;
 mod fixture;
+mod heartbeats;
 mod hostile;
 mod incidents;
 mod limits;

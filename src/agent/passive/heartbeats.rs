@@ -53,6 +53,16 @@ impl Heartbeats {
         status: Health,
         output: &str,
     ) -> Result<(), Refused> {
+        self.push(id, Some(status), output).await
+    }
+
+    /// Records that a heartbeat has not come when it was due. Returns once that is on disk.
+    pub(in crate::agent) async fn miss(&self, id: &str, output: &str) -> Result<(), Refused> {
+        self.push(id, None, output).await
+    }
+
+    async fn push(&self, id: &str, reported: Option<Health>, output: &str) -> Result<(), Refused> {
+        let status = reported.unwrap_or(Health::Critical);
         let untimed = || Refused::NoTtl(id.to_owned());
         let (key, service, origin, output) = {
             let tables = self.local.store.read();
@@ -75,6 +85,7 @@ impl Heartbeats {
         // The command to run the check must arrive before its heartbeat.
         self.local.check_table.sent().await;
         let (heartbeat, taken) = Heartbeat::new(key.clone(), status, output);
+        let heartbeat = Heartbeat { is_missed: reported.is_none(), ..heartbeat };
         let gone = || Refused::UnknownCheck(id.to_owned());
         self.queue.send(heartbeat).await.map_err(|_| gone())?;
         taken.await.map_err(|_| gone())?;

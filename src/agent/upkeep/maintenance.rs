@@ -29,7 +29,7 @@ mod window;
 pub(crate) use self::{
     plan::Plan,
     reason::{End, Reason, Requester},
-    window::Window,
+    window::{MAX_WINDOWS, Window, Zone},
 };
 
 /// The time between rounds.

@@ -22,7 +22,7 @@ use serde::{Deserialize, Deserializer, de::Error as _};
 static HEADER: HeaderName = HeaderName::from_static("x-consul-token");
 
 /// How many characters a token in a file may have.
-const LENGTH: std::ops::RangeInclusive<usize> = 16..=4096;
+pub(crate) const LENGTH: std::ops::RangeInclusive<usize> = 16..=4096;
 
 /// The SHA-256 hash of a token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -36,7 +36,7 @@ impl Digest {
     }
 
     /// Hashes the token in a file. The error does not show the file's contents.
-    pub(super) fn of_file(path: &Path) -> Result<Self, String> {
+    pub(crate) fn of_file(path: &Path) -> Result<Self, String> {
         let (shortest, longest) = LENGTH.into_inner();
         let mut bytes = Vec::new();
         File::open(path)

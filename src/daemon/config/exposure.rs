@@ -1,6 +1,8 @@
 //! Validates `limits.identities`, and what protects the listeners that other hosts can reach.
 
-use super::{ConfigFile, diagnostic::Problem, read::Reader, setting::Setting, tree::Node};
+use super::{
+    ConfigFile, Overrides, diagnostic::Problem, read::Reader, setting::Setting, tree::Node,
+};
 use crate::api::tls::Port;
 
 /// Warns of limits for an identity that does not exist. It is no error, so that nothing stands in the
@@ -18,6 +20,25 @@ pub(super) fn limits(reader: &mut Reader<'_>, root: &Node, file: &ConfigFile) {
         let setting = Setting { root, path: ["limits", "identities"], flag: false };
         setting.blame(reader, problem, "its limits have no effect");
     }
+}
+
+/// Refuses a `heartbeat_listen` that would get tokens from other hosts in clear.
+pub(super) fn heartbeats(
+    reader: &mut Reader<'_>,
+    root: &Node,
+    file: &ConfigFile,
+    over: &Overrides,
+) {
+    let Some(address) = file.heartbeat_listen.0.address() else { return };
+    let has_tls = file.tls.as_ref().is_some_and(|tls| tls.covers(Port::Http));
+    if address.ip().is_loopback() || has_tls || over.insecure.unwrap_or(file.insecure) {
+        return;
+    }
+    let problem = Problem::error("`heartbeat_listen` would be open to other hosts, without TLS")
+        .help("configure `tls` for the listener `http`, or listen on 127.0.0.1 behind a proxy")
+        .help("if this is intended, set `insecure: true`");
+    let setting = Setting { root, path: ["heartbeat_listen", ""], flag: false };
+    setting.blame(reader, problem, &format!("set to {address}"));
 }
 
 /// What speaks against opening the listener with this key of `listen` to other hosts, if anything.

@@ -1,5 +1,6 @@
 //! Services in our own format, and their conversion to registrations.
 
+pub(super) mod heartbeat;
 mod implied;
 
 use std::{collections::BTreeMap, iter, num::NonZeroU16, sync::Arc};

@@ -15,11 +15,12 @@ use super::{
     Overrides, RemoteConfig,
     check::{CheckDefaults, CheckEntry},
     discovery,
-    service::ServiceEntry,
+    service::{ServiceEntry, heartbeat},
 };
 use crate::{
     agent::{
         FileDefinitions,
+        jobs::Job,
         upkeep::{maintenance, tag_expiry},
     },
     api::{self, dns},
@@ -277,6 +278,11 @@ settings! {
         check_defaults: Option<CheckEntry>, Reload => derived;
         /// The services, their instances and their checks.
         services: Vec<ServiceEntry>, Reload => derived;
+        /// Scheduled jobs that report by themselves.
+        heartbeats: Vec<heartbeat::Entry>, Reload => derived;
+        /// Address and port of a listener that takes only the reports of `heartbeats`, as `listen.http`
+        /// does too; or `off`. It uses TLS if `listen.http` does.
+        heartbeat_listen: heartbeat::Listen, Restart;
         /// Lists of targets in files or at URLs, and their checks.
         discovery: Vec<discovery::Discovery>, Restart => derived;
         /// The URLs of all Alertmanagers that the daemon itself sends alerts to, such as
@@ -299,6 +305,7 @@ settings! {
         grace_period: Duration,
         watch_files: bool,
         discovery: Vec<sd::List>,
+        heartbeats: Vec<Job>,
         /// The instances and their checks, in file order, with unique ids.
         registrations: Vec<Registration>,
         /// What service files define beyond that, such as weights and checks of the node.

@@ -69,7 +69,10 @@ impl Subject for Held<'_> {
     }
 
     fn location(&self) -> (Option<ArcStr>, Option<ArcStr>) {
-        (Some(self.0.to_instance().endpoint.host.to_string().into()), None)
+        let host = self.0.to_instance().endpoint.host;
+        // Where a scheduled job runs is not known.
+        let is_known = !matches!(host, crate::probe::Host::Ip(ip) if ip.is_unspecified());
+        (is_known.then(|| host.to_string().into()), None)
     }
 
     fn failure(&self) -> Option<Failure> {

@@ -22,6 +22,9 @@ fn every_example_is_valid() {
     fs::write(folder.join("consul.d/a.hcl"), "service {\nname = \"a\"\ncheck { ttl = \"1h\" }\n}")
         .unwrap();
     fs::write(folder.join("api.token"), "token").unwrap();
+    for job in ["backup", "sync"] {
+        fs::write(folder.join(format!("{job}.token")), "0123456789abcdef").unwrap();
+    }
     for (name, page) in GUIDES {
         assert!(examples(page).count() > 0, "{name}");
         for example in examples(page) {

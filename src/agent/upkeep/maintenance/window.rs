@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// Most windows in a configuration. While one is open, it is compared with every instance.
-const MAX_WINDOWS: usize = 100;
+pub(crate) const MAX_WINDOWS: usize = 100;
 
 /// Most characters of a window's name, which is stored with each of its instances.
 const MAX_NAME: usize = 128;
@@ -76,9 +76,10 @@ enum Day {
 #[serde(try_from = "String")]
 struct TimeOfDay(civil::Time);
 
+/// A time zone, given by its name.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
-struct Zone(TimeZone);
+pub(crate) struct Zone(pub(crate) TimeZone);
 
 /// A time during which a window is open without a break.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

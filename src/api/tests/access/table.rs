@@ -7,6 +7,8 @@ use crate::api::auth::rule::{ADMIN, PUBLIC};
 const OPEN: &[&str] = &[
     "/-/healthy",
     "/-/ready",
+    "/heartbeat/{name}/{token}",
+    "/heartbeat/{name}/{token}/{result}",
     "/ui/assets/{name}",
     "/ui/status",
     "/ui/status.svg",
@@ -101,6 +103,7 @@ async fn only_the_listed_routes_are_public() {
     let (_, rules) = router::routes().into_parts();
     let mut open: Vec<_> = rules.iter().filter(|(.., rule)| *rule == PUBLIC).map(|r| r.0).collect();
     open.sort_unstable();
+    open.dedup();
     assert_eq!(open, OPEN);
     let guarded = Guarded::new().await;
     for who in ["", "wrong"] {
