@@ -2,7 +2,7 @@
 //!
 //! A service that the loader rejects is written as a comment.
 
-use std::{fmt::Write as _, fs, io::Write, ops::Range, path::PathBuf};
+use std::{collections::HashMap, fmt::Write as _, fs, io::Write, ops::Range, path::PathBuf};
 
 use serde::Serialize;
 use serde_json::{Map, Value};
@@ -33,7 +33,7 @@ pub(super) struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Format {
-    /// Convert the endpoints of Gatus.
+    /// Convert the endpoints, suites, alerting and maintenance of Gatus.
     Gatus {
         /// Its configuration file, or a directory of them.
         file: PathBuf,
@@ -43,20 +43,37 @@ enum Format {
 /// A converted configuration.
 #[derive(Debug, Default)]
 struct Import {
+    /// Jobs come last.
     entries: Vec<Entry>,
+    /// Further keys of the configuration.
+    sections: Map<String, Value>,
     /// What could not be converted and belongs to no entry.
     notes: Vec<String>,
+    /// What works differently for all entries.
+    changes: Vec<String>,
 }
 
 /// What has become of one thing that the other program checks.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Entry {
     name: String,
     service: Option<Service>,
-    /// Whether the service is written as settings, rather than as a comment.
+    /// In place of a service.
+    job: Option<Job>,
+    /// Whether it is written as settings, rather than as a comment.
     is_active: bool,
     /// What could not be converted.
     notes: Vec<String>,
+    /// What was converted, but works differently.
+    changes: Vec<String>,
+}
+
+/// An entry of `heartbeats`.
+#[derive(Debug, Serialize)]
+struct Job {
+    name: String,
+    #[serde(flatten)]
+    settings: Map<String, Value>,
 }
 
 /// A service of our configuration. Its fields are in the order in which people read them.
@@ -102,26 +119,46 @@ pub(super) fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit> {
     Ok(Exit::Ok)
 }
 
+fn yaml(value: &impl Serialize) -> anyhow::Result<String> {
+    let options = serde_saphyr::ser_options! { prefer_block_scalars: false };
+    Ok(serde_saphyr::to_string_with_options(value, options)?)
+}
+
+impl Entry {
+    fn left_out(name: String, why: &str) -> Self {
+        Self { name, notes: vec![format!("left out: {why}")], ..Self::default() }
+    }
+}
+
 impl Import {
-    /// The file with the services whose YAML is `wanted`, and where each entry is in it.
+    /// The file with the parts whose YAML is `wanted`, and where each entry is in it.
     fn render(&self, wanted: impl Fn(&str) -> bool) -> anyhow::Result<(String, Vec<Range<usize>>)> {
         let mut text = "# Converted by `rollcall import`.\n".to_owned();
-        for note in &self.notes {
-            writeln!(text, "# Not converted: {}", printable::line(note))?;
+        for (heading, notes) in [("Not converted", &self.notes), ("Changed", &self.changes)] {
+            for note in notes {
+                writeln!(text, "# {heading}: {}", printable::line(note))?;
+            }
+        }
+        if !self.sections.is_empty() {
+            text.extend(Some(yaml(&self.sections)? + "\n").filter(|yaml| wanted(yaml)));
         }
         text.push_str("services:\n");
-        let mut spans = Vec::new();
+        let (mut spans, mut has_jobs) = (Vec::new(), false);
         for entry in &self.entries {
+            if entry.job.is_some() && !std::mem::replace(&mut has_jobs, true) {
+                text.push_str("heartbeats:\n");
+            }
             let start = text.len();
-            for note in &entry.notes {
+            for note in entry.notes.iter().chain(&entry.changes) {
                 writeln!(text, "  # {}", printable::line(&format!("{}: {note}", entry.name)))?;
             }
-            if let Some(service) = &entry.service {
-                let options = serde_saphyr::ser_options! { prefer_block_scalars: false };
-                let yaml = serde_saphyr::to_string_with_options(&[service].as_slice(), options)?;
-                let prefix = if entry.is_active && wanted(&yaml) { "  " } else { "  # " };
-                text.extend(yaml.lines().flat_map(|line| [prefix, line, "\n"]));
-            }
+            let yaml = match (&entry.service, &entry.job) {
+                (Some(service), _) => yaml(&[service].as_slice())?,
+                (None, Some(job)) => yaml(&[job].as_slice())?,
+                (None, None) => String::new(),
+            };
+            let prefix = if entry.is_active && wanted(&yaml) { "  " } else { "  # " };
+            text.extend(yaml.lines().flat_map(|line| [prefix, line, "\n"]));
             text.push('\n');
             spans.push(start..text.len());
         }
@@ -144,7 +181,10 @@ impl Import {
             let before = self.converted();
             for error in &errors {
                 let at = error.place.as_ref().map(|place| place.span().start);
-                let found = at.and_then(|at| spans.iter().position(|span| span.contains(&at)));
+                let found = at.and_then(|at| {
+                    let index = spans.partition_point(|span| span.end <= at);
+                    spans.get(index)?.contains(&at).then_some(index)
+                });
                 let Some(entry) = found.map(|index| &mut self.entries[index]) else { continue };
                 entry.is_active = false;
                 entry.notes.push(format!("left out: {}", error.message));
@@ -160,33 +200,41 @@ impl Import {
         self.entries.iter().filter(|entry| entry.is_active).count()
     }
 
-    /// A summary, and each note once with the entries that it applies to.
+    /// A summary, what is not converted, and what has changed.
     fn report(&self, has_variables: bool) -> String {
-        let mut notes: Vec<(&str, Vec<&str>)> = Vec::new();
-        for entry in &self.entries {
-            for note in &entry.notes {
-                match notes.iter_mut().find(|(known, _)| known == note) {
-                    Some((_, names)) => names.push(&entry.name),
-                    None => notes.push((note, vec![&entry.name])),
-                }
-            }
-        }
         let all = many(self.entries.len(), "endpoint");
         let mut lines = vec![format!("converted {} of {all}", self.converted())];
-        if !notes.is_empty() || !self.notes.is_empty() {
-            lines.push("not converted:".to_owned());
-        }
-        lines.extend(self.notes.iter().map(|note| format!("  {note}")));
-        for (note, names) in notes {
-            let more = names.len().saturating_sub(MAX_NAMED);
-            let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-            let named = &names[..names.len().min(MAX_NAMED)];
-            lines.push(format!("  {}{more}: {note}", named.join(", ")));
+        for (heading, general, own) in [
+            ("not converted:", &self.notes, self.grouped(|entry| &entry.notes)),
+            ("changed:", &self.changes, self.grouped(|entry| &entry.changes)),
+        ] {
+            lines.extend((general.len() + own.len() > 0).then(|| heading.to_owned()));
+            lines.extend(general.iter().chain(&own).map(|note| format!("  {note}")));
         }
         if has_variables {
             lines
                 .push("the result uses environment variables: run it with --expand-env".to_owned());
         }
         lines.iter().map(|line| printable::line(line)).collect::<Vec<_>>().join("\n")
+    }
+
+    /// Each note once, with the entries that it applies to.
+    fn grouped(&self, of: fn(&Entry) -> &[String]) -> Vec<String> {
+        let (mut notes, mut known) = (Vec::<(&str, Vec<&str>)>::new(), HashMap::new());
+        for entry in &self.entries {
+            for note in of(entry) {
+                let index = *known.entry(note).or_insert_with(|| {
+                    notes.push((note, Vec::new()));
+                    notes.len() - 1
+                });
+                notes[index].1.push(&entry.name);
+            }
+        }
+        let line = |(note, names): (&str, Vec<&str>)| {
+            let more = names.len().saturating_sub(MAX_NAMED);
+            let more = if more > 0 { format!(" and {more} more") } else { String::new() };
+            format!("{}{more}: {note}", names[..names.len().min(MAX_NAMED)].join(", "))
+        };
+        notes.into_iter().map(line).collect()
     }
 }

@@ -1,30 +1,49 @@
 //! Reads the configuration of Gatus (<https://github.com/TwiN/gatus#configuration>).
 //!
-//! `endpoint` converts each endpoint to a service, and `condition` its conditions to settings.
+//! `endpoint` and `suite` make services, `external` makes heartbeats, and `condition` the settings of
+//! checks. `alerting` and `maintenance` gather what the endpoints share.
 
 use std::{
-    collections::{BTreeMap, HashSet},
+    collections::{BTreeMap, BTreeSet, HashMap, HashSet},
     fs,
     path::{Path, PathBuf},
-    sync::LazyLock,
 };
 
 use anyhow::{Context as _, bail};
-use regex::{Captures, Regex};
 use serde::{Deserialize, de::IgnoredAny};
+use serde_json::{Map, Value};
 
+use self::{
+    alerting::{Alert, Alerting},
+    external::External,
+    maintenance::{Maintenance, Windows},
+    suite::Suite,
+    variable::{Switch, variables},
+};
 use super::{Entry, Import};
 
+mod alerting;
 mod condition;
 mod endpoint;
+mod external;
+mod maintenance;
+mod provider;
+mod suite;
 #[cfg(test)]
 mod tests;
+mod variable;
+
+const HTTP_CHANGES: &str = "over HTTP, an unexpected 429 is only a warning, and no redirect from https \
+                            to http is followed";
 
 /// The keys of a mapping that have no field.
 type Others = BTreeMap<String, Option<IgnoredAny>>;
 
 /// A mapping to texts as they are written; a missing one is empty.
 type Texts = BTreeMap<String, Option<String>>;
+
+/// A mapping of our configuration.
+type Settings = Map<String, Value>;
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "kebab-case", expecting = "the settings of Gatus")]
@@ -33,20 +52,23 @@ struct File {
     #[serde(alias = "services")]
     endpoints: Option<Vec<Endpoint>>,
     external_endpoints: Option<Vec<External>>,
+    suites: Option<Vec<Suite>>,
+    alerting: Option<Settings>,
+    maintenance: Option<Maintenance>,
     #[serde(flatten)]
     others: Others,
 }
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default, rename_all = "kebab-case", expecting = "an endpoint")]
 struct Endpoint {
-    enabled: Option<bool>,
+    enabled: Option<Switch>,
     name: Option<String>,
     group: Option<String>,
     url: Option<String>,
     method: Option<String>,
     body: Option<String>,
-    graphql: Option<bool>,
+    graphql: Option<Switch>,
     headers: Option<Texts>,
     interval: Option<String>,
     conditions: Option<Vec<String>>,
@@ -54,45 +76,43 @@ struct Endpoint {
     ssh: Option<Texts>,
     client: Option<Client>,
     alerts: Option<Vec<Alert>>,
+    maintenance_windows: Option<Vec<Maintenance>>,
     extra_labels: Option<Texts>,
+    /// What a step of a suite passes on to later ones.
+    store: Option<Texts>,
     #[serde(flatten)]
     others: Others,
 }
 
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 struct Dns {
     query_name: String,
     query_type: String,
 }
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default, rename_all = "kebab-case", expecting = "the settings of a client")]
 struct Client {
-    insecure: Option<bool>,
-    ignore_redirect: Option<bool>,
+    insecure: Option<Switch>,
+    ignore_redirect: Option<Switch>,
     timeout: Option<String>,
     dns_resolver: Option<String>,
     proxy_url: Option<String>,
     network: Option<String>,
     tls: Option<BTreeMap<String, String>>,
+    oauth2: Option<OAuth2>,
     #[serde(flatten)]
     others: Others,
 }
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
-struct Alert {
-    enabled: Option<bool>,
-    failure_threshold: Option<u32>,
-    success_threshold: Option<u32>,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct External {
-    name: String,
-    heartbeat: Option<BTreeMap<String, String>>,
+struct OAuth2 {
+    token_url: Option<String>,
+    client_id: Option<String>,
+    client_secret: Option<String>,
+    scopes: Option<Vec<String>>,
 }
 
 /// What an endpoint speaks.
@@ -109,6 +129,15 @@ enum Kind {
     Grpc,
     Grpcs,
     Ssh,
+    Websocket,
+}
+
+/// The names that services have got.
+#[derive(Debug, Default)]
+struct Names {
+    taken: HashSet<String>,
+    /// The last number that was tried after each name.
+    numbers: HashMap<String, usize>,
 }
 
 /// Converts a file, or all files in a directory.
@@ -118,7 +147,7 @@ pub(super) fn read(path: &Path) -> anyhow::Result<Import> {
         let parsed = fs::read_to_string(&path).map_err(Into::into).and_then(|text| parse(&text));
         files.extend(parsed.with_context(|| format!("cannot read {}", path.display()))?);
     }
-    let import = convert(files);
+    let import = convert(&files);
     if import.entries.is_empty() {
         bail!("{} has no `endpoints`; is it a configuration of Gatus?", path.display());
     }
@@ -139,60 +168,120 @@ fn paths(path: &Path) -> anyhow::Result<Vec<PathBuf>> {
 
 /// The documents of a file.
 fn parse(text: &str) -> anyhow::Result<Vec<File>> {
-    // Hundreds of endpoints often share one anchor.
-    let budget = serde_saphyr::budget! { enforce_alias_anchor_ratio: false };
-    let options = serde_saphyr::options! { budget: budget };
+    let read = |text: &str| -> anyhow::Result<Vec<File>> {
+        // Hundreds of endpoints often share one anchor.
+        let budget = serde_saphyr::budget! { enforce_alias_anchor_ratio: false };
+        let options = serde_saphyr::options! { budget: budget };
+        Ok(serde_saphyr::from_str_multiple_with_options(text, options)?)
+    };
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    Ok(serde_saphyr::from_str_multiple_with_options(text, options)?)
+    // Gatus expands variables first, so their braces may stand where YAML allows none.
+    read(text).or_else(|error| read(&variable::without_braces(text)).or(Err(error)))
 }
 
-fn convert(files: Vec<File>) -> Import {
-    let (mut import, mut names) = (Import::default(), HashSet::new());
-    for file in files {
-        for endpoint in file.endpoints.into_iter().flatten() {
-            let name = service_name(&endpoint, &mut names);
-            import.entries.push(endpoint::convert(name, &endpoint));
-        }
-        import.entries.extend(file.external_endpoints.iter().flatten().map(external));
-        for note in file.others.keys().filter_map(|key| top_level(key)) {
-            if !import.notes.contains(&note) {
-                import.notes.push(note);
-            }
-        }
+fn convert(files: &[File]) -> Import {
+    let (mut import, mut names) = (Import::default(), Names::default());
+    let mut alerting = Alerting::new(files.iter().filter_map(|file| file.alerting.as_ref()));
+    let mut windows = Windows::new(files.iter().filter_map(|file| file.maintenance.as_ref()));
+    for endpoint in files.iter().flat_map(|file| file.endpoints.iter().flatten()) {
+        let (group, alerts) = (endpoint.group.as_deref(), endpoint.alerts.iter().flatten());
+        let alerts = alerting.resolve(alerts, group);
+        let name = names.assign(endpoint.name.as_deref(), group);
+        let mut entry = endpoint::convert(name, endpoint, &alerts);
+        enable(&mut entry, endpoint.enabled.as_ref());
+        alerting.subscribe(&mut entry, &alerts);
+        windows.cover(&mut entry, endpoint.maintenance_windows.iter().flatten());
+        import.entries.push(entry);
     }
+    for suite in files.iter().flat_map(|file| file.suites.iter().flatten()) {
+        let alerts = suite.steps().flat_map(|step| step.alerts.iter().flatten());
+        let alerts = alerting.resolve(alerts, suite.group.as_deref());
+        let name = names.assign(suite.name.as_deref(), suite.group.as_deref());
+        let mut entry = suite.convert(name, &alerts);
+        enable(&mut entry, suite.enabled.as_ref());
+        alerting.subscribe(&mut entry, &alerts);
+        let own = suite.steps().flat_map(|step| step.maintenance_windows.iter().flatten());
+        windows.cover(&mut entry, own);
+        import.entries.push(entry);
+    }
+    for external in files.iter().flat_map(|file| file.external_endpoints.iter().flatten()) {
+        let alerts = alerting.resolve(external.alerts.iter().flatten(), external.group.as_deref());
+        let name = names.assign(external.name.as_deref(), external.group.as_deref());
+        let mut entry = external.convert(name, &alerts);
+        enable(&mut entry, external.enabled.as_ref());
+        alerting.subscribe(&mut entry, &alerts);
+        windows.cover(&mut entry, external.maintenance_windows.iter().flatten());
+        import.entries.push(entry);
+    }
+    let others: BTreeSet<_> = files.iter().flat_map(|file| file.others.keys()).collect();
+    import.notes.extend(others.into_iter().filter_map(|key| top_level(key)));
+    let services = import.entries.iter().filter_map(|entry| entry.service.as_ref());
+    let mut keys = services.flat_map(|it| &it.checks).flat_map(|check| check.probe.keys());
+    if keys.any(|key| key == "http" || key == "steps") {
+        import.changes.push(HTTP_CHANGES.to_owned());
+    }
+    alerting.finish(&mut import);
+    windows.finish(&mut import);
     import
 }
 
-/// A name that DNS can answer for and that no other service has.
-fn service_name(endpoint: &Endpoint, taken: &mut HashSet<String>) -> String {
-    let name = endpoint.name.as_deref().unwrap_or_default();
-    let mut name = slug(name);
-    if taken.contains(&name) {
-        name = slug(&format!("{} {name}", endpoint.group.as_deref().unwrap_or_default()));
+/// Makes an entry a comment if it is switched off.
+fn enable(entry: &mut Entry, switch: Option<&Switch>) {
+    match switch.filter(|_| entry.is_active) {
+        Some(Switch::Off) => {
+            entry.is_active = false;
+            entry.notes.push("left out: it is not enabled".to_owned());
+        }
+        Some(Switch::Variable(text)) => {
+            entry.changes.push(variable::assumed("enabled", text, true))
+        }
+        Some(Switch::On) | None => {}
     }
-    let (mut free, mut number) = (name.clone(), 1);
-    while !taken.insert(free.clone()) {
-        number += 1;
-        free = format!("{name}-{number}");
+}
+
+impl Names {
+    /// A name that DNS can answer for and that no other service has.
+    fn assign(&mut self, name: Option<&str>, group: Option<&str>) -> String {
+        let written = name.unwrap_or_default();
+        let mut name = slug(written);
+        if self.taken.contains(&name) {
+            name = slug(&format!("{} {written}", group.unwrap_or_default()));
+        }
+        let (mut free, number) = (name.clone(), self.numbers.entry(name.clone()).or_insert(1));
+        while !self.taken.insert(free.clone()) {
+            *number += 1;
+            free = format!("{name}-{number}");
+        }
+        free
     }
-    free
+}
+
+fn set(settings: &mut Settings, key: &str, value: Option<impl Into<Value>>) {
+    settings.extend(value.map(|value| (key.to_owned(), value.into())));
+}
+
+fn texts(all: Option<&Texts>) -> impl Iterator<Item = (&String, &str)> {
+    all.into_iter().flatten().map(|(key, value)| (key, value.as_deref().unwrap_or_default()))
+}
+
+/// A string, a number or a boolean as text.
+fn scalar(value: &Value) -> Option<String> {
+    match value {
+        Value::String(text) => Some(text.clone()),
+        Value::Bool(_) | Value::Number(_) => Some(value.to_string()),
+        Value::Null | Value::Array(_) | Value::Object(_) => None,
+    }
+}
+
+/// The tags of a service in a group.
+fn tags(group: Option<&str>) -> Vec<String> {
+    group.filter(|group| !group.is_empty()).map(variables).into_iter().collect()
 }
 
 fn slug(text: &str) -> String {
     let words = text.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty());
     let slug = words.collect::<Vec<_>>().join("-").to_lowercase();
     if slug.is_empty() { "endpoint".to_owned() } else { slug }
-}
-
-fn external(endpoint: &External) -> Entry {
-    let name = slug(&endpoint.name);
-    let ttl = endpoint.heartbeat.as_ref().and_then(|heartbeat| heartbeat.get("interval"));
-    let note = format!(
-        "an external endpoint; register it with `rollcall register --name {name} --check-ttl {}`, \
-         and report to /v1/agent/check/pass/service:{name}",
-        ttl.map_or("DURATION", String::as_str)
-    );
-    Entry { name, service: None, is_active: false, notes: vec![note] }
 }
 
 /// What to say about a key beside the endpoints; `None` if nothing is lost with it.
@@ -206,28 +295,12 @@ fn top_level(key: &str) -> Option<String> {
     ];
     let why = match key {
         _ if NEEDLESS.contains(&key) || key.starts_with("x-") => return None,
-        "alerting" => "see `alertmanagers` and `webhooks`",
         "storage" => "data is kept in `data_dir`, and history is not carried over",
         "web" => "see `listen`",
         "security" => "see `auth`",
         "ui" | "announcements" => "the page has no such settings",
-        "maintenance" => "see `maintenance_windows`",
-        "suites" => "a check is one request, and passes no values to another",
         "connectivity" => "see `self_health.anchors`",
         _ => "it has no equivalent; anchors in it have been applied",
     };
     Some(format!("`{key}`: {why}"))
-}
-
-/// Rewrites Gatus's `$NAME` as `${NAME}`, and its `$$` as a dollar sign.
-fn variables(text: &str) -> String {
-    static DOLLAR: LazyLock<Regex> = LazyLock::new(|| {
-        Regex::new(r"\$(?:\$\{?|([A-Za-z_][A-Za-z0-9_]*))").expect("a valid expression")
-    });
-    let replace = |found: &Captures<'_>| match (found.get(1), &found[0]) {
-        (Some(name), _) => format!("${{{}}}", name.as_str()),
-        (None, "$$") => "$".to_owned(),
-        (None, literal) => literal.to_owned(),
-    };
-    DOLLAR.replace_all(text, replace).into_owned()
 }

@@ -2,6 +2,10 @@ metrics: true
 alerting:
   slack:
     webhook-url: "https://hooks.example.org/secret"
+maintenance:
+  start: 23:00
+  duration: 1h
+  every: [Sunday]
 
 defaults: &defaults
   group: core
@@ -22,11 +26,20 @@ endpoints:
     name: API
     url: "https://api.${DOMAIN}/health"
     headers:
-      Authorization: Bearer $TOKEN
+      X-Key: $TOKEN
+    client:
+      oauth2:
+        token-url: https://login.example.org/token
+        client-id: monitor
+        client-secret: $TOKEN
+        scopes: [health]
     conditions:
       - "[BODY].status == UP"
   - name: Database
     url: "tcp://db.example.org:5432"
+    conditions: ["[CONNECTED] == true"]
+  - name: Cache
+    url: "tcp://${CACHE}"
     conditions: ["[CONNECTED] == true"]
   - name: Router
     url: "icmp://192.0.2.1"
@@ -52,6 +65,7 @@ endpoints:
     conditions: ["[STATUS] < 400"]
   - name: Chat
     url: "wss://chat.example.org/"
+    body: hello
     conditions: ["[CONNECTED] == true"]
   - name: Old
     enabled: false
@@ -63,6 +77,6 @@ endpoints:
 
 external-endpoints:
   - name: Backup
-    token: secret
+    token: potato
     heartbeat:
       interval: 24h

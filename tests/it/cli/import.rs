@@ -1,8 +1,17 @@
 //! `rollcall import gatus`: the result runs, and judges as Gatus would.
 
-use std::{fs, os::unix::fs::symlink};
+use std::{
+    fs,
+    net::{SocketAddr, TcpListener, UdpSocket},
+    os::unix::fs::symlink,
+    path::Path,
+    sync::{Arc, Mutex},
+};
 
-use serde_json::json;
+use axum::Router;
+use http::{HeaderMap, StatusCode, Uri};
+use serde_json::{Value, json};
+use tokio::runtime::Runtime;
 
 use super::{finish, run};
 use crate::support::{
@@ -18,23 +27,23 @@ fn the_result_is_valid_and_the_rest_is_listed() {
     let folder = folder.path();
     fs::write(folder.join("config.yaml"), EXAMPLE).unwrap();
     let ran = run(folder, "import gatus config.yaml -o rollcall.yml");
-    ran.says(0, "converted 8 of 12 endpoints");
+    ran.says(0, "converted 11 of 13 endpoints");
     let written = fs::read_to_string(folder.join("rollcall.yml")).unwrap();
     for part in [
-        "`alerting`",
         "site: the condition `[DOMAIN_EXPIRATION] > 720h`",
-        "chat: left out: there is no check for wss://",
         "old: left out: it is not enabled",
         "no-port: left out: ",
-        "rollcall register --name backup --check-ttl 24h",
+        "backup: it reports to /heartbeat/backup/TOKEN",
     ] {
         assert!(ran.err.contains(part) && written.contains(part), "{part}\n{}{written}", ran.err);
     }
-    assert!(!(written + &ran.says(0, "--expand-env").err).contains("secret"));
+    assert!(!ran.says(0, "--expand-env").err.contains("secret"));
+    assert!(written.contains("hooks.example.org/secret") && written.contains("mute_only: true"));
+    assert!(!(written + &ran.err).contains("potato"));
     let mut validate = program();
     validate.args(["validate", "--expand-env", "rollcall.yml"]).current_dir(folder);
-    validate.envs([("DOMAIN", "example.org"), ("TOKEN", "t")]);
-    finish(&mut validate).says(0, "8 services, 8 instances, 10 checks");
+    validate.envs([("DOMAIN", "example.org"), ("TOKEN", "t"), ("CACHE", "10.0.0.5:6379")]);
+    finish(&mut validate).says(0, "11 services, 11 instances, 13 checks");
     run(folder, "import gatus config.yaml -o rollcall.yml").says(1, "already exists");
 }
 
@@ -59,8 +68,8 @@ fn a_directory_is_read_once_and_other_files_are_refused() {
 fn conditions_mean_what_they_mean_in_gatus() {
     let (folder, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let target = Daemon::start(other.path(), None);
-    let body =
-        r#"{"status":"UP","id":1,"code":"7","on":true,"a-b":[{"v":"1.2"}],"none":[],"no":""}"#;
+    let body = r#"{"status":"UP","id":1,"code":"7","on":true,"a-b":[{"v":"1.2"}],"none":[],"no":"",
+            "nil":null,"share":1.0,"deep":{"in":[null,{"x":[1]}]}}"#;
     target.send("PUT", "/v1/kv/json", body);
     target.send("PUT", "/v1/kv/text", " a.b\nOK\n");
     let cases = [
@@ -78,6 +87,15 @@ fn conditions_mean_what_they_mean_in_gatus() {
         ("json", "len([BODY].no) > 0", false),
         ("json", "has([BODY].errors) == false", true),
         ("json", "has([BODY].none) == false", false),
+        ("json", "has([BODY].nil) == true", false),
+        ("json", "has([BODY].nil) == false", true),
+        ("json", "has([BODY].on) == true", true),
+        ("json", "has([BODY].deep.in[0]) == true", false),
+        ("json", "has([BODY].deep.in[1]) == true", true),
+        ("json", "has([BODY].deep.out.x) == false", true),
+        ("json", "len([BODY].nil) > 0", false),
+        ("json", "[BODY].share == 1", true),
+        ("json", "[BODY].share == any(10, 2)", false),
         ("text", "[BODY] == pat(a.b*O?)", true),
         ("text", "[BODY] == pat(*OK*)", true),
         ("text", "[BODY] == OK", false),
@@ -91,7 +109,7 @@ fn conditions_mean_what_they_mean_in_gatus() {
     let gatus = json!({ "endpoints": endpoints.collect::<Vec<_>>() });
     fs::write(folder.path().join("config.yaml"), gatus.to_string()).unwrap();
     let ran = run(folder.path(), "import gatus config.yaml -o rollcall.yml");
-    assert_eq!(ran.err, "converted 19 of 19 endpoints\n");
+    assert!(ran.err.starts_with("converted 28 of 28 endpoints\nchanged:\n"), "{}", ran.err);
 
     let daemon = Daemon::start(folder.path(), Some(&folder.path().join("rollcall.yml")));
     wait_for("all have a status", || {
@@ -101,5 +119,126 @@ fn conditions_mean_what_they_mean_in_gatus() {
     for (at, (_, condition, holds)) in cases.iter().enumerate() {
         let expected = if *holds { "passing" } else { "critical" };
         assert_eq!(services[at]["status"], expected, "{condition}: {}", services[at]);
+    }
+}
+
+/// A shop with a login, which also takes posts to any other path.
+struct Server {
+    address: SocketAddr,
+    /// The path and the body of each request.
+    seen: Arc<Mutex<Vec<(String, String)>>>,
+    _runtime: Runtime,
+}
+
+impl Server {
+    fn start() -> Self {
+        let seen = Arc::<Mutex<Vec<_>>>::default();
+        let log = Arc::clone(&seen);
+        let answer = move |uri: Uri, headers: HeaderMap, body: String| {
+            log.lock().unwrap().push((uri.path().to_owned(), body));
+            let is_known = headers.get("authorization").is_some_and(|it| it == "Bearer abcdef");
+            std::future::ready(match uri.path() {
+                "/login" => (StatusCode::OK, r#"{"access_token":"abcdef","token_type":"Bearer"}"#),
+                "/orders" if !is_known => (StatusCode::UNAUTHORIZED, ""),
+                _ => (StatusCode::OK, "{}"),
+            })
+        };
+        let (listener, runtime) =
+            (TcpListener::bind("127.0.0.1:0").unwrap(), Runtime::new().unwrap());
+        let (address, app) = (listener.local_addr().unwrap(), Router::new().fallback(answer));
+        listener.set_nonblocking(true).unwrap();
+        runtime
+            .spawn(async { axum::serve(tokio::net::TcpListener::from_std(listener)?, app).await });
+        Self { address, seen, _runtime: runtime }
+    }
+}
+
+/// Converts a configuration, all of it.
+fn import(folder: &Path, gatus: &str) {
+    fs::write(folder.join("config.yaml"), gatus).unwrap();
+    let ran = run(folder, "import gatus config.yaml -o rollcall.yml");
+    assert!(ran.code == 0 && !ran.err.contains("not converted"), "{}", ran.err);
+}
+
+#[test]
+fn suites_tokens_dialogues_and_external_endpoints_work() {
+    let (folder, server) = (tempfile::tempdir().unwrap(), Server::start());
+    let (tcp, udp) =
+        (TcpListener::bind("127.0.0.1:0").unwrap(), UdpSocket::bind("127.0.0.1:0").unwrap());
+    let (tcp, udp, shop) = (tcp.local_addr().unwrap(), udp.local_addr().unwrap(), server.address);
+    let gatus = format!(
+        "x-ok: &ok ['[STATUS] == 200']
+endpoints:
+  - {{ name: silent-tcp, url: 'tcp://{tcp}', body: ping, interval: 1s }}
+  - {{ name: silent-udp, url: 'udp://{udp}', body: ping, interval: 1s }}
+  - {{ name: answers, url: 'tcp://{shop}', body: \"GET / HTTP/1.0\\r\\n\\r\\n\", interval: 2s }}
+  - {{ name: no-websocket, url: 'ws://{shop}/', body: ping, interval: 2s }}
+  - name: oauth
+    url: http://{shop}/orders
+    interval: 2s
+    client: {{ oauth2: {{ token-url: 'http://{shop}/login', client-id: a, client-secret: b }} }}
+    conditions: *ok
+suites:
+  - name: right
+    interval: 2s
+    endpoints:
+      - {{ url: 'http://{shop}/login', store: {{ t: '[BODY].access_token' }}, conditions: *ok }}
+      - &orders {{ url: 'http://{shop}/orders', headers: {{ Authorization: 'Bearer [CONTEXT].t' }}, conditions: *ok }}
+  - {{ name: wrong, interval: 2s, context: {{ t: other }}, endpoints: [*orders] }}
+external-endpoints: [{{ name: job, token: potato, heartbeat: {{ interval: 1h }} }}]
+"
+    );
+    import(folder.path(), &gatus);
+    let daemon = Daemon::start(folder.path(), Some(&folder.path().join("rollcall.yml")));
+    assert_eq!(daemon.get("/heartbeat/job/potato/fail").status, 200);
+    let passing = ["answers", "oauth", "right"].map(|name| (name, "passing"));
+    let critical = ["silent-tcp", "silent-udp", "no-websocket", "wrong", "job"];
+    for (name, status) in passing.into_iter().chain(critical.map(|name| (name, "critical"))) {
+        let path = format!("/v1/rollcall/services?service={name}");
+        wait_for(&format!("{name} is {status}"), || daemon.json(&path)[0]["status"] == status);
+    }
+}
+
+#[test]
+fn converted_receivers_get_what_their_apis_take() {
+    let (folder, server) = (tempfile::tempdir().unwrap(), Server::start());
+    let at = format!("http://{}", server.address);
+    let alerting = json!({
+        "mattermost": { "webhook-url": format!("{at}/mattermost"), "channel": "ops" },
+        "telegram": { "api-url": at, "token": "12:ab", "id": -100 },
+        "gotify": { "server-url": format!("{at}/"), "token": "ab" },
+        "pushover": { "application-token": "a", "user-key": "u" },
+        "pagerduty": { "integration-key": "k" },
+        "custom": {
+            "url": format!("{at}/custom"), "method": "POST",
+            "body": r#"{"state": "[ALERT_TRIGGERED_OR_RESOLVED]", "why": "[ENDPOINT_NAME]: [RESULT_ERRORS]"}"#,
+            "placeholders": { "ALERT_TRIGGERED_OR_RESOLVED": { "TRIGGERED": "down" } },
+        },
+    });
+    let alerts: Vec<_> =
+        alerting.as_object().unwrap().keys().map(|it| json!({ "type": it })).collect();
+    let endpoint = json!({ "name": "a", "url": at, "alerts": alerts });
+    import(folder.path(), &json!({ "alerting": alerting, "endpoints": [endpoint] }).to_string());
+    let file = folder.path().join("rollcall.yml");
+    let local = fs::read_to_string(&file).unwrap().replace("https://events.pagerduty.com", &at);
+    let local = local.replace("https://api.pushover.net", &at);
+    assert!(!local.contains("https://"), "{local}");
+    fs::write(file, local).unwrap();
+    run(folder.path(), "notify test --config rollcall.yml").says(0, "accepted");
+    let seen = server.seen.lock().unwrap();
+    for (path, pointer, part) in [
+        ("/mattermost", "/channel", "ops"),
+        ("/mattermost", "/text", "\n"),
+        ("/bot12:ab/sendMessage", "/chat_id", "-100"),
+        ("/message", "/message", "\n"),
+        ("/1/messages.json", "/user", "u"),
+        ("/v2/enqueue", "/event_action", "trigger"),
+        ("/v2/enqueue", "/payload/severity", "info"),
+        ("/custom", "/state", "down"),
+        ("/custom", "/why", ": "),
+    ] {
+        let (_, body) = seen.iter().find(|(at, _)| at == path).unwrap();
+        let body: Value = serde_json::from_str(body).unwrap();
+        assert!(body.pointer(pointer).unwrap().as_str().unwrap().contains(part), "{path}: {body}");
     }
 }

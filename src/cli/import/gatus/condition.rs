@@ -31,6 +31,8 @@ pub(super) struct Conditions {
     pub(super) certificate: Option<Duration>,
     /// The conditions that could not be converted.
     pub(super) notes: Vec<String>,
+    /// Whether Gatus would find them met by a target that cannot be reached.
+    hold_unanswered: bool,
 }
 
 impl Conditions {
@@ -44,12 +46,14 @@ impl Conditions {
             latency: None,
             certificate: None,
             notes: Vec::new(),
+            hold_unanswered: true,
         };
         for text in all {
             let parts = split(&text);
             if let Some(("[CONNECTED]", "==", "false") | ("[CONNECTED]", "!=", "true")) = parts {
                 return Err(format!("a check cannot expect `{text}`"));
             }
+            conditions.hold_unanswered &= parts.is_some_and(holds_unanswered);
             if parts
                 .and_then(|(left, operator, right)| conditions.add(left, operator, right))
                 .is_none()
@@ -78,6 +82,29 @@ impl Conditions {
             settings.insert("body_json".to_owned(), self.json.clone().into());
         }
         settings
+    }
+
+    /// Where the check's result can differ from that of the conditions.
+    pub(super) fn changes(&self) -> Vec<String> {
+        let has = |keys: &[&str]| keys.iter().any(|key| self.probe.contains_key(*key));
+        let is_dns = self.kind == Kind::Dns;
+        let all = [
+            (self.hold_unanswered, "it fails without an answer, which its conditions would allow"),
+            (
+                !self.json.is_empty() || has(&["body_contains", "body_matches"]),
+                "conditions see the first 64 KiB of the body, and longer JSON fails",
+            ),
+            (has(&["answer_matches"]), "[BODY] is compared with every record, not only the last"),
+            (
+                is_dns && !has(&["expected_rcodes", "answer_matches"]),
+                "it fails unless the response code is NOERROR",
+            ),
+            (
+                has(&["expect", "expect_matches"]) && self.kind != Kind::Udp,
+                "[BODY] is compared with all that arrives in time, not only with its first part",
+            ),
+        ];
+        all.into_iter().filter(|(applies, _)| *applies).map(|(_, text)| text.to_owned()).collect()
     }
 
     /// Adds a condition; `None` if it has no equivalent.
@@ -136,7 +163,7 @@ impl Conditions {
         let part = inner.filter(|it| !it.is_empty() && !it.contains(['*', '?', '[', '\\']));
         let (contains, matches) = match self.kind {
             Kind::Http | Kind::Https => ("body_contains", "body_matches"),
-            Kind::Tcp | Kind::Tls | Kind::Udp => ("expect", "expect_matches"),
+            Kind::Tcp | Kind::Tls | Kind::Udp | Kind::Websocket => ("expect", "expect_matches"),
             // Gatus has only the last field of a record, such as the host of MX.
             Kind::Dns => {
                 let last = expression(right.trim_end_matches('.'))?;
@@ -166,6 +193,15 @@ fn split(condition: &str) -> Option<(&str, &str, &str)> {
             Some((right, mirrored.map_or(operator, |(_, mirrored)| mirrored), left))
         }
         (true, true) | (false, false) => None,
+    }
+}
+
+/// Without an answer, Gatus takes the status for 0 and the body for empty, and goes on.
+fn holds_unanswered((left, operator, right): (&str, &str, &str)) -> bool {
+    match (&*left.to_ascii_uppercase(), operator, right) {
+        ("[STATUS]" | "[RESPONSE_TIME]", "<" | "<=" | "!=", _) => true,
+        (_, "==", "false") | (_, "!=", "true") => call("has", left).is_some(),
+        _ => false,
     }
 }
 
@@ -212,38 +248,61 @@ fn expression(value: &str) -> Option<String> {
 fn json(left: &str, operator: &str, right: &str) -> Option<Value> {
     if let Some(path) = call("has", left) {
         let wanted: bool = right.parse().ok().filter(|_| matches!(operator, "==" | "!="))?;
-        return Some(json!({ "path": json_path(path)?, "exists": wanted == (operator == "==") }));
+        let (parent, path) = json_paths(path).filter(|(parent, path)| parent != path)?;
+        // For Gatus, null is no value. A filter can only choose among the children of something.
+        let path = format!("{parent}[?@ == {path} && @ != null]");
+        return Some(json!({ "path": path, "exists": wanted == (operator == "==") }));
     }
     if let Some(path) = call("len", left) {
         let is_not_empty = matches!((operator, right), (">" | "!=", "0") | (">=", "1"));
         // Of the bare body, Gatus takes the length as text.
         let path = json_path(path).filter(|path| is_not_empty && path != "$")?;
-        // Anything but the empty string and the empty list.
-        return Some(json!({ "path": path, "matches": r"^(?:[^\[]|\[[^\]])" }));
+        // Anything but the empty string, the empty list and null.
+        let matches = r"^(?:[^\[n]|\[[^\]]|n(?:$|[^u]|u(?:$|[^l]|l(?:$|[^l]|l[\s\S]))))";
+        return Some(json!({ "path": path, "matches": matches }));
     }
     let path = json_path(left).filter(|_| operator == "==")?;
-    let is_function = call("any", right).or_else(|| call("pat", right)).is_some();
-    if is_function || serde_json::from_str::<Value>(right).is_ok() {
+    if call("pat", right).is_some() {
         return Some(json!({ "path": path, "matches": format!("^{}$", expression(right)?) }));
     }
-    Some(json!({ "path": path, "equals": right }))
+    if call("any", right).is_none() && serde_json::from_str::<Value>(right).is_err() {
+        return Some(json!({ "path": path, "equals": right }));
+    }
+    // Gatus prints 1.0 as 1, and null not at all.
+    let printed = |value: &str| {
+        let fraction = if value.parse::<i64>().is_ok() { r"(?:\.0)?" } else { "" };
+        Some(literal(value).filter(|_| value != "null")? + fraction)
+    };
+    let all: Vec<_> = alternatives(right).into_iter().map(printed).collect::<Option<_>>()?;
+    Some(json!({ "path": path, "matches": format!("^(?:{})$", all.join("|")) }))
 }
 
 /// `[BODY].a-b[0].c` in the syntax of RFC 9535.
-fn json_path(placeholder: &str) -> Option<String> {
+pub(super) fn json_path(placeholder: &str) -> Option<String> {
+    json_paths(placeholder).map(|(_, path)| path)
+}
+
+/// The path of the value's parent, and its own.
+fn json_paths(placeholder: &str) -> Option<(String, String)> {
     let (name, rest) = placeholder.split_at_checked("[BODY]".len())?;
     let mut path = name.eq_ignore_ascii_case("[BODY]").then(|| "$".to_owned())?;
+    let mut parent = path.len();
     for part in rest.split('.').filter(|part| !part.is_empty()) {
         let (key, indexes) = part.split_at(part.find('[').unwrap_or(part.len()));
         let is_word = key.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_');
+        parent = path.len();
         if is_word && !key.starts_with(|c: char| c.is_ascii_digit()) {
             path.extend((!key.is_empty()).then_some([".", key]).into_iter().flatten());
         } else {
             write!(path, "[{}]", Value::from(key)).ok()?;
         }
+        if !indexes.bytes().all(|b| b.is_ascii_digit() || b"[]".contains(&b)) {
+            return None;
+        }
+        parent = indexes.rfind('[').map_or(parent, |at| path.len() + at);
         path.push_str(indexes);
     }
-    Some(path)
+    Some((path[..parent].to_owned(), path))
 }
 
 /// A set of statuses as `expected_status` takes it.

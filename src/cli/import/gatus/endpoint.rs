@@ -6,7 +6,10 @@ use base64::{Engine as _, prelude::BASE64_STANDARD};
 use hickory_proto::rr::Name;
 use serde_json::{Map, Value, json};
 
-use super::{Client, Endpoint, Kind, Texts, condition::Conditions, variables};
+use super::{
+    Client, Endpoint, Kind, Settings, Switch, alerting::Alerts, condition::Conditions, set, tags,
+    texts, variable, variables,
+};
 use crate::{
     cli::import::{Check, Entry, Service},
     model::duration::Period,
@@ -20,41 +23,64 @@ const REDIRECTS: u8 = 10;
 /// Certificates change slowly.
 const CERTIFICATE_INTERVAL: Duration = Duration::from_secs(3600);
 
-type Settings = Map<String, Value>;
-
 /// One conversion.
 struct Converter<'a> {
     endpoint: &'a Endpoint,
-    client: &'a Client,
+    client: Client,
     kind: Kind,
     url: String,
     notes: Vec<String>,
+    changes: Vec<String>,
 }
 
-pub(super) fn convert(name: String, endpoint: &Endpoint) -> Entry {
-    let url = variables(endpoint.url.as_deref().unwrap_or_default().trim());
-    let client = Client::default();
-    let client = endpoint.client.as_ref().unwrap_or(&client);
-    let converted = kind(endpoint, &url).and_then(|kind| {
-        let mut converter = Converter { endpoint, client, kind, url, notes: Vec::new() };
-        Ok((converter.service(&name)?, converter.notes))
-    });
+/// An endpoint as a step of a suite.
+pub(super) struct Step {
+    pub(super) http: Settings,
+    pub(super) instance: Option<Value>,
+    pub(super) timeout: Duration,
+    pub(super) notes: Vec<String>,
+    pub(super) changes: Vec<String>,
+}
+
+pub(super) fn convert(name: String, endpoint: &Endpoint, alerts: &Alerts) -> Entry {
+    let converted = Converter::new(endpoint)
+        .and_then(|mut converter| Ok((converter.service(&name, alerts)?, converter)));
     match converted {
-        Ok((service, mut notes)) => {
-            let is_active = endpoint.enabled != Some(false);
-            notes.extend((!is_active).then(|| "left out: it is not enabled".to_owned()));
-            Entry { name, service: Some(service), is_active, notes }
+        Ok((service, Converter { notes, changes, .. })) => {
+            Entry { name, service: Some(service), job: None, is_active: true, notes, changes }
         }
-        Err(why) => {
-            Entry { name, service: None, is_active: false, notes: vec![format!("left out: {why}")] }
-        }
+        Err(why) => Entry::left_out(name, &why),
     }
+}
+
+/// Converts a step of the suite whose instance has this id.
+pub(super) fn step(id: &str, endpoint: &Endpoint) -> Result<Step, String> {
+    let mut converter = Converter::new(endpoint)?;
+    if !matches!(converter.kind, Kind::Http | Kind::Https) {
+        return Err("only HTTP requests can be steps".to_owned());
+    }
+    let conditions = converter.conditions()?;
+    let mut http = converter.http();
+    http.extend(conditions.settings());
+    set(&mut http, "cookies", Some(false));
+    let lost = [
+        (conditions.latency.is_some(), "[RESPONSE_TIME] of a step"),
+        (conditions.certificate.is_some(), "[CERTIFICATE_EXPIRATION] of a step"),
+        (converter.dial().is_some(), "`client.dns-resolver` and `client.network` of a step"),
+    ];
+    converter.notes.extend(lost.iter().filter(|it| it.0).map(|it| it.1.to_owned()));
+    converter.note_others();
+    let instance = converter.instance(id);
+    let Converter { client, mut notes, changes, .. } = converter;
+    let timeout = duration("client.timeout", client.timeout.as_deref(), &mut notes);
+    Ok(Step { http, instance, timeout: timeout.unwrap_or(TIMEOUT), notes, changes })
 }
 
 fn kind(endpoint: &Endpoint, url: &str) -> Result<Kind, String> {
     if endpoint.dns.is_some() {
         return Ok(Kind::Dns);
     }
+    let asks_for_status = || endpoint.conditions.iter().flatten().any(|it| it.contains("[STATUS]"));
     Ok(match url.split_once("://").map(|(scheme, _)| scheme) {
         Some("http") => Kind::Http,
         Some("https") => Kind::Https,
@@ -66,7 +92,10 @@ fn kind(endpoint: &Endpoint, url: &str) -> Result<Kind, String> {
         Some("grpc") => Kind::Grpc,
         Some("grpcs") => Kind::Grpcs,
         Some("ssh") => Kind::Ssh,
+        Some("ws" | "wss") => Kind::Websocket,
         Some(scheme) => return Err(format!("there is no check for {scheme}://")),
+        // Only HTTP has a status to ask about.
+        None if url.starts_with("${") && asks_for_status() => Kind::Https,
         None if url.starts_with("${") => {
             return Err("its `url` starts with a variable; write the scheme out".to_owned());
         }
@@ -74,55 +103,115 @@ fn kind(endpoint: &Endpoint, url: &str) -> Result<Kind, String> {
     })
 }
 
-fn set(settings: &mut Settings, key: &str, value: Option<impl Into<Value>>) {
-    settings.extend(value.map(|value| (key.to_owned(), value.into())));
-}
-
-fn texts(all: Option<&Texts>) -> impl Iterator<Item = (&String, &str)> {
-    all.into_iter().flatten().map(|(key, value)| (key, value.as_deref().unwrap_or_default()))
-}
-
-fn period(duration: Duration) -> Value {
+pub(super) fn period(duration: Duration) -> Value {
     Period::from(duration).to_string().into()
 }
 
-impl Converter<'_> {
-    fn service(&mut self, name: &str) -> Result<Service, String> {
-        let endpoint = self.endpoint;
-        let conditions = endpoint.conditions.iter().flatten().map(|text| variables(text));
+/// Reads a duration other than zero. Notes a text that is none.
+pub(super) fn duration(key: &str, text: Option<&str>, notes: &mut Vec<String>) -> Option<Duration> {
+    let text = text?;
+    let parsed = text.parse::<Period>().inspect_err(|_| notes.push(format!("`{key}: {text}`")));
+    parsed.ok().map(Period::get).filter(|time| !time.is_zero())
+}
+
+/// The address of an instance that has no port, if it has a variable.
+fn variable_authority(instance: &Value) -> Option<&str> {
+    instance["address"].as_str().filter(|it| it.contains("${") && instance["port"].is_null())
+}
+
+impl<'a> Converter<'a> {
+    fn new(endpoint: &'a Endpoint) -> Result<Self, String> {
+        let url = variables(endpoint.url.as_deref().unwrap_or_default().trim());
+        let (client, kind) = (endpoint.client.clone().unwrap_or_default(), kind(endpoint, &url)?);
+        Ok(Self { endpoint, client, kind, url, notes: Vec::new(), changes: Vec::new() })
+    }
+
+    fn conditions(&mut self) -> Result<Conditions, String> {
+        let conditions = self.endpoint.conditions.iter().flatten().map(|text| variables(text));
         let conditions = Conditions::of(self.kind, conditions)?;
         self.notes.extend_from_slice(&conditions.notes);
+        self.changes.extend(conditions.changes());
+        Ok(conditions)
+    }
+
+    fn service(&mut self, name: &str, alerts: &Alerts) -> Result<Service, String> {
+        let (endpoint, conditions) = (self.endpoint, self.conditions()?);
         let (mut settings, interval) = self.schedule(conditions.latency);
+        settings.extend(alerts.pace());
         set(&mut settings, "dial", self.dial());
-        let instance = self.instance(name);
+        let mut instance = self.instance(name);
         let (key, mut probe) = self.probe();
         probe.extend(conditions.settings());
+        self.await_answer(&mut probe);
+        let probe = match instance.as_ref().and_then(variable_authority) {
+            Some(authority) if self.kind != Kind::Icmp => {
+                let short = self.short_form(authority, &probe)?;
+                instance = None;
+                short
+            }
+            Some(_) | None => probe.into(),
+        };
         let title = endpoint.name.as_deref().map_or_else(|| name.to_owned(), variables);
-        let check = |key: &str, probe: Settings, settings| Check {
+        let check = |key: &str, probe: Value, settings| Check {
             name: title.clone(),
-            probe: Map::from_iter([(key.to_owned(), probe.into())]),
+            probe: Map::from_iter([(key.to_owned(), probe)]),
             settings,
         };
         let mut checks = vec![check(key, probe, settings.clone())];
         match conditions.certificate {
             Some(left) if instance.is_some() => {
-                settings.retain(|key, _| ["dial", "timeout"].contains(&key.as_str()));
-                set(&mut settings, "interval", Some(period(interval.max(CERTIFICATE_INTERVAL))));
-                checks.push(check("certificate", self.certificate(left), settings));
+                settings.remove("critical_latency");
+                // It fails in an outage too, so it must alert and recover with the other check.
+                if alerts.is_empty() {
+                    let interval = interval.max(CERTIFICATE_INTERVAL);
+                    set(&mut settings, "interval", Some(period(interval)));
+                }
+                checks.push(check("certificate", self.certificate(left).into(), settings));
             }
             Some(_) => self.notes.push("[CERTIFICATE_EXPIRATION] of a variable host".to_owned()),
             None => {}
         }
         self.note_others();
-        let group = endpoint.group.as_deref().filter(|group| !group.is_empty()).map(variables);
         let labels = texts(endpoint.extra_labels.as_ref());
         Ok(Service {
             name: name.to_owned(),
-            tags: group.into_iter().collect(),
+            tags: tags(endpoint.group.as_deref()),
             meta: labels.map(|(key, value)| (key.clone(), variables(value).into())).collect(),
             instances: instance.into_iter().collect(),
             checks,
         })
+    }
+
+    /// The check as a URL, which is the only way to take a host and its port from one variable.
+    fn short_form(&self, authority: &str, probe: &Settings) -> Result<Value, String> {
+        if probe.iter().any(|(key, value)| key != "tls" || *value != json!({})) {
+            return Err("a variable stands for its host and port; give each its own".to_owned());
+        }
+        let scheme = self.url.split_once("://").map_or("tcp", |(scheme, _)| scheme);
+        Ok(format!("{scheme}://{authority}").into())
+    }
+
+    /// Gatus waits for an answer to what it has sent.
+    fn await_answer(&mut self, probe: &mut Settings) {
+        let expects = ["expect", "expect_matches"].iter().any(|key| probe.contains_key(*key));
+        match (self.kind, probe.contains_key("send")) {
+            _ if expects => {}
+            (Kind::Udp, true) => set(probe, "require_answer", Some(true)),
+            (_, true) => set(probe, "expect_matches", Some("(?s-u:.)")),
+            (Kind::Udp, false) => self.changes.push("a refused datagram is a failure".to_owned()),
+            (Kind::Websocket, false) => {
+                self.changes.push("without a `body`, only the handshake is checked".to_owned());
+            }
+            (_, false) => {}
+        }
+    }
+
+    /// Whether a switch is on that decides how the rest is converted.
+    fn is_on(&mut self, key: &str, switch: Option<&Switch>) -> bool {
+        if let Some(Switch::Variable(text)) = switch {
+            self.changes.push(variable::assumed(key, text, false));
+        }
+        switch == Some(&Switch::On)
     }
 
     /// The host and port of the URL; `None` if an HTTP check has to find them in its URL.
@@ -130,7 +219,8 @@ impl Converter<'_> {
         let rest = self.url.split_once("://").map_or(&*self.url, |(_, rest)| rest);
         let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
         let authority = authority.rsplit('@').next().unwrap_or_default();
-        if matches!(self.kind, Kind::Http | Kind::Https) && authority.contains("${") {
+        let has_url = matches!(self.kind, Kind::Http | Kind::Https | Kind::Websocket);
+        if has_url && authority.contains("${") {
             return None;
         }
         let is_bare = authority.ends_with(']') || authority.parse::<IpAddr>().is_ok();
@@ -138,8 +228,9 @@ impl Converter<'_> {
         let (host, port) = split.map_or((authority, None), |(host, port)| (host, Some(port)));
         let port = port.map(|port| port.parse::<u16>().map_or_else(|_| json!(port), Value::from));
         let default = match self.kind {
+            Kind::Websocket if self.url.starts_with("ws:") => Some(80),
             Kind::Http => Some(80),
-            Kind::Https => Some(443),
+            Kind::Https | Kind::Websocket => Some(443),
             Kind::Dns => Some(53),
             Kind::Ssh => Some(22),
             Kind::Tcp
@@ -157,36 +248,28 @@ impl Converter<'_> {
         Some(instance.into())
     }
 
-    /// The settings of time and thresholds, and the interval.
+    /// The settings of time, and the interval.
     fn schedule(&mut self, latency: Option<Duration>) -> (Settings, Duration) {
-        let mut read = |key: &str, text: Option<&String>| {
-            let parsed = text?.parse::<Period>();
-            let unread = |_: &_| self.notes.push(format!("`{key}: {}`", text.map_or("", |it| it)));
-            parsed.inspect_err(unread).ok().map(Period::get).filter(|time| !time.is_zero())
+        let mut settings = Settings::new();
+        let mut read = |key: &str, ours: &str, text: Option<&str>| {
+            let variable = text.map(variables).filter(|text| text.contains("${"));
+            let text = text.filter(|_| variable.is_none());
+            set(&mut settings, ours, variable);
+            duration(key, text, &mut self.notes)
         };
-        let interval = read("interval", self.endpoint.interval.as_ref()).unwrap_or(INTERVAL);
-        let given = read("client.timeout", self.client.timeout.as_ref());
-        let mut timeout = given.unwrap_or(TIMEOUT);
+        let interval = read("interval", "interval", self.endpoint.interval.as_deref());
+        let given = read("client.timeout", "timeout", self.client.timeout.as_deref());
+        let (interval, mut timeout) = (interval.unwrap_or(INTERVAL), given.unwrap_or(TIMEOUT));
         if timeout >= interval {
             timeout = interval * 4 / 5;
             let shorter = "`client.timeout`: shortened to fit into the interval";
-            self.notes.extend(given.map(|_| shorter.to_owned()));
+            self.changes.extend(given.map(|_| shorter.to_owned()));
         }
-        let mut settings = Settings::new();
-        set(&mut settings, "interval", Some(period(interval)));
-        set(&mut settings, "timeout", Some(period(timeout)));
         // A slower probe runs into its timeout.
-        set(&mut settings, "critical_latency", latency.filter(|it| *it < timeout).map(period));
-        let alerts =
-            || self.endpoint.alerts.iter().flatten().filter(|it| it.enabled != Some(false));
-        let least = |threshold: fn(&super::Alert) -> Option<u32>| {
-            alerts().filter_map(threshold).filter(|n| *n > 0).min()
-        };
-        set(&mut settings, "failures_before_critical", least(|alert| alert.failure_threshold));
-        set(&mut settings, "success_before_passing", least(|alert| alert.success_threshold));
-        if alerts().next().is_some() {
-            self.notes.push("`alerts`: see `alertmanagers` and `webhooks`".to_owned());
-        }
+        let latency = latency.filter(|it| *it < timeout || settings.contains_key("timeout"));
+        set(&mut settings, "critical_latency", latency.map(period));
+        settings.entry("interval").or_insert(period(interval));
+        settings.entry("timeout").or_insert(period(timeout));
         (settings, interval)
     }
 
@@ -206,7 +289,11 @@ impl Converter<'_> {
 
     fn tls(&self) -> Settings {
         let mut tls = Settings::new();
-        set(&mut tls, "insecure_skip_verify", self.client.insecure.filter(|is_on| *is_on));
+        set(
+            &mut tls,
+            "insecure_skip_verify",
+            self.client.insecure.as_ref().and_then(Switch::value),
+        );
         for (theirs, ours) in [
             ("certificate-file", "cert_file"),
             ("private-key-file", "key_file"),
@@ -226,6 +313,7 @@ impl Converter<'_> {
         }
         let key = match self.kind {
             Kind::Http | Kind::Https => return ("http", self.http()),
+            Kind::Websocket => return ("websocket", self.websocket()),
             Kind::Dns => return ("dns", self.dns()),
             Kind::Tcp | Kind::Tls | Kind::Udp => {
                 set(&mut probe, "send", self.body().map(|body| body.replace('\\', r"\\")));
@@ -248,7 +336,8 @@ impl Converter<'_> {
         (key, probe)
     }
 
-    fn http(&mut self) -> Settings {
+    /// What HTTP and WebSocket have in common, and the headers.
+    fn request(&self) -> (Settings, Settings) {
         let (endpoint, mut http, mut headers) = (self.endpoint, Settings::new(), Settings::new());
         let mut url = self.url.clone();
         if let Ok(mut parsed) = url::Url::parse(&url)
@@ -265,8 +354,6 @@ impl Converter<'_> {
         }
         // Fragments are never sent.
         set(&mut http, "url", url.split('#').next());
-        let method = endpoint.method.as_deref().filter(|it| !matches!(*it, "" | "GET"));
-        set(&mut http, "method", method.map(variables));
         for (name, value) in texts(endpoint.headers.as_ref()) {
             if name.eq_ignore_ascii_case("host") {
                 set(&mut http, "host", Some(variables(value)));
@@ -274,8 +361,25 @@ impl Converter<'_> {
                 set(&mut headers, name, Some(variables(value)));
             }
         }
+        let is_plain = ["http:", "ws:"].iter().any(|scheme| self.url.starts_with(scheme));
+        set(&mut http, "tls", Some(self.tls()).filter(|tls| !is_plain && !tls.is_empty()));
+        (http, headers)
+    }
+
+    fn websocket(&mut self) -> Settings {
+        let (mut socket, headers) = self.request();
+        set(&mut socket, "headers", Some(headers).filter(|headers| !headers.is_empty()));
+        set(&mut socket, "send", self.body());
+        self.notes.extend(self.proxy().map(|_| "`client.proxy-url`".to_owned()));
+        socket
+    }
+
+    fn http(&mut self) -> Settings {
+        let (endpoint, (mut http, mut headers)) = (self.endpoint, self.request());
+        let method = endpoint.method.as_deref().filter(|it| !matches!(*it, "" | "GET"));
+        set(&mut http, "method", method.map(variables));
         let mut body = self.body();
-        if endpoint.graphql == Some(true) {
+        if self.is_on("graphql", endpoint.graphql.as_ref()) {
             body = Some(json!({ "query": body.unwrap_or_default() }).to_string());
             if !headers.keys().any(|name| name.eq_ignore_ascii_case("content-type")) {
                 set(&mut headers, "Content-Type", Some("application/json"));
@@ -283,17 +387,33 @@ impl Converter<'_> {
         }
         set(&mut http, "body", body);
         set(&mut http, "headers", Some(headers).filter(|headers| !headers.is_empty()));
-        let follows = self.client.ignore_redirect != Some(true);
+        let ignores = endpoint.client.as_ref().and_then(|client| client.ignore_redirect.as_ref());
+        let follows = !self.is_on("client.ignore-redirect", ignores);
         set(&mut http, "follow_redirects", follows.then_some(REDIRECTS));
-        let tls = Some(self.tls()).filter(|tls| self.kind == Kind::Https && !tls.is_empty());
-        set(&mut http, "tls", tls);
-        let proxy = self.client.proxy_url.as_deref().filter(|url| !url.is_empty());
-        set(
-            &mut http,
-            "proxy",
-            proxy.map(|url| json!({ "url": variables(url), "resolve": "proxy" })),
-        );
+        set(&mut http, "proxy", self.proxy());
+        set(&mut http, "oauth2", self.oauth2());
         http
+    }
+
+    fn proxy(&self) -> Option<Value> {
+        let url = self.client.proxy_url.as_deref().filter(|url| !url.is_empty())?;
+        Some(json!({ "url": variables(url), "resolve": "proxy" }))
+    }
+
+    /// Gatus asks the token server with the endpoint's own client.
+    fn oauth2(&self) -> Option<Settings> {
+        let (theirs, mut ours) = (self.client.oauth2.as_ref()?, Settings::new());
+        let url = theirs.token_url.as_deref().map(variables);
+        let is_plain = url.as_ref().is_some_and(|url| url.starts_with("http:"));
+        set(&mut ours, "token_url", url);
+        set(&mut ours, "client_id", theirs.client_id.as_deref().map(variables));
+        set(&mut ours, "client_secret", theirs.client_secret.as_deref().map(variables));
+        let scopes = theirs.scopes.as_ref();
+        let scopes = scopes.map(|all| all.iter().map(|it| variables(it)).collect::<Vec<_>>());
+        set(&mut ours, "scopes", scopes);
+        set(&mut ours, "tls", Some(self.tls()).filter(|tls| !is_plain && !tls.is_empty()));
+        set(&mut ours, "proxy", self.proxy());
+        Some(ours)
     }
 
     fn body(&mut self) -> Option<String> {
@@ -332,6 +452,9 @@ impl Converter<'_> {
     }
 
     fn note_others(&mut self) {
+        if self.client.oauth2.is_some() && !matches!(self.kind, Kind::Http | Kind::Https) {
+            self.notes.push("`client.oauth2`".to_owned());
+        }
         let own = self.endpoint.others.keys().map(|key| format!("`{key}`"));
         let client = self.client.others.keys().map(|key| format!("`client.{key}`"));
         let tls = self.client.tls.iter().flatten().filter(|(key, _)| *key == "renegotiation");

@@ -6,7 +6,7 @@ use super::*;
 
 /// The service made of an endpoint with these keys, and the notes.
 fn converted(keys: &str) -> (Value, Vec<String>) {
-    let mut import = convert(parse(&format!("endpoints: [{{ name: a, {keys} }}]")).unwrap());
+    let mut import = convert(&parse(&format!("endpoints: [{{ name: a, {keys} }}]")).unwrap());
     let entry = import.entries.remove(0);
     (serde_json::to_value(entry.service).unwrap(), entry.notes)
 }
@@ -48,6 +48,9 @@ fn what_has_no_equivalent_is_named() {
         "[BODY] == pat([a-z]*)",
         "[STATUS] == ${CODE}",
         "[STATUS]==200",
+        "[BODY].a == null",
+        "[BODY].a[*] == up",
+        "has([BODY]) == true",
     ] {
         let (service, notes) = with_conditions(&["[STATUS] == 204", condition]);
         assert_eq!(notes, [format!("the condition `{condition}`")]);
@@ -58,9 +61,10 @@ fn what_has_no_equivalent_is_named() {
     let (_, notes) = with_conditions(&["[BODY] == pat(*a*)"; 3]);
     assert_eq!(notes, ["the condition `[BODY] == pat(*a*)`"], "there is room for two");
     let (_, notes) = converted("url: 'tcp://a:1', ui: {}, client: { oauth2: { client-id: x } }");
-    assert_eq!(notes, ["`ui`", "`client.oauth2`"]);
+    assert_eq!(notes, ["`client.oauth2`", "`ui`"]);
     for (keys, why) in [
-        ("url: 'wss://a/'", "there is no check for wss://"),
+        ("url: 'sctp://a:1'", "there is no check for sctp://"),
+        ("url: 'tcp://$DB', body: x", "a variable stands for its host and port; give each its own"),
         ("url: a.example", "it has no `url` with a scheme"),
         (
             "url: 'tcp://a:1', conditions: ['[CONNECTED] == false']",
@@ -99,13 +103,15 @@ fn a_request_keeps_its_settings() {
         "instances": [{ "id": "a", "address": "a.example", "port": 8443 }],
         "checks": [
             { "name": "a", "http": http, "interval": "5m", "timeout": "3s", "dial": dial,
-              "critical_latency": "300ms", "failures_before_critical": 5 },
-            { "name": "a", "certificate": certificate, "interval": "1h", "timeout": "3s",
-              "dial": dial },
+              "critical_latency": "300ms", "failures_before_critical": 5, "success_before_passing": 2,
+              "confirm_probes": 0, "tripwire": false, "max_backoff": 1 },
+            { "name": "a", "certificate": certificate, "interval": "5m", "timeout": "3s",
+              "dial": dial, "failures_before_critical": 5, "success_before_passing": 2,
+              "confirm_probes": 0, "tripwire": false, "max_backoff": 1 },
         ],
     });
     assert_eq!(service, expected);
-    assert_eq!(notes, ["`alerts`: see `alertmanagers` and `webhooks`"]);
+    assert_eq!(notes, ["alerts of type `slack`: `alerting` has no such provider"]);
 }
 
 #[test]
@@ -133,6 +139,20 @@ fn each_scheme_has_its_check() {
         ("url: 'icmp://2001:db8::1'", json!(["2001:db8::1", null]), "icmp", json!({})),
         ("url: 'grpcs://a:1'", json!(["a", 1]), "grpc", json!({ "tls": {} })),
         (ping, json!(["a", 7]), "udp", json!({ "send": r"p\\g", "expect": "pong" })),
+        (
+            "url: 'udp://a:7', body: x",
+            json!(["a", 7]),
+            "udp",
+            json!({ "send": "x", "require_answer": true }),
+        ),
+        ("url: 'tcp://$DB'", json!([null, null]), "tcp", json!("tcp://${DB}")),
+        ("url: 'tls://$DB'", json!([null, null]), "tcp", json!("tls://${DB}")),
+        (
+            "url: 'wss://a/x', body: hi, headers: { K: v }, conditions: ['[BODY] == pat(*ho*)']",
+            json!(["a", 443]),
+            "websocket",
+            json!({ "url": "wss://a/x", "headers": { "K": "v" }, "send": "hi", "expect": "ho" }),
+        ),
         (mx, json!(["10.0.0.53", 53]), "dns", answer),
         (ptr, json!(["10.0.0.53", 5353]), "dns", reverse),
     ] {
@@ -148,9 +168,183 @@ fn each_scheme_has_its_check() {
 fn names_are_made_unique_and_one_anchor_may_serve_many() {
     let mut text = "defaults: &all { url: 'tcp://a:1', interval: 5s }\nendpoints:\n".to_owned();
     text.push_str("  - { <<: *all, name: Front End (EU), group: web }\n".repeat(300).as_str());
-    let import = convert(parse(&text).unwrap());
+    let import = convert(&parse(&text).unwrap());
     let names: Vec<_> = import.entries.iter().map(|entry| entry.name.as_str()).collect();
     assert_eq!(names[..3], ["front-end-eu", "web-front-end-eu", "web-front-end-eu-2"]);
     let last = &import.entries[299].service.as_ref().unwrap().checks[0];
     assert_eq!((&*last.name, &last.settings["timeout"]), ("Front End (EU)", &json!("4s")));
+}
+
+fn file(text: &str) -> Import {
+    convert(&parse(text).unwrap())
+}
+
+fn check(entry: &Entry) -> Value {
+    serde_json::to_value(&entry.service.as_ref().unwrap().checks[0]).unwrap()
+}
+
+#[test]
+fn many_equal_names_need_one_try_each() {
+    let mut names = Names::default();
+    assert_eq!(names.assign(Some("a-3"), None), "a-3");
+    let all: Vec<_> = (0..100_000).map(|_| names.assign(Some("a"), None)).collect();
+    assert_eq!(all[..3], ["a", "a-2", "a-4"]);
+    assert_eq!((&*all[99_999], names.numbers["a"]), ("a-100001", 100_001));
+}
+
+#[test]
+fn thresholds_come_from_the_alert_then_its_provider_then_gatus() {
+    let alerting = "alerting:
+  slack: { webhook-url: 'https://s.example/', default-alert: { failure-threshold: 7 } }
+  discord: { webhook-url: 'https://d.example/', default-alert: { enabled: false } }
+  teams: { webhook-url: 'https://t.example/' }";
+    for (alerts, expected) in [
+        ("{ type: teams }", json!([3, 2, 0])),
+        ("{ type: slack }", json!([7, 2, 0])),
+        ("{ type: slack, failure-threshold: 10, success-threshold: 1 }", json!([10, 1, 0])),
+        ("{ type: slack }, { type: teams }", json!([3, 2, 0])),
+        ("{ type: slack }, { type: discord }", json!([7, 2, 0])),
+        ("{ type: discord, enabled: true }", json!([3, 2, 0])),
+        ("{ type: teams, enabled: ${ON}, failure-threshold: ${N} }", json!(["${N}", 2, 0])),
+        ("{ type: discord }", json!([null, null, null])),
+    ] {
+        let text = format!("{alerting}\nendpoints: [{{ url: 'tcp://a:1', alerts: [{alerts}] }}]");
+        let check = check(&file(&text).entries[0]);
+        let keys = ["failures_before_critical", "success_before_passing", "confirm_probes"];
+        assert_eq!(json!(keys.map(|key| &check[key])), expected, "{alerts}");
+    }
+}
+
+#[test]
+fn variables_stay_variables_or_are_named() {
+    let import = file(
+        "endpoints:
+  - url: ${URL}
+    enabled: $ON
+    interval: ${EVERY}
+    client: { insecure: ${LAX}, timeout: $WAIT }
+    conditions: ['[STATUS] == 200']",
+    );
+    let (entry, check) = (&import.entries[0], check(&import.entries[0]));
+    assert_eq!([&check["interval"], &check["timeout"]], ["${EVERY}", "${WAIT}"]);
+    assert_eq!(check["http"]["url"], "${URL}");
+    assert_eq!(check["http"]["tls"]["insecure_skip_verify"], "${LAX}");
+    assert_eq!(entry.changes, ["`enabled: ${ON}` is taken as true"]);
+    assert!(entry.is_active && entry.notes.is_empty());
+}
+
+#[test]
+fn conditions_that_work_differently_are_listed() {
+    for (condition, change) in [
+        ("[STATUS] == 200", None),
+        ("[STATUS] < 300", Some("it fails without an answer")),
+        ("[BODY] == pat(*a*)", Some("conditions see the first 64 KiB")),
+        ("[BODY].a == b", Some("conditions see the first 64 KiB")),
+    ] {
+        let import =
+            file(&format!("endpoints: [{{ url: 'http://a/', conditions: ['{condition}'] }}]"));
+        let changes = &import.entries[0].changes;
+        assert_eq!(changes.len(), usize::from(change.is_some()), "{condition}");
+        assert!(changes.concat().starts_with(change.unwrap_or_default()), "{changes:?}");
+    }
+}
+
+#[test]
+fn each_receiver_is_told_of_its_own_endpoints() {
+    let import = file(
+        "alerting:
+  slack:
+    webhook-url: https://s.example/all
+    overrides: [{ group: db, webhook-url: 'https://s.example/db' }]
+  ntfy: { topic: ops, token: tk_1 }
+  email: { host: mail.example }
+  discord: { webhook-url: no URL }
+  gotify: {}
+endpoints:
+  - { name: a, url: 'tcp://a:1', alerts: [{ type: slack }, { type: ntfy }, { type: ntfy }] }
+  - { name: b, url: 'tcp://a:1', group: db, alerts: [{ type: slack }, { type: ntfy }] }
+  - name: c
+    url: tcp://a:1
+    alerts:
+      - { type: slack, provider-override: { webhook-url: 'https://s.example/db' } }
+      - { type: ntfy }
+      - { type: email }
+      - { type: discord }",
+    );
+    let expected = json!([
+        { "format": "slack", "url": "https://s.example/all", "services": ["a"] },
+        { "format": "ntfy", "url": "https://ntfy.sh/ops", "headers": { "Authorization": "Bearer tk_1" } },
+        { "format": "slack", "url": "https://s.example/db", "services": ["b", "c"] },
+    ]);
+    assert_eq!(import.sections["webhooks"], expected);
+    assert_eq!(import.notes, ["`alerting.gotify`: no endpoint uses it"]);
+    let notes = &import.entries[2].notes;
+    assert!(notes[0].starts_with("alerts of type `email`: there is no such receiver"));
+    assert!(notes[1].starts_with("alerts of type `discord`: "), "{notes:?}");
+}
+
+#[test]
+fn maintenance_only_mutes_and_equal_times_are_one_window() {
+    let import = file(
+        "maintenance: { start: 23:00, duration: 1h, every: [Monday, Thursday] }
+x-own: &own [{ start: '07:30', duration: 40m, timezone: Europe/Berlin }, { enabled: false }]
+endpoints:
+  - { name: a, url: 'tcp://a:1', maintenance-windows: *own }
+  - { name: b, url: 'tcp://a:1', maintenance-windows: [{ start: '00:00', duration: 24h }] }
+external-endpoints: [{ name: c, token: t, maintenance-windows: *own }]",
+    );
+    let expected = json!([
+        { "name": "maintenance-1", "start": "23:00", "duration": "1h", "time_zone": "UTC",
+          "days": ["mon", "thu"], "mute_only": true, "services": ["*"] },
+        { "name": "maintenance-2", "start": "07:30", "duration": "40m", "time_zone": "Europe/Berlin",
+          "mute_only": true, "services": ["a", "c"] },
+    ]);
+    assert_eq!(import.sections["maintenance_windows"], expected);
+    assert!(import.entries[1].notes[0].contains("it would never end"));
+}
+
+#[test]
+fn an_external_endpoint_is_silent_for_as_long_as_gatus_allows() {
+    for (keys, ttl) in [
+        ("heartbeat: { interval: 10m }", "15m"),
+        ("heartbeat: { interval: 10m }, alerts: [{ type: slack }]", "35m"),
+        ("heartbeat: { interval: $EVERY }", "${EVERY}"),
+        ("group: x", "400d"),
+    ] {
+        let import = file(&format!("external-endpoints: [{{ name: a, token: t, {keys} }}]"));
+        assert_eq!(import.entries[0].job.as_ref().unwrap().settings["ttl"], ttl, "{keys}");
+    }
+}
+
+#[test]
+fn a_suite_takes_what_later_steps_use() {
+    let text = "suites:
+  - name: shop
+    context: { user: { id: 7 } }
+    endpoints:
+      - name: login
+        url: http://a/users/[CONTEXT].user.id
+        store: { my-token: '[BODY].token', unused: '[BODY].x' }
+        conditions: ['[STATUS] == 200']
+      - url: http://a/orders
+        headers: { Authorization: 'Bearer [CONTEXT].my-token' }
+        always-run: true
+        conditions: ['[STATUS] == 200', '[BODY].by == [CONTEXT].my-token']";
+    let import = file(text);
+    let (entry, check) = (&import.entries[0], check(&import.entries[0]));
+    assert_eq!([&check["interval"], &check["timeout"]], ["10m", "20s"]);
+    assert_eq!(check["steps"][0]["http"]["url"], "http://a/users/7");
+    assert_eq!(check["steps"][0]["take"], json!({ "my_token": { "json": "$.token" } }));
+    assert_eq!(check["steps"][1]["http"]["headers"]["Authorization"], "Bearer {{my_token}}");
+    assert_eq!(entry.notes, ["`always-run`", "the condition `[BODY].by == [CONTEXT].my-token`"]);
+    for (from, to, why) in [
+        (
+            "[BODY].token",
+            "[IP]",
+            "[CONTEXT].my-token is neither in `context` nor stored from a [BODY]",
+        ),
+        ("http://a/orders", "tcp://a:1", "only HTTP requests can be steps"),
+    ] {
+        assert_eq!(file(&text.replace(from, to)).entries[0].notes, [format!("left out: {why}")]);
+    }
 }
