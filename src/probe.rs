@@ -32,6 +32,7 @@ pub(crate) mod kubernetes;
 mod latency;
 mod malformed;
 mod network;
+pub(crate) mod oauth2;
 mod passive;
 mod pattern;
 mod permits;
@@ -40,6 +41,7 @@ mod prepare;
 
 mod resolve;
 mod secrets;
+pub(crate) mod steps;
 
 mod target_cache;
 pub mod tcp;
@@ -48,6 +50,7 @@ mod trace;
 mod types;
 pub mod udp;
 mod url;
+pub(crate) mod websocket;
 mod words;
 
 #[cfg(test)]
@@ -168,6 +171,9 @@ impl Target {
     }
 
     async fn ask(&self, network: &Network, trace: &mut Trace) -> Result<(), Fault> {
+        if let Some(tokens) = self.probe.tokens() {
+            return Box::pin(oauth2::ask(self, tokens, network, trace)).await;
+        }
         match each::name_of(self) {
             // Boxed: rare, and far larger than the rest.
             Some(name) => Box::pin(each::ask(self, name, network, trace)).await,
@@ -234,8 +240,34 @@ impl Probe {
     }
 
     /// The endpoint in the check's own URL, if it has one.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "other types have no URL")]
     pub fn url_endpoint(&self) -> Option<&Endpoint> {
-        self.http()?.url_endpoint()
+        match &self.0 {
+            Kind::Http(probe) => probe.spec().url_endpoint(),
+            Kind::Websocket(probe) => probe.spec().url_endpoint(),
+            Kind::Steps(probe) => probe.spec().url_endpoint(),
+            _ => None,
+        }
+    }
+
+    /// The hosts that probes call besides the check's destination and its proxy, each once: those of
+    /// steps and of token servers.
+    pub(crate) fn further_hosts(&self) -> Vec<&Host> {
+        let mut all: Vec<_> = self.tokens().into_iter().flat_map(oauth2::Tokens::hosts).collect();
+        if let Kind::Steps(probe) = &self.0 {
+            for request in probe.requests() {
+                let tokens = request.credentials().and_then(http::CredentialSource::tokens);
+                all.extend(request.spec().hosts());
+                all.extend(tokens.into_iter().flat_map(oauth2::Tokens::hosts));
+            }
+        }
+        let mut hosts = Vec::new();
+        for host in all {
+            if !hosts.contains(&host) && self.url_endpoint().is_none_or(|own| own.host != *host) {
+                hosts.push(host);
+            }
+        }
+        hosts
     }
 
     /// The HTTP proxy that probes go through, if there is one.

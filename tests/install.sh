@@ -88,6 +88,12 @@ python_with_grpc() {
     }
 }
 
+# The servers of tests/live/applications.py.
+python_servers() {
+    "$venv/bin/python" -c 'import flask, oauthlib, websockets.sync.server' 2>/dev/null ||
+        "$venv/bin/python" -m pip install -q 'flask>=3,<4' 'oauthlib>=3.2,<4' 'websockets>=15,<17'
+}
+
 from_conda() { conda_install "target/conda/$1" "$1" || echo "NOT INSTALLED: $1, from conda-forge"; }
 
 # step COMMAND...: 77 is a skip, which the command has explained.
@@ -115,6 +121,7 @@ step debian
 ! for_stage messages || step from_conda ntfy
 if for_stage live etcd consul; then
     step python_with_grpc
+    step python_servers
     step tests/live/clients/install.sh "$clients" "$venv/bin/python"
 fi
 ! for_stage browser || step tests/browser/run.sh --install

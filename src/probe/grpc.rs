@@ -51,6 +51,7 @@ use super::{
     endpoint::Endpoint,
     fault::Fault,
     http::{AuthSpec, Authority, CredentialSource, HeaderValue},
+    oauth2,
     permits::{Permit, Permits},
     resolve::Close,
     secrets::Secrets,
@@ -87,6 +88,8 @@ pub(crate) struct GrpcSpec {
     pub(crate) metadata: BTreeMap<MetadataName, HeaderValue>,
     /// Credentials to send as the metadata `authorization`, from files. Default: none.
     pub(crate) auth: Option<Box<AuthSpec>>,
+    /// Send a token from an OAuth 2.0 server, instead of `auth`. Default: none.
+    pub(crate) oauth2: Option<Box<oauth2::Spec>>,
     /// The `:authority` of the call. Default: the host and port that are probed.
     pub(crate) authority: Option<Authority>,
     /// Keep the connection open between probes, for ten minutes at most, and with TLS for three probes.
@@ -111,6 +114,7 @@ impl Default for GrpcSpec {
             tls: None,
             metadata: BTreeMap::new(),
             auth: None,
+            oauth2: None,
             authority: None,
             keep_alive: true,
             watch: false,
@@ -203,12 +207,16 @@ impl Probe {
             let rule = "`watch` cannot be combined with `keep_alive: false`";
             return Err(PrepareError::Conflict(rule));
         }
-        if spec.auth.is_some() && spec.metadata.keys().any(|name| name.as_str() == "authorization")
-        {
+        let is_given = spec.metadata.keys().any(|name| name.as_str() == "authorization");
+        if spec.oauth2.is_some() && is_given {
+            let rule = "both `oauth2` and `metadata` set authorization; remove one";
+            return Err(PrepareError::Conflict(rule));
+        }
+        if spec.auth.is_some() && is_given {
             let rule = "both `auth` and `metadata` set authorization; remove one";
             return Err(PrepareError::Conflict(rule));
         }
-        let credentials = spec.auth.as_deref().map(CredentialSource::new).transpose()?;
+        let credentials = CredentialSource::of(spec.auth.as_deref(), spec.oauth2.as_deref())?;
         let tls =
             spec.tls.as_ref().map(|tls| tls::Client::prepare(tls, Some(b"h2"))).transpose()?;
         let mut metadata = metadata::MetadataMap::new();
@@ -249,9 +257,13 @@ impl Probe {
         &self.spec
     }
 
-    /// Whether the probe is an unencrypted call on a fresh connection.
+    pub(super) fn credentials(&self) -> Option<&CredentialSource> {
+        self.credentials.as_ref()
+    }
+
+    /// Whether the probe is only an unencrypted call on a fresh connection.
     pub(super) fn is_one_shot(&self) -> bool {
-        !self.spec.keep_alive && self.tls.is_none()
+        !self.spec.keep_alive && self.tls.is_none() && self.spec.oauth2.is_none()
     }
 
     fn request(&self) -> tonic::Request<HealthCheckRequest> {
@@ -439,6 +451,11 @@ fn judge(reply: Reply, trace: &mut Trace) -> Result<(), Fault> {
             Err(Fault { outcome, detail: format!("{seen}; expected SERVING") })
         }
     }
+}
+
+/// Whether a fault that [`judge`] has worded says that the server does not accept the credentials.
+pub(super) fn is_unauthenticated(fault: &Fault) -> bool {
+    fault.detail.contains("gRPC status Unauthenticated")
 }
 
 fn serving(status: i32) -> (Option<Serving>, Outcome, String) {

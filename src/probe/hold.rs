@@ -183,6 +183,12 @@ impl Network {
     ) -> Result<Option<Answered>, Fault> {
         let mut trace = self.trace(target, within);
         let deadline = trace.deadline();
+        // A failing token server says nothing about the target's connections.
+        if let Some(tokens) = target.probe.tokens()
+            && Box::pin(tokens.get(&trace)).await.is_err()
+        {
+            return Ok(None);
+        }
         let opening = async {
             let endpoint = &target.endpoint;
             Ok(if let Kind::Grpc(probe) = &target.probe.0 {

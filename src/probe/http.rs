@@ -33,6 +33,7 @@ mod retry_after;
 mod session;
 mod sniff;
 mod status;
+mod step;
 mod traceparent;
 mod unix;
 mod verdict;
@@ -47,23 +48,6 @@ use std::{fmt, net::Ipv4Addr, os::unix::net::SocketAddr, path::PathBuf};
 use ::url::Url;
 use tracing::debug;
 
-pub(super) use self::{
-    auth::CredentialSource,
-    exchange::{Reader, Received},
-    guard::{Allowance, Guarded},
-    kept::{Idle, IdleConnection},
-    reported::url_before,
-    session::{Connection, open_idle},
-    unix::connect as connect_unix,
-    whole::{Download, Response, Summary, download},
-};
-use self::{
-    auth::Credentials,
-    body::After,
-    head::{Body, Terms},
-    request::{Destination, Request},
-    session::{Outgoing, Rendering},
-};
 pub use self::{
     auth::{AuthError, Basic, User},
     expected::{AnswerHeader, HeaderExpectation},
@@ -82,12 +66,33 @@ pub(crate) use self::{
     request::Headers,
     traceparent::Ids,
 };
+pub(super) use self::{
+    auth::{CredentialSource, Credentials},
+    cookies::Jar,
+    exchange::{Reader, Received},
+    guard::{Allowance, Guarded},
+    json::JsonValues,
+    kept::{Idle, IdleConnection},
+    reported::url_before,
+    session::{Connection, open_idle},
+    step::{StepRequest, StepResponse, ask_step},
+    unix::connect as connect_unix,
+    verdict::name as status_name,
+    whole::{Download, Response, Summary, download},
+};
+use self::{
+    body::After,
+    head::{Body, Terms},
+    request::{Destination, Request},
+    session::{Outgoing, Rendering},
+};
 use super::{
     PrepareError,
     dialect::Dialect,
     egress::{self, Improper, RequestParts},
     endpoint::{Endpoint, Host},
     fault::Fault,
+    oauth2,
     pattern::Pattern,
     permits::Permits,
     resolve::Close,
@@ -138,6 +143,9 @@ pub(crate) struct HttpSpec {
     pub(crate) headers: Headers,
     /// Credentials to send, from files. Not sent to another origin after a redirect. Default: none.
     pub(crate) auth: Option<AuthSpec>,
+    /// Send a token from an OAuth 2.0 server, instead of `auth`. Not sent to another origin after a
+    /// redirect. Default: none.
+    pub(crate) oauth2: Option<Box<oauth2::Spec>>,
     /// The request body. A redirect (307, 308) that would send it to another origin is not
     /// followed. Default: empty.
     pub(crate) body: String,
@@ -220,6 +228,7 @@ impl Default for HttpSpec {
             host: None,
             headers: Headers::new(),
             auth: None,
+            oauth2: None,
             body: String::new(),
             expected_status: StatusSet::default(),
             expected_headers: ExpectedHeaders::new(),
@@ -315,7 +324,8 @@ impl HttpSpec {
     /// that is kept, that has to be unencrypted, and the only one.
     fn is_one_shot(&self) -> bool {
         let is_simple = self.scheme() == Scheme::Http && self.follow_redirects == 0;
-        self.version == Version::Http1 && self.is_direct() && (is_simple || !self.keep_alive)
+        let is_first = self.is_direct() && self.oauth2.is_none();
+        self.version == Version::Http1 && is_first && (is_simple || !self.keep_alive)
     }
 
     /// What is known in advance about a response.
@@ -328,6 +338,18 @@ impl HttpSpec {
         let host = self.host.as_ref().map(Authority::as_str);
         let names = self.headers.keys().map(HeaderName::as_str);
         policy.validate_request(RequestParts { method: &self.method, host }, names)
+    }
+
+    /// Fails if the policy of a probe does not allow this request.
+    pub(super) fn admit(&self, trace: &Trace) -> Result<(), Fault> {
+        let is_proper = self.is_proper(&trace.gate.egress);
+        is_proper.map_err(|improper| Fault::new(Reason::Denied, improper.to_string()))
+    }
+
+    /// The hosts in its URL and of its proxy.
+    pub(super) fn hosts(&self) -> impl Iterator<Item = &Host> {
+        let proxy = self.proxy.as_ref().map(Proxy::endpoint);
+        self.url_endpoint().into_iter().chain(proxy).map(|endpoint| &endpoint.host)
     }
 
     /// The request to the configured origin.
@@ -350,7 +372,7 @@ impl HttpSpec {
         if self.keep_alive { After::Keep } else { After::Close }
     }
 
-    fn path(&self) -> &Path {
+    pub(super) fn path(&self) -> &Path {
         self.url.as_ref().map_or(&self.path, |url| &url.path)
     }
 
@@ -358,7 +380,7 @@ impl HttpSpec {
         self.body_contains.is_some() || self.body_matches.is_some() || !self.body_json.is_empty()
     }
 
-    fn validate(&self) -> Result<(), PrepareError> {
+    pub(super) fn validate(&self) -> Result<(), PrepareError> {
         let conflict = |text| Err(PrepareError::Conflict(text));
         match &self.url {
             // A redirect may lead to TLS.
@@ -383,6 +405,9 @@ impl HttpSpec {
         if self.auth.is_some() && request::is_given(&self.headers, "Authorization") {
             return conflict("both `auth` and `headers` set Authorization; remove one");
         }
+        if self.oauth2.is_some() && request::is_given(&self.headers, "Authorization") {
+            return conflict("both `oauth2` and `headers` set Authorization; remove one");
+        }
         if self.traceparent != Traceparent::Off && request::is_given(&self.headers, "traceparent") {
             return conflict("both `traceparent` and `headers` set traceparent; remove one");
         }
@@ -404,7 +429,7 @@ impl HttpSpec {
 impl Probe {
     pub(super) fn prepare(spec: &HttpSpec) -> Result<Self, PrepareError> {
         spec.validate()?;
-        let credentials = spec.auth.as_ref().map(CredentialSource::new).transpose()?;
+        let credentials = CredentialSource::of(spec.auth.as_ref(), spec.oauth2.as_deref())?;
         let proxy_credentials = spec.proxy.as_ref().map_or(Ok(None), Proxy::credentials)?;
         let request = spec.request(None);
         let scheme = spec.scheme();
@@ -479,6 +504,10 @@ impl Probe {
 
     pub(super) fn spec(&self) -> &HttpSpec {
         &self.spec
+    }
+
+    pub(super) fn credentials(&self) -> Option<&CredentialSource> {
+        self.credentials.as_ref()
     }
 
     fn render(&self, place: Destination<'_>, out: &mut Vec<u8>) {

@@ -42,6 +42,12 @@ impl Pattern {
         self.0.is_match(text)
     }
 
+    /// The first group of the first match in `text`, or the whole match if there is no group.
+    pub(super) fn capture<'a>(&self, text: &'a [u8]) -> Option<&'a [u8]> {
+        let group = usize::from(self.0.captures_len() > 1);
+        Some(self.0.captures(text)?.get(group)?.as_bytes())
+    }
+
     /// Where the first match in `text` ends.
     fn end_in(&self, text: &[u8]) -> Option<usize> {
         self.0.find(text).map(|found| found.end())

@@ -83,6 +83,7 @@ impl Probe {
             Kind::Tcp(probe) => probe.tls(),
             Kind::Grpc(probe) => probe.tls(),
             Kind::H2ping(probe) => probe.tls(),
+            Kind::Websocket(probe) => probe.tls(),
             // `certificate` checks need full handshakes; `etcd` checks have several targets.
             _ => None,
         };
@@ -104,7 +105,7 @@ impl Probe {
 
     /// Whether each probe may leave a local port in `TIME_WAIT`.
     pub fn leaves_ports(&self) -> bool {
-        matches!(&self.0, Kind::H2ping(_) | Kind::Certificate(_))
+        matches!(&self.0, Kind::H2ping(_) | Kind::Certificate(_) | Kind::Websocket(_))
             || matches!(&self.0, Kind::Http(probe) if probe.spec().close == Close::Fin)
             || matches!(&self.0, Kind::Tcp(probe) if probe.close() == Close::Fin)
     }

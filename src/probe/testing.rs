@@ -258,3 +258,35 @@ pub(super) fn verdict(observation: &Observation) -> String {
         Answer::Grpc(serving) => format!("{outcome} {serving}"),
     }
 }
+
+/// A complete HTTP response. Each of `headers` ends with its line break.
+pub(super) fn response(status: u16, headers: &str, body: &str) -> String {
+    format!("HTTP/1.1 {status} X\r\n{headers}Content-Length: {}\r\n\r\n{body}", body.len())
+}
+
+/// A server that makes its response from the request and its number, and the requests so far.
+pub(super) async fn replying(
+    reply: impl Fn(&str, usize) -> String + Send + Sync + 'static,
+) -> (Server, Arc<Mutex<Vec<String>>>) {
+    let (reply, requests) = (Arc::new(reply), Arc::new(Mutex::new(Vec::new())));
+    let record = Arc::clone(&requests);
+    let server = Server::start(move |mut stream| {
+        let (reply, record) = (Arc::clone(&reply), Arc::clone(&record));
+        async move {
+            let request = read_request(&mut stream).await;
+            let answer = reply(&request, record.lock().unwrap().len() + 1);
+            record.lock().unwrap().push(request);
+            say_and_close(&mut stream, answer.as_bytes()).await;
+        }
+    })
+    .await;
+    (server, requests)
+}
+
+/// A listener at an address of its own, and a prober whose egress policy denies just that address.
+pub(super) fn denied_listener() -> (std::net::TcpListener, Network) {
+    let listener = std::net::TcpListener::bind("127.0.0.2:0").unwrap();
+    listener.set_nonblocking(true).unwrap();
+    let config = spec(serde_json::json!({ "deny": ["127.0.0.2/32"] }));
+    (listener, Network::new(super::egress::Policy::new(&config)))
+}

@@ -76,6 +76,8 @@ fn every_field_of_every_check_is_documented() {
         schemars::schema_for!(exec::Spec),
         schemars::schema_for!(certificate::Spec),
         schemars::schema_for!(tls::Spec),
+        schemars::schema_for!(websocket::Spec),
+        schemars::schema_for!(oauth2::Spec),
     ];
     for schema in schemas {
         let fields = schema.get("properties").and_then(|fields| fields.as_object()).unwrap();

@@ -13,12 +13,13 @@ use super::{
     Alias, Dialect, Endpoint, Malformed, Network, PrepareError, Probe, Target, blackbox,
     certificate, dns, etcd, exec,
     fault::Fault,
-    grpc, h2ping, http, icmp, passive,
+    grpc, h2ping, http, icmp, passive, steps,
     target_cache::TargetCache,
     tcp, tls,
     trace::Trace,
     udp,
     url::{self, UrlError},
+    websocket,
 };
 use crate::model::{Phase, closed_set};
 
@@ -161,6 +162,8 @@ probe_types! {
     Etcd = "etcd", etcd::Spec, ["etcd", "etcds"];
     Icmp = "icmp", icmp::Spec, ["icmp"];
     Exec = "exec", exec::Spec;
+    Websocket = "websocket", websocket::Spec, ["ws", "wss"];
+    Steps = "steps", steps::Spec;
 }
 
 impl Target {
@@ -193,6 +196,10 @@ impl Target {
             Kind::Etcd(probe) => Box::pin(etcd::probe(probe, &self.endpoint, trace)).await,
             Kind::Icmp(probe) => Box::pin(icmp::probe(probe, &self.endpoint, trace)).await,
             Kind::Exec(probe) => Box::pin(exec::probe(probe, &network.programs, trace)).await,
+            Kind::Websocket(probe) => {
+                Box::pin(websocket::probe(probe, &self.endpoint, trace)).await
+            }
+            Kind::Steps(probe) => Box::pin(steps::probe(probe, &self.endpoint, trace)).await,
             Kind::Module(check) => Box::pin(check.probe(&self.endpoint, trace)).await,
             Kind::Ttl(_) | Kind::Alias(_) => {
                 Err(Fault::ours("the results of this check are reported to rollcall, not probed"))
@@ -232,6 +239,11 @@ impl ProbeType {
 
     pub(crate) const fn uses_network(self) -> bool {
         self.is_probed() && !self.runs_program()
+    }
+
+    /// Whether a check can be written as a URL.
+    pub(crate) const fn has_short_form(self) -> bool {
+        self.uses_network() && !matches!(self, Self::Steps)
     }
 
     pub(crate) const fn waits_for_tcp(self) -> bool {
@@ -286,6 +298,8 @@ impl ProbeSpec {
             Self::H2ping(spec) => spec.tls_mut(),
             Self::Certificate(spec) => Some(spec.tls_mut()),
             Self::Etcd(spec) => spec.tls.as_mut(),
+            Self::Websocket(spec) => spec.tls_mut(),
+            Self::Steps(spec) => spec.tls_mut(),
         }
     }
 }

@@ -18,7 +18,8 @@ impl Target {
             Kind::Http(probe) => probe.spec().url(&self.endpoint),
             Kind::Grpc(probe) => probe.spec().url(&self.endpoint),
             Kind::Dns(probe) => probe.spec().url(&self.endpoint),
-
+            Kind::Websocket(probe) => probe.spec().url(&self.endpoint),
+            Kind::Steps(probe) => probe.spec().url(&self.endpoint),
             Kind::Icmp(_) => self.endpoint.host.to_string(),
             Kind::Exec(probe) => probe.program(),
             Kind::Alias(alias) => alias.to_string(),
@@ -79,6 +80,11 @@ impl Target {
                 let fault = Fault { detail: probe.secrets().hide(&fault.detail), ..*fault };
                 probe.spec().form.grpc(&url, &fault, trace.answer)
             }
+            Kind::Websocket(probe) => {
+                format!("WebSocket {url}: {}", probe.secrets().hide(&fault.detail))
+            }
+            // It names the step and its URL.
+            Kind::Steps(_) => fault.detail.clone(),
             Kind::Exec(probe) => return probe.detail(fault, trace),
             Kind::Module(check) => format!("module {} {url}: {}", check.name(), fault.detail),
             Kind::Malformed(_) => format!("cannot probe `{url}`: {}", fault.detail),

@@ -16,6 +16,7 @@ mod running;
 mod schema;
 mod self_health;
 mod spelling;
+mod steps;
 mod validate;
 mod warned;
 

@@ -19,6 +19,7 @@
 )]
 
 mod alerting;
+mod applications;
 mod backend;
 mod beside_consul;
 mod blackbox;

@@ -3,6 +3,7 @@
 mod dial;
 mod latency;
 mod module;
+mod steps;
 pub(super) mod target;
 pub(super) mod warn;
 
@@ -44,8 +45,8 @@ const CONFIRM_WITHIN: (Duration, Duration) = (Duration::from_millis(10), Duratio
 const LONGEST_DEFAULT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How to check an instance: how to probe it, how often, and how many results in a row decide.
-/// Exactly one of `http`, `tcp`, `grpc`, `udp`, `h2ping`, `certificate`, `dns`, `etcd`, `icmp` and
-/// `exec` must be given, or else `module`. Except for `exec`, its value can be a string, the
+/// Exactly one of `http`, `tcp`, `grpc`, `udp`, `h2ping`, `certificate`, `dns`, `etcd`, `icmp`, `exec`,
+/// `websocket` and `steps` must be given, or else `module`. Except for `exec` and `steps`, its value can be a string, the
 /// [short form](#short-forms).
 #[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
@@ -83,6 +84,10 @@ pub(crate) struct CheckEntry {
     pub(crate) icmp: Option<probe::icmp::Spec>,
     /// Probe by running a program. Default: none.
     pub(crate) exec: Option<probe::exec::Spec>,
+    /// Probe with a WebSocket handshake, and optionally a message. Default: none.
+    pub(crate) websocket: Option<probe::websocket::Spec>,
+    /// Probe with 1 to 16 HTTP requests in order, all within one `timeout`. Default: none.
+    pub(crate) steps: Option<probe::steps::Spec>,
     /// Probe as this module of `blackbox.modules_file` says. Its `timeout` is the check's default, up
     /// to four fifths of the interval. Not with `dial` or `tripwire`. Default: none.
     pub(crate) module: Option<String>,
@@ -252,6 +257,7 @@ pub(super) fn check(reader: &mut Reader<'_>, node: &Node, common: Common<'_>) ->
         return None;
     }
     allowed?;
+    steps::validate(reader, node, merged.steps.as_ref())?;
     let schedule = written.schedule(reader)?;
     written.can_be_kept(reader, schedule.interval, common.tick)?;
     let thresholds = written.thresholds(reader)?;
@@ -266,6 +272,7 @@ pub(super) fn check(reader: &mut Reader<'_>, node: &Node, common: Common<'_>) ->
         let place = reader.place(&given.map_or_else(|| head(node), |node| node.span.clone()));
         destination::validate(reader, &proxy.host, place);
     }
+    steps::validate_hosts(reader, node, &probe);
     let target = Target::of(reader, &written, &probe, endpoint)?;
     let id = match &merged.id {
         Some(id) => id.get().clone(),
@@ -405,6 +412,8 @@ impl Written<'_> {
         specs.extend(check.etcd.clone().map(probe::ProbeSpec::Etcd));
         specs.extend(check.icmp.clone().map(probe::ProbeSpec::Icmp));
         specs.extend(check.exec.clone().map(probe::ProbeSpec::Exec));
+        specs.extend(check.websocket.clone().map(probe::ProbeSpec::Websocket));
+        specs.extend(check.steps.clone().map(probe::ProbeSpec::Steps));
         if specs.len() == 1 {
             return specs.pop();
         }

@@ -57,6 +57,8 @@ named after the host. Checks without an `id` are numbered: `http`, `http-2`.
 | `dns: server/name?type=MX` | `dns://server/name?type=MX` | port 53 and type `A`, unless given |
 | `etcd: host` | `etcd://host` | port 2379, unless one is given; `etcds://` adds TLS |
 | `icmp: host` | `icmp://host` | `icmp: {}` with `address` |
+| `websocket: host:port/path` | `ws://host:port/path` | `wss://` adds TLS |
+| `websocket: /path` | | `websocket: { path: /path }`, at the instance |
 
 A check also takes the URL of the second column as its value. An HTTP URL on the command line follows
 up to 10 redirects; in a file, set `follow_redirects`.

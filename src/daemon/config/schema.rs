@@ -36,11 +36,15 @@ fn add_what_is_rewritten(root: &mut Value) {
     for name in ["Service", "Instance", "Check", "CheckDefaults"] {
         root["$defs"][name]["patternProperties"] = extensions.clone();
     }
-    for protocol in ProbeType::probed().filter(|protocol| protocol.uses_network()) {
-        let property = &mut root["$defs"]["Check"]["properties"][protocol.as_str()];
-        if let Some(long) = property.as_object_mut().and_then(|keys| keys.remove("$ref")) {
-            property["anyOf"] = json!([{ "$ref": long }, { "type": "string" }]);
-        }
+    for protocol in ProbeType::probed().filter(|protocol| protocol.has_short_form()) {
+        allow_string(&mut root["$defs"]["Check"]["properties"][protocol.as_str()]);
+    }
+    allow_string(&mut root["$defs"]["HttpStep"]["properties"]["http"]);
+}
+
+fn allow_string(property: &mut Value) {
+    if let Some(long) = property.as_object_mut().and_then(|keys| keys.remove("$ref")) {
+        property["anyOf"] = json!([{ "$ref": long }, { "type": "string" }]);
     }
 }
 

@@ -16,7 +16,15 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use percent_encoding::percent_decode_str;
 use url::Url;
 
-use crate::{model::sync::Mutex, net::watched::Watched, probe::secrets::Secrets};
+use crate::{
+    model::sync::Mutex,
+    net::watched::Watched,
+    probe::{
+        PrepareError,
+        oauth2::{self, Tokens},
+        secrets::Secrets,
+    },
+};
 
 /// Maximum size of a file, in bytes; servers accept heads of at least 8 KiB.
 const MAX_FILE: u64 = 8 * 1024;
@@ -124,11 +132,34 @@ pub enum AuthError {
     },
 }
 
-/// Credentials that follow their file.
+/// Credentials that follow their file, or come from a token server.
 #[derive(Debug)]
-pub(in crate::probe) struct CredentialSource(Box<Watched<Credentials>>);
+pub(in crate::probe) struct CredentialSource(Box<Source>);
+
+#[derive(Debug)]
+enum Source {
+    File(Watched<Credentials>),
+    Server(Box<Tokens>),
+}
 
 impl CredentialSource {
+    /// The source that a check names, if any.
+    pub(in crate::probe) fn of(
+        auth: Option<&AuthSpec>,
+        oauth2: Option<&oauth2::Spec>,
+    ) -> Result<Option<Self>, PrepareError> {
+        match (auth, oauth2) {
+            (None, None) => Ok(None),
+            (Some(auth), None) => Ok(Some(Self::new(auth)?)),
+            (None, Some(spec)) => {
+                Ok(Some(Self(Box::new(Source::Server(Box::new(Tokens::new(spec)?))))))
+            }
+            (Some(_), Some(_)) => {
+                Err(PrepareError::Conflict("`auth` and `oauth2` cannot be combined"))
+            }
+        }
+    }
+
     /// Reads the file.
     pub(in crate::probe) fn new(auth: &AuthSpec) -> Result<Self, AuthError> {
         let password = auth.basic.as_ref().map(|basic| &basic.password_file);
@@ -143,32 +174,48 @@ impl CredentialSource {
             }
             Ok::<_, AuthError>(Credentials { header, previous: previous.clone() })
         };
-        Ok(Self(Box::new(Watched::new(paths, load)?)))
+        Ok(Self(Box::new(Source::File(Watched::new(paths, load)?))))
+    }
+
+    /// The token server, which a probe must turn to before it sends [`Self::current`].
+    pub(in crate::probe) fn tokens(&self) -> Option<&Tokens> {
+        match &*self.0 {
+            Source::File(_) => None,
+            Source::Server(tokens) => Some(tokens),
+        }
     }
 
     /// The credentials to send now.
     pub(in crate::probe) fn current(&self) -> Arc<Credentials> {
-        self.0.get()
+        match &*self.0 {
+            Source::File(file) => file.get(),
+            Source::Server(tokens) => tokens.current(),
+        }
     }
 
     /// Adds what must not be shown.
     pub(in crate::probe) fn add_secrets(&self, secrets: &mut Secrets) {
-        let current = self.current();
-        secrets.add_header("authorization", &current.header);
-        secrets.add_header("authorization", &current.previous);
+        match &*self.0 {
+            Source::File(file) => file.get().add_secrets(secrets),
+            Source::Server(tokens) => tokens.add_secrets(secrets),
+        }
     }
 }
 
 impl PartialEq for CredentialSource {
     fn eq(&self, other: &Self) -> bool {
-        self.current().header == other.current().header
+        match (self.tokens(), other.tokens()) {
+            (None, None) => self.current().header == other.current().header,
+            (own, others) => own == others,
+        }
     }
 }
 
 /// An `Authorization` header.
+#[derive(Default)]
 pub(in crate::probe) struct Credentials {
     header: Box<str>,
-    /// The one before the file changed, which a probe in flight may have sent; else empty.
+    /// The one before it, which a probe in flight may have sent; else empty.
     previous: Box<str>,
 }
 
@@ -204,6 +251,16 @@ impl Credentials {
     fn pair(name: &[u8], password: &[u8]) -> Self {
         let encoded = BASE64_STANDARD.encode([name, b":", password].concat());
         Self { header: format!("Basic {encoded}").into(), previous: Box::default() }
+    }
+
+    /// The credentials that follow these: a bearer token.
+    pub(in crate::probe) fn replaced_by(&self, token: &str) -> Self {
+        Self { header: format!("Bearer {token}").into(), previous: self.header.clone() }
+    }
+
+    pub(in crate::probe) fn add_secrets(&self, secrets: &mut Secrets) {
+        secrets.add_header("authorization", &self.header);
+        secrets.add_header("authorization", &self.previous);
     }
 
     /// The header's value.

@@ -1,4 +1,4 @@
-//! The cookies that redirects set during one probe (RFC 6265).
+//! The cookies that redirects and steps set during one probe (RFC 6265).
 
 use std::cmp::Reverse;
 
@@ -12,11 +12,11 @@ const MAX_COOKIES: usize = 64 * 1024;
 
 /// The cookies so far.
 #[derive(Default)]
-pub(super) struct Jar {
+pub(in crate::probe) struct Jar {
     store: CookieStore,
     taken: usize,
     /// Their values, including those that have been replaced.
-    pub(super) secrets: Secrets,
+    pub(in crate::probe) secrets: Secrets,
 }
 
 impl Jar {

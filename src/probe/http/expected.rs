@@ -85,7 +85,7 @@ pub(super) fn unmet(
 }
 
 impl AnswerHeader {
-    fn as_str(&self) -> &str {
+    pub(in crate::probe) fn as_str(&self) -> &str {
         &self.0
     }
 }

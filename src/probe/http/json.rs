@@ -72,6 +72,24 @@ pub(super) fn unmet(expected: &[JsonExpectation], body: &[u8]) -> Option<String>
     }
 }
 
+/// A body from which values are taken. All paths share one limit for their cost.
+pub(in crate::probe) struct JsonValues(Document);
+
+impl JsonValues {
+    pub(in crate::probe) fn read(body: &[u8]) -> Result<Self, String> {
+        Document::read(body).map(Self).map_err(|error| format!("the body is not JSON: {error}"))
+    }
+
+    /// The first value that a path selects, as text, or why there is none.
+    pub(in crate::probe) fn first(&self, path: &JsonPath) -> Result<String, String> {
+        let shown = printable(path.as_str().as_bytes(), SHOWN);
+        let selected = path.select(&self.0, false).map_err(|why| format!("{shown} {why}"))?;
+        let value = selected.into_iter().next().filter(|value| !value.is_null());
+        let value = value.ok_or_else(|| format!("{shown} is missing"))?;
+        Ok(value.as_str().map_or_else(|| value.to_string(), str::to_owned))
+    }
+}
+
 impl JsonExpectation {
     fn unmet(&self, body: &Document) -> Option<String> {
         let path = printable(self.path.as_str().as_bytes(), SHOWN);

@@ -53,7 +53,7 @@ pub(super) struct Walk<'a> {
     origin: Origin,
     /// Whether the configured `Host` header still applies.
     has_host: bool,
-    jar: Jar,
+    pub(super) jar: Jar,
 }
 
 /// Follows the redirect in `answer` and further ones, as many as allowed, and judges the last
@@ -152,9 +152,7 @@ impl<'a> Walk<'a> {
         if !is_trusted && !self.body.is_empty() {
             return Err(format!("the request body must not be sent to {}", shown(&next)));
         }
-        if let Some(from) = self.named_url().filter(|_| self.spec.cookies) {
-            self.jar.take(&from, &redirect.cookies);
-        }
+        self.take_cookies(&redirect.cookies);
         if !is_trusted {
             self.origin = Origin::Foreign;
         }
@@ -162,6 +160,13 @@ impl<'a> Walk<'a> {
         self.has_host &= is_same && !(like_go && Url::parse(&redirect.location).is_ok());
         self.at = next;
         Ok(())
+    }
+
+    /// Takes the `Set-Cookie` headers of the response from the current URL.
+    pub(super) fn take_cookies(&mut self, headers: &[Box<str>]) {
+        if let Some(from) = self.named_url().filter(|_| self.spec.cookies) {
+            self.jar.take(&from, headers);
+        }
     }
 
     /// The current URL as the target knows it: with the host that the request names.

@@ -174,7 +174,7 @@ fn append_body(detail: &mut String, body: &[u8]) {
 }
 
 /// `500 Internal Server Error`; only the code if it has no name.
-pub(super) fn name(status: u16) -> String {
+pub(in crate::probe) fn name(status: u16) -> String {
     let known = http::StatusCode::from_u16(status).ok();
     match known.and_then(|status| status.canonical_reason()) {
         Some(reason) => format!("{status} {reason}"),

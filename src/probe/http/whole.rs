@@ -72,6 +72,8 @@ impl Summary {
 pub(super) struct Sink<'a> {
     download: Download<'a>,
     response: &'a mut Response,
+    /// How many bytes of the body are kept, if it is.
+    room: usize,
 }
 
 impl Sink<'_> {
@@ -87,7 +89,8 @@ impl Sink<'_> {
             return Err(Fault::new(Reason::Body, format!("the body is longer than {most} bytes")));
         }
         if self.download.keeps_body {
-            self.response.body.extend_from_slice(part);
+            let left = self.room - self.response.body.len();
+            self.response.body.extend_from_slice(&part[..part.len().min(left)]);
         }
         Ok(())
     }
@@ -108,7 +111,7 @@ pub(in crate::probe) async fn download(
     loop {
         *response = Response { redirects, ..Response::default() };
         let fields = walk.fields();
-        let sink = &mut Sink { download, response };
+        let sink = &mut Sink { download, response, room: usize::MAX };
         let result = exchange(probe, walk.outgoing(&fields), sink, trace).await;
         let head = result.map_err(|fault| if redirects > 0 { walk.blame(fault) } else { fault })?;
         let Some(redirect) = head.redirect else { return Ok(()) };
@@ -118,6 +121,19 @@ pub(in crate::probe) async fn download(
             return Ok(());
         }
     }
+}
+
+/// Makes one request and follows no redirect. Keeps as much of the body as a check judges.
+pub(super) async fn request_once(
+    probe: &Probe,
+    outgoing: Outgoing<'_>,
+    download: Download<'_>,
+    trace: &mut Trace,
+) -> Result<(Head, Response), Fault> {
+    let mut response = Response::default();
+    let sink = &mut Sink { download, response: &mut response, room: MAX_BODY };
+    let head = exchange(probe, outgoing, sink, trace).await?;
+    Ok((head, response))
 }
 
 /// Makes one request, on a connection of its own.

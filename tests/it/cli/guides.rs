@@ -21,7 +21,9 @@ fn every_example_is_valid() {
     fs::create_dir(folder.join("consul.d")).unwrap();
     fs::write(folder.join("consul.d/a.hcl"), "service {\nname = \"a\"\ncheck { ttl = \"1h\" }\n}")
         .unwrap();
-    fs::write(folder.join("api.token"), "token").unwrap();
+    for name in ["api.token", "client.secret", "shop.password"] {
+        fs::write(folder.join(name), "secret").unwrap();
+    }
     for (name, page) in GUIDES {
         assert!(examples(page).count() > 0, "{name}");
         for example in examples(page) {
@@ -38,9 +40,20 @@ fn every_example_is_valid() {
 #[test]
 fn every_type_of_check_has_a_recipe() {
     let recipes: String = examples(GUIDES[1].1).collect();
-    for key in
-        ["http", "tcp", "grpc", "udp", "h2ping", "certificate", "dns", "etcd", "icmp", "exec"]
-    {
+    for key in [
+        "http",
+        "tcp",
+        "grpc",
+        "udp",
+        "h2ping",
+        "certificate",
+        "dns",
+        "etcd",
+        "icmp",
+        "exec",
+        "websocket",
+        "steps",
+    ] {
         assert!(recipes.contains(&format!("- {key}:")), "{key}");
     }
 }

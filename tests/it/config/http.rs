@@ -3,7 +3,7 @@
 use super::report;
 
 /// The headlines of what is said of a configuration with these settings and this check.
-fn said(settings: &str, check: &str) -> Vec<String> {
+pub(super) fn said(settings: &str, check: &str) -> Vec<String> {
     let text = format!(
         "{settings}\nservices:\n- name: web\n  instances: [{{ address: shop.example, port: 80 }}]\n  \
          checks: [{{ {check} }}]\n"

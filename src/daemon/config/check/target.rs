@@ -73,15 +73,17 @@ impl Target {
     }
 }
 
-/// Rewrites other spellings within a check: a string for `http`, a `port` inside the protocol and
+/// Rewrites other spellings within a check: a string for a request, a `port` inside the protocol and
 /// `localhost` as a resolver. Removes extensions.
 pub(super) fn normalize(check: &mut Node) {
     check.remove_extensions();
-    if let Some(http) = check.get_mut("http")
-        && let Some(text) = http.as_str()
-    {
-        let key = if text.starts_with('/') { "path" } else { "url" };
-        http.value = Value::Map(vec![Entry::new(key, http.clone())]);
+    spell_out(check.get_mut("http"));
+    let is_path = |node: &&mut Node| node.as_str().is_some_and(|text| text.starts_with('/'));
+    spell_out(check.get_mut("websocket").filter(is_path));
+    if let Some(Node { value: Value::Seq(steps), .. }) = check.get_mut("steps") {
+        for step in steps {
+            spell_out(step.get_mut("http"));
+        }
     }
     if check.get("port").is_none()
         && let Some(port) =
@@ -95,6 +97,16 @@ pub(super) fn normalize(check: &mut Node) {
     }
 }
 
+/// Turns a path or a URL into a mapping with that key.
+fn spell_out(request: Option<&mut Node>) {
+    if let Some(request) = request
+        && let Some(text) = request.as_str()
+    {
+        let key = if text.starts_with('/') { "path" } else { "url" };
+        request.value = Value::Map(vec![Entry::new(key, request.clone())]);
+    }
+}
+
 /// Removes the protocols whose value is a string. Returns what they probe and where; `None` if one
 /// is invalid.
 pub(super) fn take_short_forms(
@@ -102,7 +114,7 @@ pub(super) fn take_short_forms(
     check: &mut Node,
 ) -> Option<(Vec<ProbeSpec>, Option<Endpoint>)> {
     let (mut specs, mut endpoint, mut are_valid) = (Vec::new(), None, true);
-    for protocol in ProbeType::probed().filter(|protocol| protocol.uses_network()) {
+    for protocol in ProbeType::probed().filter(|protocol| protocol.has_short_form()) {
         let Some(node) = check.get(protocol.as_str()) else { continue };
         let Some(text) = node.as_str() else { continue };
         match short_form(protocol, text) {
@@ -126,7 +138,11 @@ fn short_form(protocol: ProbeType, text: &str) -> Result<(ProbeSpec, Endpoint), 
         ("certificate", Some(("https", rest))) => format!("certificate://{rest}"),
         (_, Some(_)) => text.to_owned(),
         (name, None) => {
-            let scheme = if name == "h2ping" { "h2" } else { name };
+            let scheme = match name {
+                "h2ping" => "h2",
+                "websocket" => "ws",
+                name => name,
+            };
             // An IPv6 address without a port is written without brackets.
             let host = text.parse::<Host>().map_or_else(|_| text.to_owned(), |at| at.to_string());
             format!("{scheme}://{host}")

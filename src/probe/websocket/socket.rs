@@ -1,0 +1,222 @@
+//! A WebSocket connection within the limits of a probe. The protocol is left to `tungstenite`.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::{SinkExt as _, StreamExt as _};
+use http::header::{AUTHORIZATION, HOST, HeaderName, HeaderValue, USER_AGENT};
+use tokio::{
+    net::TcpStream,
+    time::{Instant, timeout},
+};
+use tokio_tungstenite::{
+    WebSocketStream, client_async_with_config,
+    tungstenite::{
+        Error, Message,
+        client::IntoClientRequest as _,
+        error::{CapacityError, ProtocolError},
+        protocol::{CloseFrame, WebSocketConfig, frame::coding::CloseCode},
+    },
+};
+use tokio_util::either::Either;
+
+use super::WsUrl;
+use crate::{
+    model::{Answer, Phase, Reason},
+    probe::{
+        fault::{Fault, printable},
+        http::{Authority, Headers, status_name},
+        resolve::{self, Acknowledge, Close},
+        tls,
+        trace::Trace,
+        url::{HttpUrl, Scheme},
+    },
+};
+
+/// Maximum number of messages to read, including pings.
+const MAX_MESSAGES: usize = 1000;
+
+/// Maximum size of a message, and of all messages together, in bytes.
+const MAX_RECEIVED: usize = 1 << 20;
+
+/// How long to wait for the target's half of the closing handshake.
+const CLOSING: Duration = Duration::from_millis(200);
+
+/// Maximum number of bytes to show of the body of a refusal, or of the reason for closing.
+const SHOWN: usize = 80;
+
+/// The handshake to send.
+#[derive(Clone, Copy)]
+pub(in crate::probe) struct Request<'a> {
+    pub(in crate::probe) url: &'a HttpUrl,
+    /// The host to name, if not that of the URL.
+    pub(in crate::probe) host: Option<&'a Authority>,
+    pub(in crate::probe) headers: &'a Headers,
+    pub(in crate::probe) authorization: Option<&'a str>,
+    /// Used if the URL needs it.
+    pub(in crate::probe) tls: Option<&'a tls::Client>,
+}
+
+/// An open connection. Its faults may quote the target.
+pub(in crate::probe) struct Socket {
+    stream: WebSocketStream<Either<TcpStream, Box<tls::Stream>>>,
+    messages: usize,
+    bytes: usize,
+}
+
+/// Connects and makes the handshake. Leaves the status of its response in the trace.
+pub(in crate::probe) async fn open(
+    request: Request<'_>,
+    trace: &mut Trace,
+) -> Result<Socket, Fault> {
+    let handshake = request.render().ok_or_else(|| {
+        Fault::new(Reason::Protocol, "the path or a header cannot be sent in a handshake")
+    })?;
+    let HttpUrl { scheme, endpoint, .. } = request.url;
+    // A reset could overtake the last message.
+    let options = resolve::Options { close: Close::Fin, acknowledge: Acknowledge::Late };
+    let stream = resolve::connect(endpoint, options, trace).await?;
+    stream.set_nodelay(true).map_err(|error| Fault::connect(&error))?;
+    let stream = match (scheme, request.tls) {
+        (Scheme::Http, _) => Either::Left(stream),
+        (Scheme::Https, Some(tls)) => {
+            Either::Right(Box::new(Box::pin(tls.connect(&endpoint.host, stream, trace)).await?))
+        }
+        (Scheme::Https, None) => return Err(Fault::ours("TLS is not set up")),
+    };
+    trace.enter(Phase::Exchange);
+    let config = WebSocketConfig::default()
+        .read_buffer_size(4096)
+        .max_message_size(Some(MAX_RECEIVED))
+        .max_frame_size(Some(MAX_RECEIVED));
+    match Box::pin(client_async_with_config(handshake, stream, Some(config))).await {
+        Ok((stream, response)) => {
+            trace.answer = Answer::Http(response.status().as_u16());
+            trace.enter(Phase::Transfer);
+            Ok(Socket { stream, messages: 0, bytes: 0 })
+        }
+        Err(Error::Http(response)) => {
+            let status = response.status().as_u16();
+            trace.answer = Answer::Http(status);
+            let is_plain = !response.headers().contains_key(http::header::TRANSFER_ENCODING);
+            Err(refused(status, response.body().as_deref().filter(|_| is_plain)))
+        }
+        Err(error) => Err(fault(&error)),
+    }
+}
+
+impl Request<'_> {
+    fn render(&self) -> Option<http::Request<()>> {
+        let mut request = WsUrl(self.url.clone()).to_string().into_client_request().ok()?;
+        let fields = request.headers_mut();
+        for (name, values) in self.headers {
+            let name = HeaderName::from_bytes(name.as_str().as_bytes()).ok()?;
+            for value in values.iter() {
+                fields.append(&name, HeaderValue::from_bytes(value.as_str().as_bytes()).ok()?);
+            }
+        }
+        let agent = HeaderValue::from_static(concat!("rollcall/", env!("CARGO_PKG_VERSION")));
+        fields.entry(USER_AGENT).or_insert(agent);
+        if let Some(host) = self.host {
+            fields.insert(HOST, host.as_str().parse().ok()?);
+        }
+        if let Some(authorization) = self.authorization {
+            fields.insert(AUTHORIZATION, authorization.parse().ok()?);
+        }
+        Some(request)
+    }
+}
+
+impl Socket {
+    /// Sends a text message.
+    pub(in crate::probe) async fn send(&mut self, text: &str) -> Result<(), Fault> {
+        self.stream.send(Message::text(text)).await.map_err(|error| fault(&error))
+    }
+
+    /// The next message, text or binary. Answers pings until then. Cancel safe.
+    pub(in crate::probe) async fn receive(&mut self) -> Result<Bytes, Fault> {
+        while self.messages < MAX_MESSAGES {
+            let message = self.stream.next().await.ok_or_else(|| closed(None))?;
+            let message = message.map_err(|error| fault(&error))?;
+            self.messages += 1;
+            self.bytes += message.len();
+            match message {
+                _ if self.bytes > MAX_RECEIVED => return Err(too_much()),
+                Message::Text(text) => return Ok(text.into()),
+                Message::Binary(bytes) => return Ok(bytes),
+                Message::Close(frame) => return Err(closed(frame.as_ref())),
+                Message::Ping(_) | Message::Pong(_) | Message::Frame(_) => {}
+            }
+        }
+        Err(Fault::new(Reason::Body, format!("gave up after {MAX_MESSAGES} messages")))
+    }
+
+    /// The encrypted connection below it, if there is one.
+    pub(in crate::probe) fn tls(&self) -> Option<&tls::Stream> {
+        match self.stream.get_ref() {
+            Either::Left(_) => None,
+            Either::Right(tls) => Some(tls),
+        }
+    }
+
+    /// Makes the closing handshake, as far as that is possible well before the probe's deadline.
+    pub(in crate::probe) async fn close(mut self, deadline: Instant) {
+        let left = deadline.saturating_duration_since(Instant::now());
+        let frame = CloseFrame { code: CloseCode::Normal, reason: "".into() };
+        let closing = async {
+            if self.stream.close(Some(frame)).await.is_ok() {
+                while self.receive().await.is_ok() {}
+            }
+        };
+        // Near the deadline, even the shortest timer would let the probe time out.
+        if left < CLOSING / 10 {
+            futures_util::FutureExt::now_or_never(closing);
+        } else {
+            timeout(CLOSING.min(left / 2), closing).await.unwrap_or_default();
+        }
+    }
+}
+
+/// `body` is as much of it as has arrived with the head.
+fn refused(status: u16, body: Option<&[u8]>) -> Fault {
+    let body = body.map(<[u8]>::trim_ascii).filter(|body| !body.is_empty());
+    let body = body.map(|body| format!("; body: \"{}\"", printable(body, SHOWN)));
+    let detail = format!("{}; expected 101{}", status_name(status), body.unwrap_or_default());
+    match status {
+        429 => Fault::warning(Reason::Status, detail),
+        _ => Fault::new(Reason::Status, detail),
+    }
+}
+
+fn closed(frame: Option<&CloseFrame>) -> Fault {
+    let why = frame.map_or_else(String::new, |CloseFrame { code, reason }| match reason.as_str() {
+        "" => format!(" with code {code}"),
+        reason => format!(" with code {code} ({})", printable(reason.as_bytes(), SHOWN)),
+    });
+    Fault::new(Reason::ConnectionReset, format!("the target closed the connection{why}"))
+}
+
+fn too_much() -> Fault {
+    Fault::new(Reason::Body, "gave up after 1 MiB of messages")
+}
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "all others are violations of the protocol")]
+fn fault(error: &Error) -> Fault {
+    match error {
+        Error::Io(error) => Fault::exchange(error),
+        Error::ConnectionClosed
+        | Error::AlreadyClosed
+        | Error::Protocol(
+            ProtocolError::HandshakeIncomplete | ProtocolError::ResetWithoutClosingHandshake,
+        ) => closed(None),
+        Error::Capacity(CapacityError::MessageTooLong { .. }) => too_much(),
+        Error::AttackAttempt => {
+            Fault::new(Reason::Protocol, "the response is too long, or comes in too many pieces")
+        }
+        Error::Protocol(ProtocolError::HttparseError(error)) => {
+            Fault::new(Reason::Protocol, format!("the response is not HTTP/1.1: {error}"))
+        }
+        Error::Protocol(error) => Fault::new(Reason::Protocol, error.to_string()),
+        _ => Fault::new(Reason::Protocol, error.to_string()),
+    }
+}
