@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
 """What the web page costs: the overview beside `rollcall ls`, and the memory for availability.
 
-    benches/web.py BINARY [--instances N] [--rounds N]
+    benches/web.py BINARY [--instances N] [--rounds N] [--skip-memory]
 
 Takes about a minute, and fails if a goal is missed. Every check is a TCP check of a closed port on
-loopback that is not due during the run.
+loopback that is not due during the run. For the outage, one instance of each service is probed on
+request, which makes one incident of them all.
 """
 
 import argparse
@@ -22,6 +23,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 MEMORY_GOAL = 0.1
+
+# The most that the overview may cost, as a share of `rollcall ls`.
+OVERVIEW_GOAL = 0.2
+
+# How many seconds the outage has to show.
+PATIENCE = 300
 
 # A daemon keeps the history of at most so many services that it does not have.
 HISTORIES = 10_000
@@ -66,7 +73,7 @@ def free_port() -> int:
 
 def fleet(services: int, each: int) -> list[object]:
     port = free_port()
-    check = {"id": "tcp", "tcp": {}, "interval": "1h", "initial_delay": "1h"}
+    check = {"id": "tcp", "tcp": {}, "interval": "1h", "initial_delay": "1h", "failures_before_critical": 1}
     return [
         {
             "name": f"service-{service}",
@@ -110,6 +117,24 @@ def running(binary: str, services: list[object], saved: str | None = None) -> It
                 process.kill()
 
 
+def fail_one_of_each(daemon: Daemon, services: int) -> None:
+    connection = http.client.HTTPConnection("127.0.0.1", daemon.port)
+    for service in range(services):
+        connection.request("PUT", f"/v1/rollcall/recheck/service-{service}-0")
+        answer = connection.getresponse()
+        if answer.status != 200:
+            sys.exit(f"cannot have a check probed: {answer.read()!r}")
+        answer.read()
+    connection.close()
+    deadline = time.monotonic() + PATIENCE
+    while time.monotonic() < deadline:
+        incidents = json.loads(daemon.get("/v1/rollcall/incidents?open&limit=1000"))["incidents"]
+        if sum(len(it["services"]) + it["more_services"] for it in incidents) == services:
+            return
+        time.sleep(2)
+    sys.exit("not all failures have become part of an incident")
+
+
 def cost(daemon: Daemon, work: Callable[[], object]) -> tuple[float, float]:
     """The daemon's CPU time and the elapsed time, in milliseconds."""
     cpu, began = daemon.cpu_seconds(), time.monotonic()
@@ -132,7 +157,7 @@ def compare(binary: str, daemon: Daemon, rounds: int) -> bool:
     print("| | daemon's CPU time | to `ls` | elapsed | to `ls` |\n|---|---|---|---|---|")
     for name, own, took in zip(arms, cpu, elapsed, strict=True):
         print(f"| {name} | {own:.0f} ms | {own / cpu[0]:.2f} | {took:.0f} ms | {took / elapsed[0]:.2f} |")
-    return max(cpu[1:]) <= cpu[0] and max(elapsed[1:]) <= elapsed[0]
+    return all(times[1] <= OVERVIEW_GOAL * times[0] and times[2] <= times[0] for times in (cpu, elapsed))
 
 
 def main() -> int:
@@ -140,8 +165,16 @@ def main() -> int:
     parser.add_argument("binary")
     parser.add_argument("--instances", type=int, default=100_000)
     parser.add_argument("--rounds", type=int, default=5)
+    parser.add_argument("--skip-memory", action="store_true")
     args = parser.parse_args()
     services = args.instances // 10
+
+    with running(args.binary, fleet(services, 10)) as daemon:
+        fail_one_of_each(daemon, services)
+        print(f"{args.instances} instances, {services} of them failing, median of {args.rounds}:\n")
+        is_met = compare(args.binary, daemon, args.rounds)
+    if args.skip_memory:
+        return 0 if is_met else 1
 
     with running(args.binary, []) as daemon:
         empty = daemon.memory()
@@ -149,8 +182,6 @@ def main() -> int:
         per_service = {1: (daemon.memory() - empty) / services}
     with running(args.binary, fleet(services, 10)) as daemon:
         per_service[10] = (daemon.memory() - empty) / services
-        print(f"{args.instances} instances in {services} services, median of {args.rounds}:\n")
-        is_met = compare(args.binary, daemon, args.rounds)
 
     # Availability cannot be turned off, so it is measured in a daemon that has nothing else.
     heads = [f"of {size / each:.0f} B per check, {each} per service" for each, size in per_service.items()]

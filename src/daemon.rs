@@ -48,6 +48,7 @@ use crate::{
     monitor::{
         availability::sampler,
         checks::checkpoint::{self, Checkpoint, Saver},
+        latency,
     },
     runtime::tasks::{Ended, How, Tasks},
     store::{self, Store, WriteError, Writer},
@@ -238,6 +239,8 @@ impl Daemon {
         reloader.control(core.access.clone());
         reloader.share_by(sources.sharding.take(), core.leave.clone());
         let sampling = sampler::run(Arc::clone(&core.check_table), config.data_dir.clone(), end());
+        let latency = latency::run(Arc::clone(&core.check_table), config.data_dir.clone(), end());
+        tasks.spawn("latency", latency);
         reloader.begin(&core.reloaded(), config).await;
         Box::pin(reloader.start_remote(&core, &end(), &mut tasks)).await;
         tasks.spawn("availability", sampling);

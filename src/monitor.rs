@@ -36,6 +36,7 @@ pub(crate) mod cluster;
 pub(crate) mod election;
 pub mod events;
 pub(crate) mod incidents;
+pub(crate) mod latency;
 pub(crate) mod mutes;
 pub mod recording;
 pub mod state;

@@ -24,7 +24,7 @@ use tracing::warn;
 
 use crate::{
     judge::{Machine, Verdict},
-    model::{CheckKey, Observation, Outcome, Reason, clock},
+    model::{CheckKey, Observation, Outcome, Reason, Turn, clock},
     monitor::{
         Monitor,
         checks::{Check, Command, Intake, Start},
@@ -211,7 +211,7 @@ impl Engine {
         Some(entry)
     }
 
-    /// Sets the end of a check's time to live.
+    /// Sets the end of a check's time to live, and notes it for those who show when it is due.
     fn arm(&mut self, key: &CheckKey, at: Instant) {
         let Some(entry) = self.entries.get_mut(key) else { return };
         let next = at.min(Instant::now() + LONGEST_ALARM);
@@ -223,6 +223,8 @@ impl Engine {
             None => self.alarms.insert_at(key.clone(), next),
         };
         entry.alarm = Some(Alarm { at, key: alarm });
+        let due = clock::now().after(at.saturating_duration_since(Instant::now()));
+        entry.check.slot.plan(Some(due), Turn::default());
     }
 
     /// Adds a check, or replaces it. Its time to live goes on, unless another is given: a change of

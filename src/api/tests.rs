@@ -60,6 +60,7 @@ mod limits;
 mod maintenance;
 mod metrics;
 mod mistyped;
+mod page;
 mod probing;
 mod register;
 mod routes;

@@ -28,9 +28,12 @@ mod directory;
 mod evidence;
 pub(super) mod filter;
 mod format;
+pub(super) mod incident;
 pub(super) mod instance;
+mod latency;
 pub(super) mod overview;
 mod page;
+mod prose;
 mod row;
 pub(super) mod service;
 mod status;
@@ -47,6 +50,8 @@ pub(super) fn routes() -> Routes {
         .route("/ui/", get(READ_CHECKS, overview::show))
         .route("/ui/service", get(READ_CHECKS, service::show))
         .route("/ui/instance", get(READ_CHECKS, instance::show))
+        .route("/ui/incidents", get(READ_CHECKS, incident::list))
+        .route("/ui/incident", get(READ_CHECKS, incident::show))
         .route("/ui/catalog", get(READ_CHECKS, catalog::show))
         .route("/ui/badge.svg", get(READ_CHECKS, badge::of_visible))
         .route("/ui/changes", get(READ_CHECKS, changes))
@@ -71,13 +76,22 @@ pub(super) fn for_browser(headers: &HeaderMap) -> Option<Redirect> {
     is_browser.then(|| Redirect::to("ui/"))
 }
 
-/// Answers, without a body, once a page that was rendered after the event `?after=` should be fetched
-/// again.
+/// Answers, without a body, once a page that was rendered after the event `?after=`, and with the mark
+/// `?incidents=`, should be fetched again.
 async fn changes(State(app): State<Arc<App>>, params: Params) -> ApiResult<()> {
     let after = params.number("after")?;
     let mut changes = app.view.check_table.changes();
-    if app.view.events.last() == after {
-        app.stop.run_until_cancelled(timeout(REFRESH, changes.wait())).await;
+    let mut incidents = app.view.incidents.changes();
+    let mark = page::mark(&incidents.borrow_and_update());
+    let is_behind = params.has("incidents") && params.number("incidents")? != mark;
+    if app.view.events.last() == after && !is_behind {
+        let changed = async {
+            tokio::select! {
+                () = changes.wait() => {}
+                _ = incidents.changed() => {}
+            }
+        };
+        app.stop.run_until_cancelled(timeout(REFRESH, changed)).await;
     }
     Ok(())
 }

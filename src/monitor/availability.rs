@@ -133,7 +133,7 @@ impl Window {
     pub(crate) const ALL: [Self; 3] = [Self::Day, Self::Week, Self::Month];
 
     /// The first hour of each bucket, counted from the Unix epoch.
-    fn starts(self, now: Timestamp) -> impl Iterator<Item = i64> {
+    pub(super) fn starts(self, now: Timestamp) -> impl Iterator<Item = i64> {
         let (buckets, hours) = match self {
             Self::Day => (24, 1),
             Self::Week => (28, 6),

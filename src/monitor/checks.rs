@@ -33,8 +33,8 @@ use crate::{
         sync::{Mutex, RwLock},
     },
     monitor::{
-        availability::Availability, checks::checkpoint::log::Recent, recording::Recorder,
-        state::ClassState,
+        availability::Availability, checks::checkpoint::log::Recent, latency::Latencies,
+        recording::Recorder, state::ClassState,
     },
     probe::{Endpoint, Probe},
 };
@@ -191,6 +191,7 @@ pub struct CheckTable {
     graces: Graces,
     outbox: Outbox,
     availability: Availability,
+    latencies: Latencies,
     recorder: Recorder,
 }
 
@@ -208,6 +209,7 @@ impl CheckTable {
             graces: Graces::default(),
             outbox: Outbox::new(commands),
             availability: Availability::default(),
+            latencies: Latencies::default(),
             recorder: Recorder::default(),
         }
     }
@@ -345,6 +347,11 @@ impl CheckTable {
     /// How long each service has been up and down.
     pub(crate) const fn availability(&self) -> &Availability {
         &self.availability
+    }
+
+    /// How long the probes of each service have taken.
+    pub(crate) const fn latencies(&self) -> &Latencies {
+        &self.latencies
     }
 
     /// The single results of chosen services.

@@ -139,7 +139,7 @@ pub struct Stats {
     pub chain_expiry: Option<Timestamp>,
     /// Whether the last conclusive result is too old to rely on.
     pub stale: bool,
-    /// When the next probe is due, if one is planned.
+    /// When the next probe or heartbeat is due, if one is planned.
     pub next_run: Option<Timestamp>,
     /// Why it is due then.
     pub next_turn: Turn,

@@ -21,7 +21,7 @@ mod view;
 
 pub(crate) use self::{
     format::Format,
-    message::{Message, Severity, whole_seconds},
+    message::{Message, Severity, title, whole_seconds},
     standby::Standby,
     template::Template,
     view::Audience,

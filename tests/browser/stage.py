@@ -41,9 +41,9 @@ def free_port():
 class Target(ThreadingHTTPServer):
     """An HTTP server whose answer can be set."""
 
-    def __init__(self, port=0, pem=None):
-        super().__init__(("127.0.0.1", port), Answer)
-        self.port = self.server_address[1]
+    def __init__(self, port=0, pem=None, host="127.0.0.1"):
+        super().__init__((host, port), Answer)
+        self.host, self.port = self.server_address
         self.status, self.body, self.delay = 200, "ok", 0
         if pem:
             tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)

@@ -257,6 +257,7 @@ class WithScript(Either, unittest.TestCase):
         page.goto(self.daemon.url)
         expect(page.locator(".services .name")).to_have_text(["web"])
         self.target.status = 500
+        page.locator(".incidents summary").click()
         page.get_by_role("link", name="web-1").click()
         page.get_by_role("button", name="Start maintenance").click()
         expect(page.locator(".title .state")).to_have_text("maintenance")

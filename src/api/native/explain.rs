@@ -199,7 +199,7 @@ impl Explanation {
         };
         let case = Case { view, check, stats, row, now };
         let (stats, schedule) = (&case.stats, &check.definition.schedule);
-        let next = stats.next_run;
+        let next = stats.next_run.filter(|_| check.definition.probe.probe_type().is_probed());
         Self {
             id: check.key().to_string(),
             consul_id: check.consul_id().map(String::from),

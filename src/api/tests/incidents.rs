@@ -20,7 +20,7 @@ impl Rig {
 }
 
 /// `web` fails for want of `redis`, and `mail` by itself.
-async fn outage() -> Rig {
+pub(super) async fn outage() -> Rig {
     let rig = Rig::new(&[]).await;
     rig.register_depending(&[
         ("web web-1 http http://10.0.0.1/", "redis, cache"),

@@ -44,7 +44,7 @@ struct CatalogPage<'a> {
 
 struct InstanceRow {
     service: Service,
-    endpoint: Endpoint,
+    address: String,
     status: Status,
     /// Its id, if this daemon has a page for it.
     own_id: Option<ArcStr>,
@@ -155,7 +155,7 @@ impl InstanceRow {
         });
         Self {
             service: service.clone(),
-            endpoint: endpoint(tables, service),
+            address: format::address(&endpoint(tables, service)),
             status: of_all,
             own_id: SharedChecks::id(tables, &service.node, &service.id),
             checks: checks.collect(),

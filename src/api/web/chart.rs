@@ -34,7 +34,7 @@ pub(super) struct Column {
     pub(super) title: String,
 }
 
-fn real(n: usize) -> f64 {
+pub(super) fn real(n: usize) -> f64 {
     u32::try_from(n).map_or(f64::MAX, f64::from)
 }
 

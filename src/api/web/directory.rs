@@ -1,6 +1,6 @@
 //! The services and instances that the caller of a page may see and operate.
 
-use std::{convert::Infallible, sync::Arc};
+use std::{borrow::Cow, cmp::Reverse, convert::Infallible, sync::Arc};
 
 use axum::extract::FromRequestParts;
 use http::request::Parts;
@@ -12,8 +12,12 @@ use crate::{
         state::App,
         view::{DaemonView, Readiness},
     },
-    model::ServiceName,
-    monitor::checks::{InstanceRef, InstanceView},
+    judge::incident::Incident,
+    model::{ServiceName, Status},
+    monitor::{
+        checks::{InstanceRef, InstanceView},
+        incidents::Present,
+    },
     store::row::Service,
 };
 
@@ -43,7 +47,7 @@ impl Directory {
         Self { app, caller }
     }
 
-    fn is_visible(&self, service: &str) -> bool {
+    pub(super) fn is_visible(&self, service: &str) -> bool {
         // The service of the node's own checks is named like their instance.
         self.caller.reads_observed(self.view(), service, service)
     }
@@ -74,8 +78,13 @@ impl Directory {
     /// Calls `look` for every instance, ordered by service and id.
     pub(super) fn each_instance(&self, mut look: impl FnMut(InstanceRef<'_>)) {
         let mut visit = self.view().check_table.visit();
+        let (mut service, mut is_visible) = (None, false);
         while visit.advance(|instance| {
-            if self.is_visible(instance.service().as_str()) {
+            if service.as_ref() != Some(instance.service()) {
+                is_visible = self.is_visible(instance.service().as_str());
+                service = Some(instance.service().clone());
+            }
+            if is_visible {
                 look(instance);
             }
         }) {}
@@ -106,6 +115,51 @@ impl Directory {
         listed
             .filter(|listed| self.is_visible(listed.instance.service.as_str()))
             .ok_or_else(|| Problem::not_found(format!("There is no instance “{id}”.")))
+    }
+
+    /// The incidents of one service or of any: the open ones first, then the latest first. Show only
+    /// their [`Self::part_of`].
+    pub(super) fn incidents<'a>(
+        &self,
+        present: &'a Present,
+        service: Option<&str>,
+    ) -> Vec<&'a Incident> {
+        let is_wanted = |incident: &&Incident| match service {
+            Some(name) => self.is_visible(name) && incident.services.contains_key(name),
+            None => incident.services.keys().any(|name| self.is_visible(name)),
+        };
+        let mut all: Vec<_> = present.history.incidents().filter(is_wanted).collect();
+        all.sort_by_key(|it| (it.ended.is_some(), Reverse(it.began)));
+        all
+    }
+
+    /// An incident as far as the caller may see its services; `None` if it may see none.
+    pub(super) fn part_of<'a>(&self, incident: &'a Incident) -> Option<Cow<'a, Incident>> {
+        if incident.services.keys().all(|name| self.is_visible(name)) {
+            return Some(Cow::Borrowed(incident));
+        }
+        incident.restricted(|name| self.is_visible(name)).map(Cow::Owned)
+    }
+
+    /// The instance of a service that an incident names, which in a cluster is as `NODE/ID`.
+    pub(super) fn instance_in_incident(&self, service: &str, name: &str) -> Option<InstanceView> {
+        let own = name.strip_prefix(self.view().node_name.as_str());
+        let ids = [name].into_iter().chain(own.and_then(|rest| rest.strip_prefix('/')));
+        let mut found = ids.filter_map(|id| self.instance(id).ok());
+        found.find(|listed| listed.instance.service.as_str() == service)
+    }
+
+    /// The first critical instances of a service.
+    pub(super) fn critical_instances(&self, service: &str, most: usize) -> Vec<InstanceView> {
+        let mut ids = Vec::new();
+        if let Ok(service) = service.parse::<ServiceName>() {
+            self.each_instance_of(&service, |found| {
+                if ids.len() < most && found.current_status() == Status::Critical {
+                    ids.push(found.id().clone());
+                }
+            });
+        }
+        ids.iter().filter_map(|id| self.instance(id.as_str()).ok()).collect()
     }
 
     /// Whether the caller may use those buttons of a service that take write on `resource`.

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     api::native::{Event, Probe},
-    model::clock::Timestamp,
+    model::{Publication, Registered, clock::Timestamp},
     probe::ProbeType,
 };
 
@@ -15,19 +15,54 @@ use crate::{
 pub(super) struct Transition {
     pub(super) at: Moment,
     pub(super) event: Event,
+    /// What happened, if the event is no change of the observed status.
+    pub(super) remark: Option<Remark>,
     /// `connection_refused · 3 in a row · 10.0.0.1:80 · took 0.20 ms`.
     pub(super) evidence: String,
 }
 
+/// An event about the registration, or about what consumers are told.
+#[derive(Debug)]
+pub(super) struct Remark {
+    /// A status that has the right icon.
+    pub(super) like: &'static str,
+    pub(super) text: String,
+}
+
+impl Remark {
+    fn of(event: &Event) -> Option<Self> {
+        let (word, to) = (event.reason.as_str(), &event.to);
+        let publication = Publication::ALL.iter().find(|what| what.as_str() == word);
+        let publication = publication.map(|what| match what {
+            Publication::Held => ("warning", "failure held back".to_owned()),
+            Publication::Damped => ("warning", "recovery held back".to_owned()),
+            Publication::Released => ("unknown", format!("published as {to}")),
+            Publication::Flapping => ("warning", "began to flap".to_owned()),
+            Publication::Steady => ("unknown", "ceased to flap".to_owned()),
+        });
+        let registration = Registered::ALL.iter().find(|what| what.as_str() == word);
+        let registration = registration.map(|what| match what {
+            Registered::Conflict => ("warning", "replaced by another owner".to_owned()),
+            Registered::Expired => ("warning", "deregistered".to_owned()),
+            Registered::Restored => ("unknown", "registered again".to_owned()),
+        });
+        publication.or(registration).map(|(like, text)| Self { like, text })
+    }
+}
+
 impl Transition {
     pub(super) fn new(event: Event, protocol: Option<ProbeType>, now: Timestamp) -> Self {
-        let mut parts = vec![event.reason.clone()];
+        let remark = Remark::of(&event);
+        // The reason of a pushed result only stands in for one.
+        let is_pushed = event.probe.as_ref().is_some_and(|probe| probe.duration_seconds <= 0.0);
+        let has_reason = remark.is_none() && !(is_pushed && event.detail.is_some());
+        let mut parts = Vec::from_iter(has_reason.then(|| event.reason.clone()));
         parts.extend(event.consecutive.filter(|n| *n > 1).map(|n| format!("{n} in a row")));
         if let Some(probe) = event.probe.as_ref().filter(|probe| probe.duration_seconds > 0.0) {
             parts.push(format!("took {}", format::latency(probe.duration_seconds)));
             parts.extend(facts(probe, protocol));
         }
-        Self { at: Moment::parse(&event.at, now), evidence: parts.join(" · "), event }
+        Self { at: Moment::parse(&event.at, now), evidence: parts.join(" · "), remark, event }
     }
 }
 

@@ -168,6 +168,6 @@ impl Filter {
 }
 
 /// The Kubernetes namespace of an instance.
-pub(super) fn namespace(instance: &Instance) -> Option<&str> {
+fn namespace(instance: &Instance) -> Option<&str> {
     instance.meta.get(discovered::NAMESPACE).map(|namespace| &**namespace)
 }

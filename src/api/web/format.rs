@@ -1,8 +1,11 @@
 //! Numbers, times and statuses in words.
 
-use std::fmt::Display;
+use std::{fmt::Display, time::Duration};
 
-use crate::model::{Status, clock::Timestamp};
+use crate::{
+    model::{Status, clock::Timestamp},
+    probe::Endpoint,
+};
 
 /// Statuses, most urgent first.
 pub(super) const BY_URGENCY: [Status; Status::COUNT] =
@@ -13,12 +16,12 @@ pub(super) fn urgency(status: Status) -> usize {
     BY_URGENCY.iter().take_while(|other| **other != status).count()
 }
 
-/// The icon and colour of a status, a service's condition or a probe's outcome.
+/// The icon and colour of a status, a service's condition, a probe's outcome or an incident.
 pub(super) fn tone(word: impl Display) -> &'static str {
     match word.to_string().as_str() {
-        "passing" | "up" | "success" => "good",
+        "passing" | "up" | "success" | "ended" => "good",
         "warning" | "degraded" => "warn",
-        "critical" | "down" | "failure" => "bad",
+        "critical" | "down" | "failure" | "open" | "failing" => "bad",
         "maintenance" => "paused",
         _ => "none",
     }
@@ -73,6 +76,25 @@ pub(super) fn percent(up: u64, down: u64) -> Option<String> {
     })
 }
 
+/// An endpoint, without its port if it has none.
+pub(super) fn address(endpoint: &Endpoint) -> String {
+    if endpoint.port == 0 { endpoint.host.to_string() } else { endpoint.to_string() }
+}
+
+/// A configured time: `500ms`, `1.6s`, `1m 30s`.
+pub(super) fn period(time: Duration) -> String {
+    match time.as_secs() {
+        0 => format!("{}ms", time.as_millis()),
+        1..60 => format!("{}s", f64::from(u32::try_from(time.as_millis()).unwrap_or(0)) / 1000.0),
+        seconds => span(seconds),
+    }
+}
+
+/// A time span of the native API, rounded up to a second.
+pub(super) fn wait(seconds: f64) -> String {
+    span(Duration::try_from_secs_f64(seconds.ceil()).unwrap_or_default().as_secs())
+}
+
 /// At most so many characters of a text.
 pub(super) fn cut(text: &str, most: usize) -> String {
     match text.char_indices().nth(most) {
@@ -122,6 +144,9 @@ mod tests {
         assert_eq!([many(1, "probe"), many(2, "success")], ["1 probe", "2 successes"]);
         assert_eq!([0, 60, 192, 7384, 187_259].map(span), ["0s", "1m", "3m 12s", "2h 3m", "2d 4h"]);
         assert_eq!([0.000_512, 0.0123, 1.5].map(latency), ["0.51 ms", "12.3 ms", "1.50 s"]);
+        assert_eq!([0.2, 3229.6, -1.0].map(wait), ["1s", "53m 50s", "0s"]);
+        let times = [500, 1600, 2000, 90_000].map(Duration::from_millis);
+        assert_eq!(times.map(period), ["500ms", "1.6s", "2s", "1m 30s"]);
         assert_eq!([cut("äöü", 2), cut("äö", 2)], ["äö…", "äö"]);
     }
 

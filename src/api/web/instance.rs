@@ -10,19 +10,18 @@ use super::{
     filter::Filter,
     format::{self, Moment},
     page::{self, Frame, Problem},
-    row::{self, Expiry},
+    row::{self, Due, Expiry},
 };
 use crate::{
     api::{
         auth::Resource,
-        native::{Attempt, Certificate, Explanation},
+        native::{Attempt, Certificate, Explanation, Holding},
         view::DaemonView,
     },
     cluster::shared::Ownership,
     model::{
-        Status,
+        Status, Turn,
         clock::{self, Timestamp},
-        duration::Period,
     },
     monitor::checks::{Check, Instance},
 };
@@ -32,6 +31,7 @@ use crate::{
 struct InstancePage<'a> {
     frame: Frame,
     instance: &'a Instance,
+    address: String,
     status: Status,
     maintenance: Option<&'a str>,
     /// Whether the instance itself is in maintenance, and not only its node.
@@ -48,6 +48,11 @@ struct CheckCard {
     name: Option<String>,
     notes: Option<String>,
     is_probed: bool,
+    /// What holds its status: a heading and a sentence each.
+    holding: Vec<(&'static str, String)>,
+    /// What is probed, or how often a heartbeat must come.
+    target: String,
+    due: Option<Due>,
     /// If the check is shared.
     ownership: Option<Ownership>,
     since: Option<Moment>,
@@ -87,6 +92,7 @@ pub(in crate::api) async fn show(
     let response = page::html(&InstancePage {
         frame,
         instance,
+        address: row::address(&listed),
         status: listed.current_status(),
         maintenance: listed.maintenance.as_deref(),
         is_out: view.check_table.maintenance(&instance.id).is_some(),
@@ -100,14 +106,14 @@ pub(in crate::api) async fn show(
 
 impl CheckCard {
     fn new(view: &DaemonView, check: &Check, now: Timestamp) -> Self {
-        let mut explained = Explanation::of(view, check, now);
-        explained.holding.retain(|holding| holding.source != "vote");
+        let explained = Explanation::of(view, check, now);
         let Explanation { observed, published, attempts, transitions, .. } = &explained;
         let (definition, protocol) = (&check.definition, check.definition.probe.probe_type());
         let attempt_row = |attempt: &Attempt| {
-            let mut facts = Vec::from_iter(attempt.reason.clone());
+            let mut facts = Vec::from_iter(attempt.reason.clone().filter(|_| protocol.is_probed()));
             facts.extend(evidence::facts(&attempt.probe, Some(protocol)));
-            facts.extend(attempt.ask_again_seconds.map(|wait| format!("retry after {wait:.0}s")));
+            let wait = attempt.ask_again_seconds.map(format::wait);
+            facts.extend(wait.map(|wait| format!("retry after {wait}")));
             AttemptRow {
                 at: Moment::parse(&attempt.probe.started, now),
                 took: format::latency(attempt.probe.duration_seconds),
@@ -127,6 +133,9 @@ impl CheckCard {
             name: definition.name.as_ref().map(ToString::to_string),
             notes: definition.notes.as_ref().map(ToString::to_string),
             is_probed: protocol.is_probed(),
+            holding: explained.holding.iter().filter_map(headed).collect(),
+            target: target(check),
+            due: Due::of(check, now),
             ownership: view.shared.as_deref().and_then(|it| it.ownership(&it.row_of(check)?.0)),
             since: observed
                 .since
@@ -153,6 +162,48 @@ impl CheckCard {
     }
 }
 
+/// What holds a status, under a heading for people. Votes have a list of their own.
+fn headed(holding: &Holding) -> Option<(&'static str, String)> {
+    let heading = match holding.source.as_str() {
+        "vote" => return None,
+        "maintenance" => "Out of service",
+        "guard" => "Failure held back",
+        "damping" => "Recovery held back",
+        "flapping" => "Unstable",
+        "doubt" | "inconclusive" => "Trouble at the daemon",
+        "back_off" => "Fewer probes",
+        "stale" => "No recent result",
+        "gap" => "Counting anew",
+        "first_result" => "New",
+        "forecast" => "Certificate",
+        "publishing" | "unregistered" => "Not published",
+        "quorum" => "Votes",
+        _ => "Note",
+    };
+    Some((heading, holding.text.clone()))
+}
+
+fn target(check: &Check) -> String {
+    match row::time_to_live(check) {
+        Some(ttl) => format!("a heartbeat at least every {}", format::period(ttl)),
+        None => check.target.url(),
+    }
+}
+
+/// Why a probe is not at its usual time.
+const fn occasion(turn: Turn) -> &'static str {
+    match turn {
+        Turn::Schedule => "",
+        Turn::BackOff => ", later than usual",
+        Turn::New => ", for a first result",
+        Turn::Late => ", to make up for a missed one",
+        Turn::Confirm => ", to confirm a failure",
+        Turn::Asked => ", as the target has asked",
+        Turn::Tripwire => ", after a sign of a change",
+        Turn::Operator => ", on request",
+    }
+}
+
 /// Where the judge stands, and the settings that it goes by.
 fn facts(check: &Check, explained: &Explanation) -> Vec<(&'static str, String)> {
     let Explanation { observed, thresholds, .. } = explained;
@@ -167,12 +218,10 @@ fn facts(check: &Check, explained: &Explanation) -> Vec<(&'static str, String)> 
     });
     let schedule = &check.definition.schedule;
     let schedule = check.definition.probe.probe_type().is_probed().then(|| {
-        let [interval, timeout] = [schedule.interval, schedule.timeout].map(Period::from);
-        let next = explained.next_probe_seconds.zip(explained.next_probe_reason.as_deref());
-        let next = next.map(|(seconds, why)| match why {
-            "schedule" => format!("; next in {seconds:.1}s"),
-            why => format!("; next in {seconds:.1}s ({why})"),
-        });
+        let [interval, timeout] = [schedule.interval, schedule.timeout].map(format::period);
+        let why = occasion(check.slot.read_numbers().next_turn);
+        let next = explained.next_probe_seconds.map(format::wait);
+        let next = next.map(|wait| format!("; next in {wait}{why}"));
         format!("every {interval}, timeout {timeout}{}", next.unwrap_or_default())
     });
     let (warning, critical) =

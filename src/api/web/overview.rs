@@ -1,4 +1,4 @@
-//! The overview: what is wrong, then all services.
+//! The overview: the open incidents, what else is wrong, then all services.
 
 use std::collections::BTreeSet;
 
@@ -9,19 +9,27 @@ use tokio::time::Instant;
 use super::{
     Directory,
     chart::Bar,
-    filter::{self, Choice, Filter, Pager},
+    filter::{Choice, Filter, Pager},
     format::{self, BY_URGENCY},
+    incident::row::IncidentRow,
     page::{self, Frame, Problem},
     row::InstanceRow,
 };
 use crate::{
     api::view::DaemonView,
-    judge::self_health::{Confidence, Symptom},
+    judge::{
+        incident::Incident,
+        self_health::{Confidence, Symptom},
+    },
     model::{InstanceId, ServiceName, Status, clock},
-    monitor::availability::{Condition, Counts},
+    monitor::{
+        availability::{Condition, Counts},
+        checks::discovered,
+    },
 };
 
-/// How many instances are listed above the services.
+/// How many incidents, and how many instances, are listed above the services.
+const MAX_INCIDENTS: usize = 10;
 const MAX_INSTANCES: usize = 10;
 
 /// How many tags and namespaces the search form suggests.
@@ -36,6 +44,9 @@ struct Overview<'a> {
     headline: Option<Headline>,
     totals: String,
     warnings: Vec<String>,
+    is_stale: bool,
+    incidents: Vec<IncidentRow>,
+    more_incidents: usize,
     statuses: Vec<(Choice, usize)>,
     tags: BTreeSet<String>,
     namespaces: BTreeSet<String>,
@@ -89,7 +100,8 @@ impl Headline {
 struct Survey {
     counts: Counts,
     services: Vec<Surveyed>,
-    /// With a filter the instances that it admits, otherwise those that need attention.
+    /// With a filter the instances that it admits, otherwise those that need attention and are in none
+    /// of the incidents above them.
     instances: Vec<(usize, InstanceId)>,
     tags: BTreeSet<String>,
     namespaces: BTreeSet<String>,
@@ -103,26 +115,35 @@ struct Surveyed {
 }
 
 impl Survey {
-    fn take(directory: &Directory, filter: &Filter) -> Self {
+    fn take(directory: &Directory, filter: &Filter, incidents: &[&Incident]) -> Self {
         let mut survey = Self::default();
+        let is_filtered = filter.is_active();
         directory.each_instance(|found| {
-            let (instance, status) = (found.to_instance(), found.current_status());
-            let is_admitted = filter.admits(&instance, status);
+            let name = found.service();
+            if survey.services.last().is_none_or(|last| last.name != *name) {
+                let (name, counts) = (name.clone(), Counts::default());
+                survey.services.push(Surveyed { name, counts, is_admitted: false });
+            }
+            let Some(service) = survey.services.last_mut() else { return };
+            let status = service.counts.add_observed(found);
             survey.counts.add(status);
-            if survey.services.last().is_none_or(|last| last.name != instance.service) {
-                let name = instance.service.clone();
-                survey.services.push(Surveyed { name, counts: Counts::default(), is_admitted });
+            let is_admitted = !is_filtered || filter.admits(&found.to_instance(), status);
+            service.is_admitted |= is_admitted;
+            for tag in found.tags() {
+                suggest(&mut survey.tags, tag);
             }
-            if let Some(service) = survey.services.last_mut() {
-                service.counts.add_observed(found);
-                service.is_admitted |= is_admitted;
+            if let Some(namespace) = found.meta().get(discovered::NAMESPACE) {
+                suggest(&mut survey.namespaces, namespace);
             }
-            suggest(&mut survey.tags, instance.tags.iter().map(|tag| &**tag));
-            suggest(&mut survey.namespaces, filter::namespace(&instance));
-            let needs_attention = matches!(status, Status::Critical | Status::Warning)
-                || (status == Status::Unknown && found.stays_unknown());
-            if is_admitted && (needs_attention || filter.is_active()) {
-                survey.instances.push((format::urgency(status), instance.id));
+            let is_listed = match status {
+                _ if is_filtered => is_admitted,
+                Status::Critical => !incidents.iter().any(|incident| fails_in(incident, name)),
+                Status::Warning => true,
+                Status::Unknown => found.stays_unknown(),
+                Status::Passing | Status::Maintenance => false,
+            };
+            if is_listed {
+                survey.instances.push((format::urgency(status), found.id().clone()));
             }
         });
         survey.instances.sort_by_key(|(urgency, _)| *urgency);
@@ -131,11 +152,13 @@ impl Survey {
     }
 }
 
-fn suggest<'a>(suggestions: &mut BTreeSet<String>, texts: impl IntoIterator<Item = &'a str>) {
-    for text in texts {
-        if suggestions.len() < MAX_SUGGESTIONS && !suggestions.contains(text) {
-            suggestions.insert(text.to_owned());
-        }
+fn fails_in(incident: &Incident, service: &ServiceName) -> bool {
+    incident.services.get(service.as_str()).is_some_and(|member| member.ended.is_none())
+}
+
+fn suggest(suggestions: &mut BTreeSet<String>, text: &str) {
+    if suggestions.len() < MAX_SUGGESTIONS && !suggestions.contains(text) {
+        suggestions.insert(text.to_owned());
     }
 }
 
@@ -151,10 +174,16 @@ pub(in crate::api) async fn show(
 fn render(directory: &Directory, filter: &Filter) -> Result<Response, Problem> {
     let (view, window) = (directory.view(), filter.window()?.unwrap_or_default());
     let mut frame = Frame::new(view, "Overview");
+    let present = view.incidents.present();
+    let mut open = directory.incidents(&present, None);
+    open.retain(|incident| incident.ended.is_none());
+    // A filter asks for instances.
+    let listed = if filter.is_active() { &[][..] } else { open.as_slice() };
+    let (incidents, more_incidents) = listed.split_at(listed.len().min(MAX_INCIDENTS));
     let Survey { counts, mut services, instances, tags, namespaces } =
-        Survey::take(directory, filter);
+        Survey::take(directory, filter, incidents);
     let conditions: Vec<_> = services.iter().map(|service| service.counts.condition()).collect();
-    let headline = Headline::new(&conditions);
+    let headline = headline(view, &conditions, open.len());
     if let Some(headline) = &headline {
         frame.title = format!("{} · rollcall", headline.text);
     }
@@ -177,6 +206,9 @@ fn render(directory: &Directory, filter: &Filter) -> Result<Response, Problem> {
         headline,
         totals: totals.join(", "),
         warnings: warnings(view),
+        is_stale: present.is_stale,
+        incidents: IncidentRow::all(directory, &present, incidents, now),
+        more_incidents: more_incidents.len(),
         statuses: filter.statuses(&counts),
         tags,
         namespaces,
@@ -188,10 +220,20 @@ fn render(directory: &Directory, filter: &Filter) -> Result<Response, Problem> {
     }))
 }
 
+/// The state of the daemon's own services, unless only other daemons of its cluster see an outage.
+fn headline(view: &DaemonView, conditions: &[Condition], open: usize) -> Option<Headline> {
+    let is_calm = conditions.iter().all(|condition| *condition > Condition::Degraded);
+    if view.cluster.is_some() && is_calm && open > 0 {
+        let text = format!("{} in the cluster", format::many(open, "open incident"));
+        return Some(Headline { condition: Condition::Down.as_str(), text });
+    }
+    Headline::new(conditions)
+}
+
 /// What affects all statuses on the page.
 fn warnings(view: &DaemonView) -> Vec<String> {
     let report = view.self_health.report(Instant::now());
-    let symptoms: Vec<_> = report.symptoms.iter().map(Symptom::as_str).collect();
+    let symptoms: Vec<_> = report.symptoms.iter().map(in_words).collect();
     let symptoms =
         if symptoms.is_empty() { String::new() } else { format!(" ({})", symptoms.join(", ")) };
     let effect = if report.abstaining.is_some() {
@@ -204,4 +246,17 @@ fn warnings(view: &DaemonView) -> Vec<String> {
     let reason = view.check_table.node_maintenance();
     let maintenance = reason.map(|reason| format!("The whole node is in maintenance: {reason}"));
     self_health.into_iter().chain(maintenance).collect()
+}
+
+const fn in_words(symptom: Symptom) -> &'static str {
+    match symptom {
+        Symptom::LateWakes => "its threads wake up late",
+        Symptom::LateStarts => "probes start late",
+        Symptom::Inconclusive => "probes fail for local faults",
+        Symptom::Descriptors => "few file descriptors are left",
+        Symptom::Ports => "few ports are left",
+        Symptom::Canary => "it cannot connect to itself",
+        Symptom::MostAnchors => "most anchors do not answer",
+        Symptom::AllAnchors => "no anchor answers",
+    }
 }

@@ -8,6 +8,7 @@ use super::format;
 use crate::{
     api::{auth::Denied, error::ApiError, view::DaemonView},
     model::clock,
+    monitor::incidents::Present,
     runtime::build,
 };
 
@@ -34,6 +35,8 @@ pub(super) struct Daemon {
     pub(super) version: &'static str,
     /// The sequence number of the last event that the page is certain to show.
     pub(super) sequence: u64,
+    /// The [`mark`] of the incidents that it is certain to show.
+    pub(super) incidents: u64,
     pub(super) has_status_page: bool,
     pub(super) is_in_cluster: bool,
 }
@@ -49,11 +52,19 @@ impl Frame {
             node: view.node_name.to_string(),
             version: build::VERSION,
             sequence: view.events.last(),
+            incidents: mark(&view.incidents.present()),
             has_status_page: view.reload.status_page.load().is_enabled(),
             is_in_cluster: view.cluster.is_some(),
         };
         Self { daemon: Some(daemon), ..Self::public(format!("{title} · rollcall")) }
     }
+}
+
+/// A number that changes when a service enters or leaves an incident. That follows the event behind it
+/// by a moment, in which a page may be rendered.
+pub(super) fn mark(present: &Present) -> u64 {
+    let steps: usize = present.history.incidents().map(|it| 1 + it.timeline.len()).sum();
+    steps as u64
 }
 
 /// Renders a page.

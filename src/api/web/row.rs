@@ -11,7 +11,7 @@ use crate::{
     api::{auth::Resource, view::DaemonView},
     model::{InstanceId, Outcome, Status, Validity, clock::Timestamp},
     monitor::checks::{Check, Instance, InstanceView},
-    probe::http::components_first,
+    probe::{Passive, http::components_first},
 };
 
 /// Most checks in a row, and most characters of what each has found. The instance's page has all.
@@ -21,6 +21,8 @@ const MAX_FINDING: usize = 200;
 #[derive(Debug)]
 pub(super) struct InstanceRow {
     pub(super) instance: Instance,
+    /// See [`address`].
+    pub(super) address: String,
     pub(super) status: Status,
     pub(super) maintenance: Option<String>,
     /// The most urgent first.
@@ -41,6 +43,45 @@ pub(super) struct CheckRow {
     pub(super) marks: Vec<String>,
     pub(super) certificate: Option<Expiry>,
     pub(super) plot: Plot,
+    pub(super) due: Option<Due>,
+}
+
+/// When the heartbeat of a check is due.
+#[derive(Debug)]
+pub(super) struct Due {
+    pub(super) at: Moment,
+    /// `next heartbeat due in 53m 50s`.
+    pub(super) text: String,
+}
+
+impl Due {
+    /// `None` if the check takes no heartbeats, or has expired before the daemon started.
+    pub(super) fn of(check: &Check, now: Timestamp) -> Option<Self> {
+        time_to_live(check)?;
+        let at = Moment::new(check.slot.read_numbers().next_run?, now);
+        let text = if at.at > now {
+            format!("next heartbeat due in {}", at.distance)
+        } else {
+            format!("heartbeat was due {} ago", at.distance)
+        };
+        Some(Self { at, text })
+    }
+}
+
+/// For how long a heartbeat counts; `None` if the check takes none.
+pub(super) fn time_to_live(check: &Check) -> Option<Duration> {
+    if let Some(Passive::Ttl(ttl)) = check.definition.probe.pushed() { Some(ttl) } else { None }
+}
+
+/// Where an instance listens. Empty if it has no port and is not probed, as a job with heartbeats: its
+/// host is then only a default.
+pub(super) fn address(listed: &InstanceView) -> String {
+    let endpoint = &listed.instance.endpoint;
+    if endpoint.port == 0 && !is_probed(listed) { String::new() } else { format::address(endpoint) }
+}
+
+fn is_probed(listed: &InstanceView) -> bool {
+    listed.checks.iter().any(|check| check.definition.probe.probe_type().is_probed())
 }
 
 /// When a certificate expires.
@@ -67,8 +108,7 @@ impl Expiry {
 
 /// Whether the caller may have an instance probed now, and it has a check that can be.
 pub(super) fn can_recheck(directory: &Directory, listed: &InstanceView) -> bool {
-    directory.may_operate(Resource::Probes, &listed.instance.service)
-        && listed.checks.iter().any(|check| check.definition.probe.probe_type().is_probed())
+    directory.may_operate(Resource::Probes, &listed.instance.service) && is_probed(listed)
 }
 
 impl InstanceRow {
@@ -82,7 +122,7 @@ impl InstanceRow {
         listed.map(|listed| Self::new(directory, listed, now)).collect()
     }
 
-    fn new(directory: &Directory, mut listed: InstanceView, now: Timestamp) -> Self {
+    pub(super) fn new(directory: &Directory, mut listed: InstanceView, now: Timestamp) -> Self {
         listed.checks.sort_by_cached_key(|check| {
             format::urgency(check.slot.current_status().unwrap_or_default())
         });
@@ -93,6 +133,7 @@ impl InstanceRow {
             checks: shown.map(|check| CheckRow::new(directory.view(), check, now)).collect(),
             more_checks: listed.checks.len().saturating_sub(MAX_CHECKS),
             can_recheck: can_recheck(directory, &listed),
+            address: address(&listed),
             instance: listed.instance,
         }
     }
@@ -128,6 +169,7 @@ impl CheckRow {
             marks: marks.into_iter().flatten().collect(),
             certificate: stats.certificate_expiry.map(|at| Expiry::new(at, check, now)),
             plot: Plot::new(&attempts),
+            due: Due::of(check, now),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The page of a service: its availability, its instances and its last transitions.
+//! The page of a service: its incidents, availability and latency, its instances and its last transitions.
 
 use askama::Template;
 use axum::response::Response;
@@ -9,6 +9,8 @@ use super::{
     evidence::Transition,
     filter::{Choice, Filter, Pager},
     format,
+    incident::row::IncidentRow,
+    latency::Chart,
     page::{self, Frame, Problem},
     row::InstanceRow,
 };
@@ -35,7 +37,10 @@ struct ServicePage<'a> {
     name: &'a ServiceName,
     condition: &'static str,
     summary: String,
-    bars: [Bar; 3],
+    /// The open ones.
+    incidents: Vec<IncidentRow>,
+    ended_incidents: usize,
+    windows: [(Bar, Option<Chart>); 3],
     statuses: Vec<(Choice, usize)>,
     instances: Vec<InstanceRow>,
     pager: Option<Pager>,
@@ -58,7 +63,10 @@ fn render(directory: &Directory, name: &ServiceName, filter: &Filter) -> Respons
     let view = directory.view();
     let frame = Frame { notice: action::notice(filter), ..Frame::new(view, name.as_str()) };
     let (mut counts, mut admitted) = (Counts::default(), Vec::new());
+    let now = clock::now();
     directory.each_instance_of(name, |found| {
+        // Otherwise a new service would have no latency for a minute.
+        view.check_table.latencies().collect(found, now);
         let status = counts.add_observed(found);
         if !filter.is_active() || filter.admits(&found.to_instance(), status) {
             admitted.push((format::urgency(status), found.id().clone()));
@@ -66,7 +74,10 @@ fn render(directory: &Directory, name: &ServiceName, filter: &Filter) -> Respons
     });
     admitted.sort_by_key(|(urgency, _)| *urgency);
     let (shown, pager) = filter.page(&admitted);
-    let now = clock::now();
+    let present = view.incidents.present();
+    let incidents = directory.incidents(&present, Some(name.as_str()));
+    let (open, ended) = incidents.split_at(incidents.partition_point(|it| it.ended.is_none()));
+    let charts = |window| (Bar::new(view, name, window, now), Chart::new(view, name, window, now));
     let passing = format::number(counts[Status::Passing]);
     page::html(&ServicePage {
         frame,
@@ -74,7 +85,9 @@ fn render(directory: &Directory, name: &ServiceName, filter: &Filter) -> Respons
         name,
         condition: counts.condition().as_str(),
         summary: format!("{passing} of {} passing", format::many(counts.total(), "instance")),
-        bars: Window::ALL.map(|window| Bar::new(view, name, window, now)),
+        incidents: IncidentRow::all(directory, &present, open, now),
+        ended_incidents: ended.len(),
+        windows: Window::ALL.map(charts),
         statuses: filter.statuses(&counts),
         instances: InstanceRow::all(directory, shown, now),
         pager,

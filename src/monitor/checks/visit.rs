@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use arcstr::ArcStr;
+
 use super::{Check, CheckTable, Graces, Instance, InstanceChecks, InstanceView, State};
 use crate::{
     judge,
@@ -36,6 +38,13 @@ impl<'a> InstanceRef<'a> {
             return &self.held.checks()[0].meta;
         };
         &instance.meta
+    }
+
+    pub(crate) fn tags(self) -> &'a [ArcStr] {
+        let InstanceChecks::Unchecked(_, instance) = self.held else {
+            return &self.held.checks()[0].tags;
+        };
+        &instance.tags
     }
 
     pub(crate) fn checks(self) -> &'a [Arc<Check>] {

@@ -11,6 +11,7 @@ use std::{
 use super::{nanos, time::TimeCounter};
 use crate::{
     model::{Answer, Observation, Outcome, Phase, Reason, Serving, sync::Mutex},
+    monitor::latency::Pending,
     runtime::metrics::histogram::{Exemplar, Exponential},
 };
 
@@ -55,6 +56,7 @@ pub struct ClassState {
     /// [`Extras`].
     extras: AtomicU8,
     pub(crate) time: TimeCounter,
+    pub(crate) latency: Pending,
 }
 
 /// Who may want the results of a class besides its counters. One test per probe covers them all.
@@ -117,6 +119,8 @@ impl ClassState {
         };
         if let Some(count) = by_reason {
             count.fetch_add(1, Relaxed);
+        } else {
+            self.latency.add(took);
         }
         for (total, spent) in self.phases.iter().zip(observation.phases.nanos()) {
             if spent > 0 {

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::view::{Trouble, View};
 use crate::{
-    judge::incident::{Member, Millis, Step, list},
+    judge::incident::{Incident, Member, Millis, Standings, Step, list},
     model::{
         clock::{self, Timestamp},
         duration::Period,
@@ -105,7 +105,7 @@ impl Event {
 impl Message {
     pub(super) fn new(view: &View<'_>, key: &str, event: Event, severity: Severity) -> Self {
         let View { incident, audience, now, .. } = *view;
-        let (services, ended) = (services(view), view.incident.last_end());
+        let (services, ended) = (services(incident, view.standings), incident.last_end());
         let lasted = u64::try_from(ended.unwrap_or(now) - incident.began).unwrap_or(0);
         let duration = Period::from(Duration::from_secs(lasted.div_ceil(1000))).to_string();
         let prefix = match event {
@@ -134,7 +134,7 @@ impl Message {
             title: inert(&format!("{prefix}{}{place}", headline(&services, ended.is_some()))),
             cause: cause.iter().map(|text| inert(text)).collect(),
             more_services: services.len().saturating_sub(MAX_SERVICES) + incident.omitted,
-            services: services.into_iter().take(MAX_SERVICES).collect(),
+            services: services.into_iter().take(MAX_SERVICES).map(Service::into_inert).collect(),
             began: whole_seconds(incident.began),
             duration,
             link: if independent == 1 {
@@ -221,17 +221,28 @@ impl Message {
     }
 }
 
+impl Service {
+    fn into_inert(self) -> Self {
+        Self { detail: inert(&self.detail), ..self }
+    }
+}
+
+/// What messages call an incident, for those who show it elsewhere.
+pub(crate) fn title(incident: &Incident, standings: &Standings) -> String {
+    headline(&services(incident, standings), incident.last_end().is_some())
+}
+
 /// The services that fail, or all once none does. Those that explain most come first.
-fn services(view: &View<'_>) -> Vec<Service> {
-    let is_over = view.incident.last_end().is_some();
+fn services(incident: &Incident, standings: &Standings) -> Vec<Service> {
+    let is_over = incident.last_end().is_some();
     // A dependency that has recovered still says what its dependents suffer from.
-    let members = view.incident.services.iter();
+    let members = incident.services.iter();
     let ongoing = members.clone().filter(|(_, member)| member.ended.is_none());
     let followed: HashSet<_> =
         ongoing.filter_map(|(_, member)| member.dependency.as_ref()).collect();
     let describe = |(name, member): (&ArcStr, &Member)| {
         let worst = &member.description;
-        let standing = view.standings.get(name).filter(|_| member.ended.is_none());
+        let standing = standings.get(name).filter(|_| member.ended.is_none());
         let (failing, total) =
             standing.map_or((worst.failing, worst.total), |it| (it.failing, it.total));
         // The instances are those of the worst moment, too.
@@ -243,7 +254,7 @@ fn services(view: &View<'_>) -> Vec<Service> {
             total,
             follows,
             instances,
-            detail: inert(&worst.detail),
+            detail: worst.detail.clone(),
         }
     };
     let shown =

@@ -23,6 +23,14 @@ fn open_incidents(rig: &Rig) -> Vec<String> {
     all.map(|count| count.to_string()).collect()
 }
 
+/// Whether the overview of each daemon leads to `w0` and raises the alarm, whoever probes it.
+fn pages_with_the_incident(rig: &Rig) -> Vec<String> {
+    let shows = |page: &str| {
+        page.contains("rollcall-shared%2Fw0") && !page.contains("class=\"headline good\"")
+    };
+    rig.daemons.values().map(|daemon| shows(&daemon.get("/ui/").text()).to_string()).collect()
+}
+
 #[test]
 fn maintenance_in_etcd_resolves_an_alert_moves_with_its_check_and_ends() {
     if !crate::testing::in_own_network() {
@@ -35,6 +43,7 @@ fn maintenance_in_etcd_resolves_an_alert_moves_with_its_check_and_ends() {
     rig.expect(Rig::alerts, &["+w0"]);
     rig.expect(Rig::changes, &["w0 critical"]);
     rig.expect(open_incidents, &["1"; 3]);
+    rig.expect(pages_with_the_incident, &["true"; 3]);
     assert_eq!(maint(&rig, other, &["on", "w0"]), (true, "w0 is in maintenance\n".to_owned()));
     assert_eq!(listed(&rig, third), ["rollcall-shared/w0 operator"]);
     rig.expect(Rig::alerts, &["+w0", "-w0"]);

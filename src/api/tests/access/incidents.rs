@@ -9,6 +9,8 @@ async fn an_incident_shows_only_the_services_that_the_caller_may_read() {
     let theirs = guarded.get("admin", &format!("{path}?service=vault")).await.json();
     let theirs = format!("{path}/{}", theirs["incidents"][0]["id"].as_str().unwrap());
     assert_eq!(guarded.get("web", &theirs).await.status, 404);
+    let page = theirs.replace(&format!("{path}/"), "/ui/incident?id=");
+    assert_eq!(guarded.get("web", &page).await.status, 404);
 
     let web = ("web web-2 http http://10.0.0.1/", "vault,vault-new");
     guarded.rig.register_depending(&[web, ("vault vault-2 http http://10.0.0.2/", "")]).await;
@@ -21,6 +23,12 @@ async fn an_incident_shows_only_the_services_that_the_caller_may_read() {
         let part = guarded.get("web", uri).await.body;
         assert!(part.contains("\"web-2\"") && !part.contains("vault"), "{part}");
     }
+    for uri in ["/ui/", "/ui/incidents", "/ui/service?name=web", &page] {
+        let part = guarded.get("web", uri).await.body;
+        assert!(part.contains("web is down") && !part.contains("vault"), "{uri}: {part}");
+        assert!(guarded.get("admin", uri).await.body.contains("vault went down"), "{uri}");
+    }
+    assert_eq!(guarded.get("web", "/ui/incidents?service=vault").await.status, 404);
     let asked = guarded.get("web", &format!("{path}?service=vault")).await.json();
     assert_eq!(asked["incidents"], json!([]));
 }

@@ -15,6 +15,38 @@ const sleep = (millis) => new Promise((resolve) => setTimeout(resolve, millis));
 const get = (url) => fetch(url, { cache: "no-store", signal: AbortSignal.timeout(TIMEOUT) });
 const identity = (node) => `${node.nodeName} ${node.dataset?.key ?? ""}`;
 
+const UTC = /(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d) UTC/g;
+const TIME = { hour: "2-digit", minute: "2-digit", second: "2-digit", timeZoneName: "short" };
+const timeOnly = new Intl.DateTimeFormat(undefined, TIME);
+const withDate = new Intl.DateTimeFormat(undefined, { year: "numeric", month: "short", day: "numeric", ...TIME });
+
+// Turns the times in a text, which the daemon writes in UTC, into those of the browser's zone.
+function local(text, today) {
+  return text.replace(UTC, (whole, day, time) => {
+    const at = new Date(`${day}T${time}Z`);
+    if (Number.isNaN(at.getTime())) return whole;
+    return (at.toDateString() === today ? timeOnly : withDate).format(at);
+  });
+}
+
+// Only where the daemon puts times of its own: what a target has written stays as it is.
+function localize(root) {
+  const today = new Date().toDateString();
+  for (const node of root.querySelectorAll(".clock, svg title")) {
+    // The time of rendering may still be read tomorrow.
+    node.textContent = local(node.textContent, node.id === "rendered" ? null : today);
+  }
+  for (const node of root.querySelectorAll("[title]")) node.title = local(node.title, null);
+}
+
+function showOffline() {
+  if (!offline.hidden) return;
+  const rendered = document.getElementById("rendered")?.textContent;
+  if (rendered) document.getElementById("last-seen").textContent = `This is how things stood at ${rendered}.`;
+  document.title = "No connection";
+  offline.hidden = false;
+}
+
 // Makes `node` equal to `wanted`, except for what the user has opened or closed.
 function update(node, wanted) {
   if (node.nodeType !== Node.ELEMENT_NODE) {
@@ -56,6 +88,7 @@ async function refresh() {
   const wanted = page.getElementById("live");
   if (!wanted) throw new Error(`${response.status} ${response.statusText}`);
   document.title = page.title;
+  localize(wanted);
   const focused = document.activeElement;
   update(live, wanted);
   // An element that has moved has lost the focus.
@@ -65,8 +98,8 @@ async function refresh() {
 async function follow() {
   for (;;) {
     try {
-      const after = live.dataset.sequence;
-      if (offline.hidden) await (after ? get(`changes?after=${after}`) : sleep(POLL));
+      const { sequence: after, incidents } = live.dataset;
+      if (offline.hidden) await (after ? get(`changes?after=${after}&incidents=${incidents ?? 0}`) : sleep(POLL));
       while (document.hidden) {
         await new Promise((resolve) => document.addEventListener("visibilitychange", resolve, { once: true }));
       }
@@ -76,12 +109,13 @@ async function follow() {
       // An expensive page is fetched less often.
       await sleep(Math.max(MIN_PAUSE, 2 * (performance.now() - began)));
     } catch {
-      offline.hidden = false;
+      showOffline();
       await sleep(RETRY);
     }
   }
 }
 
+localize(live);
 const notice = document.getElementById("notice");
 if (notice) {
   const url = new URL(location);

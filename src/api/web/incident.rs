@@ -1,0 +1,134 @@
+//! The list of incidents, and the page of one with its cause, its services and its timeline.
+
+use askama::Template;
+use axum::response::Response;
+
+use super::{
+    Directory,
+    filter::{Filter, Pager},
+    format::{self, Moment},
+    page::{self, Frame, Problem},
+};
+use crate::{
+    judge::incident::{Entry, Incident, Step},
+    model::clock::{self, Timestamp},
+};
+
+pub(super) mod row;
+
+use row::{IncidentRow, ServicePart};
+
+#[derive(Template)]
+#[template(path = "incidents.html", config = "src/api/web/askama.toml")]
+struct ListPage<'a> {
+    frame: Frame,
+    /// The only service whose incidents are listed.
+    service: Option<&'a str>,
+    summary: String,
+    is_stale: bool,
+    incidents: Vec<IncidentRow>,
+    pager: Option<Pager>,
+}
+
+#[derive(Template)]
+#[template(path = "incident.html", config = "src/api/web/askama.toml")]
+struct IncidentPage {
+    frame: Frame,
+    row: IncidentRow,
+    is_stale: bool,
+    relapses: Option<String>,
+    services: Vec<ServicePart>,
+    /// Counts the services that were left out when it was closed.
+    omitted: Option<String>,
+    pager: Option<Pager>,
+    timeline: Vec<TimelineRow>,
+}
+
+struct TimelineRow {
+    at: Moment,
+    /// How long after the beginning.
+    after: String,
+    service: String,
+    /// A word that has the right icon.
+    status: &'static str,
+    text: &'static str,
+}
+
+pub(in crate::api) async fn list(
+    directory: Directory,
+    filter: Filter,
+) -> Result<Response, Problem> {
+    let service = Some(filter.get("service")).filter(|name| !name.is_empty());
+    if let Some(name) = service.filter(|name| !directory.is_visible(name)) {
+        return Err(Problem::not_found(format!("There is no service “{name}”.")));
+    }
+    Ok(directory.offload(|| render_list(&directory, &filter, service)).await)
+}
+
+fn render_list(directory: &Directory, filter: &Filter, service: Option<&str>) -> Response {
+    let frame = Frame::new(directory.view(), "Incidents");
+    let (present, now) = (directory.view().incidents.present(), clock::now());
+    let all = directory.incidents(&present, service);
+    let open = all.iter().filter(|incident| incident.ended.is_none()).count();
+    let [open, ended] = [open, all.len() - open].map(format::number);
+    let (shown, pager) = filter.page(&all);
+    page::html(&ListPage {
+        frame,
+        service,
+        summary: format!("{open} open, {ended} ended in the last 30 days"),
+        is_stale: present.is_stale,
+        incidents: IncidentRow::all(directory, &present, shown, now),
+        pager,
+    })
+}
+
+pub(in crate::api) async fn show(
+    directory: Directory,
+    filter: Filter,
+) -> Result<Response, Problem> {
+    directory.offload(|| render(&directory, &filter)).await
+}
+
+fn render(directory: &Directory, filter: &Filter) -> Result<Response, Problem> {
+    let (view, id) = (directory.view(), filter.get("id"));
+    let frame = Frame::new(view, "Incident");
+    let (present, now) = (view.incidents.present(), clock::now());
+    let found = present.history.incidents().find(|incident| incident.is_known_as(id));
+    let incident = found.and_then(|incident| directory.part_of(incident)).ok_or_else(|| {
+        Problem::not_found(format!("There is no incident “{id}”. They are kept for 30 days."))
+    })?;
+    let row = IncidentRow::new(&incident, &present, now);
+    let members = row::members(&incident);
+    let (shown, pager) = filter.page(&members);
+    let part = |member: &row::Named<'_>| ServicePart::new(directory, *member, usize::MAX, now);
+    let timeline = incident.timeline.iter().map(|entry| TimelineRow::new(&incident, entry, now));
+    Ok(page::html(&IncidentPage {
+        frame: Frame { title: format!("{} · rollcall", row.title), ..frame },
+        row,
+        is_stale: present.is_stale,
+        relapses: (incident.relapses > 0).then(|| format::many(incident.relapses, "relapse")),
+        services: shown.iter().map(part).collect(),
+        omitted: row::more_services(incident.omitted),
+        pager,
+        timeline: timeline.collect(),
+    }))
+}
+
+impl TimelineRow {
+    fn new(incident: &Incident, entry: &Entry, now: Timestamp) -> Self {
+        let [at, began] = [entry.at, incident.began].map(Timestamp::from_millis);
+        let (status, text) = match entry.step {
+            Step::Failed => ("critical", "began to fail"),
+            Step::Recovered => ("passing", "recovered"),
+            Step::Removed => ("unknown", "was removed or put into maintenance"),
+            Step::Moved => ("warning", "still fails, in another incident"),
+        };
+        Self {
+            at: Moment::new(at, now),
+            after: format::span(at.since(began).as_secs()),
+            service: entry.service.to_string(),
+            status,
+            text,
+        }
+    }
+}

@@ -1,0 +1,185 @@
+//! An incident as a row of a list, which unfolds into its services and their instances.
+
+use std::cmp::Reverse;
+
+use arcstr::ArcStr;
+use url::form_urlencoded;
+
+use crate::{
+    api::web::{
+        Directory,
+        format::{self, Moment},
+        row::InstanceRow,
+    },
+    judge::incident::{Incident, Member},
+    model::{Status, clock::Timestamp},
+    monitor::incidents::Present,
+    sink::messages,
+};
+
+/// Most services in a row, and most instances of each. The incident's page has all that are known.
+const MAX_SERVICES: usize = 5;
+const MAX_INSTANCES: usize = 3;
+
+/// How many statements of the cause show before a row is unfolded.
+const LEADING: usize = 2;
+
+/// A service with its part in an incident.
+pub(super) type Named<'a> = (&'a ArcStr, &'a Member);
+
+#[derive(Debug)]
+pub(in crate::api::web) struct IncidentRow {
+    pub(in crate::api::web) id: String,
+    /// As in the messages about it: `redis is down, and with it api and web`.
+    pub(in crate::api::web) title: String,
+    /// `open` or `ended`.
+    pub(in crate::api::web) status: &'static str,
+    pub(in crate::api::web) began: Moment,
+    pub(in crate::api::web) ended: Option<Moment>,
+    pub(in crate::api::web) lasted: String,
+    /// The statements that explain most, and the others.
+    pub(in crate::api::web) cause: Vec<String>,
+    pub(in crate::api::web) more_cause: Vec<String>,
+    /// `7 instances of 3 services`.
+    pub(in crate::api::web) extent: String,
+    pub(in crate::api::web) services: Vec<ServicePart>,
+    pub(in crate::api::web) more_services: Option<String>,
+}
+
+#[derive(Debug)]
+pub(in crate::api::web) struct ServicePart {
+    pub(in crate::api::web) name: String,
+    /// `None` if there is no page for it any more.
+    pub(in crate::api::web) href: Option<String>,
+    /// `failing` or `ended`.
+    pub(in crate::api::web) status: &'static str,
+    /// `2 of 3 instances fail · depends on redis`.
+    pub(in crate::api::web) summary: String,
+    /// What a probe found, unless the rows of instances say that.
+    pub(in crate::api::web) detail: Option<String>,
+    /// While it fails, the critical instances that this daemon checks.
+    pub(in crate::api::web) instances: Vec<InstanceRow>,
+    /// The other instances that are named, each with its page if it has one.
+    pub(in crate::api::web) others: Vec<(String, Option<String>)>,
+    pub(in crate::api::web) more_instances: usize,
+}
+
+/// The services of an incident: those that fail first, and of these the ones that follow no other.
+pub(super) fn members(incident: &Incident) -> Vec<Named<'_>> {
+    let mut members: Vec<_> = incident.services.iter().collect();
+    members.sort_by_key(|(_, it)| (it.ended.is_some(), it.dependency.is_some(), Reverse(it.peak)));
+    members
+}
+
+pub(super) fn more_services(count: usize) -> Option<String> {
+    (count > 0).then(|| format!("and {}", format::many(count, "more service")))
+}
+
+fn link(page: &str, name: &str, value: &str) -> String {
+    let query = form_urlencoded::Serializer::new(String::new()).append_pair(name, value).finish();
+    format!("{page}?{query}")
+}
+
+impl IncidentRow {
+    /// The rows of incidents, as far as the caller may see them.
+    pub(in crate::api::web) fn all(
+        directory: &Directory,
+        present: &Present,
+        incidents: &[&Incident],
+        now: Timestamp,
+    ) -> Vec<Self> {
+        let mut rows = Vec::new();
+        for incident in incidents.iter().filter_map(|incident| directory.part_of(incident)) {
+            let mut row = Self::new(&incident, present, now);
+            let first = members(&incident).into_iter().take(MAX_SERVICES);
+            row.services =
+                first.map(|it| ServicePart::new(directory, it, MAX_INSTANCES, now)).collect();
+            let count = incident.services.len() + incident.omitted;
+            row.more_services = more_services(count - row.services.len());
+            rows.push(row);
+        }
+        rows
+    }
+
+    /// Without its services.
+    pub(super) fn new(incident: &Incident, present: &Present, now: Timestamp) -> Self {
+        let (began, ended) =
+            (Timestamp::from_millis(incident.began), incident.ended.map(Timestamp::from_millis));
+        let mut cause: Vec<_> = incident.cause().into_iter().map(|fact| fact.text).collect();
+        let more_cause = cause.split_off(cause.len().min(LEADING));
+        let instances: usize = incident.services.values().map(|member| member.peak).sum();
+        let count = incident.services.len() + incident.omitted;
+        let least = if incident.omitted > 0 { "over " } else { "" };
+        let [instances, services] =
+            [format::many(instances, "instance"), format::many(count, "service")];
+        Self {
+            id: incident.id.clone(),
+            title: messages::title(incident, &present.standings),
+            status: if ended.is_some() { "ended" } else { "open" },
+            began: Moment::new(began, now),
+            ended: ended.map(|at| Moment::new(at, now)),
+            lasted: format::span(ended.unwrap_or(now).since(began).as_secs()),
+            cause,
+            more_cause,
+            extent: format!("{least}{instances} of {services}"),
+            services: Vec::new(),
+            more_services: None,
+        }
+    }
+}
+
+impl ServicePart {
+    /// Names at most `most` instances.
+    pub(super) fn new(
+        directory: &Directory,
+        (name, member): Named<'_>,
+        most: usize,
+        now: Timestamp,
+    ) -> Self {
+        let (view, worst, is_over) =
+            (directory.view(), &member.description, member.ended.is_some());
+        let in_catalog = |text: &str| view.cluster.as_ref().map(|_| link("catalog", "q", text));
+        let (mut instances, mut others) = (Vec::new(), Vec::new());
+        for id in worst.instances.iter().take(most) {
+            match directory.instance_in_incident(name, id) {
+                Some(own) if !is_over => instances.push(own),
+                Some(own) => {
+                    let href = link("instance", "id", own.instance.id.as_str());
+                    others.push((id.to_string(), Some(href)));
+                }
+                None => others.push((id.to_string(), in_catalog(id))),
+            }
+        }
+        // An incident names the instances of its worst moment, and others may fail by now.
+        if instances.iter().any(|own| own.current_status() != Status::Critical) {
+            instances = directory.critical_instances(name, instances.len());
+        }
+        let count = if is_over { worst.failing } else { member.failing };
+        let own_page = directory.service(name).ok().map(|_| link("service", "name", name));
+        let has_detail = instances.is_empty() && !worst.detail.is_empty();
+        Self {
+            name: name.to_string(),
+            href: own_page.or_else(|| in_catalog(name)),
+            status: if is_over { "ended" } else { "failing" },
+            summary: summary(member),
+            detail: has_detail.then(|| worst.detail.clone()),
+            more_instances: count.saturating_sub(instances.len() + others.len()),
+            instances: instances
+                .into_iter()
+                .map(|it| InstanceRow::new(directory, it, now))
+                .collect(),
+            others,
+        }
+    }
+}
+
+fn summary(member: &Member) -> String {
+    let total = format::many(member.description.total, "instance");
+    let (count, verb) = match member.failing {
+        _ if member.ended.is_some() => (member.description.failing, "failed"),
+        1 => (1, "fails"),
+        failing => (failing, "fail"),
+    };
+    let follows = member.dependency.as_ref().map(|name| format!(" · depends on {name}"));
+    format!("{} of {total} {verb}{}", format::number(count), follows.unwrap_or_default())
+}

@@ -1,0 +1,71 @@
+//! The geometry of the chart of a service's latency, in percent of its box.
+
+use std::time::Duration;
+
+use super::{chart::real, format};
+use crate::{
+    api::view::DaemonView,
+    model::{ServiceName, clock::Timestamp},
+    monitor::{availability::Window, latency::Summary},
+};
+
+/// The least height of a column, so that a fast hour differs from one without a probe.
+const MIN_HEIGHT: f64 = 3.0;
+
+/// The mean latency in each bucket of a window, on a scale from zero.
+#[derive(Debug)]
+pub(super) struct Chart {
+    pub(super) mean: String,
+    pub(super) slowest: String,
+    /// The top of the scale.
+    pub(super) top: String,
+    pub(super) width: f64,
+    /// The buckets that have a probe.
+    pub(super) columns: Vec<Column>,
+}
+
+#[derive(Debug)]
+pub(super) struct Column {
+    pub(super) x: f64,
+    pub(super) height: f64,
+    pub(super) title: String,
+}
+
+fn words(time: Duration) -> String {
+    format::latency(time.as_secs_f64())
+}
+
+impl Chart {
+    /// `None` if no probe has passed within the window.
+    pub(super) fn new(
+        view: &DaemonView,
+        service: &ServiceName,
+        window: Window,
+        now: Timestamp,
+    ) -> Option<Self> {
+        let buckets = view.check_table.latencies().buckets(service, window, now);
+        let all = buckets.iter().map(|(_, summary)| *summary).reduce(Summary::with)?;
+        let top = buckets.iter().filter_map(|(_, summary)| summary.mean()).max()?;
+        // The columns stand under those of the availability.
+        let step = 100.0 / (real(buckets.len()) - 0.25);
+        let column = |(at, &(start, summary)): (usize, &(Timestamp, Summary))| {
+            let mean = summary.mean()?;
+            let title = format!(
+                "From {}: mean {}, slowest {}, {}",
+                format::utc(start),
+                words(mean),
+                words(summary.slowest),
+                format::many(summary.probes, "probe"),
+            );
+            let share = mean.as_secs_f64() / top.as_secs_f64().max(f64::MIN_POSITIVE);
+            Some(Column { x: real(at) * step, height: (share * 100.0).max(MIN_HEIGHT), title })
+        };
+        Some(Self {
+            mean: words(all.mean()?),
+            slowest: words(all.slowest),
+            top: words(top),
+            width: step * 0.75,
+            columns: buckets.iter().enumerate().filter_map(column).collect(),
+        })
+    }
+}

@@ -1,0 +1,143 @@
+"""Incidents, latency and times in Chromium. Every test also fails on an error in the console."""
+
+import json
+import re
+import tempfile
+import unittest
+from datetime import datetime, timedelta
+from pathlib import Path
+from urllib.parse import quote
+
+from playwright.sync_api import expect, sync_playwright
+from shop import Shop, failing, incident
+from stage import Daemon, Target, chromium
+
+MARKUP = "\"'><img src=x id=injected></title><script>alert(1)</script>&amp;#?"
+
+# It has no summer time, and no other zone has its offset.
+ZONE, OFFSET = "Asia/Kathmandu", timedelta(hours=5, minutes=45)
+
+
+def setUpModule():
+    global browser
+    playwright = sync_playwright().start()
+    unittest.addModuleCleanup(playwright.stop)
+    browser = chromium(playwright)
+    unittest.addModuleCleanup(browser.close)
+    expect.set_options(timeout=30_000)
+
+
+class Incidents(unittest.TestCase):
+    def start(self, services, has_script=True):
+        folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.daemon = Daemon(folder, services=services, damping={"enabled": False})
+        self.addCleanup(self.daemon.stop)
+        self.page = browser.new_page(
+            java_script_enabled=has_script, base_url=self.daemon.url, timezone_id=ZONE, locale="en-GB"
+        )
+        self.addCleanup(self.page.close)
+        self.errors = []
+        self.page.on("console", lambda line: line.type == "error" and self.errors.append(line.text))
+        self.page.on("pageerror", lambda error: self.errors.append(error.message))
+
+    def start_shop(self, **options):
+        shop = Shop(interval="2s")
+        self.addCleanup(shop.close)
+        self.start(shop.services, **options)
+        for instance in shop.targets:
+            self.daemon.wait_for(instance, "passing")
+        return shop
+
+    def tearDown(self):
+        self.assertEqual(self.errors, [])
+
+    def link(self, name):
+        return self.page.get_by_role("link", name=name, exact=True)
+
+    def test_an_open_page_follows_an_outage_of_redis_from_its_beginning_to_its_end(self):
+        shop = self.start_shop()
+        page, title = self.page, "redis is down, and with it api and web"
+        page.set_viewport_size({"width": 390, "height": 700})
+        page.goto("/ui/")
+        shop.lose_redis()
+        row = page.locator(".incidents > li")
+        expect(row.locator(".about > a")).to_have_text([title])
+        expect(row.locator("summary")).to_have_text("7 instances of 3 services")
+        for text in ["redis went down; api and web depend on it", "redis fails with connection_refused"]:
+            expect(row.get_by_text(text)).to_be_in_viewport()
+        began = datetime.fromisoformat(incident(self.daemon, lambda it: failing(it) == 7)["began"])
+        expect(row.locator(".when time")).to_contain_text(f"{began + OFFSET:%H:%M:%S} GMT+5:45")
+        expect(self.link("web-2")).to_be_hidden()
+        row.locator("summary").click()
+        expect(row.locator("[data-key=web-2]")).to_contain_text("redis: DOWN (Unable to connect to Redis)")
+        # It stays unfolded while the page changes.
+        self.daemon.call("/v1/agent/service/maintenance/search-1?enable=true", "PUT")
+        expect(page.locator(".services [data-key=search]")).to_contain_text("1 maintenance")
+        expect(self.link("web-2")).to_be_visible()
+
+        self.link(title).click()
+        expect(page.locator(".cause")).to_contain_text("all 3 failing instances of api report redis: DOWN")
+        expect(page.locator(".timeline")).to_contain_text("redis began to fail")
+        shop.recover()
+        expect(page.locator("h1")).to_have_text(title.replace(" is ", " was "))
+        expect(page.locator(".timeline")).to_contain_text("web recovered")
+        self.link("Overview").click()
+        expect(page.locator("h1")).to_have_text("All services are up")
+        expect(row).to_have_count(0)
+
+    def test_a_lost_host_without_script(self):
+        self.start_shop(has_script=False).lose_host(2)
+        found = incident(self.daemon, lambda it: failing(it) == 4 and it["cause"][0]["kind"] == "place")
+        self.page.goto("/ui/")
+        row = self.page.locator(".incidents > li")
+        expect(row.locator(".about")).to_contain_text("fail at host=127.0.1.2; none passes there")
+        began = datetime.fromisoformat(found["began"])
+        expect(row.locator(".when time")).to_have_text(f"{began:%Y-%m-%d %H:%M:%S} UTC")
+        row.locator("summary").click()
+        self.link("assets-2").click()
+        expect(self.page.get_by_label("Last result")).to_contain_text("refused")
+
+    def test_markup_in_names_and_causes_is_text_and_fits_a_phone(self):
+        self.start([])
+        page, long = self.page, "x" * 200
+        for name, meta in [(MARKUP, {}), (long, {"depends_on": MARKUP})]:
+            check = {"CheckID": name, "TTL": "1h"}
+            self.daemon.call("/v1/agent/service/register", "PUT", {"Name": name, "Meta": meta, "Check": check})
+            self.daemon.call(f"/v1/agent/check/update/{quote(name, safe='')}", "PUT", {"Status": "critical", "Output": f"out{MARKUP}"})
+        found = incident(self.daemon, lambda it: failing(it) == 2)
+        page.set_viewport_size({"width": 320, "height": 640})
+        name = quote(MARKUP, safe="")
+        for path in ["", "incidents", f"incidents?service={name}", f"service?name={name}", f"incident?id={found['id']}"]:
+            page.goto(f"/ui/{path}")
+            for summary in page.locator("summary").all():
+                summary.click()
+            expect(page.locator(".about, .cause")).to_contain_text(f"{MARKUP} went down; {long} depends on it")
+            expect(page.locator(".members samp").first).to_have_text(f"out{MARKUP}")
+            expect(page.locator("#injected, body script")).to_have_count(0)
+            self.assertEqual(page.evaluate("document.documentElement.scrollWidth"), 320, path)
+        expect(page.locator(".timeline")).to_contain_text(f"{MARKUP} began to fail")
+        page.locator(".members .name a").first.click()
+        expect(page.locator("h1")).to_have_text(MARKUP)
+        expect(page.locator("dl")).to_contain_text(re.compile(r"GMT\+5:45: next heartbeat due in (59m|58m|1h)"))
+
+    def test_a_page_says_that_the_daemon_is_dead_and_has_the_latency_again_after_it(self):
+        target = Target()
+        self.addCleanup(target.die)
+        instance = {"id": "web-1", "address": target.host, "port": target.port}
+        self.start([{"name": "web", "instances": [instance], "checks": [{"http": {}}]}])
+        self.daemon.wait_for("web-1", "passing")
+        page, charts = self.page, self.page.get_by_role("img", name="Latency over")
+        page.goto("/ui/service?name=web")
+        expect(charts).to_have_count(3)
+        expect(charts.first.locator("title").first).to_contain_text(re.compile(r":45:00 GMT\+5:45: mean \d"))
+        self.daemon.stop()
+        expect(page.get_by_role("alert")).to_have_text(re.compile(r"No connection.* stood at .*GMT\+5:45"))
+        expect(page).to_have_title("No connection")
+        expect(page.locator("#live")).to_have_css("filter", "grayscale(1)")
+        self.assertIn("web", json.loads((self.daemon.folder / "data/latency.json").read_text())["services"])
+        target.status = 500
+        self.daemon.start()
+        expect(page).to_have_title("web · rollcall")
+        expect(page.get_by_role("alert")).to_be_hidden()
+        expect(charts).to_have_count(3)
+        self.errors = [error for error in self.errors if "net::ERR_" not in error]
