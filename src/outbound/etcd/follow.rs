@@ -11,10 +11,14 @@ use futures_util::{
     stream::{self, BoxStream},
 };
 use tokio::time::{Instant, sleep, sleep_until};
-use tonic::Streaming;
 
 use super::{
-    Error, Keys, Listing, READ, error::Failure, list_at, member::Connection, pb, pool::Pool,
+    Error, Keys, Listing, READ,
+    error::Failure,
+    list_at,
+    member::{Connection, Responses},
+    pb,
+    pool::Pool,
 };
 
 /// How long a watch may be silent before the member is checked.
@@ -89,7 +93,7 @@ struct Position {
 
 struct Watch {
     member: usize,
-    responses: Streaming<pb::WatchResponse>,
+    responses: Responses,
 }
 
 impl State {
@@ -182,7 +186,7 @@ async fn open(
     to: Connection,
     ping: pb::RangeRequest,
     create: pb::WatchCreateRequest,
-) -> Result<Streaming<pb::WatchResponse>, Failure> {
+) -> Result<Responses, Failure> {
     // A watch would report an expired token as a lack of permission, and a compaction only
     // after it has been confirmed.
     to.clone().range(pb::RangeRequest { revision: create.start_revision, ..ping }).await?;
@@ -192,8 +196,8 @@ async fn open(
     Ok(responses)
 }
 
-async fn response(from: &mut Streaming<pb::WatchResponse>) -> Result<pb::WatchResponse, Failure> {
-    match from.message().await? {
+async fn response(from: &mut Responses) -> Result<pb::WatchResponse, Failure> {
+    match from.stream.message().await? {
         Some(response) if response.compact_revision != 0 => Err(Failure::Final(Error::Compacted)),
         Some(response) if response.canceled => {
             Err(Failure::Final(Error::Refused(response.cancel_reason)))

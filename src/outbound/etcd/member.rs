@@ -6,8 +6,9 @@ use std::{
     time::Duration,
 };
 
-use futures_util::stream;
+use futures_util::{Stream, StreamExt as _, stream};
 use tokio::sync::Mutex;
+use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::{Request, Streaming, metadata::AsciiMetadataValue, transport::Channel};
 use tonic_health::pb::{HealthCheckRequest, health_client::HealthClient};
 
@@ -44,6 +45,21 @@ pub(super) struct Connection {
     channel: Channel,
     token: Option<AsciiMetadataValue>,
     serial: u64,
+}
+
+/// The responses of a watch, which ends when this is dropped.
+#[derive(Debug)]
+pub(super) struct Responses {
+    pub(super) stream: Streaming<pb::WatchResponse>,
+    _requests: DropGuard,
+}
+
+/// A stream of one request that stays open until the guard is dropped. `etcd grpc-proxy` stops
+/// answering as soon as the requests have ended.
+fn held_open<T>(request: T) -> (impl Stream<Item = T>, DropGuard) {
+    let end = CancellationToken::new();
+    let requests = stream::iter([request]).chain(stream::pending());
+    (requests.take_until(end.clone().cancelled_owned()), end.drop_guard())
 }
 
 /// Gives an attempt a deadline.
@@ -160,15 +176,11 @@ impl Connection {
         Ok(self.kv().txn(request).await?.into_inner())
     }
 
-    pub(super) async fn watch(
-        self,
-        create: pb::WatchCreateRequest,
-    ) -> Result<Streaming<pb::WatchResponse>, Failure> {
-        // etcd goes on sending after the requests have ended.
-        let request = pb::WatchRequest { create_request: Some(create) };
-        let request = self.request(stream::iter([request]));
+    pub(super) async fn watch(self, create: pb::WatchCreateRequest) -> Result<Responses, Failure> {
+        let (requests, guard) = held_open(pb::WatchRequest { create_request: Some(create) });
+        let request = self.request(requests);
         let mut client = WatchClient::new(self.channel).max_decoding_message_size(usize::MAX);
-        Ok(client.watch(request).await?.into_inner())
+        Ok(Responses { stream: client.watch(request).await?.into_inner(), _requests: guard })
     }
 
     pub(super) async fn grant(self, ttl: i64) -> Result<pb::LeaseGrantResponse, Failure> {
@@ -184,10 +196,12 @@ impl Connection {
 
     /// Returns the lease's seconds.
     pub(super) async fn keep_alive(self, id: i64) -> Result<i64, Failure> {
-        let request = self.request(stream::iter([pb::LeaseKeepAliveRequest { id }]));
+        let (requests, guard) = held_open(pb::LeaseKeepAliveRequest { id });
+        let request = self.request(requests);
         let mut client = LeaseClient::new(self.channel);
         let mut answers = client.lease_keep_alive(request).await?.into_inner();
         let answer = answers.message().await?;
+        drop(guard);
         // Reading to the end spares both sides a reset of the stream.
         drop(answers.message().await);
         answer.map(|answer| answer.ttl).ok_or_else(|| Failure::Unconfirmed("no answer".into()))
