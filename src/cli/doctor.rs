@@ -5,6 +5,7 @@ use std::io::Write;
 use super::{Exit, many, run, show};
 use crate::{daemon::config::Accepted, runtime::printable};
 
+mod cluster;
 mod host;
 mod network;
 
@@ -76,11 +77,14 @@ pub(super) async fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit
             Finding::warning("configuration", text, "see above")
         }
     }];
+    findings.extend(cluster::shared_services(&config));
     findings.extend(host::examine(&config));
     findings.iter().try_for_each(|finding| finding.print(out))?;
     if !args.offline {
         out.flush()?;
-        for finding in Box::pin(network::examine(&config)).await {
+        let (general, etcd) =
+            tokio::join!(Box::pin(network::examine(&config)), Box::pin(cluster::members(&config)));
+        for finding in general.into_iter().chain(etcd) {
             finding.print(out)?;
             findings.push(finding);
         }

@@ -152,14 +152,19 @@ impl Client {
         self.is_full.subscribe()
     }
 
-    /// Finds out whether etcd would take a write of this key, and writes nothing.
+    /// Finds out whether etcd has space for this key, and writes nothing.
     pub(crate) async fn test_space(&self, key: &str) {
+        if self.try_write(key).await.is_ok() {
+            self.is_full.send_if_modified(std::mem::take);
+        }
+    }
+
+    /// Fails as a write of this key would, and writes nothing.
+    pub(crate) async fn try_write(&self, key: &str) -> Result<(), Error> {
         // No key has that revision, but etcd counts the cost of a branch that it does not take.
         let (compare, success) =
             (vec![compare::mod_revision(key, i64::MAX)], vec![op::put(key, "")]);
-        if self.txn(pb::TxnRequest { compare, success, failure: Vec::new() }).await.is_ok() {
-            self.is_full.send_if_modified(std::mem::take);
-        }
+        self.txn(pb::TxnRequest { compare, success, failure: Vec::new() }).await.map(drop)
     }
 
     /// Lists the keys that begin with `prefix`, and then watches them.

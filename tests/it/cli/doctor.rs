@@ -99,6 +99,23 @@ services:
     assert!(!offline.says(0, "can start").out.contains(&closed), "{}", offline.out);
 }
 
+#[test]
+fn an_etcd_that_does_not_answer_and_a_misspelt_shared_service_are_named() {
+    let (folder, closed) = (tempfile::tempdir().unwrap(), unused_address().unwrap());
+    let config = format!(
+        "cluster: {{ etcd: {{ endpoints: ['{closed}'] }}, shared_services: [apii, 'we*'] }}
+services:
+- {{ name: api, checks: [{{ tcp: '{closed}' }}] }}
+- {{ name: web, checks: [{{ tcp: '{closed}' }}] }}"
+    );
+    fs::write(folder.path().join("c.yml"), config).unwrap();
+    run(folder.path(), &format!("{DOCTOR} -c c.yml"))
+        .says(1, &format!("error    etcd            etcd is unavailable: {closed}"));
+    let offline = run(folder.path(), &format!("{DOCTOR} -c c.yml --offline"));
+    offline.says(0, "`apii` in `cluster.shared_services`").says(0, "did you mean `api`?");
+    assert!(!offline.out.contains("we*"), "{}", offline.out);
+}
+
 #[cfg(feature = "kubernetes")]
 #[test]
 fn a_cluster_that_does_not_answer_is_an_error() {
