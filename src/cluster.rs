@@ -143,6 +143,13 @@ impl Cluster {
         }
     }
 
+    /// Why this daemon cannot serve the cluster's clients. An outage of etcd is no reason: no other
+    /// daemon has a better catalog then.
+    pub(crate) fn obstacle(&self) -> Option<String> {
+        let excluded = self.members.exclusion().map(|why| format!("not in the cluster: {why}"));
+        excluded.or_else(|| self.catalog.obstacle())
+    }
+
     /// Waits until what the local store has now is in this daemon's mirror, unless etcd is away.
     pub(crate) async fn synced(&self) {
         if self.catalog.is_stale() && self.catalog.read().index() > 0 {

@@ -212,7 +212,7 @@ impl Daemon {
         core.start_agent(&config, (pushed, heartbeats), &mut store_writer, (&stops, &mut tasks))
             .await?;
         let address = http.local_addr().unwrap_or(config.listen.http);
-        cluster::start(&mut core, address, &stops, &mut tasks)?;
+        cluster::start(&mut core, address, &config.data_dir, &stops, &mut tasks)?;
         let (reload, requests) = api::reload_channel();
         reloader.supply_status_page(&reload, &config);
         let (view, limits) =

@@ -46,6 +46,12 @@ impl ApiError {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, text)
     }
 
+    /// What Consul answers while it has no leader. Its clients repeat a request after 500, and give up
+    /// their locks after any other status.
+    pub(super) fn no_leader(why: &str) -> Self {
+        Self::internal(format!("No cluster leader: {why}"))
+    }
+
     /// An error that Consul answers with 500, though nothing is wrong with the daemon.
     pub(super) fn failed(error: &impl std::error::Error) -> Self {
         Self::internal(error.to_string())
@@ -83,16 +89,14 @@ impl From<WriteError> for ApiError {
         }
         let text = format!("{write_error}: {}", write_error.cause());
         if let Some(failure) = write_error.failure() {
-            let status = match failure {
-                Failure::Unavailable(_) | Failure::Contended => StatusCode::SERVICE_UNAVAILABLE,
-                Failure::TooLarge(_) => StatusCode::PAYLOAD_TOO_LARGE,
-                Failure::Refused(_) => StatusCode::INTERNAL_SERVER_ERROR,
-                Failure::Unknown(_) => StatusCode::GATEWAY_TIMEOUT,
-            };
             if matches!(failure, Failure::Refused(_) | Failure::Unknown(_)) {
                 error!(error = text, "Cannot write change to etcd");
             }
-            return Self::new(status, text);
+            return match failure {
+                Failure::Unavailable(_) | Failure::Unknown(_) => Self::no_leader(&text),
+                Failure::TooLarge(_) => Self::new(StatusCode::PAYLOAD_TOO_LARGE, text),
+                Failure::Contended | Failure::Refused(_) => Self::internal(text),
+            };
         }
         error!(error = text, "Cannot write change to disk");
         Self::internal(text)

@@ -140,6 +140,9 @@ impl Answers {
     }
 }
 
+/// How often a watch of the daemon itself looks at its standing in the cluster.
+const REVIEW_CLUSTER: Duration = Duration::from_secs(1);
+
 /// One watch.
 struct Watcher {
     name: String,
@@ -164,7 +167,9 @@ impl Watcher {
                 self.last = Some(status);
                 return status;
             }
+            let depends_on_cluster = self.name.is_empty() && self.calls.view.cluster.is_some();
             tokio::select! {
+                () = tokio::time::sleep(REVIEW_CLUSTER), if depends_on_cluster => {}
                 () = self.changes.wait() => {}
                 () = self.catalog.changed() => {}
                 Ok(()) = self.readiness.changed() => {}
@@ -191,7 +196,8 @@ async fn settled(view: &DaemonView, caller: &Caller, name: &str) -> ServingStatu
 
 fn answer(view: &DaemonView, caller: &Caller, name: &str) -> ServingStatus {
     if name.is_empty() {
-        let is_ready = *view.readiness.borrow() == Readiness::Ready;
+        let has_started = *view.readiness.borrow() == Readiness::Ready;
+        let is_ready = has_started && view.cluster_obstacle().is_none();
         return if is_ready { ServingStatus::Serving } else { ServingStatus::NotServing };
     }
     let catalog = view.catalog();

@@ -159,7 +159,10 @@ async fn ready(State(app): State<Arc<App>>) -> Response {
     let unready = |text| ApiError::unavailable(text).into_response();
     let readiness = *app.view.readiness.borrow();
     match readiness {
-        Readiness::Ready => "rollcall is ready\n".into_response(),
+        Readiness::Ready => match app.view.cluster_obstacle() {
+            Some(why) => ApiError::unavailable(format!("{why}\n")).into_response(),
+            None => "rollcall is ready\n".into_response(),
+        },
         Readiness::Recalling | Readiness::Resuming => {
             unready("starting: not all registered instances are probed yet\n")
         }

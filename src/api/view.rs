@@ -80,6 +80,16 @@ impl DaemonView {
         &self.leases.store
     }
 
+    /// Why clients should use another daemon of the cluster; `None` if this one serves them.
+    pub(super) fn cluster_obstacle(&self) -> Option<String> {
+        self.cluster.as_ref()?.obstacle()
+    }
+
+    /// Whether this daemon answers as Consul's leader: it has a current catalog, and may write to it.
+    pub(super) fn is_leader(&self) -> bool {
+        !self.catalog().is_stale() && self.cluster_obstacle().is_none()
+    }
+
     /// Rejects a check that has just been put into the catalog if a cluster would have to probe it, but
     /// cannot.
     pub(super) fn admit(&self, tables: &Tables, node: &str, check: &str) -> Result<(), Refused> {

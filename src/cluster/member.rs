@@ -19,10 +19,12 @@ use tokio::{sync::watch, time::Instant};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
+mod absences;
 mod failures;
 pub(super) mod lease;
 
 use crate::{
+    model::sync::Mutex,
     outbound::etcd::{Client, Update, compare, pb},
     runtime::metrics,
     store::folded,
@@ -107,6 +109,7 @@ struct MembershipState {
     members: watch::Sender<Arc<Members>>,
     incarnation: watch::Sender<Option<Incarnation>>,
     contact: watch::Sender<lease::Contact>,
+    exclusion: Mutex<Option<String>>,
     /// Each receiver is a [`StopGuard`].
     guards: watch::Sender<()>,
     draining: CancellationToken,
@@ -121,6 +124,7 @@ impl Membership {
             members: watch::Sender::default(),
             incarnation: watch::Sender::default(),
             contact: watch::Sender::default(),
+            exclusion: Mutex::default(),
             guards: watch::Sender::default(),
             draining: CancellationToken::new(),
             is_leaving: AtomicBool::new(false),
@@ -147,6 +151,11 @@ impl Membership {
     /// and while another daemon has its name.
     pub(crate) fn incarnation(&self) -> watch::Receiver<Option<Incarnation>> {
         self.0.incarnation.subscribe()
+    }
+
+    /// Why this daemon is kept out: another has its name, or etcd refuses it.
+    pub(super) fn exclusion(&self) -> Option<String> {
+        self.0.exclusion.lock().clone()
     }
 
     pub(crate) fn hold_stop(&self) -> StopGuard {

@@ -7,7 +7,7 @@
 //! are keys in etcd: [`board`] reads them, [`announcer`] writes the last two. The owner does no I/O;
 //! [`driver`] does it on its behalf. An [`election`] uses keys of the same kind.
 
-use std::{collections::BTreeSet, io, sync::Arc};
+use std::{collections::BTreeSet, io, path::PathBuf, sync::Arc};
 
 use arcstr::ArcStr;
 use tokio::sync::watch;
@@ -18,6 +18,7 @@ mod announcer;
 mod board;
 mod driver;
 mod election;
+mod last_share;
 pub(crate) mod maintenance;
 mod owner;
 mod population;
@@ -30,6 +31,7 @@ use self::{
     announcer::Announcer,
     board::{Board, Keys},
     driver::Driver,
+    last_share::LastShare,
     subject::Configured,
     voter::Voter,
 };
@@ -111,10 +113,10 @@ impl SharedChecks {
         }
     }
 
-    /// Has a member take part in shared probing until `stop`.
+    /// Has a member take part in shared probing until `stop`. Its share is kept in `share_file`.
     pub(crate) fn start(
         self: &Arc<Self>,
-        (cluster, agent, planner): (&Cluster, &Agent, Arc<Planner>),
+        (cluster, agent, planner, share_file): (&Cluster, &Agent, Arc<Planner>, PathBuf),
         prober: impl Prober,
         tasks: &mut Tasks,
         stop: &CancellationToken,
@@ -126,7 +128,8 @@ impl SharedChecks {
         })?;
         let driver =
             Driver::new(Arc::clone(self), cluster.members.clone(), agent.local.clone(), planner);
-        tasks.spawn_until(stop, "shared checks", driver.run(Arc::clone(&agent.reconciler)));
+        let file = LastShare { path: share_file, prefix: cluster.config.prefix() };
+        tasks.spawn_until(stop, "shared checks", driver.run(Arc::clone(&agent.reconciler), file));
         tasks.spawn_until(stop, "claims and votes", Arc::clone(self).keep_board(cluster.clone()));
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! Makes the daemon a member of its cluster, and prepares a single daemon's data for that.
 
-use std::{io, net::SocketAddr, sync::Arc, time::Duration};
+use std::{io, net::SocketAddr, path::Path, sync::Arc, time::Duration};
 
 use anyhow::{Context as _, bail};
 use tokio::time::Instant;
@@ -15,10 +15,15 @@ use crate::{
     store::row::Index,
 };
 
+/// The files of the data directory from which a daemon goes on if it starts without etcd.
+const CATALOG_FILE: &str = "catalog.copy";
+const SHARE_FILE: &str = "share.json";
+
 /// Call it once the agent has started. Does not wait for etcd.
 pub(super) fn start(
     core: &mut Core,
     http: SocketAddr,
+    data_dir: &Path,
     stops: &Stops,
     tasks: &mut Tasks,
 ) -> Result<(), Fault> {
@@ -27,14 +32,13 @@ pub(super) fn start(
         return Ok(());
     };
     let (agent, stop) = (&*core.agent, &stops.listening);
+    let follower = follower.saving_to(data_dir.join(CATALOG_FILE));
     tasks.spawn("mirror", Box::pin(follower.run(stop.clone())));
     let cluster = Cluster::new(connection, &core.store, agent.node(), http, &core.metrics);
     let cluster = &*core.cluster.insert(cluster);
     cluster.start(tasks, stop).map_err(Fault::Thread)?;
-    let planner = Arc::clone(&core.maintenance);
-    shared
-        .start((cluster, agent, planner), core.network.clone(), tasks, stop)
-        .map_err(Fault::Thread)
+    let parts = (cluster, agent, Arc::clone(&core.maintenance), data_dir.join(SHARE_FILE));
+    shared.start(parts, core.network.clone(), tasks, stop).map_err(Fault::Thread)
 }
 
 /// Gives the node a moment to appear in the catalog before the daemon is ready, so that its first

@@ -128,6 +128,16 @@ impl<'a> Backup<'a> {
         Ok(Self { file, header })
     }
 
+    /// Its rows, in an order in which they can be inserted.
+    pub(super) fn rows(&self) -> impl Iterator<Item = Row> {
+        // Every line has been read and decoded before.
+        let entries = lines(self.file).skip(1).map_while(|line| wire::decode(&line.ok()?).ok());
+        entries.flatten().filter_map(|step| {
+            let Step::Put(row) = step else { return None };
+            Some(row)
+        })
+    }
+
     /// Writes it as a store in an empty directory. If it replaces a store that has reached a later
     /// index, everything counts as changed after that: fencing tokens keep growing, and clients that
     /// wait for a change read again.

@@ -15,6 +15,7 @@ use super::{Index, Store, Tables, WriteError};
 use crate::outbound::etcd::{self, Client, pb};
 
 mod commit;
+mod copy;
 mod draft;
 mod follower;
 mod freshness;

@@ -75,6 +75,7 @@ pub struct Tables {
     /// How often changes have been rolled back.
     pub(super) reverts: u64,
     pub(super) delays: super::delay::Deadlines,
+    pub(super) is_saved_copy: bool,
     nodes: BTreeMap<ArcStr, NodeEntry>,
     /// The id and the name, both in lower case, of each node that has an id.
     node_ids: BTreeSet<(ArcStr, ArcStr)>,
@@ -161,6 +162,12 @@ impl Tables {
     /// The index of the last change.
     pub const fn index(&self) -> Index {
         self.index
+    }
+
+    /// Whether these are the rows of a mirror as an earlier process has saved them. They may be of any
+    /// age, so their statuses are no reason for an alert.
+    pub(crate) const fn is_saved_copy(&self) -> bool {
+        self.is_saved_copy
     }
 
     /// All nodes, ordered by name.

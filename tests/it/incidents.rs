@@ -167,7 +167,7 @@ fn an_outage_without_etcd_is_an_incident_that_goes_on_when_etcd_is_back() {
     daemon.stop();
     let daemon = Daemon::start(folder.path(), Some(&config));
     own.answers(503);
-    wait_for("it works without a catalog", || {
+    wait_for("it works with the saved catalog", || {
         states(&daemon).contains("db fails with status open 1")
     });
 }

@@ -1,6 +1,8 @@
 //! Several daemons on a real etcd: one catalog, failure and return of a daemon and of etcd, and the
 //! join of a single daemon's data.
 
+mod trouble;
+
 use std::{
     fs,
     net::TcpListener,
@@ -179,7 +181,8 @@ fn a_restarted_daemon_takes_its_key_over_and_a_second_of_its_name_waits() {
     let cluster = Cluster::new();
     let (a, b) = (cluster.start("a"), cluster.start("b"));
     register(&a, "web-1");
-    let twin = cluster.launcher("A", "twin").ready();
+    let twin = cluster.launcher("A", "twin").listening().unwrap();
+    trouble::is_not_ready(&twin, "has this node's name");
     register(&twin, "web-2");
     wait_for("it says so", || twin.process.log().contains("has this node's name"));
     assert_eq!(twin.metric("rollcall_cluster_joined"), Some(0.0));
@@ -237,8 +240,9 @@ fn without_etcd_daemons_go_on_and_afterwards_only_the_differences_are_written() 
         put(&a, &format!("/v1/agent/{path}"), "");
     }
     assert_eq!(dig(&b), "10.1.2.3");
-    assert_eq!(b.send("PUT", "/v1/kv/k", "v").status, 503);
-    let c = cluster.launcher("c", "c").ready();
+    assert_eq!(b.send("PUT", "/v1/kv/k", "v").status, 500);
+    assert_eq!(b.get("/-/ready").status, 200);
+    let c = cluster.launcher("c", "c").listening().unwrap();
     register(&c, "late");
     thread::sleep(LEASE / 3);
     cluster.etcd.signal(0, Signal::CONT);

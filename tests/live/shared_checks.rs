@@ -1,6 +1,7 @@
 //! Three real daemons share checks through a real etcd.
 
 mod maintenance;
+mod restart;
 mod rig;
 
 use std::{collections::BTreeSet, fmt::Write as _, thread, time::Duration};

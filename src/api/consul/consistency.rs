@@ -32,10 +32,10 @@ impl Staleness {
         let Err(error) = Box::pin(catalog.catch_up()).await else { return Ok(Self(None)) };
         let why = error.cause();
         if catalog.is_blank() {
-            return Err(ApiError::unavailable(format!("this daemon has no catalog yet: {why}")));
+            return Err(ApiError::no_leader(&format!("this daemon has no catalog yet: {why}")));
         }
         if is_behind() {
-            return Err(ApiError::unavailable(format!(
+            return Err(ApiError::no_leader(&format!(
                 "this daemon has not seen index {known} yet: {why}"
             )));
         }
@@ -50,11 +50,11 @@ impl Staleness {
     fn accepted(self, params: &Params, why: &str) -> ApiResult<Self> {
         let Some(age) = self.0 else { return Ok(self) };
         if params.has("consistent") {
-            return Err(ApiError::unavailable(format!("no consistent read is possible: {why}")));
+            return Err(ApiError::no_leader(&format!("no consistent read is possible: {why}")));
         }
         let longest = params.get("max_stale").and_then(|text| text.parse::<Period>().ok());
         if longest.is_some_and(|longest| !longest.get().is_zero() && longest.get() < age) {
-            return Err(ApiError::unavailable(format!(
+            return Err(ApiError::no_leader(&format!(
                 "the catalog is older than max_stale: {why}"
             )));
         }

@@ -64,7 +64,7 @@ async fn raft(asked: ApiRequest) -> Response {
         "ID": &*node.id,
         "Node": &*node.name,
         "Address": leader_address(app),
-        "Leader": true,
+        "Leader": app.view.is_leader(),
         "ProtocolVersion": "3",
         "Voter": true,
         "LastIndex": app.view.catalog().read().index(),
@@ -144,19 +144,21 @@ async fn autopilot_health(asked: ApiRequest) -> Response {
         "Address": leader_address(app),
         "SerfStatus": "alive",
         "Version": CONSUL_VERSION,
-        "Leader": true,
+        "Leader": app.view.is_leader(),
         "LastContact": "0s",
         "LastTerm": 1,
         "LastIndex": app.view.catalog().read().index(),
-        "Healthy": true,
+        "Healthy": app.view.is_leader(),
         "Voter": true,
         "StableSince": app.view.started.to_string(),
     });
-    let health = json!({ "Healthy": true, "FailureTolerance": 0, "Servers": [server] });
+    let health =
+        json!({ "Healthy": app.view.is_leader(), "FailureTolerance": 0, "Servers": [server] });
     respond(&asked.params, &health)
 }
 
 async fn usage(asked: ApiRequest) -> Response {
+    let is_leader = asked.app.view.is_leader();
     let tables = asked.app.view.catalog().read();
     let instances = tables.services().count();
     let own = tables.service(CONSUL).count();
@@ -172,7 +174,7 @@ async fn usage(asked: ApiRequest) -> Response {
         },
         "Index": tables.index().max(1),
         "LastContact": 0,
-        "KnownLeader": true,
+        "KnownLeader": is_leader,
         "ConsistencyLevel": "leader",
         "NotModified": false,
         "Backend": 0,

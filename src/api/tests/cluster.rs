@@ -38,6 +38,11 @@ impl Answered {
             self.body
         );
     }
+
+    #[track_caller]
+    fn lacks_leader(&self, why: &str) {
+        self.begins(500, &format!("No cluster leader: {why}"));
+    }
 }
 
 impl Rig {
@@ -284,7 +289,7 @@ async fn without_etcd_reads_are_marked_stale_and_writes_are_refused() {
         a.blocks().await;
         etcd.kill(0);
     });
-    watched.begins(503, "no consistent read is possible: etcd is unavailable");
+    watched.lacks_leader("no consistent read is possible: etcd is unavailable");
     let read = json!([{"KV": {"Verb": "get", "Key": "k"}}]).to_string();
     for answer in
         [a.get("/v1/kv/k").await, a.get("/v1/kv/k?stale").await, a.put("/v1/txn", read).await]
@@ -294,15 +299,15 @@ async fn without_etcd_reads_are_marked_stale_and_writes_are_refused() {
         assert_eq!(answer.header("x-consul-effective-consistency"), "stale");
         assert!(answer.header("x-consul-lastcontact").parse::<u64>().unwrap() >= 2000);
     }
-    a.get("/v1/kv/k?consistent").await.begins(503, "no consistent read");
-    a.get("/v1/kv/k?max_stale=1s").await.begins(503, "the catalog is older than max_stale");
+    a.get("/v1/kv/k?consistent").await.lacks_leader("no consistent read");
+    a.get("/v1/kv/k?max_stale=1s").await.lacks_leader("the catalog is older than max_stale");
     let ahead = a.get(&format!("/v1/kv/k?index={}", index + 1)).await;
-    ahead.begins(503, "this daemon has not seen index");
+    ahead.lacks_leader("this daemon has not seen index");
     for uri in ["/v1/kv/k", "/v1/session/create", &format!("/v1/session/renew/{session}")] {
-        a.put(uri, "").await.begins(503, "the change was not made: etcd is unavailable");
+        a.put(uri, "").await.lacks_leader("the change was not made: etcd is unavailable");
     }
     let late = Rig::on(Some(Member::new(&etcd, Replica::start(&etcd, "/p/"), "/p/")));
-    late.get("/v1/health/service/web").await.begins(503, "this daemon has no catalog yet");
+    late.get("/v1/health/service/web").await.lacks_leader("this daemon has no catalog yet");
     let is_ready = |rig: &Rig| Registered(Arc::clone(rig.view.catalog())).is_ready();
     assert!(is_ready(&a) && !is_ready(&late));
     etcd.restart(0);
@@ -325,5 +330,5 @@ async fn a_write_that_etcd_does_not_answer_has_an_unknown_outcome() {
     etcd.signal(0, Signal::STOP);
     let answer = a.put("/v1/kv/k", "2").await;
     etcd.signal(0, Signal::CONT);
-    answer.begins(504, "outcome unknown: the change may or may not be made");
+    answer.lacks_leader("outcome unknown: the change may or may not be made");
 }

@@ -6,17 +6,16 @@
 use std::time::Duration;
 
 use arcstr::ArcStr;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info, warn};
 
-use super::Member;
+use super::{Member, Members, absences::Absences};
 use crate::{
     agent::{ALIVE, rows},
     cluster::Cluster,
-    model::clock,
     outbound::etcd::{compare, op},
     store::{
-        Key, WriteError,
+        Key, Tables, WriteError,
         etcd::{Fence, Fenced},
         row::{Check, Health},
     },
@@ -25,7 +24,8 @@ use crate::{
 /// How often failed daemons are looked at if nothing changes.
 const INTERVAL: Duration = Duration::from_millis(500);
 
-/// How much later than the one before it a daemon acts, up to the fifth.
+/// How much later than the one before it a daemon acts, up to the fifth. The first waits too, in case
+/// its own lease is about to go with the others'.
 const STAGGER: Duration = Duration::from_millis(200);
 
 /// Consul's output for a failed node.
@@ -40,21 +40,23 @@ enum Action {
 impl Cluster {
     /// Never returns.
     pub(in crate::cluster) async fn detect_failures(&self) {
-        let mut changes = self.members.watch();
+        let (mut changes, mut absences) = (self.members.watch(), Absences::load(&self.local));
         loop {
             drop(timeout(INTERVAL, changes.changed()).await);
             let members = changes.borrow_and_update().clone();
-            if !members.failed.iter().any(|member| self.due(member).is_some()) {
+            self.count_absences(&members, &mut absences);
+            absences.save_if_due(&self.local).await;
+            if !members.failed.iter().any(|member| self.due(member, &absences).is_some()) {
                 continue;
             }
             let before =
                 members.alive.iter().take_while(|other| other.name != *self.members.name());
-            sleep(before.take(4).map(|_| STAGGER).sum()).await;
+            sleep(STAGGER + before.take(4).map(|_| STAGGER).sum::<Duration>()).await;
             if self.catalog.catch_up().await.is_err() {
                 continue;
             }
             for member in &members.failed {
-                let result = match self.due(member) {
+                let result = match self.due(member, &absences) {
                     Some(Action::Fail) => self.fail(&member.name).await,
                     Some(Action::Forget) => self.forget(&member.name).await.map(drop),
                     None => Ok(()),
@@ -70,9 +72,18 @@ impl Cluster {
         }
     }
 
+    fn count_absences(&self, members: &Members, absences: &mut Absences) {
+        if self.catalog.is_stale() || members.revision == 0 {
+            return absences.pause();
+        }
+        let tables = self.catalog.read();
+        let marked = |member: &Member| Some((member.name.clone(), mark(&tables, &member.name)?));
+        absences.look(Instant::now(), members.failed.iter().filter_map(marked));
+    }
+
     /// What is to be done about a member without a lease. After an outage of etcd, living daemons
     /// have none either: nothing is done until they have had time to come back.
-    fn due(&self, member: &Member) -> Option<Action> {
+    fn due(&self, member: &Member, absences: &Absences) -> Option<Action> {
         if self.catalog.is_stale() || !(member.has_left || self.members.is_steady()) {
             return None;
         }
@@ -80,12 +91,9 @@ impl Cluster {
         if member.has_left || tables.node(&member.name).is_none() {
             return Some(Action::Forget);
         }
-        let alive = tables.check(&member.name, ALIVE);
-        let Some(failed) = alive.filter(|check| check.status == Health::Critical) else {
-            return Some(Action::Fail);
-        };
-        let age = u64::try_from(clock::now().millis() - failed.since).unwrap_or(0);
-        (Duration::from_millis(age) >= self.config.forget_after.get()).then_some(Action::Forget)
+        let Some(mark) = mark(&tables, &member.name) else { return Some(Action::Fail) };
+        let is_over = absences.seen_for(&member.name, mark) >= self.config.forget_after.get();
+        is_over.then_some(Action::Forget)
     }
 
     fn while_absent(&self, name: &str) -> Fence {
@@ -124,4 +132,10 @@ impl Cluster {
         }
         Ok(is_done)
     }
+}
+
+/// The time at which a node was marked as failed, by the clock of whoever did so.
+fn mark(tables: &Tables, node: &str) -> Option<i64> {
+    let alive = tables.check(node, ALIVE)?;
+    (alive.status == Health::Critical).then_some(alive.since)
 }

@@ -1,7 +1,7 @@
 //! Holds this daemon's member key: joins, renews the lease, and joins again once it is lost.
 //!
-//! A key is only ever taken from a lease that this daemon was granted itself, in this run or the one
-//! before. So of two daemons with one name, one waits.
+//! A key is only ever taken from a lease that this daemon was granted itself, in this run or an earlier
+//! one. So of two daemons with one name, one waits.
 
 use std::{pin::pin, sync::Arc, time::Duration};
 
@@ -13,14 +13,24 @@ use super::{Incarnation, Member, Members, Membership};
 use crate::{
     outbound::etcd::{self, Client, compare, op, pb},
     runtime::metrics,
-    store::{Store, WriteError, row::Note},
+    store::{Store, Tables, WriteError, row::Note},
 };
 
 /// The note with the latest lease, by which a restarted daemon knows its own key.
 const LEASE: &str = "cluster/lease";
 
+/// The note with the leases before that one, the latest first. A backup of etcd may have the key
+/// with any of them.
+const FORMER_LEASES: &str = "cluster/former-leases";
+
+/// How many of those are kept. A restart adds two.
+const MAX_FORMER: usize = 256;
+
 /// The pause after a failed request.
 const RETRY: Duration = Duration::from_millis(250);
+
+/// The same after a refusal, which may have cost etcd a login.
+const RETRY_REFUSED: Duration = Duration::from_secs(1);
 
 /// How long a stopping daemon tries to tell etcd.
 const FAREWELL: Duration = Duration::from_millis(1500);
@@ -82,8 +92,7 @@ pub(in crate::cluster) struct Holder {
 impl Holder {
     /// Stays a member until `stop`.
     pub(in crate::cluster) async fn run(self, stop: CancellationToken) {
-        let former = self.local.read().note(LEASE).and_then(|note| note.text.parse().ok());
-        let mut own: Vec<i64> = former.into_iter().collect();
+        let mut own = Vec::new();
         stop.run_until_cancelled(Box::pin(self.stay(&mut own))).await;
         let incarnation = self.membership.0.incarnation.send_replace(None);
         if let Some(incarnation) = incarnation
@@ -106,6 +115,9 @@ impl Holder {
             }
             warn!("Membership lost; joining again");
             self.set(None);
+            // The others may have lost theirs too: a leader of etcd that wakes from a stall revokes
+            // all leases that have seemed to expire, although its successor has renewed them.
+            self.membership.0.contact.send_replace(Contact::default());
             sleep_until(held.since + RETRY).await;
         }
     }
@@ -114,21 +126,30 @@ impl Holder {
         let mut reported: Option<Instant> = None;
         loop {
             let obstacle = match self.take_key(own).await {
-                Ok(held) => return held,
+                Ok(held) => {
+                    *self.membership.0.exclusion.lock() = None;
+                    return held;
+                }
                 Err(obstacle) => obstacle,
             };
+            let is_refused = matches!(obstacle, Obstacle::Etcd(etcd::Error::Refused(_)));
+            if is_refused || matches!(obstacle, Obstacle::Taken(_)) {
+                *self.membership.0.exclusion.lock() = Some(obstacle.to_string());
+            }
             if reported.is_none_or(|at| at.elapsed() >= Duration::from_secs(60)) {
                 warn!(error = %obstacle, "Cannot join the cluster yet; retrying");
                 reported = Some(Instant::now());
             }
-            sleep(RETRY).await;
+            sleep(if is_refused { RETRY_REFUSED } else { RETRY }).await;
         }
     }
 
     async fn take_key(&self, own: &mut Vec<i64>) -> Result<MemberKey, Obstacle> {
         let key = self.membership.alive_key(self.membership.name());
         let (existing, _) = self.client.get(key.as_bytes()).await?;
-        if let Some(other) = existing.as_ref().filter(|pair| !own.contains(&pair.lease)) {
+        let stored = stored_leases(&self.local.read());
+        let is_own = |lease| own.contains(&lease) || stored.contains(&lease);
+        if let Some(other) = existing.as_ref().filter(|pair| !is_own(pair.lease)) {
             let other = serde_json::from_slice::<Member>(&other.value);
             let address =
                 other.map_or("an unknown address".into(), |other| other.address.to_string());
@@ -221,9 +242,19 @@ impl Holder {
     }
 
     async fn remember(&self, lease: i64) {
-        let note = Note { name: LEASE.into(), text: lease.to_string().into(), ..Note::default() };
-        // Without the note, the next start waits for the lease to expire.
-        drop(self.local.write(|tx| Ok::<_, WriteError>(tx.put(note))).await);
+        let note = |name: &str, text: String| Note {
+            name: name.into(),
+            text: text.into(),
+            ..Note::default()
+        };
+        let written = self.local.write(|tx| {
+            let former = stored_leases(tx).into_iter().filter(|former| *former != lease);
+            let former: Vec<_> = former.take(MAX_FORMER).map(|it| it.to_string()).collect();
+            tx.put(note(FORMER_LEASES, former.join(" ")));
+            Ok::<_, WriteError>(tx.put(note(LEASE, lease.to_string())))
+        });
+        // Without the notes, the next start waits for the lease to expire.
+        drop(written.await);
     }
 
     fn incarnation(&self, lease: i64) -> Incarnation {
@@ -246,6 +277,12 @@ impl Holder {
         };
         self.membership.0.incarnation.send_if_modified(replace)
     }
+}
+
+/// The leases with which this daemon has held its key, the latest first.
+fn stored_leases(tables: &Tables) -> Vec<i64> {
+    let notes = [LEASE, FORMER_LEASES].into_iter().filter_map(|name| tables.note(name));
+    notes.flat_map(|note| note.text.split(' ')).filter_map(|word| word.parse().ok()).collect()
 }
 
 #[cfg(test)]

@@ -212,6 +212,11 @@ impl Board {
         &self.slots[slot.index()]
     }
 
+    /// Whether every attempt to list has failed, and there has been one.
+    pub(super) const fn is_unreachable(&self) -> bool {
+        !self.is_listed && self.version > 0
+    }
+
     pub(super) fn zone(&self, daemon: &str) -> ArcStr {
         self.daemons.get(daemon).map(|daemon| daemon.zone.clone()).unwrap_or_default()
     }

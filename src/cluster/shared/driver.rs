@@ -2,10 +2,11 @@
 //!
 //! It never waits for etcd, so that probing follows the board whatever becomes of a write.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures_util::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
 use tokio::{
+    sync::watch,
     task::yield_now,
     time::{Instant, sleep, sleep_until},
 };
@@ -13,10 +14,12 @@ use tracing::{debug, info};
 
 use super::{
     SharedChecks,
+    last_share::LastShare,
     owner::{
         Event, Owner, Request,
         write::{Batch, Outcome, RETRY},
     },
+    slots::Slot,
 };
 use crate::{
     agent::{LocalNode, Reconciler, upkeep::maintenance::Planner},
@@ -48,6 +51,8 @@ pub(super) struct Driver {
     /// Keeps a planned stop waiting until the slots have been handed over.
     stop_guard: Option<StopGuard>,
     in_flight: FuturesUnordered<BoxFuture<'static, Event<'static>>>,
+    /// The slots to probe after a start without etcd.
+    share: watch::Sender<BTreeSet<Slot>>,
 }
 
 impl Driver {
@@ -69,12 +74,22 @@ impl Driver {
             planner,
             stop_guard,
             in_flight: FuturesUnordered::new(),
+            share: watch::Sender::default(),
         }
     }
 
     /// Never returns.
-    pub(super) async fn run(mut self, reconciler: Arc<Reconciler>) {
+    pub(super) async fn run(mut self, reconciler: Arc<Reconciler>, file: LastShare) {
+        if let Some(slots) = file.load().await {
+            self.tell(Event::LastShare(slots));
+        }
         reconciler.configured().await;
+        let saving = file.keep(self.share.subscribe());
+        tokio::join!(saving, self.drive());
+    }
+
+    /// Never returns.
+    async fn drive(mut self) {
         let (shared, members) = (Arc::clone(&self.shared), self.members.clone());
         let (mut board, mut configured) = (shared.board.subscribe(), shared.configured.subscribe());
         let (mut incarnation, mut is_draining) = (members.incarnation(), false);
@@ -145,11 +160,19 @@ impl Driver {
     fn review(&mut self) -> Instant {
         let began = Instant::now();
         self.follow_cluster();
+        self.offer_share();
         // Apart, so that the mirror need not wait while all checks are looked at.
         self.owner.handle(began, Event::ReviewChecks(&self.shared.board.borrow()));
         self.owner.handle(began, Event::ReviewMaintenance(&self.planner.windows()));
         self.owner.handle(began, Event::ReviewHolds(&self.shared.catalog.read()));
         Instant::now() + (began.elapsed() * REVIEW_SHARE).clamp(REVIEW, REVIEW_AT_LATEST)
+    }
+
+    fn offer_share(&self) {
+        let share = self.owner.share(&self.shared.board.borrow());
+        if let Some(share) = share.filter(|share| *share != *self.share.borrow()) {
+            self.share.send_replace(share);
+        }
     }
 
     async fn carry_out(&mut self, request: Request) {

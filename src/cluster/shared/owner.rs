@@ -78,6 +78,8 @@ pub(super) enum Event<'a> {
     /// The catalog and its changes.
     Changed(&'a Tables, &'a [Deltas]),
     Configured(Arc<Configured>),
+    /// The slots that an earlier process has probed.
+    LastShare(BTreeSet<Slot>),
     /// These checks have new results.
     Results(Vec<CheckKey>),
     /// A planned stop has begun.
@@ -158,6 +160,8 @@ pub(super) struct Owner {
     is_draining: bool,
 
     slots: Vec<Share>,
+    /// The slots to probe until etcd has answered, if they are known.
+    last_share: Option<BTreeSet<Slot>>,
     /// How many of them it may claim: all, but for simulations, which are faster with few.
     claimable: usize,
     /// The index of the catalog and the version of the board that have been looked at.
@@ -207,6 +211,7 @@ impl Owner {
             },
             is_draining: false,
             slots: Slot::all().map(|_| Share::default()).collect(),
+            last_share: None,
             claimable: slots::SLOTS.into(),
             index: 0,
             seen: 0,
@@ -235,6 +240,7 @@ impl Owner {
             Event::Listed(tables) => self.read_catalog(tables),
             Event::Changed(tables, deltas) => self.follow_catalog(tables, deltas),
             Event::Configured(configured) => self.follow_configuration(configured),
+            Event::LastShare(slots) => self.last_share = Some(slots),
             Event::Results(keys) => self.follow_results(&keys),
             Event::Draining => self.is_draining = true,
             Event::Claimed(revision) => self.claimed(revision),
@@ -275,6 +281,14 @@ impl Owner {
         all.into_iter().flatten().min()
     }
 
+    /// The slots for the next process to begin with; `None` if those known before are better. What is
+    /// handed over at a planned stop stays part of them, since the heirs may stop next.
+    pub(super) fn share(&self, board: &Board) -> Option<BTreeSet<Slot>> {
+        let probed = self.all_slots().filter(|slot| self.slots[slot.index()].is_probed);
+        let share = (board.is_listed && !self.is_draining).then(|| probed.collect::<BTreeSet<_>>());
+        share.filter(|share| !share.is_empty())
+    }
+
     fn all_slots(&self) -> impl Iterator<Item = Slot> + use<> {
         Slot::all().take(self.claimable)
     }
@@ -302,11 +316,10 @@ impl Owner {
         if has_other_daemons {
             self.link.daemons_changed = self.now;
         }
-        // A daemon that has never reached etcd knows of nobody else who would probe.
-        let is_alone = !board.is_listed && self.now - self.started >= self.lease_time();
         for slot in self.all_slots() {
             let (entry, was_probed) = (board.slot(slot), self.slots[slot.index()].is_probed);
-            let may_take = entry.claim.is_none() && (is_alone || self.may_take(board, slot));
+            let may_take = entry.claim.is_none()
+                && (self.takes_without_etcd(board, slot) || self.may_take(board, slot));
             let is_probed =
                 slots::is_probed(entry.holder(&self.context.name), may_take, was_probed);
             if is_probed != was_probed {
@@ -351,6 +364,16 @@ impl Owner {
         };
         let key = self.context.keys.daemon(&self.context.name);
         self.requests.push(Request::Announce(key, Some(encode(&daemon))));
+    }
+
+    /// Whether a daemon that has not reached etcd since its start probes a slot. Without a last share
+    /// it knows of nobody else who would.
+    fn takes_without_etcd(&self, board: &Board, slot: Slot) -> bool {
+        let is_overdue = !board.is_listed && self.now - self.started >= self.lease_time();
+        match &self.last_share {
+            Some(share) => (is_overdue || board.is_unreachable()) && share.contains(&slot),
+            None => is_overdue,
+        }
     }
 
     /// Whether a free slot is for this daemon. When all leases have ended at once, the first daemon to

@@ -146,7 +146,7 @@ impl Listed<'_> {
         self.instance.checks().filter_map(move |row| {
             let is_run = (is_shared && subject::has_probe(row))
                 || (row.origin.is_local() && !row.run.is_empty());
-            is_run.then(|| (row, subject::observed(row)))
+            is_run.then(|| (row, subject::observed(self.tables, row)))
         })
     }
 

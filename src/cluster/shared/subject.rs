@@ -71,6 +71,11 @@ impl Subject {
     pub(super) fn row<'a>(&self, tables: &'a Tables, check: &str) -> Option<CheckRef<'a>> {
         tables.check_ref(self.node(), check).filter(|row| *row.service() == self.instance())
     }
+
+    /// The same, if an owner may continue from its status.
+    pub(super) fn status_row<'a>(&self, tables: &'a Tables, check: &str) -> Option<CheckRef<'a>> {
+        self.row(tables, check).filter(|_| !tables.is_saved_copy())
+    }
 }
 
 pub(super) fn is_external(node: &Node) -> bool {
@@ -99,8 +104,8 @@ pub(super) fn is_maintenance(row: CheckRef<'_>) -> bool {
 }
 
 /// The status that counts for alerts and incidents. A failure from within maintenance is not `judged`.
-pub(super) fn observed(row: CheckRef<'_>) -> Status {
-    if row.judged { status(agreed(row)) } else { Status::Unknown }
+pub(super) fn observed(tables: &Tables, row: CheckRef<'_>) -> Status {
+    if row.judged && !tables.is_saved_copy() { status(agreed(row)) } else { Status::Unknown }
 }
 
 /// An output that says how many daemons see the check fail.

@@ -145,7 +145,7 @@ impl ClusterChecks for SharedChecks {
             Some(SharedCheck {
                 instance: subject.id,
                 check: row.run.clone().try_into().ok(),
-                status: if is_out { Status::Maintenance } else { subject::observed(row) },
+                status: if is_out { Status::Maintenance } else { subject::observed(&tables, row) },
             })
         };
         if service.as_str() == rows::NODE_INSTANCE {
@@ -167,7 +167,7 @@ impl ClusterChecks for SharedChecks {
             Some(SharedCheck {
                 instance: Subject::new(&row.node, row.service()).filter(|_| is_probed)?.id,
                 check: Some(row.run.clone().try_into().ok()?),
-                status: subject::observed(row),
+                status: subject::observed(&tables, row),
             })
         };
         let rows = instances.flat_map(crate::store::Checked::checks);

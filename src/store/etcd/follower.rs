@@ -1,13 +1,18 @@
 //! Keeps a mirror equal to etcd: lists the rows, then applies the changes of each revision.
 
-use std::{mem, sync::Arc};
+use std::{
+    mem,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 
 use tokio::{sync::mpsc, task::spawn_blocking, time::Instant};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info};
 
 use super::{
-    Mirror,
+    Mirror, copy,
     freshness::{self, Stage},
     index,
     keys::{self, Keys},
@@ -26,6 +31,8 @@ use crate::{
 pub(crate) struct Follower {
     store: Arc<Store>,
     requests: mpsc::Receiver<freshness::Request>,
+    /// Where a copy of the mirror is kept.
+    file: Option<PathBuf>,
 }
 
 impl Follower {
@@ -33,27 +40,44 @@ impl Follower {
         store: Arc<Store>,
         requests: mpsc::Receiver<freshness::Request>,
     ) -> Self {
-        Self { store, requests }
+        Self { store, requests, file: None }
+    }
+
+    /// Keeps a copy of the mirror in this file, and begins with that if etcd does not answer.
+    pub(crate) fn saving_to(self, file: PathBuf) -> Self {
+        Self { file: Some(file), ..self }
     }
 
     /// Follows etcd until told to stop.
     pub(crate) async fn run(self, stop: CancellationToken) {
-        let Self { store, requests } = self;
+        let Self { store, requests, file } = self;
         let Some(mirror) = &store.mirror else { return };
-        tokio::select! {
-            () = stop.cancelled() => {}
-            () = Box::pin(follow(&store, mirror)) => {}
-            () = Box::pin(freshness::serve(&store, mirror, requests)) => {}
-        }
-        mirror.status.send_modify(|status| status.is_fresh = false);
+        let ended = CancellationToken::new();
+        let following = async {
+            tokio::select! {
+                () = stop.cancelled() => {}
+                () = Box::pin(follow(&store, mirror, file.as_deref())) => {}
+                () = Box::pin(freshness::serve(&store, mirror, requests)) => {}
+            }
+            mirror.status.send_modify(|status| status.is_fresh = false);
+            ended.cancel();
+        };
+        let saving = async {
+            if let Some(file) = &file {
+                Box::pin(copy::keep(&store, mirror, file, &ended)).await;
+            }
+        };
+        tokio::join!(following, saving);
     }
 }
 
-async fn follow(store: &Arc<Store>, mirror: &Mirror) {
+/// The `saved` copy is used if the first attempt to list fails.
+async fn follow(store: &Arc<Store>, mirror: &Mirror, mut saved: Option<&Path>) {
     let mut updates = mirror.client.follow(mirror.keys.catalog.clone());
     loop {
         match updates.next().await {
             Update::Listed(listing) => {
+                saved = None;
                 mirror.status.send_modify(|status| {
                     status.is_fresh = false;
                     if status.stage == Stage::Aligned {
@@ -65,7 +89,7 @@ async fn follow(store: &Arc<Store>, mirror: &Mirror) {
                 if listed.await.is_err() {
                     return;
                 }
-                mirror.status.send_modify(|status| status.stage = Stage::Listed);
+                mirror.status.send_modify(|status| status.replaced(Stage::Listed, Duration::ZERO));
                 store.topics.wake_all();
             }
             Update::Changed { revision, events } => {
@@ -77,7 +101,16 @@ async fn follow(store: &Arc<Store>, mirror: &Mirror) {
                 }
                 store.advance(revision);
             }
-            Update::CutOff(error) => mirror.note_error(error),
+            Update::CutOff(error) => {
+                mirror.note_error(error);
+                if let Some(file) = saved.take()
+                    && let Some((tables, age)) = copy::load(mirror, file).await
+                {
+                    store.replace(tables);
+                    mirror.status.send_modify(|status| status.replaced(Stage::Saved, age));
+                    store.topics.wake_all();
+                }
+            }
             Update::Resumed => {}
         }
     }

@@ -37,6 +37,8 @@ pub(super) struct Status {
     pub(super) is_fresh: bool,
     /// When it last caught up.
     contact: Option<Instant>,
+    /// How old its rows were at that time, if they are a saved copy.
+    copy_age: Duration,
     /// The last error of a request to etcd since then.
     error: Option<etcd::Error>,
 }
@@ -46,18 +48,36 @@ pub(super) struct Status {
 pub(super) enum Stage {
     #[default]
     Empty,
+    /// It has the rows that an earlier process has saved.
+    Saved,
     /// It has all rows, but its topics may have other indexes than at other daemons.
     Listed,
     /// It has seen an epoch begin since it listed the rows.
     Aligned,
 }
 
+impl Stage {
+    const fn is_listed(self) -> bool {
+        matches!(self, Self::Listed | Self::Aligned)
+    }
+}
+
 impl Status {
+    /// Takes note of new rows that have this age.
+    pub(super) fn replaced(&mut self, stage: Stage, age: Duration) {
+        (self.stage, self.contact, self.copy_age) = (stage, Some(Instant::now()), age);
+    }
+
+    /// How long ago the rows were last known to be current.
+    fn age(&self) -> Duration {
+        self.contact.map_or(Duration::ZERO, |at| at.elapsed()) + self.copy_age
+    }
+
     fn reason(&self) -> String {
         match &self.error {
             Some(etcd::Error::Unavailable(why)) => why.clone(),
             Some(error) => error.to_string(),
-            None if self.stage == Stage::Empty => "the catalog has not been read yet".to_owned(),
+            None if !self.stage.is_listed() => "the catalog has not been read yet".to_owned(),
             None => "it does not answer in time".to_owned(),
         }
     }
@@ -67,6 +87,12 @@ impl Mirror {
     pub(super) fn require_fresh(&self) -> Result<(), Failure> {
         let status = self.status.borrow();
         if status.is_fresh { Ok(()) } else { Err(Failure::Unavailable(status.reason())) }
+    }
+
+    /// The age of the rows; `None` unless this process has read them from etcd.
+    pub(super) fn age_of_listed(&self) -> Option<Duration> {
+        let status = self.status.borrow();
+        status.stage.is_listed().then(|| status.age())
     }
 
     /// Waits until the mirror is stale, and tells why.
@@ -121,10 +147,21 @@ impl Store {
         self.mirror.as_ref().is_some_and(|mirror| mirror.status.borrow().stage == Stage::Empty)
     }
 
+    /// Why clients are better off with another mirror: this one is blank, or stale because etcd refuses
+    /// its user.
+    pub(crate) fn obstacle(&self) -> Option<String> {
+        let status = self.mirror.as_ref()?.status.borrow();
+        if status.stage == Stage::Empty {
+            return Some(format!("no catalog yet: {}", status.reason()));
+        }
+        let is_refused = !status.is_fresh && matches!(status.error, Some(etcd::Error::Refused(_)));
+        is_refused.then(|| format!("cannot follow the catalog: {}", status.reason()))
+    }
+
     /// How long ago a stale mirror was last current; `None` if it is not stale.
     pub(crate) fn staleness(&self) -> Option<Duration> {
         let status = self.mirror.as_ref()?.status.borrow();
-        (!status.is_fresh).then(|| status.contact.map_or(Duration::ZERO, |at| at.elapsed()))
+        (!status.is_fresh).then(|| status.age())
     }
 
     /// Returns once the store is not stale.
@@ -191,7 +228,7 @@ pub(super) async fn serve(store: &Store, mirror: &Mirror, mut requests: mpsc::Re
 
 /// Returns once the mirror has reached a head that was read after the call.
 async fn reach_head(store: &Store, mirror: &Mirror) {
-    mirror.status.subscribe().wait_for(|status| status.stage != Stage::Empty).await.ok();
+    mirror.status.subscribe().wait_for(|status| status.stage.is_listed()).await.ok();
     loop {
         match mirror.head().await {
             // An etcd that was restored from a backup may never get there again.

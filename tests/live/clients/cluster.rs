@@ -9,6 +9,7 @@ use std::{
     time::Duration,
 };
 
+use rustix::process::Signal;
 use serde_json::json;
 
 use super::Clients;
@@ -24,8 +25,8 @@ const PATIENCE: Duration = Duration::from_secs(60);
 struct Holder(Child, mpsc::Receiver<String>);
 
 impl Holder {
-    fn start(mut command: Command) -> Self {
-        let command = command.arg("hold").stdin(Stdio::piped()).stdout(Stdio::piped());
+    fn start(mut command: Command, how: &str) -> Self {
+        let command = command.arg(how).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut process = command.spawn().unwrap();
         let (says, said) = mpsc::channel();
         let lines = BufReader::new(process.stdout.take().unwrap()).lines();
@@ -74,13 +75,34 @@ pub(super) fn go_locks(clients: &Clients) {
     });
     assert_eq!(daemons[0].json("/v1/kv/go/count")[0]["Flags"], 6 * 5);
 
-    let first = Holder::start(client(&daemons[2]));
+    holds_through_a_stall(Holder::start(client(&daemons[0]), "endure"), &etcd, &daemons);
+
+    let first = Holder::start(client(&daemons[2]), "hold");
     assert_eq!(first.says(PATIENCE).as_deref(), Some("held"));
-    let second = Holder::start(client(&daemons[1]));
+    let second = Holder::start(client(&daemons[1]), "hold");
     assert_eq!(second.says(Duration::from_secs(1)), None);
     // The holder learns that its daemon is dead, and the cluster ends its session.
     drop(daemons.pop());
     assert_eq!(first.says(PATIENCE).as_deref(), Some("lost"));
     assert_eq!(second.says(Duration::ZERO), None);
     assert_eq!(second.says(PATIENCE).as_deref(), Some("held"));
+}
+
+/// The stall is as long as the daemons' leases, and shorter than the session.
+fn holds_through_a_stall(mut holder: Holder, etcd: &Etcd, daemons: &[Daemon]) {
+    const READ: &str = "/v1/kv/go/lock?consistent";
+    assert_eq!(holder.says(PATIENCE).as_deref(), Some("held"));
+    let held = daemons[0].json(READ);
+    let all_have = |series, value| daemons.iter().all(|it| it.metric(series) == Some(value));
+    etcd.signal(0, Signal::STOP);
+    wait_for("reads fail", || daemons[0].get(READ).status != 200);
+    wait_for("the leases are over", || all_have("rollcall_cluster_joined", 0.0));
+    etcd.signal(0, Signal::CONT);
+    wait_for("the daemons are back", || {
+        all_have("rollcall_cluster_joined", 1.0) && all_have("rollcall_cluster_catalog_stale", 0.0)
+    });
+    assert_eq!(holder.says(Duration::from_secs(1)), None);
+    assert_eq!(daemons[0].json(READ), held);
+    drop(holder.0.stdin.take());
+    assert!(holder.0.wait().unwrap().success(), "it releases the lock");
 }

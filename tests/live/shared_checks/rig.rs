@@ -100,6 +100,10 @@ webhooks: [{{ url: 'http://127.0.0.1:{hook}/changes' }}]
         self.daemons.insert(n, Launcher::new().files_in(&folder, &config).unwrap().ready());
     }
 
+    pub(super) fn data_dir(&self, n: usize) -> PathBuf {
+        self.folder.join(format!("d{n}/data"))
+    }
+
     pub(super) fn any(&self) -> &Daemon {
         self.daemons.values().next().unwrap()
     }

@@ -49,6 +49,11 @@ pub(in crate::api::consul) fn leader_address(app: &App) -> String {
     SocketAddr::new(app.view.node_address, SERVER_PORT).to_string()
 }
 
+/// The same, or nothing while this daemon cannot act as the leader.
+fn known_leader(app: &App) -> String {
+    if app.view.is_leader() { leader_address(app) } else { String::new() }
+}
+
 /// Our node's row.
 pub(in crate::api::consul) fn own_node(app: &App) -> Arc<Node> {
     let node = app.view.store.read().node(&app.view.node_name).cloned();
@@ -57,7 +62,7 @@ pub(in crate::api::consul) fn own_node(app: &App) -> Arc<Node> {
 
 async fn leader(asked: ApiRequest) -> ApiResult {
     asked.params.validate_read()?;
-    Ok(json(&asked.params, &leader_address(&asked.app)))
+    Ok(json(&asked.params, &known_leader(&asked.app)))
 }
 
 async fn peers(asked: ApiRequest) -> ApiResult {
@@ -162,11 +167,11 @@ fn stats(app: &App) -> Value {
         "consul": {
             "bootstrap": "true",
             "known_datacenters": app.view.datacenters.names().len().to_string(),
-            "leader": "true",
-            "leader_addr": leader_address(app),
+            "leader": app.view.is_leader().to_string(),
+            "leader_addr": known_leader(app),
             "server": "true",
         },
-        "raft": { "state": "Leader" },
+        "raft": { "state": if app.view.is_leader() { "Leader" } else { "Candidate" } },
         "runtime": { "os": std::env::consts::OS, "arch": std::env::consts::ARCH },
         "serf_lan": { "members": "1" },
         "serf_wan": { "members": "1" },

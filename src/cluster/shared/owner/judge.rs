@@ -269,7 +269,7 @@ impl Owner {
     pub(super) fn judge(&mut self, case: &mut Case, sources: Sources<'_>) -> bool {
         let Sources { board, tables, subject, .. } = sources;
         let stats = case.check.slot.read_numbers();
-        let row = subject.row(tables, &case.check.public_id());
+        let row = subject.status_row(tables, &case.check.public_id());
         let before = case.status();
         let has_claim = board.slot(subject.slot).holder(&self.context.name) == Holder::This;
         if case.agreement.follow(row.map_or(Verdict::Unknown, subject::agreed), has_claim) {

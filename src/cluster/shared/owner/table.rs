@@ -30,7 +30,8 @@ const GRACE: Duration = Duration::from_millis(250);
 impl Owner {
     /// Has everything looked at again.
     pub(super) fn read_catalog(&mut self, tables: &Tables) {
-        self.index = tables.index();
+        // No slot is claimed on the strength of a saved copy.
+        self.index = if tables.is_saved_copy() { 0 } else { tables.index() };
         self.outdate(|_| true);
         let (window, now) = (self.context.holds.window(), clock::now());
         for node in tables.nodes() {
@@ -253,7 +254,7 @@ impl Owner {
             if let Some(at) = former.iter().position(is_same) {
                 return former.swap_remove(at).continued_by(check);
             }
-            let row = subject.row(tables, &check.public_id());
+            let row = subject.status_row(tables, &check.public_id());
             Case::new(check, row, is_out)
         });
         let mut cases: Vec<_> = cases.collect();
@@ -265,7 +266,7 @@ impl Owner {
     /// over. That tells when its next result is due; without it, the check is probed at once.
     fn adopt(&mut self, subject: &Subject, check: &CheckSpec, tables: &Tables) {
         let key = CheckKey { instance: subject.id.clone(), check: check.definition.id.clone() };
-        let row = check.consul_id.as_ref().and_then(|id| subject.row(tables, id));
+        let row = check.consul_id.as_ref().and_then(|id| subject.status_row(tables, id));
         let verdict = row.map_or(Verdict::Unknown, subject::agreed);
         let streak = self.handed.remove(&key.stable_hash());
         let streak =

@@ -2,6 +2,7 @@
 //
 //	client ADDRESS        goes through all steps
 //	client ADDRESS hold   takes the lock, says so, and gives it back when its input ends
+//	client ADDRESS endure the same, and retries for a minute while there is no leader
 //	client ADDRESS count FILE
 //	                      increments a key five times, each time under the lock and with FILE created
 //
@@ -53,7 +54,7 @@ func main() {
 		return
 	}
 	if len(os.Args) > 2 {
-		if err := hold(client); err != nil {
+		if err := hold(client, os.Args[2] == "endure"); err != nil {
 			fail("hold", err)
 		}
 		return
@@ -171,8 +172,12 @@ func maintenance(_ string, c *api.Client) error {
 }
 
 // hold takes the lock until the end of the input.
-func hold(c *api.Client) error {
-	lock, err := c.LockOpts(&api.LockOptions{Key: lockKey, LockWaitTime: limit})
+func hold(c *api.Client, endures bool) error {
+	options := &api.LockOptions{Key: lockKey, LockWaitTime: limit}
+	if endures {
+		options.SessionTTL, options.MonitorRetries, options.MonitorRetryTime = "60s", 240, time.Second/4
+	}
+	lock, err := c.LockOpts(options)
 	if err != nil {
 		return err
 	}
