@@ -210,7 +210,7 @@ stage_systemd() { tests/unit.sh "$binary"; }
 
 stage_faults() {
     crashes 1000 120
-    step tests/cluster/run.sh "$binary" --seed 2 --seconds 600
+    step tests/cluster/run.sh "$binary" --seed 2 --seconds 600 --faults all
 }
 
 stage_image() { PROFILE=fast tests/image.sh; }

@@ -2,6 +2,7 @@
 
 import signal
 import time
+from contextlib import contextmanager
 
 from lab import wait
 from servers import RELAY, TARGETS
@@ -57,8 +58,13 @@ def late_writes(stage, victim):
     del stage.relay.delays[victim.address]
 
 
-def lose_leader(stage, victim):
+def leader_of(stage):
     [leader] = [member for member in stage.etcd if member.is_leader()]
+    return leader
+
+
+def lose_leader(stage, victim):
+    leader = leader_of(stage)
     leader.end()
     time.sleep(LONG)
     leader.start(stage.etcd)
@@ -80,14 +86,57 @@ def compaction(stage, victim):
     victim.heal()
 
 
+@contextmanager
+def lock_held(daemon):
+    """Fails if a lock that is taken at the daemon is lost, although its session is long enough."""
+
+    def ask(method, path, body=None):
+        return daemon.call(method, f"/v1/{path}", body, timeout=20).json()
+
+    session = ask("PUT", "session/create", {"TTL": "2m"})["ID"]
+    assert ask("PUT", f"kv/held/{session}?acquire={session}")
+    yield
+    # Nobody is declared failed before a lease's time has passed.
+    time.sleep(LONG)
+    wait(
+        f"the lock that was taken at {daemon.name} is still held",
+        lambda: ask("GET", f"kv/held/{session}?consistent")[0].get("Session") == session,
+        30,
+    )
+
+
+def stalled_leader(stage, victim):
+    """When it wakes, it still thinks that it leads, and that all leases have expired."""
+    with lock_held(victim):
+        leader = leader_of(stage)
+        leader.process.send_signal(signal.SIGSTOP)
+        time.sleep(LONG)
+        leader.process.send_signal(signal.SIGCONT)
+
+
+def full_etcd(stage, victim):
+    """etcd raises this alarm when its database reaches the quota, and then refuses every put."""
+    member = stage.etcd[0]
+    alarm = {"alarm": "NOSPACE", "memberID": member.ask("maintenance/status")["header"]["member_id"]}
+    with lock_held(victim):
+        member.ask("maintenance/alarm", action="ACTIVATE", **alarm)
+        wait(f"{victim.name} notices", lambda: victim.totals()["rollcall_cluster_etcd_full"])
+        time.sleep(LONG)
+        member.ask("maintenance/alarm", action="DEACTIVATE", **alarm)
+
+
+def restart(stage, victim):
+    assert victim.end(signal.SIGTERM) == 0, f"{victim.name} did not stop cleanly"
+    victim.start()
+    wait(f"{victim.name} is ready", lambda: victim.call("GET", "/-/ready").status == 200)
+
+
 def rolling_restart(stage, victim):
     for daemon in stage.daemons:
-        assert daemon.end(signal.SIGTERM) == 0, f"{daemon.name} did not stop cleanly"
-        daemon.start()
-        wait(f"{daemon.name} is ready", lambda d=daemon: d.call("GET", "/-/ready").status == 200)
+        restart(stage, daemon)
 
 
-ALL = {
+DEFAULT = {
     fault.__name__: fault
     for fault in [
         kill,
@@ -102,3 +151,6 @@ ALL = {
         rolling_restart,
     ]
 }
+
+# The long schedule.
+ALL = DEFAULT | {fault.__name__: fault for fault in [stalled_leader, full_etcd]}

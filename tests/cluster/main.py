@@ -91,17 +91,32 @@ class Stage:
         for name in filter(self.world.is_down, self.world.names):
             self.world.start(name)
 
-    def suffer(self, fault):
-        victim = self.chance.choice(self.daemons)
-        print(f"{time.monotonic() - self.began:5.0f} s  {fault} ({victim.name})")
+    def suffer(self, fault, victim=None):
+        victim = victim or self.chance.choice(self.daemons)
+        print(f"{time.monotonic() - self.began:5.0f} s  {fault.__name__} ({victim.name})")
         going = {*self.fresh_targets(2, victim), *self.fresh_targets(2)}
         self.recover()
         for name in going:
             self.world.stop(name)
         # So that the fault strikes before, during or after the vote.
         time.sleep(self.chance.uniform(0, 1.5))
-        faults.ALL[fault](self, victim)
+        fault(self, victim)
         self.settle()
+
+    def repeat(self, schedule, seconds):
+        for n, fault in enumerate(itertools.cycle(schedule)):
+            if n >= len(schedule) and time.monotonic() - self.began > seconds:
+                break
+            self.suffer(fault)
+
+    def upgrade(self, binary, schedule):
+        """Replaces the daemons one by one. Halfway, each fault strikes a new and an old one."""
+        for n, daemon in enumerate(self.daemons):
+            if n == len(self.daemons) // 2:
+                for fault, victim in itertools.product(schedule, [self.daemons[0], daemon]):
+                    self.suffer(fault, victim)
+            daemon.binary = binary
+            self.suffer(faults.restart, daemon)
 
 
 def start_alertmanager():
@@ -125,21 +140,22 @@ def main():
     parser.add_argument("binary", type=Path)
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--seconds", type=int, default=180, help="at least; every fault comes once")
-    parser.add_argument("--faults", default=",".join(faults.ALL))
+    parser.add_argument("--faults", default=",".join(faults.DEFAULT), help="names, or `all`")
+    parser.add_argument("--upgrade-to", type=Path, help="the binary of a rolling upgrade")
     parser.add_argument("--quorum", default="2/3")
     arguments = parser.parse_args()
-    names = arguments.faults.split(",")
+    names = list(faults.ALL) if arguments.faults == "all" else arguments.faults.split(",")
     if unknown := set(names) - set(faults.ALL):
         parser.error(f"unknown faults: {', '.join(unknown)}; there are {', '.join(faults.ALL)}")
 
     stage = Stage(arguments)
     stage.chance.shuffle(names)
-    settled = True
+    schedule, settled = [faults.ALL[name] for name in names], True
     try:
-        for n, fault in enumerate(itertools.cycle(names)):
-            if n >= len(names) and time.monotonic() - stage.began > arguments.seconds:
-                break
-            stage.suffer(fault)
+        if arguments.upgrade_to:
+            stage.upgrade(arguments.upgrade_to.resolve(), schedule)
+        else:
+            stage.repeat(schedule, arguments.seconds)
         stage.recover()
         stage.settle()
     except TimeoutError as error:

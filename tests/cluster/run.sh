@@ -2,7 +2,7 @@
 # Takes three etcd members and five daemons, each in a network namespace, through a seeded schedule
 # of faults, and checks what they did. Exits with 77 where the machine allows no namespaces.
 #
-#   tests/cluster/run.sh BINARY [--seed N] [--seconds N] [--faults NAME,…] [--quorum 2/3]
+#   tests/cluster/run.sh BINARY [--seed N] [--seconds N] [--faults NAME,…|all] [--quorum 2/3]
 #
 # Needs etcd, Alertmanager, ip and nft. Logs are in target/tmp/cluster.
 set -euo pipefail
