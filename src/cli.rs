@@ -9,7 +9,7 @@ use std::{
     process::ExitCode,
 };
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 /// Replaces the standard macro in all subcommands: errors quote what others have written.
 macro_rules! eprintln {
@@ -25,6 +25,7 @@ mod doctor;
 mod explain;
 mod file;
 mod gate;
+mod help;
 mod import;
 mod incidents;
 mod init;
@@ -195,7 +196,7 @@ impl From<Exit> for ExitCode {
 
 /// Parses the command line and runs the subcommand.
 pub fn main() -> ExitCode {
-    let cli = Cli::parse_from(blackbox::complete(std::env::args_os()));
+    let cli = parse();
     match cli.command.execute() {
         Ok(exit) => exit.into(),
         // The reader of our output is gone, as with `| head`.
@@ -205,6 +206,12 @@ pub fn main() -> ExitCode {
             Exit::Failure.into()
         }
     }
+}
+
+fn parse() -> Cli {
+    let arguments = blackbox::complete(std::env::args_os());
+    let matches = help::grouped(Cli::command()).get_matches_from(arguments);
+    Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
 }
 
 impl Command {
@@ -315,8 +322,6 @@ fn is_broken_pipe(error: &anyhow::Error) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use clap::CommandFactory as _;
-
     use super::*;
 
     #[test]

@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use super::{Exit, many, run, show};
+use super::{Exit, init, many, run, show};
 use crate::{daemon::config::Accepted, runtime::printable};
 
 mod host;
@@ -64,7 +64,8 @@ impl Finding {
 
 /// Prints a line for each finding. Fails if one of them would stop the daemon.
 pub(super) async fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit> {
-    let Some(Accepted { config, warnings }) = run::load(&args.run.into_inputs())? else {
+    let inputs = args.run.into_inputs();
+    let Some(Accepted { config, warnings }) = run::load(&inputs)? else {
         return Ok(Exit::Usage);
     };
     show(&warnings)?;
@@ -76,6 +77,10 @@ pub(super) async fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit
             Finding::warning("configuration", text, "see above")
         }
     }];
+    findings.extend(init::ignored_file(&inputs).map(|file| {
+        let text = format!("{file} in the working directory is not read");
+        Finding::warning("configuration", text, format!("to use it, add `--config {file}`"))
+    }));
     findings.extend(host::examine(&config));
     findings.iter().try_for_each(|finding| finding.print(out))?;
     if !args.offline {

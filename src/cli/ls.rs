@@ -22,6 +22,9 @@ use super::{
 /// Maximum length of the last column, in characters; `--json` shows the full text.
 const MAX_DETAIL: usize = 100;
 
+/// Likewise for the path after the id of a check.
+const MAX_PATH: usize = 40;
+
 /// Arguments of `rollcall ls`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
@@ -126,13 +129,31 @@ fn rows(service: &Service, instance: &Instance, now: clock::Timestamp) -> Vec<[S
         let dash = || "-".to_owned();
         return vec![row(&instance.status, [dash(), dash(), dash(), reason])];
     }
+    let are_numbered = instance.checks.iter().any(|check| http_number(check) > Some(1));
     let of_check = |check: &Check| {
         let since = check.since.as_deref().filter(|_| current(check) == check.status);
         let since = or_dash(since.and_then(|at| age(at, now)), String::from);
         let latency = or_dash(check.latency_seconds, millis);
-        row(&marked(check), [check.id.clone(), since, latency, reason(check, instance)])
+        row(&marked(check), [name(check, are_numbered), since, latency, reason(check, instance)])
     };
     instance.checks.iter().map(of_check).collect()
+}
+
+/// The id of a check. Checks of an instance that are told apart only by a number also get their paths.
+fn name(check: &Check, are_numbered: bool) -> String {
+    let rest = check.target.split_once("://").map_or("", |(_, rest)| rest);
+    match rest.find('/').filter(|_| are_numbered && http_number(check).is_some()) {
+        Some(at) => format!("{} {}", check.id, cut(rest[at..].to_owned(), MAX_PATH)),
+        None => check.id.clone(),
+    }
+}
+
+/// The number of an HTTP check that has no id of its own: 1 for `http`, 2 for `http-2`.
+fn http_number(check: &Check) -> Option<usize> {
+    match check.id.strip_prefix("http").filter(|_| check.protocol == "http")? {
+        "" => Some(1),
+        suffix => suffix.strip_prefix('-')?.parse().ok(),
+    }
 }
 
 /// The status of a check; unknown if it is healthy only by a stale result.

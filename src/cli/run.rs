@@ -17,7 +17,7 @@ use crate::{
     runtime::log,
 };
 
-use super::{Exit, show};
+use super::{Exit, init, show};
 
 /// Number of threads that serve the API; probes have their own threads.
 const API_THREADS: usize = 2;
@@ -132,6 +132,10 @@ pub(super) fn run(args: Args) -> anyhow::Result<Exit> {
         show(&warnings)?;
     } else {
         warnings.log();
+    }
+    if let Some(file) = init::ignored_file(&inputs) {
+        let help = format!("to use it, start with `--config {file}`");
+        warn!(file, help, "The configuration in the working directory is not read");
     }
     // They hold the text of the configuration.
     drop(warnings);

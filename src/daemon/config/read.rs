@@ -17,6 +17,7 @@
 mod de;
 mod fault;
 mod ignored;
+mod misplaced;
 
 use std::{cell::RefCell, sync::Arc};
 
@@ -131,7 +132,7 @@ impl Reader<'_> {
                 warned += 1;
                 self.report(key.into_problem(self.source));
             }
-            let fault = match read {
+            let mut fault = match read {
                 Ok(value) => return Some(Reading { value, fidelity }),
                 Err(fault) => *fault.0,
             };
@@ -145,6 +146,9 @@ impl Reader<'_> {
                 Kind::Missing | Kind::Other => Fidelity::Lossy,
             });
             let path = fault.path.clone();
+            if self.dialect == Dialect::Strict {
+                fault.advise_on_place(&node);
+            }
             if !follows {
                 self.report(fault.into_problem(self.place(&span)));
             }

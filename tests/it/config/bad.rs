@@ -261,7 +261,7 @@ fn a_place_is_right_after_letters_of_many_bytes() {
             1 | meta: { Größe: ☃ }
               | ^^^^ not a valid key here
               |
-              = help: valid keys: `node_name`, `datacenter`, `datacenters`, `consul`, `data_dir`, `listen`, `tls`, `insecure`, `auth`, `allowed_hosts`, `limits`, `dns`, `cluster`, `log`, `scheduler`, `self_health`, `egress`, `checks`, `consul_check_tls`, `guard`, `damping`, `metrics`, `status_page`, `blackbox`, `grace_period`, `event_history`, `explain_attempts`, `recording`, `tag_expiry`, `maintenance_windows`, `kubernetes`, `watch_files`, `remote_config`, `service_files`, `check_defaults`, `services`, `discovery`, `alertmanagers`, `alerting`, `webhooks`, `traces`, `outbound`
+              = help: put it under `services`
 
             error: unknown key `über`
              --> rollcall.yaml:3:1

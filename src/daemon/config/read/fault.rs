@@ -4,6 +4,7 @@ use std::fmt;
 
 use serde::de::{self, Expected, Unexpected};
 
+use super::misplaced;
 use crate::daemon::config::{
     diagnostic::{Location, Problem, counted, nearest},
     tree::{Node, Span, Value},
@@ -48,6 +49,8 @@ pub(super) struct Fault {
     /// The path from the root to the node, as indices. It is collected from the node upwards and
     /// then reversed.
     pub(super) path: Vec<usize>,
+    /// The key that is unknown, and the valid ones.
+    keys: Option<(String, &'static [&'static str])>,
 }
 
 impl Fault {
@@ -59,6 +62,22 @@ impl Fault {
             help: Vec::new(),
             span: None,
             path: Vec::new(),
+            keys: None,
+        }
+    }
+
+    /// If an unknown key is valid one level up or down, says so instead of listing the valid ones.
+    pub(super) fn advise_on_place(&mut self, root: &Node) {
+        let Some(((key, valid), (_, above))) = self.keys.as_ref().zip(self.path.split_last())
+        else {
+            return;
+        };
+        let mapping = above.iter().try_fold(root, |node, &step| {
+            node.items().get(step).or_else(|| Some(&node.entries().get(step)?.value))
+        });
+        if let Some(advice) = mapping.and_then(|it| misplaced::advice(key, valid, it)) {
+            self.help.pop();
+            self.help.push(advice);
         }
     }
 
@@ -141,6 +160,7 @@ impl de::Error for Error {
         let mut fault = Fault::new(Kind::Unknown, format!("unknown key `{field}`"));
         "not a valid key here".clone_into(&mut fault.label);
         fault.help = suggestions(field, expected, "valid keys:");
+        fault.keys = Some((field.to_owned(), expected));
         Self(Box::new(fault))
     }
 
