@@ -39,7 +39,7 @@ mod router;
 pub mod serve;
 mod socket;
 mod state;
-mod status_page;
+pub(crate) mod status_page;
 #[cfg(test)]
 mod tests;
 pub mod tls;

@@ -44,6 +44,7 @@ mod replay;
 mod run;
 mod schema;
 mod snapshot;
+mod status_page;
 mod tag_expiry;
 #[cfg(test)]
 mod testing;
@@ -104,6 +105,9 @@ enum Command {
     /// Try the receivers of alerts and messages.
     #[command(subcommand)]
     Notify(notify::Command),
+    /// Write messages on the public status page.
+    #[command(subcommand)]
+    StatusPage(status_page::Command),
     /// Show status changes as they happen.
     Watch(watch::Args),
     /// Compare a canary's error rate and latency with its baseline's, and decide about the release.
@@ -232,6 +236,7 @@ impl Command {
             Self::Explain(args) => asynchronously(explain::run(args, out)),
             Self::Incidents(args) => asynchronously(incidents::run(args, out)),
             Self::Notify(args) => asynchronously(notify::run(args, out)),
+            Self::StatusPage(args) => asynchronously(status_page::run(args, out)),
             Self::Watch(args) => asynchronously(watch::run(args, out)),
             Self::Gate(args) => return Ok(gate::run(&args, out)),
             Self::Replay(args) => asynchronously(replay::run(args, out)),

@@ -218,6 +218,8 @@ impl Daemon {
         let (view, limits) =
             (core.view(&config, reloader.streams(), reload, listeners), config.limits.clone());
         let end = || stops.listening.clone();
+        let board = api::status_page::board::open(view.clone(), config.data_dir.clone(), end());
+        tasks.spawn("status page", Box::pin(board).await);
         let tls = listeners::Tls::start(&config, &core.metrics, &end(), &mut tasks)?;
         let (http, grpc) = (tls.on(Port::Http, http), tls.on(Port::Grpc, grpc));
         tasks.spawn("http", api::serve::http_on(http, view.clone(), limits.clone(), end()));

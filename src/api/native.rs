@@ -41,6 +41,7 @@ mod probe;
 pub(crate) mod replay;
 mod self_health;
 mod snapshot;
+pub(crate) mod status_messages;
 pub(crate) mod tag_expiry;
 
 pub use events::{Event, Missed};
@@ -183,6 +184,7 @@ pub(super) fn routes() -> Routes {
         .route(UNDO, put(rule::WRITE_SERVICES.logged(), consul::register::undo))
         .route(RECHECK, put(rule::PROBE, recheck))
         .merge(maintenance::routes())
+        .merge(status_messages::routes())
 }
 
 /// Probes checks at once, outside their schedule; the results count as usual. Answers with the

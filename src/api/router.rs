@@ -116,6 +116,7 @@ async fn index(State(app): State<Arc<App>>, headers: HeaderMap) -> Response {
         (native::replay::PATH, "recorded results of ?service= with other thresholds"),
         (native::tag_expiry::PATH, "tags and metadata that expire"),
         (native::maintenance::PATH, "what is in maintenance, and until when"),
+        (native::status_messages::PATH, "the messages of the status page; POST: write one"),
         ("/v1/rollcall/sd", "instances as targets for Prometheus; ?service=, ?tag=, ?health="),
         ("/v1/health/service/NAME", "instances of a service; ?passing: only healthy ones"),
         ("/v1/health/checks/NAME", "checks of a service"),

@@ -65,6 +65,7 @@ mod register;
 mod routes;
 mod serve;
 mod session;
+mod status_page;
 mod strange;
 mod txn;
 mod web;

@@ -6,7 +6,10 @@ use arcstr::ArcStr;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::{auth::Access, listen::Listeners, on_demand::OnDemand, reload::ReloadHandle};
+use super::{
+    auth::Access, listen::Listeners, on_demand::OnDemand, reload::ReloadHandle,
+    status_page::board::Board,
+};
 use crate::{
     agent::{
         Agent,
@@ -41,6 +44,7 @@ pub(crate) struct DaemonView {
     /// Recent transitions.
     pub(crate) events: events::Log,
     pub(crate) incidents: Incidents,
+    pub(crate) status_board: Arc<Board>,
     /// Live streams of the daemon's own log.
     pub(crate) log: Streams,
     /// Metrics about the daemon itself.

@@ -34,6 +34,7 @@ mod page;
 mod row;
 pub(super) mod service;
 mod status;
+mod xml;
 
 pub(super) use directory::Directory;
 
@@ -56,8 +57,7 @@ pub(super) fn routes() -> Routes {
 
 /// The routes for everybody.
 pub(super) fn public_routes() -> Routes {
-    Routes::new()
-        .route("/ui/status", get(PUBLIC, status::show))
+    status::routes()
         .route("/ui/status.svg", get(PUBLIC, badge::of_public))
         .route("/ui/assets/{name}", get(PUBLIC, asset::show))
 }

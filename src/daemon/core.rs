@@ -266,6 +266,7 @@ impl Core {
             check_table: Arc::clone(&self.check_table),
             events: self.events.clone(),
             incidents: self.incidents.clone(),
+            status_board: Arc::default(),
             log,
             metrics: self.metrics.clone(),
             self_health: self.self_health.clone(),

@@ -24,12 +24,14 @@ pub(super) type Filters = Vec<(&'static str, String)>;
 pub(super) fn of(config: &Settings) -> Filters {
     let webhooks = config.webhooks.iter().map(|it| ("webhooks[].services", &it.services));
     let shared = config.cluster.iter().map(|it| ("cluster.shared_services", &it.shared_services));
+    let groups = config.status_page.groups.iter();
+    let groups = groups.map(|it| ("status_page.groups[].services", &it.services));
     let others = [
         ("status_page.services", &config.status_page.services),
         ("recording.services", &config.recording.services),
         ("guard.exempt_services", &config.guard.exempt_services),
     ];
-    let lists = webhooks.chain(shared).chain(others);
+    let lists = webhooks.chain(shared).chain(groups).chain(others);
     let all = lists.flat_map(|(setting, list)| list.iter().map(move |it| (setting, it.clone())));
     // The daemon adds that one itself, and an agent may be alone.
     all.filter(|(_, pattern)| pattern != crate::source::kubernetes::PEERS).collect()

@@ -4,7 +4,11 @@
 //! seconds for which the daemon has been running ([`uptime`]), so that time without a daemon is
 //! neither up nor down, and a restart adds nothing to the [`history`] of any service.
 
-use std::{collections::BTreeMap, ops::Index, sync::MutexGuard};
+use std::{
+    collections::BTreeMap,
+    ops::Index,
+    sync::{Arc, MutexGuard},
+};
 
 use crate::{
     model::{ServiceName, Status, clock::Timestamp, sync::Mutex},
@@ -89,6 +93,13 @@ impl Counts {
         self.by_status.iter().sum()
     }
 
+    /// How many of the instances that count are not passing, in percent and rounded down.
+    fn impaired(&self) -> u8 {
+        let unknown = if self.stays_unknown { self[Status::Unknown] } else { 0 };
+        let bad = self[Status::Critical] + self[Status::Warning] + unknown;
+        u8::try_from(bad * 100 / (bad + self[Status::Passing]).max(1)).unwrap_or(100)
+    }
+
     /// The condition of a service with these instances.
     pub(crate) fn condition(&self) -> Condition {
         let any = |status| self[status] > 0;
@@ -154,6 +165,9 @@ pub(crate) struct Bucket {
     pub(crate) unknown: u32,
 }
 
+/// For each service that is degraded, the percentage of its instances that are not passing.
+pub(crate) type Impaired = BTreeMap<ServiceName, u8>;
+
 /// The availability of all services.
 #[derive(Debug, Default)]
 pub(crate) struct Availability(Mutex<Ledger>);
@@ -162,12 +176,13 @@ pub(crate) struct Availability(Mutex<Ledger>);
 struct Ledger {
     uptime: Uptime,
     services: BTreeMap<ServiceName, History>,
+    impaired: Arc<Impaired>,
 }
 
 impl Availability {
     /// Counts the time since the last call, in which all services stayed as they were.
     pub(crate) fn advance(&self, now: Timestamp) {
-        let Ledger { uptime, services } = &mut *self.ledger();
+        let Ledger { uptime, services, .. } = &mut *self.ledger();
         if uptime.advance(now) {
             let oldest = uptime.oldest();
             services.retain(|_, history| history.is_present || history.changed() > oldest);
@@ -179,7 +194,7 @@ impl Availability {
 
     /// Takes these as the conditions from now on, and all other services as absent.
     pub(crate) fn record(&self, now: Timestamp, conditions: Vec<(ServiceName, Condition)>) {
-        let Ledger { uptime, services } = &mut *self.ledger();
+        let Ledger { uptime, services, .. } = &mut *self.ledger();
         let (at, present) = (uptime.seconds(), conditions.len());
         let starts = Window::ALL.into_iter().flat_map(|window| window.starts(now));
         let mut edges: Vec<_> = starts.map(|hour| uptime.at(hour)).collect();
@@ -211,6 +226,11 @@ impl Availability {
     pub(crate) fn condition(&self, service: &ServiceName) -> Option<Condition> {
         let ledger = self.ledger();
         ledger.services.get(service).filter(|history| history.is_present).map(History::condition)
+    }
+
+    /// Every sample ends by replacing it.
+    pub(crate) fn impaired(&self) -> Arc<Impaired> {
+        Arc::clone(&self.ledger().impaired)
     }
 
     /// The services with this prefix that had an instance when they were last sampled, by name.

@@ -35,12 +35,11 @@ fi
 ROLLCALL_BIN=$(readlink -f "$1")
 export ROLLCALL_BIN PYTHONDONTWRITEBYTECODE=1
 shift
-script=test_page.py
 if [[ ${1-} == --screenshots ]]; then
-    script=screenshots.py
-    shift
+    command=("$venv/bin/python" "$root/tests/browser/screenshots.py" "${@:2}")
+else
+    command=("$venv/bin/python" -m unittest discover --verbose --start-directory "$root/tests/browser" "${@/#/-k}")
 fi
-command=("$venv/bin/python" "$root/tests/browser/$script" "$@")
 if "$root/tests/netns.sh" true; then
     command=("$root/tests/netns.sh" "${command[@]}")
 fi

@@ -11,6 +11,7 @@ mod guides;
 mod import;
 mod setup;
 mod snapshot;
+mod status_page;
 
 /// What a command has left behind.
 #[derive(Debug)]

@@ -1,4 +1,4 @@
-//! The style sheet, the script and the icon.
+//! The style sheets, the script and the icon.
 
 use axum::{
     extract::Path,
@@ -7,14 +7,15 @@ use axum::{
 use http::{HeaderMap, StatusCode, header};
 
 /// Name, media type and content.
-const ASSETS: [(&str, &str, &str); 3] = [
+const ASSETS: &[(&str, &str, &str)] = &[
     ("style.css", "text/css; charset=utf-8", include_str!("assets/style.css")),
+    ("status.css", "text/css; charset=utf-8", include_str!("assets/status.css")),
     ("live.js", "text/javascript; charset=utf-8", include_str!("assets/live.js")),
     ("icon.svg", "image/svg+xml", include_str!("assets/icon.svg")),
 ];
 
 pub(super) async fn show(Path(name): Path<String>, request: HeaderMap) -> Response {
-    let Some((_, kind, content)) = ASSETS.into_iter().find(|(known, ..)| *known == name) else {
+    let Some(&(_, kind, content)) = ASSETS.iter().find(|(known, ..)| *known == name) else {
         return (StatusCode::NOT_FOUND, "no such file\n").into_response();
     };
     let tag = format!("\"{:08x}\"", crc32fast::hash(content.as_bytes()));

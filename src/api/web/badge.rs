@@ -9,9 +9,9 @@ use axum::{
 };
 use http::header;
 
-use super::{Directory, chart::Bar, filter::Filter, format, page::Problem};
+use super::{Directory, chart::Bar, filter::Filter, format, page::Problem, xml};
 use crate::{
-    api::{error::ApiError, state::App, view::DaemonView},
+    api::{state::App, view::DaemonView},
     model::{ServiceName, clock},
     monitor::availability::Condition,
 };
@@ -59,7 +59,9 @@ pub(in crate::api) async fn of_visible(
     directory: Directory,
     filter: Filter,
 ) -> Result<Response, Problem> {
-    render(directory.view(), &directory.service(filter.get("service"))?, &filter)
+    let (view, service) = (directory.view(), directory.service(filter.get("service"))?);
+    let condition = view.check_table.availability().condition(&service).unwrap_or_default();
+    render(view, &service, service.as_str(), condition, &filter)
 }
 
 /// The badge of a service on the status page.
@@ -67,14 +69,22 @@ pub(super) async fn of_public(
     State(app): State<Arc<App>>,
     filter: Filter,
 ) -> Result<Response, Problem> {
-    let name = filter.get("service");
-    let service = name.parse().ok().filter(|_| app.view.reload.status_page.load().shows(name));
+    let (name, config) = (filter.get("service"), app.view.reload.status_page.load());
+    let service = name.parse().ok().filter(|_| config.shows(name));
     let missing = || Problem::not_found(format!("The status page has no service “{name}”."));
-    render(&app.view, &service.ok_or_else(missing)?, &filter)
+    let (service, availability) =
+        (service.ok_or_else(missing)?, app.view.check_table.availability());
+    let condition = config.condition(availability, &availability.impaired(), &service);
+    render(&app.view, &service, config.display_name(name), condition, &filter)
 }
 
-fn render(view: &DaemonView, service: &ServiceName, filter: &Filter) -> Result<Response, Problem> {
-    let condition = view.check_table.availability().condition(service).unwrap_or_default();
+fn render(
+    view: &DaemonView,
+    service: &ServiceName,
+    name: &str,
+    condition: Condition,
+    filter: &Filter,
+) -> Result<Response, Problem> {
     let bar = filter.window()?.map(|window| Bar::new(view, service, window, clock::now()));
     let value = match bar.and_then(|bar| bar.percent) {
         Some(percent) => format!("{}, {percent} in {}", condition.as_str(), filter.get("window")),
@@ -87,13 +97,13 @@ fn render(view: &DaemonView, service: &ServiceName, filter: &Filter) -> Result<R
         Condition::Maintenance => "#2760c9",
         Condition::Unknown => "#6b7280",
     };
-    let label = Part::new(format::cut(service.as_str(), MAX_LABEL));
-    let badge = Badge { label, value: Part::new(value), colour }.render();
+    let label = Part::new(format::cut(name, MAX_LABEL));
+    let badge = Badge { label, value: Part::new(value), colour };
     let headers = [
         (header::CONTENT_TYPE, "image/svg+xml"),
         (header::CONTENT_SECURITY_POLICY, "default-src 'none'"),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
         (header::CACHE_CONTROL, "no-cache"),
     ];
-    Ok((headers, badge.map_err(|error| ApiError::failed(&error))).into_response())
+    Ok((headers, xml::render(&badge)).into_response())
 }

@@ -241,7 +241,7 @@ settings! {
         /// What `/metrics` exports.
         metrics: metrics::Settings, Restart, problems;
         /// The public status page.
-        status_page: api::StatusPage, Reload;
+        status_page: api::StatusPage, Reload, problems;
         /// The modules of `blackbox_exporter`, and its `/probe` endpoint.
         blackbox: api::blackbox::Settings, Reload => derived;
         /// How long the daemon may take to shut down. It uses the time to finish pending requests and

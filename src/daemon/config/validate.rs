@@ -90,6 +90,14 @@ fn plain_keys(file: &ConfigFile) -> Vec<Flaw> {
         Flaw::unless(history <= 1_000_000, "event_history", history, "be at most 1,000,000"),
         validate_name(&file.datacenter).err().map(|problem| Flaw::error("datacenter", problem)),
     ]);
+    for name in &file.status_page.maintenance_windows {
+        if !file.maintenance_windows.iter().any(|it| model::pattern::matches(name, &it.name)) {
+            let text = format!(
+                "the status page announces `{name}`, but no maintenance window has that name"
+            );
+            all.push(Flaw { is_warning: true, ..Flaw::error("status_page", text) });
+        }
+    }
     for (number, url) in (1..).zip(&file.alertmanagers) {
         let unusable = |why| format!("cannot use Alertmanager {number}: {why}");
         all.extend(

@@ -97,7 +97,7 @@ fn read(path: &Path) -> io::Result<Ledger> {
     let uptime = Uptime::restore(uptime, hours)
         .filter(|_| services.values().all(|history| history.changed() <= uptime))
         .ok_or_else(|| io::Error::other(DISORDER))?;
-    Ok(Ledger { uptime, services })
+    Ok(Ledger { uptime, services, ..Ledger::default() })
 }
 
 /// Reads one service after the other. A copy of all would leave its memory scattered among them.

@@ -88,6 +88,8 @@ pub(crate) async fn sample(check_table: &CheckTable) -> usize {
     let instances = services.iter().map(|(_, counts)| counts.total()).sum();
     let node = services.iter().find(|(name, _)| name.as_str() == NODE_INSTANCE);
     let is_node_down = node.is_some_and(|(_, counts)| counts.condition() == Condition::Down);
+    let degraded = services.iter().filter(|(_, counts)| counts.condition() == Condition::Degraded);
+    let impaired = degraded.map(|(name, counts)| (name.clone(), counts.impaired())).collect();
     let conditions = services.into_iter().map(|(name, counts)| {
         let condition = counts.condition();
         let is_affected = is_node_down && condition.is_available() == Some(true);
@@ -96,5 +98,6 @@ pub(crate) async fn sample(check_table: &CheckTable) -> usize {
     let (availability, now) = (check_table.availability(), clock::now());
     availability.advance(now);
     availability.record(now, conditions.collect());
+    availability.ledger().impaired = Arc::new(impaired);
     instances
 }

@@ -4,10 +4,11 @@ use std::fs;
 
 use super::run;
 
-const GUIDES: [(&str, &str); 3] = [
+const GUIDES: &[(&str, &str)] = &[
     ("quick-start", include_str!("../../../docs/quick-start.md")),
     ("recipes", include_str!("../../../docs/recipes.md")),
     ("consul", include_str!("../../../docs/consul.md")),
+    ("status-page", include_str!("../../../docs/status-page.md")),
 ];
 
 fn examples(page: &str) -> impl Iterator<Item = &str> {

@@ -121,6 +121,11 @@ impl Window {
             && (self.tags.is_empty() || self.tags.iter().any(has))
     }
 
+    /// Whether its `services` have this one.
+    pub(crate) fn names(&self, service: &str) -> bool {
+        pattern::any_matches(&self.services, service)
+    }
+
     /// What it mutes at this moment.
     pub(super) fn mutes(&self, now: Timestamp) -> Option<Selector> {
         let is_open = self.mute_only && self.occurrence(now)?.start <= now;
