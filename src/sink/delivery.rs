@@ -68,6 +68,9 @@ pub(super) trait Notification:
     /// Whether it is needless once there is a later one about its subject.
     const IS_SUPERSEDED: bool;
 
+    /// Whether the receiver ends a subject by itself when it hears no more of it.
+    const EXPIRES: bool = false;
+
     /// While so many wait, only the latest of each subject is added.
     const CAPACITY: usize;
 

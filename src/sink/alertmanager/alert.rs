@@ -110,6 +110,7 @@ impl Notification for Alert {
     type Subject = (Labels, Option<ArcStr>);
 
     const IS_SUPERSEDED: bool = true;
+    const EXPIRES: bool = true;
     const CAPACITY: usize = 100_000;
     const BATCH: usize = 256;
 

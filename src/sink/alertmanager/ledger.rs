@@ -24,6 +24,9 @@ use crate::model::{
 /// passed it on.
 const RESOLVED_FOR: Duration = Duration::from_secs(15 * 60);
 
+/// Most ends that are repeated. Each has been sent once before it is forgotten.
+const MAX_RESOLVED: usize = 5000;
+
 /// How long after a target has moved the catalog is believed about it. A daemon that returns to the
 /// cluster may learn of the move before it learns of the status.
 const SETTLING: Duration = Duration::from_secs(3);
@@ -210,7 +213,7 @@ impl Ledger {
             changed.push(Arc::clone(&alert));
             // Repeated later, the end could undo the next alert, which another daemon has sent.
             if alert.daemon.is_some() && !alert.is_shared {
-                self.resolved.insert(labels, alert);
+                self.repeat_end(alert);
             }
         }
         moved.retain(|labels, (alert, at)| {
@@ -229,6 +232,17 @@ impl Ledger {
             self.firing.insert(service.clone(), after);
         }
         changed
+    }
+
+    /// Keeps an end to be repeated. If there are too many, the oldest ends of warnings go first.
+    fn repeat_end(&mut self, alert: Arc<Alert>) {
+        self.resolved.insert(Arc::clone(&alert.labels), alert);
+        if self.resolved.len() > MAX_RESOLVED {
+            let mut all: Vec<_> = std::mem::take(&mut self.resolved).into_iter().collect();
+            all.sort_by_cached_key(|(_, it)| (it.severity() == "critical", it.ended_ms));
+            // Many at once, so that sorting is rare.
+            self.resolved = all.into_iter().skip(MAX_RESOLVED / 4).collect();
+        }
     }
 
     /// Those of these pages that fire, and are to wait for their last targets.
@@ -259,5 +273,63 @@ impl Ledger {
         self.resolved.retain(|_, alert| alert.ended_ms.is_some_and(is_recent));
         let firing = self.firing().filter(|alert| !self.suspended.contains(&alert.labels));
         firing.chain(self.resolved.values()).cloned().collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sink::delivery::{Notification as _, Outbox};
+
+    fn alert(target: usize, severity: &str) -> Alert {
+        let labels = [("target", target.to_string()), ("severity", severity.to_owned())];
+        Alert {
+            labels: Arc::new(labels.into_iter().map(|(name, it)| (name.to_owned(), it)).collect()),
+            daemon: Some("n1".into()),
+            annotations: BTreeMap::new(),
+            link: None,
+            since_ms: 0,
+            ended_ms: None,
+            is_shared: false,
+        }
+    }
+
+    #[test]
+    fn under_churn_every_alert_is_sent_and_only_so_many_ends_are_repeated() {
+        let (mut ledger, service) = (Ledger::default(), "web".parse().unwrap());
+        let (count, mut now) = (2 * MAX_RESOLVED, Timestamp::from_millis(0));
+        for target in 0..count {
+            now = now.after(Duration::from_millis(1));
+            let firing = vec![alert(target, if target == 0 { "critical" } else { "warning" })];
+            let findings = Findings { firing, ..Findings::default() };
+            let sent = ledger.update(&service, findings, true, now);
+            assert_eq!(sent.len(), if target == 0 { 1 } else { 2 }, "a start, and an end");
+            assert!(ledger.resolved.len() <= MAX_RESOLVED);
+        }
+        let due = ledger.due(now);
+        let is_due = |target: usize| due.iter().any(|it| it.labels["target"] == target.to_string());
+        assert_eq!([0, 1, count - 2, count - 1].map(is_due), [true, false, true, true]);
+        assert_eq!(ledger.due(now.after(RESOLVED_FOR)).len(), 1);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn repeated_ends_do_not_overfill_the_outbox_of_an_alertmanager_that_is_down() {
+        let (mut outbox, now) = (Outbox::<Alert>::default(), tokio::time::Instant::now());
+        let end = |target| alert(target, "warning").ended(Timestamp::from_millis(1));
+        let known = Alert::CAPACITY + 100;
+        outbox.assume(&Arc::new(alert(known, "warning")));
+        for target in 0..known {
+            outbox.push(end(target), now);
+        }
+        assert_eq!(
+            (outbox.len(), outbox.subjects().count()),
+            (Alert::CAPACITY, Alert::CAPACITY + 1)
+        );
+        // A page still gets in, and so does the end of an alert that it has.
+        assert_eq!(
+            outbox.push(Arc::new(alert(0, "critical")), now) + outbox.push(end(known), now),
+            0
+        );
+        assert_eq!(outbox.len(), Alert::CAPACITY + 2);
     }
 }

@@ -132,10 +132,11 @@ impl<N: Notification> Outbox<N> {
         (self.serial, self.turn) = (self.serial + 1, self.turn + 1);
         let entry = Entry { serial: self.serial, turn: self.turn, added: now, notification };
         let queue = self.queues.entry(subject.clone()).or_default();
-        let (before, is_unheard_of) =
-            (queue.waiting.len(), queue.settled.is_none() && !queue.was_sent);
+        let before = queue.waiting.len();
+        // The receiver has not heard of the subject, or will forget it if it has.
+        let needs_no_end = queue.settled.is_none() && (N::EXPIRES || before > 0 && !queue.was_sent);
         let mut dropped = 0;
-        if is_full && is_unheard_of && before > 0 && entry.notification.is_end() {
+        if is_full && needs_no_end && entry.notification.is_end() {
             dropped = before + 1;
             queue.waiting.clear();
         } else {
