@@ -52,7 +52,7 @@ pub(crate) struct Incident {
     /// How often it has gone on after an end.
     pub(crate) relapses: u32,
     pub(crate) services: BTreeMap<ArcStr, Member>,
-    /// How many services were left out when it was closed.
+    /// How many services are left out, because their failure is long over or it has been closed.
     pub(crate) omitted: usize,
     /// Oldest first.
     pub(crate) timeline: Vec<Entry>,

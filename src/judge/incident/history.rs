@@ -40,6 +40,9 @@ const MAX_CLOSED_SERVICES: usize = 10_000;
 /// Most services that a closed incident keeps.
 const MAX_SERVICES: usize = 100;
 
+/// Most services that an incident keeps although they can have no relapse any more.
+const MAX_PAST_SERVICES: usize = 500;
+
 /// All incidents.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct History {
@@ -116,6 +119,7 @@ impl History {
             let ended = incident.last_end();
             incident.relapses += u32::from(incident.ended.is_some() && ended.is_none());
             incident.ended = ended;
+            forget_past_services(incident, now);
         }
         let standings = standing::all(&self.active, &sample, now, is_starting);
         Findings { opened: self.active.len().saturating_sub(before), problems, standings }
@@ -352,7 +356,7 @@ impl History {
         for mut incident in self.active.extract_if(.., is_over) {
             let mut services: Vec<_> = mem::take(&mut incident.services).into_iter().collect();
             services.sort_by_key(|(_, member)| (member.dependency.is_some(), member.since));
-            incident.omitted = services.len().saturating_sub(MAX_SERVICES);
+            incident.omitted += services.len().saturating_sub(MAX_SERVICES);
             incident.services = services.into_iter().take(MAX_SERVICES).collect();
             incident.is_closed = true;
             self.closed.push(Arc::new(incident));
@@ -384,6 +388,25 @@ impl Round<'_> {
         let is_own = !position.is_dependent || !self.sample.failing.contains_key(root);
         is_own.then_some(position.incident)
     }
+}
+
+/// Keeps an incident that never ends from growing with every service that has ever been in it. The
+/// first and the latest stay, and those that others follow.
+fn forget_past_services(incident: &mut Incident, now: Millis) {
+    if incident.services.len() <= MAX_PAST_SERVICES {
+        return;
+    }
+    let (past, present): (Vec<_>, Vec<_>) = (incident.services.iter())
+        .partition(|(_, member)| member.ended.is_some_and(|ended| now >= ended + RELAPSE));
+    let followed: HashSet<_> = present.iter().filter_map(|it| it.1.dependency.as_ref()).collect();
+    let past = past.into_iter().filter(|(name, _)| !followed.contains(name));
+    let mut past: Vec<_> = past.map(|(name, member)| (member.since, name.clone())).collect();
+    let surplus = past.len().saturating_sub(MAX_PAST_SERVICES);
+    past.sort_unstable();
+    for (_, name) in past.iter().skip(MAX_SERVICES).take(surplus) {
+        incident.services.remove(name);
+    }
+    incident.omitted += surplus;
 }
 
 /// How the failure of a service has ended; `None` if it has not, or that is not known yet.

@@ -218,6 +218,25 @@ fn ten_thousand_failures_are_one_incident() {
 }
 
 #[test]
+fn an_incident_that_goes_on_keeps_only_so_many_past_services() {
+    let mut world = World::of(&["db-1"]);
+    world.fail("db").wait(1);
+    for round in 0..10 {
+        let jobs: Vec<_> = (0..200).map(|n| format!("job{round}x{n:03}-1 needs=db")).collect();
+        world.instances.retain(|id, _| id == "db-1");
+        world.instances.extend(World::of(&jobs).instances);
+        world.fail("job").wait(1).skip(300_000);
+    }
+    let [incident] = world.incidents()[..] else { panic!("{:?}", world.shown()) };
+    assert_eq!((incident.services.len(), incident.omitted), (1 + 200 + 500, 1300));
+    assert_eq!(incident.services.values().filter(|it| it.ended.is_none()).count(), 201);
+    let has = |name: &str| incident.services.contains_key(name);
+    assert_eq!(["db", "job0x000", "job3x000", "job8x199"].map(has), [true, true, false, true]);
+    world.heal("db job").wait(1).skip(300_000);
+    assert_eq!(world.incidents()[0].services.len() + world.incidents()[0].omitted, 2001);
+}
+
+#[test]
 fn many_dependents_that_fail_first_end_up_with_their_dependency() {
     let needing = (0..50).map(|n| format!("s{n:02}-1 needs=db"));
     let mut world = World::of(&needing.chain(["db-1".to_owned()]).collect::<Vec<_>>());
