@@ -12,7 +12,7 @@
 //! - Only the observed status counts, not one that is kept critical because the check is flapping.
 //! - When the wall clock is set, the time of all checks starts again.
 //!
-//! Deregistered instances can be restored for a day.
+//! Deregistered instances can be restored for a day, unless there are too many.
 
 use std::{borrow::Cow, collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -42,6 +42,9 @@ const EVERY: Duration = Duration::from_secs(30);
 
 /// How long a deregistered instance can be restored.
 const RESTORABLE_FOR: Duration = Duration::from_secs(86_400);
+
+/// Most that can be restored, unless more have gone within [`WINDOW`]. The oldest are forgotten.
+const MAX_RESTORABLE: usize = 10_000;
 
 /// One in this many instances of a service may be deregistered per window.
 const SHARE: usize = 10;
@@ -240,13 +243,20 @@ fn plan(
         instances.truncate(((all + missing) / SHARE).max(1).saturating_sub(gone));
         round.due.extend(instances.into_iter().map(|(_, id)| id.clone()));
     }
-    let is_old = |at: i64| ages.of(Timestamp::from_millis(at)) >= RESTORABLE_FOR;
-    round.forgotten = tables
-        .tombstones()
-        .filter(|tombstone| is_old(tombstone.at))
-        .map(|tombstone| tombstone.service.id.clone())
-        .collect();
+    round.forgotten = forgotten(tables, ages);
     round
+}
+
+/// The deregistered instances that can no longer be restored. Those within the window always stay,
+/// since they limit how many more may go.
+fn forgotten(tables: &Tables, ages: &Ages) -> Vec<ArcStr> {
+    let aged =
+        tables.tombstones().map(|it| (ages.of(Timestamp::from_millis(it.at)), &it.service.id));
+    let mut all: Vec<_> = aged.collect();
+    all.sort_unstable();
+    let kept_for = |rank| if rank < MAX_RESTORABLE { RESTORABLE_FOR } else { WINDOW };
+    let old = all.into_iter().enumerate().filter(|(rank, (age, _))| *age >= kept_for(*rank));
+    old.map(|(_, (_, id))| id.clone()).collect()
 }
 
 /// Whether more than half of a service's instances are critical, on all nodes together.
@@ -390,6 +400,16 @@ mod tests {
             let long_ago = Timestamp::from_millis(-1000 * HOUR);
             let round = plan(&store.read(), "n", long_ago, &ages(), seen);
             assert_eq!((round.due.len(), round.held), (due, 0), "{instances} {minutes:?}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_oldest_tombstones_go_after_a_day_or_if_there_are_too_many() {
+        for (recent, expected) in [(0, 1), (MAX_RESTORABLE - 1, 2), (MAX_RESTORABLE + 5, 3)] {
+            let store = Store::in_memory();
+            went(&store, &[vec![11, 60, 24 * 60], vec![9; recent]].concat()).await;
+            let ids = forgotten(&store.read(), &ages());
+            assert_eq!(ids, ["gone-0", "gone-1", "gone-2"][3 - expected..], "{recent}");
         }
     }
 
