@@ -31,6 +31,7 @@ pub mod overload;
 mod owner;
 mod params;
 mod peer;
+mod places;
 mod reflection;
 mod reload;
 mod request;

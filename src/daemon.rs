@@ -49,7 +49,10 @@ use crate::{
         availability::sampler,
         checks::checkpoint::{self, Checkpoint, Saver},
     },
-    runtime::tasks::{Ended, How, Tasks},
+    runtime::{
+        files,
+        tasks::{Ended, How, Tasks},
+    },
     store::{self, Store, WriteError, Writer},
 };
 pub use reload::Reloader;
@@ -347,11 +350,15 @@ impl DataDir {
     fn open(path: &Path) -> Result<Self, BindError> {
         let refused = |source| BindError::DataDir { path: path.to_owned(), source };
         fs::DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(refused)?;
-        let lock = fs::File::create(path.join("lock")).map_err(refused)?;
+        let lock = files::create(&path.join("lock")).map_err(refused)?;
         match lock.try_lock() {
             Ok(()) => {}
             Err(fs::TryLockError::WouldBlock) => return Err(BindError::InUse(path.to_owned())),
             Err(fs::TryLockError::Error(source)) => return Err(refused(source)),
+        }
+        // Earlier releases let everybody read these, and they may never be replaced.
+        for name in ["recording.json", "availability.json"] {
+            files::make_private(&path.join(name));
         }
         Checkpoint::ensure_readable(path).map_err(BindError::State)?;
         let (store, store_writer) = Store::open(&path.join(REGISTRY)).map_err(BindError::Store)?;

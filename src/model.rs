@@ -14,6 +14,7 @@ pub(crate) mod error;
 pub mod hash;
 pub(crate) mod limits;
 pub(crate) mod pattern;
+pub(crate) mod redact;
 pub(crate) mod schema;
 pub(crate) mod section;
 pub mod share;

@@ -9,6 +9,7 @@
 //! recorded in a `trace::Trace`, which outlives the future that the deadline may cancel.
 
 pub mod blackbox;
+pub(crate) mod bodies;
 mod bytes;
 pub mod certificate;
 pub mod dial;

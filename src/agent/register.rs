@@ -22,6 +22,7 @@ use super::{
 use crate::{
     definition::{CheckDefinition, Naming, ServiceDefinition, UniqueIds},
     model::{CheckId, InstanceId},
+    monitor::checks::discovered,
     probe::Passive,
     store::{Tables, Tx, row::Service},
 };
@@ -104,6 +105,8 @@ impl Agent {
         terms: Terms,
     ) -> Result<Validated<'a>, Refused> {
         validate::service(definition)?;
+        discovered::refuse_source(definition.meta.keys())
+            .map_err(|text| Refused::Invalid(format!("Invalid Service Meta: {text}")))?;
         let row = rows::registered(&self.local.node, definition, terms.token)
             .ok_or_else(|| Refused::Invalid("Missing service name".to_owned()))?;
         let checks = validate::checks(definition, &row, self.admission.programs())?;

@@ -20,7 +20,10 @@ use super::{
     route::{Routes, get},
     state::App,
 };
-use crate::probe::blackbox::{self, Modules, Report};
+use crate::probe::{
+    blackbox::{self, Modules, Report},
+    bodies,
+};
 
 pub use self::config::{Config, Listener, Settings};
 
@@ -76,7 +79,9 @@ impl Endpoint<'_> {
             given("target").ok_or_else(|| ApiError::bad("Target parameter is missing\n"))?;
         let timeout = timeout(scrape, self.offset, module.timeout());
         let request = blackbox::Request { module, target, hostname: given("hostname"), timeout };
-        self.runner.run(request).await.map_err(|problem| ApiError::bad(problem + "\n"))
+        let report = self.runner.run(request).await.map_err(|it| ApiError::bad(it + "\n"))?;
+        // `probe_success 0` would blame the target.
+        if report.is_refused { Err(ApiError::busy(bodies::EXHAUSTED)) } else { Ok(report) }
     }
 }
 

@@ -10,10 +10,12 @@ use bytes::Bytes;
 use http::{HeaderValue, StatusCode};
 
 use super::{
+    auth::Caller,
     clients::{Clients, Slot},
     error::{ApiError, ApiResult},
     gzip::{Packed, is_worth_it},
     limits::Limits,
+    places::{Place, Places},
 };
 use crate::{model::limits::Exceeded, runtime::metrics, store::Index};
 
@@ -108,10 +110,11 @@ impl ResponseCache {
     }
 }
 
-/// Limits the number of blocked requests, in total and per client.
+/// Limits the number of blocked requests, in total, per client and per identity.
 #[derive(Debug)]
 pub(super) struct Waiters {
     clients: Clients,
+    identities: Places,
     most: u32,
     most_per_client: u32,
     metrics: metrics::Daemon,
@@ -122,17 +125,25 @@ pub(super) struct Waiters {
 pub(super) struct WaiterPermit<'a> {
     waiters: &'a Waiters,
     _slot: Slot,
+    _place: Option<Place>,
 }
 
 impl Waiters {
     pub(super) fn new(limits: &Limits, metrics: &metrics::Daemon) -> Self {
         let (most, most_per_client) = limits.waiters();
         metrics.blocking_queries_limit.set(most.into());
-        Self { clients: Clients::default(), most, most_per_client, metrics: metrics.clone() }
+        let identities = Places::new("blocking queries", most as usize);
+        Self {
+            clients: Clients::default(),
+            identities,
+            most,
+            most_per_client,
+            metrics: metrics.clone(),
+        }
     }
 
     /// Takes a slot for a request that is about to block.
-    pub(super) fn enter(&self, client: IpAddr) -> ApiResult<WaiterPermit<'_>> {
+    pub(super) fn enter(&self, client: IpAddr, caller: &Caller) -> ApiResult<WaiterPermit<'_>> {
         let slot = self.clients.give(client, |all, own| {
             let (limit, whose, most) = if all >= self.most {
                 ("all", "all clients", self.most)
@@ -146,8 +157,13 @@ impl Waiters {
             // Clients that ask again and again would otherwise take the connections left for others.
             Err(ApiError::new(StatusCode::TOO_MANY_REQUESTS, text).closing())
         })?;
+        let place = caller.is_checked().then(|| self.identities.take(caller));
+        let place = place.transpose().map_err(|full| {
+            self.metrics.blocking_queries_refused.with_label_values(&["client"]).inc();
+            ApiError::from(full).closing()
+        })?;
         self.metrics.blocking_queries.inc();
-        Ok(WaiterPermit { waiters: self, _slot: slot })
+        Ok(WaiterPermit { waiters: self, _slot: slot, _place: place })
     }
 }
 

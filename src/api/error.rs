@@ -63,6 +63,11 @@ impl ApiError {
         Self { status: StatusCode::TOO_MANY_REQUESTS, text, header, denied: None }
     }
 
+    /// Refuses a request because what it needs is in use.
+    pub(super) fn busy(reason: &str) -> Self {
+        Self { text: format!("{reason}; retry later\n"), ..Self::too_many(Duration::ZERO) }
+    }
+
     /// Ends the connection with the response, so that it does not stay open for nothing.
     pub(super) fn closing(self) -> Self {
         Self { header: Some((header::CONNECTION, HeaderValue::from_static("close"))), ..self }

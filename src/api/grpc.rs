@@ -13,7 +13,7 @@
 use std::{sync::Arc, time::Duration};
 
 use futures_util::stream;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch::Receiver};
+use tokio::sync::watch::Receiver;
 use tonic::{Request, Response, Status as Refused};
 use tonic_health::pb::{
     HealthCheckRequest, HealthCheckResponse,
@@ -22,10 +22,11 @@ use tonic_health::pb::{
 };
 
 pub(super) use self::calls::Calls;
-use self::calls::{MAX_WATCHES, Messages, place};
+use self::calls::{MAX_WATCHES, Messages};
 use super::{
     auth::{Caller, Level, Resource},
     overload::Kind,
+    places::{Place, Places},
     view::{DaemonView, Readiness},
 };
 use crate::{
@@ -56,7 +57,7 @@ const SETTLE: Duration = Duration::from_millis(20);
 
 /// The health service.
 pub(super) fn service(calls: Arc<Calls>) -> HealthServer<Answers> {
-    HealthServer::new(Answers { calls, own_watches: Arc::new(Semaphore::new(MAX_WATCHES)) })
+    HealthServer::new(Answers { calls, own_watches: Places::new("watches", MAX_WATCHES) })
         .max_decoding_message_size(MAX_REQUEST)
 }
 
@@ -65,7 +66,7 @@ pub(super) fn service(calls: Arc<Calls>) -> HealthServer<Answers> {
 pub(super) struct Answers {
     calls: Arc<Calls>,
     /// Watches of the daemon itself, which need no token and so must not crowd out the others.
-    own_watches: Arc<Semaphore>,
+    own_watches: Places,
 }
 
 #[tonic::async_trait]
@@ -94,7 +95,7 @@ impl Health for Answers {
         } else {
             &self.calls.watches
         };
-        let place = place(pool, "watches")?;
+        let place = pool.take(&caller)?;
         let catalog = self.calls.view.catalog();
         let topics = catalog.is_mirror().then(|| catalog::topics(&request.get_ref().service));
         let watcher = Watcher {
@@ -149,7 +150,7 @@ struct Watcher {
     catalog: Listener,
     readiness: Receiver<Readiness>,
     calls: Arc<Calls>,
-    _place: OwnedSemaphorePermit,
+    _place: Place,
 }
 
 impl Watcher {

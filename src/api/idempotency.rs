@@ -33,6 +33,7 @@ use tower::Service as _;
 use super::{
     auth::{self, Caller, Denied},
     error::{ApiError, ApiResult},
+    native,
     owner::token,
     params::Params,
 };
@@ -235,7 +236,8 @@ pub(super) fn idempotent<'a>(
     request: Request,
     route: Route,
 ) -> BoxFuture<'a, Response> {
-    if ![Method::PUT, Method::POST, Method::DELETE].contains(request.method()) {
+    let may_write = [Method::PUT, Method::POST, Method::DELETE].contains(request.method());
+    if !may_write || native::changes_nothing(request.uri().path()) {
         return run(route, request).boxed();
     }
     match name(&request) {

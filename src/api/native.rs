@@ -158,6 +158,12 @@ pub struct Check {
     pub interval_seconds: f64,
 }
 
+/// Whether a path changes nothing, whatever the method. Such a request may wait for long, and ends
+/// with its client or its token, whereas a write is always finished.
+pub(super) fn changes_nothing(path: &str) -> bool {
+    path == gate::PATH || path.starts_with(PROBE)
+}
+
 /// The routes of this API.
 pub(super) fn routes() -> Routes {
     Routes::new()

@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// Maximum number of these probes in flight.
-const MOST: usize = 4;
+pub(super) const MOST: usize = 4;
 
 /// A probe in flight.
 pub type PendingProbe = Pin<Box<dyn Future<Output = Observation> + Send>>;

@@ -8,6 +8,7 @@ use super::{
     limits::Limits,
     offload::Offload,
     overload::Limiter,
+    places::HttpPlaces,
     view::DaemonView,
 };
 use std::sync::Arc;
@@ -20,6 +21,7 @@ pub(super) struct App {
     pub(super) gate: Gate,
     pub(super) limiter: Limiter,
     pub(super) waiters: Waiters,
+    pub(super) places: HttpPlaces,
     pub(super) cache: ResponseCache,
     pub(super) offload: Offload,
     pub(super) fired: Fired,
@@ -39,6 +41,7 @@ impl App {
             gate: Gate::new(view.access.clone(), view.node_name.clone(), rules),
             limiter: Limiter::new(limits, &view.metrics),
             view,
+            places: HttpPlaces::default(),
             cache: ResponseCache::default(),
             offload: Offload::default(),
             fired: Fired::default(),

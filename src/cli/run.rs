@@ -12,12 +12,14 @@ use crate::{
     api::Binding,
     daemon::{
         self, BindError, Daemon, Reloader, Stopped,
-        config::{Accepted, Inputs, Overrides, Settings, scalar::numeric_localhost},
+        config::{
+            Accepted, Inputs, Overrides, Settings, diagnostic::Report, scalar::numeric_localhost,
+        },
     },
     runtime::log,
 };
 
-use super::{Exit, show};
+use super::{Exit, print_error, show};
 
 /// Number of threads that serve the API; probes have their own threads.
 const API_THREADS: usize = 2;
@@ -113,6 +115,16 @@ pub(super) fn load(inputs: &Inputs) -> io::Result<Option<Accepted>> {
     }
 }
 
+/// Says why the daemon does not start. Anything but a terminal is a log, which others may read.
+fn refuse(problems: &Report) -> anyhow::Result<Exit> {
+    if io::stderr().is_terminal() {
+        show(problems)?;
+    } else {
+        print_error(problems.redacted().trim_end());
+    }
+    Ok(Exit::Usage)
+}
+
 /// Runs the daemon until it is stopped or fails.
 pub(super) fn run(args: Args) -> anyhow::Result<Exit> {
     clear_ambient_capabilities();
@@ -126,7 +138,10 @@ pub(super) fn run(args: Args) -> anyhow::Result<Exit> {
     // Before the configuration and the registry are read, which can take seconds.
     let hang_up = runtime.block_on(async { daemon::hang_up() }).map_err(BindError::Signals)?;
     let inputs = args.into_inputs();
-    let Some(Accepted { config, warnings }) = load(&inputs)? else { return Ok(Exit::Usage) };
+    let Accepted { config, warnings } = match inputs.load() {
+        Ok(loaded) => loaded,
+        Err(rejected) => return refuse(&rejected.problems),
+    };
     let (log, flush) = log::init(&config.log)?;
     if io::stderr().is_terminal() {
         show(&warnings)?;

@@ -233,7 +233,8 @@ impl Reloader {
         let result = async {
             let document = remote.candidate()?;
             let with = Inputs { remote: Some(Arc::clone(&document)), ..inputs.clone() };
-            let loaded = load(with.clone()).await.map_err(|rejected| rejected.to_string())?;
+            let loaded =
+                load(with.clone()).await.map_err(|rejected| rejected.problems.redacted())?;
             remote.accept(document).await;
             *inputs = with;
             Ok::<_, String>(loaded)
@@ -458,7 +459,7 @@ fn failed(metrics: &metrics::Daemon) {
 
 fn refused(metrics: &metrics::Daemon, rejected: &Rejected) -> String {
     failed(metrics);
-    let problems = rejected.problems.to_string();
+    let problems = rejected.problems.redacted();
     error!(%problems, "Configuration not reloaded; keeping the previous one");
     problems
 }

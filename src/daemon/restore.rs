@@ -12,6 +12,7 @@ use anyhow::{Context as _, bail};
 use super::REGISTRY;
 use crate::{
     model::clock,
+    runtime::files,
     store::{Store, backup::Backup},
 };
 
@@ -39,7 +40,7 @@ pub(crate) fn restore(
     let shown = directory.display();
     let cannot_use = || format!("cannot use the data directory {shown}");
     private_folder(directory).with_context(cannot_use)?;
-    let lock = fs::File::create(directory.join("lock")).with_context(cannot_use)?;
+    let lock = files::create(&directory.join("lock")).with_context(cannot_use)?;
     match lock.try_lock() {
         Ok(()) => {}
         Err(fs::TryLockError::WouldBlock) => bail!("a daemon is using {shown}; stop it first"),

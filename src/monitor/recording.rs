@@ -40,7 +40,7 @@ mod tests;
 pub(crate) const MOST_RESULTS: usize = 1_000_000;
 
 /// How many gates may watch at once.
-const MOST_WATCHES: usize = 64;
+pub(crate) const MOST_WATCHES: usize = 64;
 
 /// How many results may wait for a gate. Further ones are left out of its sample.
 const WATCH_DEPTH: usize = 16_384;

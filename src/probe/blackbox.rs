@@ -92,7 +92,9 @@ impl Modules {
     pub(crate) fn read(path: &Path) -> Result<(Self, Vec<String>), String> {
         let text = std::fs::read_to_string(path);
         let text = text.map_err(|error| format!("cannot read {}: {error}", path.display()))?;
-        Self::parse(&text).map_err(|problem| format!("{}: {problem}", path.display()))
+        Self::parse(&text).map_err(|problem| {
+            format!("{}: {}", path.display(), crate::model::redact::quotations(&problem, &text))
+        })
     }
 
     /// Prepares the modules in a text. Also returns a warning for each module that names a file which

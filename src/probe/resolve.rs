@@ -36,6 +36,7 @@ pub(super) use self::names::Names;
 #[cfg(any(test, fuzzing))]
 pub(super) use self::stub::read_response;
 use super::{
+    bodies::Budget,
     dial,
     egress::Policy,
     endpoint::{Endpoint, Host},
@@ -54,12 +55,14 @@ pub(super) const MAX_AGE: Duration = Duration::from_secs(600);
 pub(super) struct Gate {
     pub(super) egress: Policy,
     pub(super) names: Names,
+    /// The memory for the bodies that they keep.
+    pub(super) bodies: Budget,
 }
 
 impl Gate {
     /// The counterpart for checks registered through the API.
     pub(super) fn for_api(&self, egress: Policy) -> Self {
-        Self { egress, names: self.names.for_api() }
+        Self { egress, names: self.names.for_api(), bodies: Budget::default() }
     }
 }
 

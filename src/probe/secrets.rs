@@ -98,6 +98,16 @@ impl Secrets {
         }
     }
 
+    /// Adds the credentials in a target, which need not be a valid URL.
+    pub(super) fn add_target(&mut self, target: &str) {
+        self.add_query(target);
+        let rest = target.split_once("://").map_or(target, |(_, rest)| rest);
+        let authority = rest.split(['/', '?']).next().unwrap_or_default();
+        if let Some((user, _)) = authority.rsplit_once('@') {
+            self.add(user.split_once(':').map_or(user, |(_, password)| password).as_bytes());
+        }
+    }
+
     /// The text without secrets.
     pub(super) fn hide(&self, text: &str) -> String {
         String::from_utf8_lossy(&self.hide_from(0, text.as_bytes())).into_owned()

@@ -31,6 +31,7 @@ mod stream;
 
 #[cfg(test)]
 pub(crate) use stream::ALONE;
+pub(crate) use stream::MOST as MOST_LISTENERS;
 pub use stream::{Form, Listener, Streams};
 
 /// The daemon's own log.

@@ -4,6 +4,7 @@
 
 mod access;
 mod blackbox;
+mod bounds;
 mod braked;
 mod cli;
 mod client;
@@ -33,6 +34,7 @@ mod registry;
 #[cfg(target_os = "linux")]
 mod rejected;
 mod remote;
+mod secrets;
 #[cfg(target_os = "linux")]
 mod sockets;
 #[path = "../support/lib.rs"]

@@ -23,7 +23,7 @@ use super::{
     rule::{PUBLIC, Rule, Rules},
 };
 use crate::{
-    api::{error::ApiError, peer::Peer},
+    api::{error::ApiError, native, peer::Peer},
     store::{WriteError, with_veto},
 };
 
@@ -129,10 +129,11 @@ impl Gate {
     /// Waits for the handler, until the caller is revoked. A write is not cut off: it fails by itself
     /// if it has not happened by then.
     async fn attend(&self, asked: RequestSummary, work: BoxFuture<'_, Response>) -> Response {
+        let is_read = asked.method.is_safe() || native::changes_nothing(asked.route.as_str());
         let mut response = tokio::select! {
             biased;
             response = work => response,
-            () = asked.caller.revoked(), if asked.method.is_safe() => {
+            () = asked.caller.revoked(), if is_read => {
                 ApiError::from(Denied::revoked()).into_response()
             }
         };

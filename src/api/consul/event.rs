@@ -119,7 +119,7 @@ pub(super) async fn list(asked: ApiRequest) -> ApiResult {
             return Ok(respond(&asked, index, Answer::json(params, &events)));
         }
         if place.is_none() {
-            place = Some(app.waiters.enter(asked.client())?);
+            place = Some(app.waiters.enter(asked.client(), &asked.caller)?);
         }
         tokio::select! {
             // The sender lives as long as the app.

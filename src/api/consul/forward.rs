@@ -145,7 +145,8 @@ async fn forward(app: &App, name: &str, request: Request) -> ApiResult {
         let wait = params.wait(0)?;
         timeout += wait + wait / 16;
         let client = head.extensions.get::<Peer>().map(|peer| peer.0);
-        permit = Some(app.waiters.enter(client.unwrap_or(Ipv4Addr::UNSPECIFIED.into()))?);
+        let client = client.unwrap_or(Ipv4Addr::UNSPECIFIED.into());
+        permit = Some(app.waiters.enter(client, &Caller::of(&head.extensions))?);
     }
     let mut headers = only(&head.headers, |name| REQUEST_HEADERS.contains(&name));
     if Caller::of(&head.extensions).is_checked() {

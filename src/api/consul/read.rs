@@ -124,7 +124,7 @@ pub(super) async fn read<T: Shown>(
         // It may be large, and many may wait.
         drop(answer);
         if permit.is_none() {
-            permit = Some(app.waiters.enter(asked.client())?);
+            permit = Some(app.waiters.enter(asked.client(), &asked.caller)?);
         }
         tokio::select! {
             () = listener.changed() => {}

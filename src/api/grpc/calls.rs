@@ -4,7 +4,6 @@ use std::{pin::Pin, sync::Arc};
 
 use futures_util::{Stream, StreamExt as _, future::ready, stream};
 use http::Extensions;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 use tonic::{Code, Request, Status};
 
@@ -16,6 +15,7 @@ use crate::{
         limits::Limits,
         overload::{Kind, Limiter},
         peer::Peer,
+        places::Places,
         view::DaemonView,
     },
     runtime::tasks,
@@ -32,7 +32,7 @@ pub(super) type Messages<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Sen
 pub(in crate::api) struct Calls {
     pub(super) view: DaemonView,
     pub(super) limiter: Limiter,
-    pub(super) watches: Arc<Semaphore>,
+    pub(super) watches: Places,
     pub(super) stop: CancellationToken,
 }
 
@@ -43,7 +43,7 @@ impl Calls {
         stop: CancellationToken,
     ) -> Arc<Self> {
         let limiter = Limiter::new(limits, &view.metrics);
-        Arc::new(Self { view, limiter, watches: Arc::new(Semaphore::new(MAX_WATCHES)), stop })
+        Arc::new(Self { view, limiter, watches: Places::new("watches", MAX_WATCHES), stop })
     }
 
     /// Identifies the caller, and counts the request against its limits.
@@ -89,12 +89,6 @@ impl Calls {
         });
         Box::pin(messages.take_until(end).chain(goodbye.filter_map(ready)))
     }
-}
-
-/// Takes a place among a limited number of streams.
-pub(super) fn place(pool: &Arc<Semaphore>, what: &str) -> Result<OwnedSemaphorePermit, Status> {
-    let place = Arc::clone(pool).try_acquire_owned();
-    place.map_err(|_| Status::resource_exhausted(format!("too many {what}")))
 }
 
 /// Does a write within the permissions of its caller, to its end even if the client leaves.

@@ -4,7 +4,7 @@ use std::{collections::HashMap, sync::Arc};
 
 use futures_util::{Stream, stream};
 use http::Extensions;
-use tokio::{sync::OwnedSemaphorePermit, time::Instant};
+use tokio::time::Instant;
 use tonic::{Status, Streaming};
 
 use super::{
@@ -12,7 +12,7 @@ use super::{
     pb,
 };
 use crate::{
-    api::{auth::Caller, overload::Kind},
+    api::{auth::Caller, overload::Kind, places::Place},
     store::row::Health,
 };
 
@@ -22,13 +22,13 @@ pub(super) struct Heartbeats {
     request: Extensions,
     /// When the last heartbeat of each check was recorded; `None` while one is being recorded.
     recorded_at: HashMap<String, Option<Instant>>,
-    _place: OwnedSemaphorePermit,
+    _place: Place,
 }
 
 impl Heartbeats {
     pub(super) const CALL: &'static str = "rollcall.v1.Registry/Heartbeat";
 
-    pub(super) fn new(calls: Arc<Calls>, request: Extensions, place: OwnedSemaphorePermit) -> Self {
+    pub(super) fn new(calls: Arc<Calls>, request: Extensions, place: Place) -> Self {
         Self { calls, request, recorded_at: HashMap::new(), _place: place }
     }
 

@@ -4,11 +4,10 @@ use std::sync::Arc;
 
 use http::Extensions;
 use serde_json::json;
-use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::{
-    calls::{Calls, Messages, place, write},
+    calls::{Calls, Messages, write},
     heartbeats::Heartbeats,
     pb::{
         self,
@@ -23,6 +22,7 @@ use crate::{
         overload::{Kind, Permit},
         owner::token,
         params::Params,
+        places::Places,
     },
     definition::{ServiceDefinition, decode_json},
 };
@@ -35,7 +35,7 @@ const MAX_HEARTBEAT_STREAMS: usize = 100_000;
 
 /// The registry service.
 pub(in crate::api) fn service(calls: Arc<Calls>) -> RegistryServer<Handlers> {
-    let streams = Arc::new(Semaphore::new(MAX_HEARTBEAT_STREAMS));
+    let streams = Places::new("heartbeat streams", MAX_HEARTBEAT_STREAMS);
     RegistryServer::new(Handlers { calls, streams, tokens: Tokens::default() })
         .max_decoding_message_size(MAX_REQUEST)
 }
@@ -43,7 +43,7 @@ pub(in crate::api) fn service(calls: Arc<Calls>) -> RegistryServer<Handlers> {
 #[derive(Debug)]
 pub(in crate::api) struct Handlers {
     calls: Arc<Calls>,
-    streams: Arc<Semaphore>,
+    streams: Places,
     tokens: Tokens,
 }
 
@@ -100,7 +100,7 @@ impl Registry for Handlers {
         let allowed = require_any(&caller, Level::Write, Resource::Nodes)
             .or_else(|_| require_any(&caller, Level::Write, Resource::Services));
         self.require(allowed, &request, Heartbeats::CALL).await?;
-        let place = place(&self.streams, "heartbeat streams")?;
+        let place = self.streams.take(&caller)?;
         let heartbeats = Heartbeats::new(Arc::clone(&self.calls), request, place);
         Ok(Response::new(self.calls.until_ended(caller, heartbeats.answer(incoming))))
     }
@@ -121,7 +121,7 @@ impl Registry for Handlers {
         if wanted.service.is_empty() {
             return Err(Status::invalid_argument("service is required"));
         }
-        let place = place(&self.calls.watches, "watches")?;
+        let place = self.calls.watches.take(&caller)?;
         let catalog = Arc::clone(self.calls.view.catalog());
         if catalog.read().index() == 0 {
             return Err(Status::unavailable("the catalog has not been read yet"));

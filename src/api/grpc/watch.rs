@@ -13,7 +13,7 @@ use std::{
 };
 
 use futures_util::{FutureExt as _, Stream, stream};
-use tokio::{sync::OwnedSemaphorePermit, time::timeout};
+use tokio::time::timeout;
 use tonic::Status;
 
 use super::{
@@ -21,7 +21,10 @@ use super::{
     pb,
 };
 use crate::{
-    api::auth::{Caller, Resource},
+    api::{
+        auth::{Caller, Resource},
+        places::Place,
+    },
     store::{Compacted, Delta, Index, Listener, Row, Store, Subscription, Topic, folded},
 };
 
@@ -42,7 +45,7 @@ pub(super) struct Watch {
     /// What its tokens begin with.
     prefix: String,
     listener: Listener,
-    _place: OwnedSemaphorePermit,
+    _place: Place,
 }
 
 /// How far a watch has come.
@@ -64,7 +67,7 @@ impl Watch {
         service: &str,
         caller: Caller,
         tokens: &Tokens,
-        place: OwnedSemaphorePermit,
+        place: Place,
     ) -> Self {
         let service = folded(service).into_owned();
         let prefix = format!("{:016x}-", tokens.0.hash_one((&service, caller.cache_key())));

@@ -112,6 +112,7 @@ async fn answer(app: &App, caller: &Caller, question: Question) -> ApiResult {
     let expect = question.expect;
     let report = match question.window {
         Window::For(time) => {
+            let _place = app.places.gates.take(caller)?;
             let samples = watch(app, &question, time).await?;
             Report::of(&question, &samples, time)
         }

@@ -106,6 +106,7 @@ pub(super) async fn now(Path(id): Path<String>, asked: ApiRequest) -> ApiResult<
         );
         return Err(ApiError::bad(text));
     }
+    let _place = asked.app.places.probes.take(&asked.caller)?;
     let probed =
         asked.app.view.on_demand.ask(&check.target, check.definition.schedule.timeout).await;
     let observation = probed.map_err(|Busy| ApiError::too_many(BUSY))?;

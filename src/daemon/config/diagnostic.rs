@@ -3,6 +3,9 @@
 //! A [`Problem`] states the rule that was broken. Its label describes what was found at the
 //! position, and its help what to do. Problems are collected instead of returned early, so that one
 //! run reports them all.
+//!
+//! Only the owner of a file is shown its lines. The log and the API get a report without them, and
+//! without the values that may be secrets.
 
 use std::{
     fmt,
@@ -13,7 +16,7 @@ use std::{
 use annotate_snippets::{AnnotationKind, Group, Level, Origin, Renderer, Snippet};
 use tracing::{error, warn};
 
-use crate::model::spelling;
+use crate::model::{redact, spelling};
 
 #[doc(hidden)]
 pub use self::Location as Place;
@@ -120,6 +123,13 @@ impl Location {
         &self.source.text[self.span.clone()]
     }
 
+    /// The text that a message about the place may quote.
+    fn surroundings(&self) -> &str {
+        let (text, start) = (&self.source.text, self.span.start);
+        let end = self.span.end.min(start + 16 * MAX_QUOTED_LINE) + MAX_QUOTED_LINE;
+        &text[floor(text, start.saturating_sub(MAX_QUOTED_LINE))..floor(text, end)]
+    }
+
     /// The first line of the place, and the part of the place within that line. A report that
     /// underlines one line is clearer than one that underlines forty.
     fn first_line(&self) -> (&str, Range<usize>) {
@@ -222,14 +232,35 @@ impl Problem {
         )
     }
 
-    fn groups(&self) -> Vec<Group<'_>> {
+    /// The same without the values that may be secrets.
+    fn redacted(&self) -> Self {
+        let mut problem = self.clone();
+        for (quoting, plain) in
+            [("found the string", "found a string"), ("found the number", "found a number")]
+        {
+            if problem.label.starts_with(quoting) {
+                plain.clone_into(&mut problem.label);
+            }
+        }
+        let Self { message, label, help, related, .. } = &mut problem;
+        let input = self.place.as_ref().map_or("", Location::surroundings);
+        for text in [message, label].into_iter().chain(help) {
+            *text = redact::quotations(text, input);
+        }
+        if let Some((place, text)) = related {
+            *text = redact::quotations(text, place.surroundings());
+        }
+        problem
+    }
+
+    fn groups(&self, lines: Lines) -> Vec<Group<'_>> {
         let level = match self.severity {
             Severity::Error => Level::ERROR,
             Severity::Warning => Level::WARNING,
         };
         let mut group = Group::with_title(level.primary_title(self.message.as_str()));
         if let Some(location) = &self.place {
-            group = quote(group, location, &self.label);
+            group = quote(group, location, &self.label, lines);
         }
         for help in &self.help {
             group = group.element(Level::HELP.message(help.as_str()));
@@ -238,18 +269,25 @@ impl Problem {
         if let Some((location, label)) = &self.related {
             let title =
                 Level::NOTE.secondary_title(annotate_snippets::normalize_untrusted_str(label));
-            groups.push(quote(Group::with_title(title), location, ""));
+            groups.push(quote(Group::with_title(title), location, "", lines));
         }
         groups
     }
 }
 
-/// Adds the first line of a place to a group, or only its position if the line is too long to
-/// quote.
-fn quote<'a>(group: Group<'a>, location: &'a Location, label: &'a str) -> Group<'a> {
+/// Whether a report shows the lines of its files.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Lines {
+    Quoted,
+    Omitted,
+}
+
+/// Adds the first line of a place to a group, or only its position if lines are omitted or this one
+/// is too long to quote.
+fn quote<'a>(group: Group<'a>, location: &'a Location, label: &'a str, lines: Lines) -> Group<'a> {
     let (line, column) = location.position();
     let (text, span) = location.first_line();
-    if text.len() > MAX_QUOTED_LINE {
+    if lines == Lines::Omitted || text.len() > MAX_QUOTED_LINE {
         let origin = Origin::path(location.source.name()).line(line).char_column(column);
         let group = group.element(origin);
         return match label {
@@ -303,9 +341,10 @@ impl Report {
         self.problems.iter().filter(|problem| problem.severity == severity).count()
     }
 
-    /// Logs every problem as a separate event.
+    /// Logs every problem as a separate event, without the values that may be secrets.
     pub fn log(&self) {
-        for Problem { severity, message, place, label, help, .. } in &self.problems {
+        for problem in self.problems.iter().map(Problem::redacted) {
+            let Problem { severity, message, place, label, help, .. } = problem;
             let at = place.as_ref().map(|place| {
                 let (line, column) = place.position();
                 format!("{}:{line}:{column}", place.source().name())
@@ -320,6 +359,15 @@ impl Report {
 
     /// Renders the report in the style of rustc; empty if there are no problems.
     pub fn render(&self, paint: Paint) -> String {
+        self.render_with(paint, Lines::Quoted)
+    }
+
+    /// Renders the report for the log and the API: with positions, but without lines and secrets.
+    pub(crate) fn redacted(&self) -> String {
+        self.render_with(Paint::Plain, Lines::Omitted)
+    }
+
+    fn render_with(&self, paint: Paint, lines: Lines) -> String {
         let renderer = match paint {
             Paint::Plain => Renderer::plain(),
             Paint::Colour => Renderer::styled(),
@@ -330,7 +378,8 @@ impl Report {
         let has_room =
             |one: &&Problem| one.severity == Severity::Error || warnings.next().is_some();
         for problem in self.problems.iter().filter(has_room).take(MAX_SHOWN) {
-            out.push_str(&renderer.render(&problem.groups()));
+            let redacted = (lines == Lines::Omitted).then(|| problem.redacted());
+            out.push_str(&renderer.render(&redacted.as_ref().unwrap_or(problem).groups(lines)));
             out.push_str("\n\n");
         }
         if !self.is_empty() {

@@ -32,6 +32,17 @@ pub(crate) fn source(meta: &Pairs) -> Option<&str> {
     meta.get(SOURCE).map(|name| &**name)
 }
 
+/// Refuses a client's metadata if it names a source, which would let it choose the labels by which
+/// its alerts are routed.
+pub(crate) fn refuse_source<K: AsRef<str>>(
+    keys: impl IntoIterator<Item = K>,
+) -> Result<(), String> {
+    if keys.into_iter().any(|key| key.as_ref() == SOURCE) {
+        return Err(format!("Key '{SOURCE}' is reserved for instances that rollcall discovers"));
+    }
+    Ok(())
+}
+
 /// Appends those of the keys as labels that a discovered instance has.
 pub(crate) fn push_labels(labels: &mut String, meta: &Pairs, keys: &[&str]) {
     if source(meta).is_none() {

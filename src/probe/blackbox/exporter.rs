@@ -15,9 +15,11 @@ use crate::{
         clock::{self, Timestamp},
     },
     probe::{
+        bodies,
         egress::Policy,
-        fault::{DETAIL_LEN, printable},
+        fault::{DETAIL_LEN, Fault, printable},
         resolve::Gate,
+        secrets::Secrets,
         trace::Trace,
     },
 };
@@ -46,6 +48,8 @@ pub(crate) struct Report {
     pub(crate) metrics: Bytes,
     /// The reason and its details, unless the probe has succeeded.
     pub(crate) failure: Option<String>,
+    /// Whether there was no room for the body, so that the result says nothing about the target.
+    pub(crate) is_refused: bool,
     started: Timestamp,
     timeout: Duration,
     peer: Option<SocketAddr>,
@@ -115,21 +119,26 @@ impl Exporter {
             gauge!("probe_timeout_seconds", "Returns how long the probe timeout is in seconds"),
             timeout,
         );
-        let failure = result.err().map(|fault| {
-            let reason = fault.outcome.reason().map_or("", |reason| reason.as_str());
-            format!("{reason}: {}", printable(fault.detail.as_bytes(), 2 * DETAIL_LEN))
-        });
         Ok(Report {
             module: Arc::clone(module),
             target: http::shown(target),
             metrics: series.text.into(),
-            failure,
+            is_refused: result.as_ref().is_err_and(bodies::is_refusal),
+            failure: result.err().map(|fault| describe(&fault, target)),
             started,
             timeout,
             peer: trace.peer,
             phases,
         })
     }
+}
+
+/// A fault with its reason, and without the credentials in the target.
+fn describe(fault: &Fault, target: &str) -> String {
+    let mut secrets = Secrets::default();
+    secrets.add_target(target);
+    let reason = fault.outcome.reason().map_or("", |reason| reason.as_str());
+    format!("{reason}: {}", printable(secrets.hide(&fault.detail).as_bytes(), 2 * DETAIL_LEN))
 }
 
 impl Report {

@@ -52,7 +52,7 @@ impl<'de> Deserialize<'de> for Any {
     }
 }
 
-/// A text, or any bytes as `!!binary`.
+/// A text, or any bytes as `!!binary`. It is never shown, since a body or a dialogue may log in.
 #[derive(Clone, PartialEq)]
 pub(super) struct Bytes(pub(super) Vec<u8>);
 
@@ -70,10 +70,7 @@ impl<'de> Deserialize<'de> for Bytes {
 
 impl Serialize for Bytes {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        match std::str::from_utf8(&self.0) {
-            Ok(text) => serializer.serialize_str(text),
-            Err(_) => serializer.serialize_bytes(&self.0),
-        }
+        serializer.serialize_str(HIDDEN)
     }
 }
 

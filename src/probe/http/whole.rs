@@ -19,7 +19,9 @@ use super::{
 };
 use crate::{
     model::{Answer, Phase, Reason},
-    probe::{Host, HttpUrl, fault::Fault, resolve, tls, trace::Trace, url::Scheme},
+    probe::{
+        Host, HttpUrl, bodies::Reservation, fault::Fault, resolve, tls, trace::Trace, url::Scheme,
+    },
 };
 
 /// How much is read at once, in bytes. Less than [`MAX_BODY`], so that the decoder cuts off nothing.
@@ -49,6 +51,7 @@ pub(in crate::probe) struct Response {
     /// The number of bytes of the body.
     pub(in crate::probe) read: u64,
     pub(in crate::probe) body: Vec<u8>,
+    room: Reservation,
 }
 
 /// The head of a response.
@@ -87,6 +90,7 @@ impl Sink<'_> {
             return Err(Fault::new(Reason::Body, format!("the body is longer than {most} bytes")));
         }
         if self.download.keeps_body {
+            self.response.room.grow_to(self.response.body.len() + part.len())?;
             self.response.body.extend_from_slice(part);
         }
         Ok(())
@@ -106,7 +110,8 @@ pub(in crate::probe) async fn download(
     let mut walk = Walk::new(&probe.spec, download.url.clone(), first);
     let mut redirects = 0;
     loop {
-        *response = Response { redirects, ..Response::default() };
+        *response =
+            Response { redirects, room: trace.gate.bodies.reserve(), ..Response::default() };
         let fields = walk.fields();
         let sink = &mut Sink { download, response };
         let result = exchange(probe, walk.outgoing(&fields), sink, trace).await;

@@ -31,7 +31,7 @@ use crate::model::sync::Mutex;
 const DEPTH: usize = 1024;
 
 /// Maximum number of listeners per format. Each line is formatted once and sent to all of them.
-const MOST: usize = 16;
+pub(crate) const MOST: usize = 16;
 
 /// The most verbose level streamed from libraries. At finer levels, sending a line would log
 /// further ones.

@@ -56,7 +56,10 @@ impl Template {
                     Ok(instance) => {
                         found.push(Registration { instance, checks: self.checks.clone() });
                     }
-                    Err(problem) => problems.push(format!("{target:?}: {problem}")),
+                    Err(problem) => {
+                        let problem = format!("{target:?}: {problem}");
+                        problems.push(crate::model::redact::quotations(&problem, target));
+                    }
                 }
             }
         }

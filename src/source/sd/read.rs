@@ -7,7 +7,10 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method, header};
 use tokio::task::spawn_blocking;
 
 use super::{Contents, List, Origin, etcd::Registered, group::Group};
-use crate::outbound::{Outbound, http::Client};
+use crate::{
+    model::redact::quotations,
+    outbound::{Outbound, http::Client},
+};
 
 /// Maximum size of a file.
 const MAX_FILE: u64 = 64 << 20;
@@ -75,8 +78,10 @@ async fn fetch(client: &Client, refresh: Duration) -> Part {
     ]);
     let response = client.send(Method::GET, headers, Bytes::new()).await;
     let response = response.map_err(|error| format!("{}: {error}", client.name()))?;
-    serde_json::from_slice(response.body())
-        .map_err(|error| format!("{}: not a list of target groups: {error}", client.name()))
+    serde_json::from_slice(response.body()).map_err(|error| {
+        let error = quotations(&error.to_string(), &String::from_utf8_lossy(response.body()));
+        format!("{}: not a list of target groups: {error}", client.name())
+    })
 }
 
 /// A file that a wildcard no longer matches is gone, with its targets. A file that is named in full
@@ -118,7 +123,11 @@ fn read_file(path: &Path) -> Part {
         Ok(_) if path.extension().is_some_and(|it| it.eq_ignore_ascii_case("json")) => {
             serde_json::from_str(text).map_err(|error| error.to_string())
         }
-        Ok(_) => serde_saphyr::from_str(text).map_err(|error| error.to_string()),
+        Ok(_) => {
+            // Lines are not quoted, because they may hold secrets.
+            let options = serde_saphyr::options! { with_snippet: false };
+            serde_saphyr::from_str_with_options(text, options).map_err(|error| error.to_string())
+        }
     };
-    groups.map_err(|problem| format!("{}: {problem}", path.display()))
+    groups.map_err(|problem| format!("{}: {}", path.display(), quotations(&problem, text)))
 }

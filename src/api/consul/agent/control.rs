@@ -96,12 +96,15 @@ async fn monitor(asked: ApiRequest) -> ApiResult {
     };
     let wants_json = asked.params.get("logjson").is_some_and(|v| !matches!(v, "false" | "0"));
     let form = if wants_json { Form::Json } else { Form::Text };
+    let places = &asked.app.places;
+    let places = if wants_json { &places.json_logs } else { &places.text_logs };
+    let place = places.take(&asked.caller)?;
     let Some(listener) = asked.app.view.log.listen(level, form) else {
         let text = "too many clients are streaming the log; try again later";
         return Err(ApiError::new(StatusCode::TOO_MANY_REQUESTS, text));
     };
-    let lines = stream::unfold(listener, async |mut listener| {
-        Some((Ok::<_, Infallible>(listener.next().await), listener))
+    let lines = stream::unfold((listener, place), async |(mut listener, place)| {
+        Some((Ok::<_, Infallible>(listener.next().await), (listener, place)))
     });
     let lines = lines.take_until(asked.app.stop.clone().cancelled_owned());
     let kind = [(header::CONTENT_TYPE, "text/plain; charset=utf-8")];

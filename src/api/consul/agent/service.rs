@@ -46,7 +46,7 @@ pub(super) async fn service(Path(id): Path<String>, asked: ApiRequest) -> ApiRes
             return Ok(response);
         }
         if place.is_none() {
-            place = Some(app.waiters.enter(asked.client())?);
+            place = Some(app.waiters.enter(asked.client(), &asked.caller)?);
         }
         tokio::select! {
             () = listener.changed() => {}

@@ -23,6 +23,7 @@ use crate::{
         state::App,
     },
     definition::{mesh, validate_meta},
+    monitor::checks::discovered::refuse_source,
     store::{
         Key, Tables, Tx,
         etcd::{Fence, Removal},
@@ -223,7 +224,7 @@ fn put_service(tx: &mut Tx<'_>, own: &str, node: &ArcStr, given: &body::Service)
         tx.put_limited(kept::tagged(&existing, tags))?;
         return Ok(());
     }
-    validate_meta(&given.meta).map_err(|text| {
+    validate_meta(&given.meta).and_then(|()| refuse_source(given.meta.keys())).map_err(|text| {
         let id = &given.id;
         refused(format!("Invalid Service Meta for node {node} and serviceID {id}: {text}"))
     })?;

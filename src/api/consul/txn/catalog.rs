@@ -14,6 +14,7 @@ use crate::{
     },
     definition::{Time, mesh, validate_meta},
     model::verbatim,
+    monitor::checks::discovered::refuse_source,
     store::{
         Index, Key, Row, Tables, Tx, folded,
         row::{
@@ -263,7 +264,8 @@ impl ServiceOp {
         if body.service.is_empty() {
             return Err("Must provide service name with ID".to_owned());
         }
-        validate_meta(&body.meta).map_err(|text| {
+        let keys = body.meta.iter().map(|(key, _)| key);
+        validate_meta(&body.meta).and_then(|()| refuse_source(keys)).map_err(|text| {
             format!("Invalid Service Meta for node {} and serviceID {id}: {text}", node.name)
         })?;
         let place = |at: &Address| TaggedAddress { address: at.address.clone(), port: at.port };
