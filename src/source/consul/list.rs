@@ -21,7 +21,7 @@ use crate::{
         prepared,
     },
     judge::{Thresholds, Verdict},
-    model::{CheckKey, InstanceId, Pace, Schedule, clock::Timestamp, verbatim},
+    model::{CheckKey, InstanceId, Pace, Schedule, clock::Timestamp, redact, verbatim},
     monitor::checks::{CheckSpec, Definition, Instance, Registration, discovered},
     probe::{Endpoint, Host, egress::Origin, parse_short},
     source::Discovered,
@@ -142,6 +142,7 @@ impl Converter {
             let known = before.remove(&row).filter(|known| known.given == given);
             let known = known.unwrap_or_else(|| {
                 let meaning = self.meaning(&check, pinged, &row).unwrap_or_else(|reason| {
+                    let reason = redact::quotations(&reason, &given.to_string());
                     warn!(node = check.node, check = check.id, reason, "Check of Consul left out");
                     None
                 });

@@ -9,7 +9,7 @@ use serde::de::{Visitor as _, value};
 
 use crate::{
     judge::incident::dependencies::MAX_DEPENDENCIES,
-    model::{duration::Period, share, spelling},
+    model::{duration::Period, redact, share, spelling},
     probe::{
         http::StatusSet,
         kubernetes::{Action, HttpGet, Transport},
@@ -143,7 +143,7 @@ impl Annotations {
             if let Some(name) = key.strip_prefix(PREFIX)
                 && let Err(problem) = read.take(kind, name, value.trim())
             {
-                read.complain(key, &problem);
+                read.complain(key, &redact::quotations(&problem, value));
             }
         }
         let for_prometheus = all.get(PROMETHEUS_PROBE).is_some_and(|value| value == "true");
