@@ -14,6 +14,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
     path::PathBuf,
+    sync::Arc,
 };
 
 use tokio::time::timeout_at;
@@ -200,7 +201,7 @@ impl Prepared {
         Ok(Self { http: http::Probe::prepare(&step.http)?, files })
     }
 
-    fn contents(&self) -> impl Iterator<Item = (&Name, std::sync::Arc<String>)> {
+    fn contents(&self) -> impl Iterator<Item = (&Name, Arc<String>)> {
         self.files.iter().map(|(name, file)| (name, file.get()))
     }
 }

@@ -273,7 +273,7 @@ pub(super) async fn replying(
     let server = Server::start(move |mut stream| {
         let (reply, record) = (Arc::clone(&reply), Arc::clone(&record));
         async move {
-            let request = read_request(&mut stream).await;
+            let request = read_with_body(&mut stream).await;
             let answer = reply(&request, record.lock().unwrap().len() + 1);
             record.lock().unwrap().push(request);
             say_and_close(&mut stream, answer.as_bytes()).await;
@@ -281,6 +281,16 @@ pub(super) async fn replying(
     })
     .await;
     (server, requests)
+}
+
+async fn read_with_body(stream: &mut TcpStream) -> String {
+    let mut request = read_request(stream).await;
+    let (head, body) = request.split_once("\r\n\r\n").unwrap_or_default();
+    let length = head.lines().find_map(|line| line.strip_prefix("Content-Length: ")?.parse().ok());
+    let mut rest = vec![0; length.unwrap_or(0_usize) - body.len()];
+    stream.read_exact(&mut rest).await.unwrap();
+    request.push_str(str::from_utf8(&rest).unwrap());
+    request
 }
 
 /// A listener at an address of its own, and a prober whose egress policy denies just that address.

@@ -125,7 +125,7 @@ async fn the_secret_goes_into_the_form_if_the_server_wants_it_there() {
 #[tokio::test]
 async fn a_server_that_gives_no_token_is_named_and_the_target_is_left_alone() {
     let token = |token: &str| response(200, "", &json!({ "access_token": token }).to_string());
-    let echo = json!({ "error": "invalid_client", "error_description": format!("not {SECRET}") });
+    let echo = json!({ "error": "invalid_client", "error_description": format!("not <{SECRET}>") });
     let api = healthy().await;
     for (answer, reason, cause) in [
         (response(429, "", "slow down"), "status", "429 Too Many Requests"),
@@ -134,7 +134,7 @@ async fn a_server_that_gives_no_token_is_named_and_the_target_is_left_alone() {
         (
             response(401, "", &echo.to_string()),
             "status",
-            "401 Unauthorized; invalid_client; not (credentials, not shown)",
+            "401 Unauthorized; invalid_client; not <(credentials, not shown)>",
         ),
         (
             response(200, "", "<html>"),

@@ -69,7 +69,7 @@ impl Take {
     ) -> Result<String, String> {
         if let Some(name) = self.header.as_ref().map(AnswerHeader::as_str) {
             let all: Vec<_> =
-                response.fields.get_all(name).iter().map(|it| it.as_bytes()).collect();
+                response.fields.get_all(name).iter().map(http::HeaderValue::as_bytes).collect();
             if all.is_empty() {
                 return Err(format!("the header {name} is missing"));
             }

@@ -26,7 +26,7 @@ async fn after(answer: String, first: Value) -> (String, String) {
 #[tokio::test]
 async fn a_value_is_escaped_for_its_place() {
     let body = json!({ "text": "a/\"b\"&c d", "list": [7, 8] }).to_string();
-    let (server, requests) = Server::recording(response(200, "X-Id: id=42; x\r\n", &body)).await;
+    let (server, requests) = replying(move |_, _| response(200, "X-Id: id=42; x\r\n", &body)).await;
     let post = |kind: &str, body: &str| json!({ "http": { "method": "POST", "headers": { "content-type": kind }, "body": body } });
     let steps = json!([
         { "http": {}, "take": {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::{SinkExt as _, StreamExt as _};
+use futures_util::{FutureExt as _, SinkExt as _, StreamExt as _};
 use http::header::{AUTHORIZATION, HOST, HeaderName, HeaderValue, USER_AGENT};
 use tokio::{
     net::TcpStream,
@@ -140,8 +140,10 @@ impl Socket {
             let message = message.map_err(|error| fault(&error))?;
             self.messages += 1;
             self.bytes += message.len();
+            if self.bytes > MAX_RECEIVED {
+                return Err(too_much());
+            }
             match message {
-                _ if self.bytes > MAX_RECEIVED => return Err(too_much()),
                 Message::Text(text) => return Ok(text.into()),
                 Message::Binary(bytes) => return Ok(bytes),
                 Message::Close(frame) => return Err(closed(frame.as_ref())),
@@ -170,7 +172,7 @@ impl Socket {
         };
         // Near the deadline, even the shortest timer would let the probe time out.
         if left < CLOSING / 10 {
-            futures_util::FutureExt::now_or_never(closing);
+            closing.now_or_never();
         } else {
             timeout(CLOSING.min(left / 2), closing).await.unwrap_or_default();
         }

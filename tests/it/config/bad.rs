@@ -171,7 +171,7 @@ services:
                |                                 ^^^^^^^^^^^^^^^ not a valid key here
                |
                = help: did you mean `expected_status`?
-               = help: valid keys: `method`, `path`, `url`, `https`, `host`, `headers`, `auth`, `body`, `expected_status`, `expected_headers`, `body_contains`, `body_matches`, `body_json`, `follow_redirects`, `cookies`, `proxy`, `unix_socket`, `strict`, `tls`, `close`, `version`, `keep_alive`, `traceparent`
+               = help: valid keys: `method`, `path`, `url`, `https`, `host`, `headers`, `auth`, `oauth2`, `body`, `expected_status`, `expected_headers`, `body_contains`, `body_matches`, `body_json`, `follow_redirects`, `cookies`, `proxy`, `unix_socket`, `strict`, `tls`, `close`, `version`, `keep_alive`, `traceparent`
 
             error: unknown key `intervall`
               --> rollcall.yaml:19:9
@@ -180,7 +180,7 @@ services:
                |         ^^^^^^^^^ not a valid key here
                |
                = help: did you mean `interval`?
-               = help: valid keys: `id`, `name`, `notes`, `address`, `port`, `http`, `tcp`, `grpc`, `udp`, `h2ping`, `certificate`, `dns`, `etcd`, `icmp`, `exec`, `module`, `target`, `interval`, `timeout`, `warning_latency`, `critical_latency`, `jitter`, `initial_delay`, `success_before_passing`, `failures_before_warning`, `failures_before_critical`, `confirm_probes`, `confirm_within`, `max_backoff`, `tripwire`, `slo_objective`, `allow_fast_interval`, `dial`
+               = help: valid keys: `id`, `name`, `notes`, `address`, `port`, `http`, `tcp`, `grpc`, `udp`, `h2ping`, `certificate`, `dns`, `etcd`, `icmp`, `exec`, `websocket`, `steps`, `module`, `target`, `interval`, `timeout`, `warning_latency`, `critical_latency`, `jitter`, `initial_delay`, `success_before_passing`, `failures_before_warning`, `failures_before_critical`, `confirm_probes`, `confirm_within`, `max_backoff`, `tripwire`, `slo_objective`, `allow_fast_interval`, `dial`
 
             error: `sec` is not a unit of time; use ms, s, m, h or d
               --> rollcall.yaml:21:19
@@ -200,7 +200,7 @@ services:
             23 |         slo_objective: 100%
                |                        ^^^^ found the string `100%`
 
-            error: a check needs exactly one of `http`, `tcp`, `grpc`, `udp`, `h2ping`, `certificate`, `dns`, `etcd`, `icmp` and `exec`
+            error: a check needs exactly one of `http`, `tcp`, `grpc`, `udp`, `h2ping`, `certificate`, `dns`, `etcd`, `icmp`, `exec`, `websocket` and `steps`
               --> rollcall.yaml:24:9
                |
             24 |       - {}
@@ -208,7 +208,7 @@ services:
                |
                = help: for example, add `http: { path: / }` or `tcp: {}`
 
-            error: a check needs exactly one of `http`, `tcp`, `grpc`, `udp`, `h2ping`, `certificate`, `dns`, `etcd`, `icmp` and `exec`
+            error: a check needs exactly one of `http`, `tcp`, `grpc`, `udp`, `h2ping`, `certificate`, `dns`, `etcd`, `icmp`, `exec`, `websocket` and `steps`
               --> rollcall.yaml:26:9
                |
             26 |         grpc: {}
@@ -946,7 +946,7 @@ services:
               |                  ^^^^ not a valid key here
               |
               = help: did you mean `http`?
-              = help: valid keys: `id`, `name`, `notes`, `address`, `port`, `http`, `tcp`, `grpc`, `udp`, `h2ping`, `certificate`, `dns`, `etcd`, `icmp`, `exec`, `module`, `target`, `interval`, `timeout`, `warning_latency`, `critical_latency`, `jitter`, `initial_delay`, `success_before_passing`, `failures_before_warning`, `failures_before_critical`, `confirm_probes`, `confirm_within`, `max_backoff`, `tripwire`, `slo_objective`, `allow_fast_interval`, `dial`
+              = help: valid keys: `id`, `name`, `notes`, `address`, `port`, `http`, `tcp`, `grpc`, `udp`, `h2ping`, `certificate`, `dns`, `etcd`, `icmp`, `exec`, `websocket`, `steps`, `module`, `target`, `interval`, `timeout`, `warning_latency`, `critical_latency`, `jitter`, `initial_delay`, `success_before_passing`, `failures_before_warning`, `failures_before_critical`, `confirm_probes`, `confirm_within`, `max_backoff`, `tripwire`, `slo_objective`, `allow_fast_interval`, `dial`
 
             error: 10 errors, 0 warnings
         "#]],

@@ -346,10 +346,10 @@ fn the_schema_describes_what_is_read() {
     let text = schema.to_string();
     assert_eq!(schema["$schema"], "https://json-schema.org/draft/2020-12/schema");
     let names: Vec<_> = schema["$defs"].as_object().unwrap().keys().map(String::as_str).collect();
-    expect!["AccessControl Alerting Auth Basic Blackbox Certificate Check CheckDefaults Checks ClientCertificate Cluster Consul ConsulCheckTls Damping Datacenter Dial Discovery Dns DnsQuery Duration Egress EgressApi Etcd EtcdConnection Exec Format Grpc Guard H2ping HeaderExpectation HeaderFile Http Icmp Instance JsonExpectation Kubernetes Limits Listen Log MaintenanceWindow Metrics Outbound OutboundProxy PerTarget Permission Pods Proxy Quorum Recording RemoteConfig RequestKinds RequestLimit Role Scheduler SelfHealth ServerTls Service StatusPage TagExpiry Tcp TcpStep Tier Tls Token TraceProtocol Traces Udp Webhook"].assert_eq(&names.join(" "));
+    expect!["AccessControl Alerting Auth Basic Blackbox Certificate Check CheckDefaults Checks ClientCertificate Cluster Consul ConsulCheckTls Damping Datacenter Dial Discovery Dns DnsQuery Duration Egress EgressApi Etcd EtcdConnection Exec Format Grpc Guard H2ping HeaderExpectation HeaderFile Http HttpStep Icmp Instance JsonExpectation Kubernetes Limits Listen Log MaintenanceWindow Metrics OAuth2 Outbound OutboundProxy PerTarget Permission Pods Proxy Quorum Recording RemoteConfig RequestKinds RequestLimit Role Scheduler SelfHealth ServerTls Service StatusPage TagExpiry Take Tcp TcpStep Tier Tls Token TraceProtocol Traces Udp Webhook Websocket"].assert_eq(&names.join(" "));
     let check = &schema["$defs"]["Check"];
-    // And `module`.
-    let ways = rollcall::probe::Protocol::probed().count() + 1;
+    // And `websocket`, `steps` and `module`, which the released list does not have.
+    let ways = rollcall::probe::Protocol::probed().count() + 3;
     assert_eq!(check["oneOf"].as_array().map(Vec::len), Some(ways));
     assert!(schema["$defs"]["CheckDefaults"]["properties"].get("http").is_none());
     assert!(!text.contains("null"), "{text}");
