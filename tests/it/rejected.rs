@@ -6,7 +6,7 @@ use std::process::Command;
 use serde_json::Value;
 
 /// A URL of every protocol that uses the network.
-const URLS: [&str; 14] = [
+const URLS: [&str; 15] = [
     "http://HOST/",
     "https://HOST/",
     "tcp://HOST:80",
@@ -21,6 +21,7 @@ const URLS: [&str; 14] = [
     "dns://HOST/shop.example?transport=tcp",
     "etcd://HOST:2379",
     "icmp://HOST",
+    "ws://HOST/",
 ];
 
 const HOSTS: [&str; 2] = ["192.0.2.7", "[2001:db8:2::7]"];

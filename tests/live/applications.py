@@ -175,7 +175,7 @@ def converse(connection):
 
 
 class GuardedHealth(health.HealthServicer):
-    def Check(self, request, context):  # noqa: N802
+    def Check(self, request, context):
         if not is_authorized(dict(context.invocation_metadata()).get("authorization")):
             context.abort(grpc.StatusCode.UNAUTHENTICATED, "who are you")
         return super().Check(request, context)
