@@ -30,6 +30,7 @@ mod http2;
 pub mod icmp;
 pub(crate) mod kubernetes;
 mod latency;
+pub(crate) mod listed;
 mod malformed;
 mod network;
 mod passive;

@@ -2,7 +2,7 @@
 
 use std::{
     cell::LazyCell,
-    collections::HashMap,
+    collections::{HashMap, HashSet},
     sync::{Arc, MutexGuard},
 };
 
@@ -63,6 +63,8 @@ pub(crate) struct Reconciler {
     dropped: Mutex<HashMap<ArcStr, Dropped>>,
     /// The configured instances whose rows could not be written.
     unwritten: Mutex<Option<Vec<Registration>>>,
+    /// Instances of an earlier configuration that stay in the registry though this one lacks them.
+    spared: Mutex<HashSet<ArcStr>>,
     /// What service files define beyond the configured instances.
     pub(super) files: Mutex<Arc<FileDefinitions>>,
     sources: Vec<SourceId>,
@@ -80,6 +82,7 @@ impl Reconciler {
             latest: Mutex::default(),
             dropped: Mutex::default(),
             unwritten: Mutex::default(),
+            spared: Mutex::default(),
             files: Mutex::default(),
             sources: setup.sources.clone(),
             delegate: setup.delegate.clone(),

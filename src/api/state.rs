@@ -23,6 +23,7 @@ pub(super) struct App {
     pub(super) cache: ResponseCache,
     pub(super) offload: Offload,
     pub(super) fired: Fired,
+    pub(super) revisions: Arc<super::native::gate::Revisions>,
     pub(super) answers: Arc<idempotency::Answers>,
     pub(super) stop: CancellationToken,
 }
@@ -42,6 +43,7 @@ impl App {
             cache: ResponseCache::default(),
             offload: Offload::default(),
             fired: Fired::default(),
+            revisions: Arc::default(),
             answers: Arc::default(),
             stop,
         }

@@ -3,7 +3,7 @@
 use std::{path::Path, sync::Arc};
 
 use tokio::sync::{mpsc, watch};
-use tokio_util::sync::CancellationToken;
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use super::{COMMAND_DEPTH, Fault, reload::Reloaded, sources, state, stops::Stops};
 use crate::{
@@ -71,6 +71,9 @@ pub(super) struct Core {
     pub(super) self_health: SelfHealth,
     pub(super) readiness: watch::Sender<Readiness>,
     /// Cancelled by the API to stop the daemon.
+    /// Has a token for each source whose instances are in the registry, but cannot be probed until
+    /// it has been read.
+    pub(super) unread_sources: TaskTracker,
     pub(super) leave: CancellationToken,
     pub(super) access: Access,
     attempts: crate::monitor::state::Kept,
@@ -120,6 +123,7 @@ impl Core {
             datacenters: Arc::new(datacenters.map_err(Fault::of("datacenters"))?),
 
             cluster: None,
+            unread_sources: TaskTracker::new(),
             shared,
             store,
             catalog,
@@ -238,6 +242,7 @@ impl Core {
     /// The parts that a reload changes.
     pub(super) fn reloaded(&self) -> Reloaded {
         Reloaded {
+            unread_sources: self.unread_sources.clone(),
             agent: Arc::clone(&self.agent),
             tag_expiry: Arc::clone(&self.tag_expiry),
             maintenance: Arc::clone(&self.maintenance),

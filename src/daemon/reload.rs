@@ -18,7 +18,10 @@ use tokio::{
     task::spawn_blocking,
     time::{Instant, MissedTickBehavior, interval_at, sleep_until, timeout},
 };
-use tokio_util::sync::CancellationToken;
+use tokio_util::{
+    sync::CancellationToken,
+    task::{TaskTracker, task_tracker::TaskTrackerToken},
+};
 use tracing::{error, info, warn};
 
 use super::{
@@ -61,6 +64,8 @@ pub struct Reloader {
     /// The files as they were when they were last read, if they are watched.
     files: Option<Arc<Files>>,
     remote: Option<Remote>,
+    /// Held while instances stay in the registry because there is no remote configuration to use.
+    unread_remote: Option<TaskTrackerToken>,
     sharded: Option<ShardedConfig>,
     access: Access,
     filters: watch::Sender<super::filters::Filters>,
@@ -75,6 +80,7 @@ pub(super) struct Reloaded {
     pub(super) agent: Arc<Agent>,
     pub(super) tag_expiry: Arc<TagExpiry>,
     pub(super) maintenance: Arc<Planner>,
+    pub(super) unread_sources: TaskTracker,
 }
 
 impl Reloaded {
@@ -118,6 +124,7 @@ impl Reloader {
             current: None,
             files: None,
             remote: None,
+            unread_remote: None,
             sharded: None,
             status_page: Arc::default(),
             blackbox: Arc::default(),
@@ -260,6 +267,7 @@ impl Reloader {
         }
         let registrations = self.own(&mut config);
         parts.reconciler().define(std::mem::take(&mut config.file_definitions));
+        self.spare_remote_instances(parts, &registrations);
         let (configured, check_table) = (registrations.len(), &parts.agent.local.check_table);
         let difference = parts.reconciler().configure(registrations).await;
         if check_table.services().is_empty()
@@ -282,6 +290,19 @@ impl Reloader {
         self.note_outcome(parts);
     }
 
+    /// Without a usable copy of the remote configuration, what the local files lack may still be
+    /// configured there.
+    fn spare_remote_instances(&mut self, parts: &Reloaded, local: &[Registration]) {
+        if self.remote.is_none() || self.inputs.remote.is_some() {
+            return;
+        }
+        let instances = parts.reconciler().spare_others(local);
+        if instances > 0 {
+            warn!(instances, "No copy of the remote configuration; keeping what the registry has");
+            self.unread_remote = Some(parts.unread_sources.token());
+        }
+    }
+
     /// Reloads on every signal or request. Never returns.
     pub(super) async fn run(
         mut self,
@@ -299,7 +320,7 @@ impl Reloader {
                 Some(request) = requests.next() => {
                     request.answer(self.reload(&parts).await);
                 }
-                () = sleep_until(settle_at), if parts.reconciler().owes() => {
+                () = sleep_until(settle_at), if self.owes(&parts) => {
                     self.settle(&parts).await;
                     settle_at = Instant::now() + OWED;
                 }
@@ -314,8 +335,17 @@ impl Reloader {
         }
     }
 
+    /// Whether something is still to be written to disk.
+    fn owes(&self, parts: &Reloaded) -> bool {
+        parts.reconciler().owes() || self.remote.as_ref().is_some_and(Remote::is_unsaved)
+    }
+
     async fn settle(&mut self, parts: &Reloaded) {
-        if settle(parts.reconciler()).await {
+        if let Some(remote) = &mut self.remote {
+            // The first failure is in the log.
+            drop(remote.save().await);
+        }
+        if parts.reconciler().owes() && settle(parts.reconciler()).await {
             self.note_outcome(parts);
         }
     }
@@ -362,7 +392,12 @@ impl Reloader {
         parts.tag_expiry.configure(config.tag_expiry.clone());
         parts.maintenance.configure(config.maintenance_windows.clone());
         self.status_page.store(Arc::new(config.status_page.clone()));
+        let unread = self.unread_remote.take_if(|_| self.inputs.remote.is_some());
+        if unread.is_some() {
+            parts.reconciler().spare_none();
+        }
         let difference = parts.reconciler().configure(registrations).await;
+        drop(unread);
         self.filters.send_replace(super::filters::of(&config));
         if let Some(log) = &self.log
             && let Err(error) = log.set_filter(&config.log.filter)

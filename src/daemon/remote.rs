@@ -38,6 +38,8 @@ pub(super) struct Remote {
     accepted: Option<Arc<Document>>,
     /// Whether `offered` is not in force.
     pub(super) is_refused: bool,
+    /// The version in force, while the copy is another.
+    unsaved: Option<Bytes>,
 }
 
 impl Remote {
@@ -55,7 +57,7 @@ impl Remote {
         let accepted = offered.as_ref().map(|bytes| Document::open(bytes, &settings.public_keys));
         let accepted = accepted.and_then(Result::ok).map(Arc::new);
         let (fetched, is_refused) = (watch::channel(None).1, offered.is_some());
-        Self { settings, copy, fetched, offered, accepted, is_refused }
+        Self { settings, copy, fetched, offered, accepted, is_refused, unsaved: None }
     }
 
     /// Starts to fetch.
@@ -92,11 +94,24 @@ impl Remote {
         info!(serial = document.serial, "Remote configuration accepted");
         self.is_refused = false;
         // The same text may come with another signature, which the next start may need.
-        let bytes = self.offered.as_deref().unwrap_or_default().to_vec();
-        let is_saved = tokio::fs::read(&self.copy).await.is_ok_and(|saved| saved == bytes);
-        if !is_saved && let Err(error) = files::replace(self.copy.clone(), bytes).await {
-            warn!(%error, "Cannot save a copy of the remote configuration");
+        let saved = tokio::fs::read(&self.copy).await.ok();
+        self.unsaved = self.offered.clone().filter(|bytes| saved.as_deref() != Some(&**bytes));
+        if let Err(error) = self.save().await {
+            warn!(%error, "Cannot save a copy of the remote configuration; will retry");
         }
         self.accepted = Some(document);
+    }
+
+    pub(super) const fn is_unsaved(&self) -> bool {
+        self.unsaved.is_some()
+    }
+
+    /// Makes the version in force the copy, unless it is.
+    pub(super) async fn save(&mut self) -> io::Result<()> {
+        if let Some(bytes) = &self.unsaved {
+            files::replace(self.copy.clone(), bytes.to_vec()).await?;
+            self.unsaved = None;
+        }
+        Ok(())
     }
 }

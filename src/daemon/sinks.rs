@@ -51,13 +51,17 @@ pub(super) async fn start(
     Ok(())
 }
 
-/// The present state for all receivers, which is complete once the daemon is ready.
+/// The present state for all receivers, which is complete once the daemon is ready and knows what
+/// its sources have.
 fn observe(core: &Core, stop: &CancellationToken, tasks: &mut Tasks) -> Arc<Observed> {
     let cluster = core.shared.clone().map(|shared| shared as Arc<dyn ClusterChecks>);
     let observed = Arc::new(Observed::new(Arc::clone(&core.check_table), cluster));
     let (own, mut readiness) = (Arc::clone(&observed), core.readiness.subscribe());
+    let unread = core.unread_sources.clone();
     tasks.spawn_until(stop, "completion", async move {
         if readiness.wait_for(|state| *state == Readiness::Ready).await.is_ok() {
+            unread.close();
+            unread.wait().await;
             own.complete();
         }
         std::future::pending::<()>().await;

@@ -15,7 +15,7 @@ use crate::{
     source::{
         SourceId,
         consul::{self, Catalog},
-        feed::{Feed, Source},
+        feed::{Feed, Registered, Source},
         sd,
         sharding::Sharding,
     },
@@ -60,6 +60,10 @@ impl<'a> Sources<'a> {
         let feed = |id: SourceId| Feed {
             copy: Some(config.data_dir.join(format!("{}.json", id.0))),
             metrics: Some(core.metrics.clone()),
+            registered: Some(Registered {
+                rows: core.agent.reconciler.rows_of(id),
+                unknown: core.unread_sources.token(),
+            }),
             ..Feed::new(id)
         };
         for list in &config.discovery {

@@ -66,10 +66,7 @@ pub fn http(data: &[u8]) {
     });
     let [which, size, response @ ..] = data else { return };
     // As a body too, which spares the fuzzer the head.
-    for found in http::components::failing(response).components {
-        let text = [found.name, found.status, found.message.unwrap_or_default()].concat();
-        assert!(text.bytes().all(|byte| matches!(byte, b' '..=b'~')), "{text:?}");
-    }
+    health(response);
     let target = &TARGETS[usize::from(*which) % TARGETS.len()];
     compare(target, response, *size, |target, pieces, trace| {
         let probe = target.over_http().expect("an HTTP check");
@@ -83,6 +80,14 @@ pub fn http(data: &[u8]) {
         }
         http::conclude(probe, reader.end(trace), trace)
     });
+}
+
+/// The body of a health endpoint, which may name failing components.
+pub fn health(body: &[u8]) {
+    for found in http::components::failing(body).components {
+        let text = [found.name, found.status, found.message.unwrap_or_default()].concat();
+        assert!(text.bytes().all(|byte| matches!(byte, b' '..=b'~')), "{text:?}");
+    }
 }
 
 /// The frames that answer a gRPC call, after a byte for the size of reads.
@@ -165,6 +170,7 @@ mod tests {
     #[test]
     fn the_seeds_of_the_fuzzer_find_no_fault() {
         run_seeds("http", super::http);
+        run_seeds("health", super::health);
         run_seeds("http2", super::http2);
         run_seeds("hpack", super::hpack);
         run_seeds("dns", super::dns);

@@ -3,16 +3,23 @@
 //! What cannot be read keeps its last contents, also over a restart: an outage of a list must not end
 //! the probing of what is on it.
 
-use std::{path::PathBuf, time::Duration};
+use std::{io, path::PathBuf, time::Duration};
 
 use serde::{Serialize, de::DeserializeOwned};
-use tokio::{sync::watch, time::sleep};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep, sleep_until},
+};
+use tokio_util::task::task_tracker::TaskTrackerToken;
 use tracing::warn;
 
 use super::{Change, Differ, Discovered, SourceId, sharding::Sharding};
-use crate::runtime::{files, metrics, refreshes::Refreshes};
+use crate::{
+    runtime::{files, metrics, refreshes::Refreshes},
+    store::row::Service,
+};
 
-/// The wait before instances that could not be stored are applied again.
+/// The wait before instances that could not be stored are applied again, and a copy is saved again.
 const RETRY: Duration = Duration::from_secs(5);
 
 /// Finds instances elsewhere.
@@ -38,6 +45,11 @@ pub(crate) trait Source: Send + 'static {
 
     /// All instances in the contents.
     fn instances(&mut self, contents: &Self::Contents) -> Vec<Discovered>;
+
+    /// Contents that give these rows of the registry again, if the rows tell enough.
+    fn recover(&self, _rows: &[Service]) -> Option<Self::Contents> {
+        None
+    }
 
     /// The last instances are probed now. If they are not stored, the feed tries again.
     fn applied(&mut self, _is_stored: bool) {}
@@ -66,12 +78,23 @@ pub(crate) struct Feed {
     pub(crate) sharding: Option<watch::Receiver<Option<Sharding>>>,
     /// Turns true once there has been a list, or an attempt to get one.
     pub(crate) listed: watch::Sender<bool>,
+    /// What the registry has of the source at the start.
+    pub(crate) registered: Option<Registered>,
+}
+
+/// Instances that an earlier run has left in the registry.
+#[derive(Debug)]
+pub(crate) struct Registered {
+    pub(crate) rows: Vec<Service>,
+    /// Held while they are not probed and not known to be gone, so that their alerts go on.
+    pub(crate) unknown: TaskTrackerToken,
 }
 
 impl Feed {
     /// A feed that keeps no copy, counts nothing, and applies all instances.
     pub(crate) fn new(id: SourceId) -> Self {
-        Self { id, copy: None, metrics: None, sharding: None, listed: watch::Sender::default() }
+        let listed = watch::Sender::default();
+        Self { id, copy: None, metrics: None, sharding: None, listed, registered: None }
     }
 
     /// Runs for ever. `apply` returns whether a change has been stored.
@@ -81,18 +104,20 @@ impl Feed {
         apply: impl Fn(Change) -> F,
     ) {
         let mut refreshes = self.metrics.take().map(|it| Refreshes::new(self.id.0, S::WHAT, it));
-        let copy = self.load::<S::Contents>().await;
+        let copy = self.load().await;
+        let (copy, mut unknown) = self.resume(&source, copy);
         let (mut is_due, mut contents) = (copy.is_some(), copy.unwrap_or_default());
-        let (mut differ, mut is_new) = (Differ::default(), false);
+        let (mut differ, mut is_new, mut save_at) = (Differ::default(), false, None);
         loop {
             if is_due {
                 let own = self.share(source.instances(&contents));
                 let changes = differ.changes_or_reset(own, S::MOST_CHANGES);
                 if is_new && !(S::IS_VOLATILE && changes.is_empty()) {
-                    self.save(&contents).await;
+                    save_at = self.save(&contents, save_at).await;
                 }
                 (is_due, is_new) = (!apply_all(changes, &mut differ, &apply).await, false);
                 source.applied(!is_due);
+                drop(unknown.take());
                 self.listed.send_replace(true);
             }
             tokio::select! {
@@ -109,6 +134,9 @@ impl Feed {
                 }
                 Some(()) = resharded(self.sharding.as_mut()), if *self.listed.borrow() => is_due = true,
                 () = sleep(RETRY), if is_due => {}
+                () = sleep_until(save_at.unwrap_or_else(Instant::now)), if save_at.is_some() => {
+                    save_at = self.save(&contents, save_at).await;
+                }
             }
         }
     }
@@ -121,16 +149,48 @@ impl Feed {
         all
     }
 
-    async fn load<T: DeserializeOwned>(&self) -> Option<T> {
-        serde_json::from_slice(&tokio::fs::read(self.copy.as_ref()?).await.ok()?).ok()
+    /// The last contents, from the copy or else from the registry, and the token of the registry's rows.
+    fn resume<S: Source>(
+        &mut self,
+        source: &S,
+        copy: Option<S::Contents>,
+    ) -> (Option<S::Contents>, Option<TaskTrackerToken>) {
+        match self.registered.take().filter(|registered| !registered.rows.is_empty()) {
+            Some(Registered { rows, unknown }) => {
+                (copy.or_else(|| source.recover(&rows)), Some(unknown))
+            }
+            None => (copy, None),
+        }
     }
 
-    async fn save(&self, contents: &(impl Serialize + Sync)) {
-        let Some(copy) = self.copy.clone() else { return };
-        let json = serde_json::to_vec(contents).expect("what a source reads is JSON");
-        if let Err(error) = files::replace(copy, json).await {
-            warn!(source = self.id.0, %error, "Cannot save the list of targets");
+    async fn load<T: DeserializeOwned>(&self) -> Option<T> {
+        let path = self.copy.as_ref()?;
+        // Only the kind of an error: its text may quote a target.
+        let read = tokio::fs::read(path).await;
+        match read.and_then(|json| Ok(serde_json::from_slice(&json)?)).map_err(|it| it.kind()) {
+            Ok(contents) => Some(contents),
+            Err(io::ErrorKind::NotFound) => None,
+            Err(error) => {
+                let (source, file) = (self.id.0, path.display());
+                warn!(source, %file, %error, "Cannot use the copy; keeping what the registry has");
+                None
+            }
         }
+    }
+
+    /// Returns when to try again, if it fails. `retry` is what it returned last.
+    async fn save(
+        &self,
+        contents: &(impl Serialize + Sync),
+        retry: Option<Instant>,
+    ) -> Option<Instant> {
+        let copy = self.copy.clone()?;
+        let json = serde_json::to_vec(contents).expect("what a source reads is JSON");
+        let error = files::replace(copy, json).await.err()?;
+        if retry.is_none() {
+            warn!(source = self.id.0, %error, "Cannot save the list of targets; will retry");
+        }
+        Some(Instant::now() + RETRY)
     }
 }
 
@@ -220,6 +280,31 @@ mod tests {
         sleep(RETRY * 10).await;
         assert_eq!(rig.changes.try_recv(), Ok(only("a")));
         assert!(rig.changes.is_empty());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_copy_that_could_not_be_saved_is_saved_later() {
+        let parent = tempfile::tempdir().unwrap();
+        let folder = parent.path().join("missing");
+        let mut rig = start(Feed { copy: Some(folder.join("test.json")), ..Feed::new(ID) });
+        rig.list.send(Ok(vec!["a".into()])).unwrap();
+        assert_eq!(rig.changes.recv().await, Some(only("a")));
+        std::fs::create_dir(&folder).unwrap();
+        sleep(RETRY * 3).await;
+        assert_eq!(std::fs::read_to_string(folder.join("test.json")).unwrap(), r#"["a"]"#);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn without_a_copy_the_instances_in_the_registry_are_unknown_until_there_is_a_list() {
+        let unknown = tokio_util::task::TaskTracker::new();
+        let registered = Registered { rows: vec![Service::default()], unknown: unknown.token() };
+        let rig = start(Feed { registered: Some(registered), ..Feed::new(ID) });
+        rig.list.send(Err("down".into())).unwrap();
+        sleep(RETRY * 3).await;
+        assert!(rig.changes.is_empty() && !unknown.is_empty());
+        rig.list.send(Ok(Vec::new())).unwrap();
+        sleep(RETRY).await;
+        assert!(rig.changes.len() == 1 && unknown.is_empty());
     }
 
     #[tokio::test]

@@ -6,21 +6,31 @@ use tokio::time::{Interval, MissedTickBehavior, interval};
 use tracing::warn;
 
 pub(crate) mod etcd;
+mod format;
+#[cfg(any(test, fuzzing))]
+pub mod fuzz;
 mod group;
 mod read;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use self::group::Template;
-use self::{group::Group, read::Reader};
+use self::{format::Group, read::Reader};
 use super::{
     Discovered, SourceId,
     feed::{Reading, Source},
 };
-use crate::outbound::{Outbound, http::Destination};
+use crate::{
+    outbound::{Outbound, http::Destination},
+    store::row::Service,
+};
 
 /// The groups of targets by the file or key that they are from; those from a URL have an empty key.
 type Contents = BTreeMap<String, Vec<Group>>;
+
+/// The key of the targets that were taken from the registry for want of a copy. They stay until
+/// every part of the list has been read, and sort last, so that what has been read comes first.
+const RECOVERED: &str = "\u{10ffff}registry";
 
 /// A validated entry of `discovery`.
 #[derive(Debug, Clone, PartialEq)]
@@ -78,8 +88,13 @@ impl Source for Targets {
         let (new, problem) = self.reader.read(contents).await;
         let is_new = new != *contents;
         *contents = new;
-        // Without a copy, even an empty first list replaces what the registry has.
-        Reading { is_new, is_due: !self.has_listed, problem }
+        // Even an empty first list replaces what the registry has; a failure does not.
+        Reading { is_new, is_due: !self.has_listed && problem.is_none(), problem }
+    }
+
+    fn recover(&self, rows: &[Service]) -> Option<Contents> {
+        let groups = rows.iter().map(|row| self.template.group_of(self.id, row));
+        Some(Contents::from([(RECOVERED.to_owned(), groups.collect::<Option<_>>()?)]))
     }
 
     fn instances(&mut self, contents: &Contents) -> Vec<Discovered> {
@@ -90,7 +105,7 @@ impl Source for Targets {
                 source = self.id.0,
                 count = problems.len(),
                 first,
-                "Invalid targets are left out"
+                "Invalid targets or labels are left out"
             );
         }
         let found = |registration| Discovered { registration, graces: Vec::new(), revision: 0 };

@@ -127,6 +127,57 @@ fn the_gate_rolls_back_errors_and_latency_and_lets_an_equal_canary_go() {
 }
 
 #[test]
+fn flagger_judges_a_revision_by_its_own_probes() {
+    let is_up = Arc::new(std::sync::atomic::AtomicBool::new(false));
+    let is_canary_up = Arc::clone(&is_up);
+    let servers = Responder::start(listen_on_ports(2).unwrap(), Idle::Sleep, move |n| {
+        let is_up = Arc::clone(&is_canary_up);
+        move |mut stream: TcpStream| {
+            let passes = n == 0 || is_up.load(Relaxed);
+            async move {
+                read_request(&mut stream).await?;
+                respond(&mut stream, if passes { OK_AND_CLOSE } else { BROKEN }).await
+            }
+        }
+    });
+    let servers = servers.unwrap();
+    let instances = ["primary", "canary"].iter().zip(&servers.addresses).map(|(track, at)| {
+        json!({"id": track, "address": "127.0.0.1", "port": at.port(), "meta": {"track": track}})
+    });
+    let check =
+        json!({"http": {}, "interval": "125ms", "timeout": "20s", "allow_fast_interval": true});
+    let service =
+        json!({"name": "web", "checks": [check], "instances": instances.collect::<Vec<_>>()});
+    let daemon =
+        Daemon::temporary(&format!("recording: {{ services: [web] }}\nservices: [{service}]"))
+            .unwrap();
+    let ask = |checksum: &str| {
+        let metadata = json!({"canary": "track=canary", "baseline": "track=primary", "last": "5m"});
+        let body = json!({"name": "web", "checksum": checksum, "metadata": metadata}).to_string();
+        let report: Value =
+            serde_json::from_str(&daemon.send("POST", "/v1/rollcall/gate", &body).text()).unwrap();
+        report["checks"][0]["canary"]["error_rate"].as_f64()
+    };
+    let canary_is = |status: &str| {
+        wait_for(status, || daemon.json("/v1/agent/checks")["canary:http"]["Status"] == status);
+    };
+    let query = "service=web&canary=track=canary&baseline=track=primary&last=5m";
+    wait_for("the canary has failed for a while", || {
+        let report = daemon.json(&format!("/v1/rollcall/gate?{query}"));
+        report["checks"][0]["canary"]["probes"].as_u64() > Some(5)
+    });
+    is_up.store(true, Relaxed);
+    canary_is("passing");
+    wait_for("the time without pods does not count", || ask("a") == Some(0.0));
+    is_up.store(false, Relaxed);
+    canary_is("critical");
+    assert!(ask("a") > Some(0.0), "its own failures count");
+    is_up.store(true, Relaxed);
+    canary_is("passing");
+    wait_for("those of the revision before do not", || ask("b") == Some(0.0));
+}
+
+#[test]
 fn no_failure_of_the_gate_passes_for_a_verdict() {
     let (web, folder) = (Web::start(), temporary_folder().unwrap());
     let file = write_config(folder.path(), &[("web-1", web.address)], "");

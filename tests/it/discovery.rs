@@ -44,6 +44,12 @@ fn a_list_at_a_url_outlasts_its_server_and_a_restart() {
     let daemon = start();
     let failures = "rollcall_discovery_refreshes_total{result=\"failure\",source=\"sd-other\"}";
     wait_for("a refresh fails", || daemon.metric(failures).is_some());
+    assert_eq!(passing(&daemon, "web"), std::slice::from_ref(&id));
+
+    daemon.stop();
+    fs::write(folder.path().join("data/sd-other.json"), "{\"").unwrap();
+    let daemon = start();
+    wait_for("a refresh fails without a copy", || daemon.metric(failures).is_some());
     assert_eq!(passing(&daemon, "web"), [id]);
     drop(target);
     wait_for("it is still probed", || passing(&daemon, "web").is_empty());

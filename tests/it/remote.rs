@@ -93,7 +93,30 @@ fn only_a_well_signed_newer_version_is_applied_and_the_copy_outlasts_the_remote(
     daemon.stop();
     fs::write(folder.join("data/remote-config.yml"), second.replace("second", "edited")).unwrap();
     let daemon = start(folder, &remote);
-    assert_eq!((services(&daemon), daemon.metric(GAUGE)), (vec!["local".into()], Some(0.0)));
+    assert_eq!(services(&daemon), ["local", "second"], "the registry keeps what it has");
+    assert_eq!(daemon.metric(GAUGE), Some(0.0));
+}
+
+#[test]
+fn a_lost_copy_costs_no_instance_and_a_failed_save_is_retried() {
+    let (folder, server) = (temporary_folder().unwrap(), Daemon::temporary("").unwrap());
+    let remote = format!("url: 'http://{}/v1/kv/my%20app/config?raw', refresh: 1s", server.http);
+    publish(&server, &defining("web"));
+    let daemon = start(folder.path(), &remote);
+    wait_for("it is applied", || services(&daemon) == ["web"]);
+    daemon.stop();
+    server.request("DELETE", "/v1/kv/my%20app/config");
+    let copy = folder.path().join("data/remote-config.yml");
+    fs::remove_file(&copy).unwrap();
+    // No file can replace a folder.
+    fs::create_dir(&copy).unwrap();
+
+    let daemon = start(folder.path(), &remote);
+    assert_eq!(services(&daemon), ["local", "web"]);
+    publish(&server, &defining("db"));
+    wait_for("the next version replaces both", || services(&daemon) == ["db"]);
+    fs::remove_dir(&copy).unwrap();
+    wait_for("it is saved", || fs::read_to_string(&copy).is_ok_and(|text| text == defining("db")));
 }
 
 #[test]

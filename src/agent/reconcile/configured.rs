@@ -71,6 +71,26 @@ impl Reconciler {
         difference
     }
 
+    /// Keeps the configured instances in the registry that are not among these, because a part of
+    /// the configuration cannot be read. Returns how many they are.
+    pub(crate) fn spare_others(&self, registrations: &[Registration]) -> usize {
+        let rows = self.rows_within(self.configuration()).into_iter();
+        let mut others: HashSet<_> = rows
+            .filter_map(|key| if let Key::Service(_, id) = key { Some(id) } else { None })
+            .collect();
+        for one in registrations {
+            others.remove(one.instance.id.as_str());
+        }
+        let count = others.len();
+        *self.spared.lock() = others;
+        count
+    }
+
+    /// Undoes [`Self::spare_others`], as of the next configuration.
+    pub(crate) fn spare_none(&self) {
+        self.spared.lock().clear();
+    }
+
     /// Lets checks that have not been scheduled since a restart continue from their state in the
     /// store.
     fn restore_all_state(&self) {
@@ -274,12 +294,11 @@ impl Reconciler {
 
     /// The keys of all rows in a scope that come from the configuration or from a source.
     fn rows_within(&self, scope: Scope<'_>) -> BTreeSet<Key> {
-        let tables = self.local.store.read();
+        let (tables, spared) = (self.local.store.read(), self.spared.lock());
         let contains = |id: &str| {
-            scope.is_everything()
-                || tables
-                    .instance(&self.local.node, id)
-                    .is_none_or(|row| scope.contains(id, &row.meta))
+            let row = || tables.instance(&self.local.node, id);
+            !spared.contains(id)
+                && (scope.is_everything() || row().is_none_or(|row| scope.contains(id, &row.meta)))
         };
         let only = scope.only().map(InstanceId::as_str);
         let all = only.is_none().then(|| tables.each_instance_on(&self.local.node));

@@ -15,7 +15,10 @@ use crate::{
         discovered::{self, UID},
     },
     source::{Change, Discovered, SourceId},
-    store::WriteError,
+    store::{
+        WriteError,
+        row::{Origin, Service},
+    },
 };
 
 /// The instances that a list replaces.
@@ -53,6 +56,16 @@ impl<'a> Scope<'a> {
 impl Reconciler {
     pub(super) fn configuration(&self) -> Scope<'_> {
         Scope::Configuration(&self.sources)
+    }
+
+    /// The instances in the registry that a source has found.
+    pub(crate) fn rows_of(&self, source: SourceId) -> Vec<Service> {
+        let tables = self.local.store.read();
+        let all = tables.each_instance_on(&self.local.node);
+        let is_own = |row: &Service| {
+            row.origin == Origin::Config && Scope::Source(source).contains(&row.id, &row.meta)
+        };
+        all.filter(|row| is_own(row)).map(Service::clone).collect()
     }
 
     /// Applies a change of a source. Probing follows it even if the rows cannot be written; the

@@ -11,7 +11,11 @@ use http::StatusCode;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
-use self::question::{Question, Window};
+pub(in crate::api) use self::revisions::Revisions;
+use self::{
+    question::{Question, Window},
+    revisions::Revision,
+};
 use super::replay;
 use crate::{
     api::{
@@ -25,11 +29,15 @@ use crate::{
         canary_analysis as analysis,
         canary_analysis::{Decision, Group, Sample, Samples},
     },
-    model::{Status, clock},
+    model::{
+        Status,
+        clock::{self, Timestamp},
+    },
     monitor::recording::{Entry, Input},
 };
 
 mod question;
+mod revisions;
 
 pub(crate) const PATH: &str = "/v1/rollcall/gate";
 
@@ -89,6 +97,9 @@ pub(crate) struct Test {
 #[derive(Debug, Deserialize)]
 struct Webhook {
     name: Option<String>,
+    namespace: Option<String>,
+    /// Differs between revisions.
+    checksum: Option<String>,
     metadata: Option<BTreeMap<String, String>>,
 }
 
@@ -98,12 +109,14 @@ pub(super) async fn ask(State(app): State<Arc<App>>, caller: Caller, params: Par
 }
 
 pub(super) async fn webhook(asked: ApiRequest, body: Bytes) -> ApiResult {
-    let Webhook { name, metadata } = serde_json::from_slice(&body)
+    let Webhook { name, namespace, checksum, metadata } = serde_json::from_slice(&body)
         .map_err(|error| ApiError::bad(format!("not the body of Flagger's webhook: {error}")))?;
     let defaults = name.as_deref().map(|name| ("service", name)).into_iter();
     let metadata = metadata.iter().flatten().map(|(name, text)| (&**name, &**text));
     let all = defaults.chain([("expect", "go")]).chain(asked.params.iter()).chain(metadata);
-    let question = Question::parse(all).map_err(ApiError::bad)?;
+    let mut question = Question::parse(all).map_err(ApiError::bad)?;
+    let [namespace, checksum] = [namespace, checksum].map(Option::unwrap_or_default);
+    question.revision = Some(Revision::new(&namespace, question.service.as_str(), &checksum));
     answer(&asked.app, &asked.caller, question).await
 }
 
@@ -116,8 +129,14 @@ async fn answer(app: &App, caller: &Caller, question: Question) -> ApiResult {
             Report::of(&question, &samples, time)
         }
         Window::Last(time) => {
-            let service = question.service.clone();
-            replay::with_entries(app, &service, move |all| look_back(&question, &all, time)).await?
+            let (service, revisions) = (question.service.clone(), Arc::clone(&app.revisions));
+            let compare = move |all: Vec<Entry>| {
+                let began = question.revision.and_then(|revision| {
+                    revisions.began(revision, clock::now(), last_down(&question, &all))
+                });
+                look_back(&question, &all, time, began)
+            };
+            replay::with_entries(app, &service, compare).await?
         }
     };
     if caller.is_revoked() {
@@ -154,10 +173,24 @@ async fn watch(app: &App, question: &Question, time: Duration) -> ApiResult<Samp
     }
 }
 
-/// Compares recorded results, from the canary's first one on.
-fn look_back(question: &Question, entries: &[Entry], time: Duration) -> Report {
+/// When the canary was last probed while it was critical, as it is without pods.
+fn last_down(question: &Question, entries: &[Entry]) -> Option<Timestamp> {
+    let down = entries.iter().filter(|entry| entry.before.status() == Status::Critical);
+    let down = down.filter(|entry| question.group_of(&entry.subject) == Some(Group::Canary));
+    down.map(Entry::ended).max()
+}
+
+/// Compares the results recorded `after` a moment, from the canary's first one on.
+fn look_back(
+    question: &Question,
+    entries: &[Entry],
+    time: Duration,
+    after: Option<Timestamp>,
+) -> Report {
     let now = clock::now();
-    let recent = entries.iter().filter(|entry| now.since(entry.ended()) <= time);
+    let recent = entries
+        .iter()
+        .filter(|entry| now.since(entry.ended()) <= time && Some(entry.ended()) > after);
     let grouped: Vec<_> =
         recent.filter_map(|entry| Some((question.group_of(&entry.subject)?, entry))).collect();
     let first = grouped.iter().position(|(group, _)| *group == Group::Canary);

@@ -47,7 +47,7 @@ fn noise(random: &mut Xoshiro256PlusPlus) -> f64 {
 }
 
 impl Scene {
-    fn decide(self, seed: u64) -> Decision {
+    fn decide(self, seed: u64, tolerance: Tolerance) -> Decision {
         let random = &mut Xoshiro256PlusPlus::seed_from_u64(seed);
         let mut samples = Samples::new(seconds(self.probes));
         for (group, (more, factor)) in
@@ -70,13 +70,17 @@ impl Scene {
                 }
             }
         }
-        decide(&samples.compare(Tolerance::default()))
+        decide(&samples.compare(tolerance))
     }
 
     /// How many runs end with go, inconclusive and roll back.
     fn count(self, runs: u64) -> [u64; 3] {
+        self.count_with(runs, Tolerance::default())
+    }
+
+    fn count_with(self, runs: u64, tolerance: Tolerance) -> [u64; 3] {
         let mut counts = [0; 3];
-        (0..runs).for_each(|seed| counts[self.decide(seed) as usize] += 1);
+        (0..runs).for_each(|seed| counts[self.decide(seed, tolerance) as usize] += 1);
         println!("{self:?}: {counts:?}");
         counts
     }
@@ -94,6 +98,17 @@ fn of_1000_equal_groups_at_most_50_are_rolled_back() {
     ] {
         let [.., rollback] = scene.count(1000);
         assert!(rollback <= 50, "{scene:?}");
+    }
+}
+
+#[test]
+fn the_settings_of_the_manual_reach_a_verdict_with_one_pod_on_each_side() {
+    let scene = Scene { instances: [1, 1], ..USUAL };
+    let tolerance = Tolerance { latency: 1.0, ..Tolerance::default() };
+    assert!(scene.count_with(100, tolerance)[0] >= 90);
+    for regression in [(0.1, 1.0), (0.0, 3.0)] {
+        let [go, _, rollback] = Scene { regression, ..scene }.count_with(100, tolerance);
+        assert!(go == 0 && rollback >= 90);
     }
 }
 

@@ -6,6 +6,7 @@ use std::{num::NonZeroU32, path::PathBuf, time::Duration};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use tracing::warn;
 
 use crate::{
     model::{
@@ -91,13 +92,16 @@ impl Config {
         let is_off = is("OTEL_SDK_DISABLED", "true") || is("OTEL_TRACES_EXPORTER", "none");
         let endpoint = self.endpoint.clone().or_else(|| otlp("ENDPOINT"));
         let Some(endpoint) = endpoint.filter(|_| !is_off) else { return Ok(None) };
-        let protocol = match (self.protocol, otlp("PROTOCOL").as_deref()) {
-            (Some(protocol), _) => protocol,
-            (None, Some("grpc")) => Transport::Grpc,
-            (None, Some("http/protobuf") | None) => Transport::Http,
-            (None, Some(other)) => {
-                return Err(format!("the protocol `{other}` is not `grpc` or `http/protobuf`"));
-            }
+        let protocol = self.protocol.unwrap_or_else(|| transport(otlp("PROTOCOL").as_deref()));
+        // For gRPC, the specification allows `host:port`.
+        let endpoint = if protocol == Transport::Grpc
+            && self.endpoint.is_none()
+            && !endpoint.contains("://")
+        {
+            let is_plain = otlp("INSECURE").is_some_and(|it| it.eq_ignore_ascii_case("true"));
+            format!("{}://{endpoint}", if is_plain { "http" } else { "https" })
+        } else {
+            endpoint
         };
         let mut tls = self.tls.clone();
         for (file, name) in [
@@ -120,25 +124,45 @@ impl Config {
         Ok(Some(Settings {
             destination,
             protocol,
-            sample: self.sample.map_or_else(|| sampler(env), Ok)?,
+            sample: self.sample.unwrap_or_else(|| sampler(env)),
             max_per_second: self.max_per_second,
             max_failures_per_second: self.max_failures_per_second,
         }))
     }
 }
 
+/// The transport for a value of `OTEL_EXPORTER_OTLP_PROTOCOL`.
+fn transport(name: Option<&str>) -> Transport {
+    match name.map(str::to_ascii_lowercase).as_deref() {
+        Some("grpc") => Transport::Grpc,
+        // A collector takes both encodings at the same URL.
+        Some("http/protobuf" | "http/json") | None => Transport::Http,
+        Some(protocol) => {
+            warn!(protocol, "Unknown OTLP protocol; using http/protobuf");
+            Transport::Http
+        }
+    }
+}
+
 /// The share that `OTEL_TRACES_SAMPLER` stands for. A caller's decision is followed in any case.
-fn sampler(env: Environment<'_>) -> Result<Share, String> {
-    let Some(name) = env("OTEL_TRACES_SAMPLER") else { return Ok(Share::percent(1)) };
-    match name.trim_start_matches("parentbased_") {
-        "always_on" => Ok(Share::percent(100)),
-        "always_off" => Ok(Share::percent(0)),
+/// As the specification asks, a value that cannot be used counts as not set.
+fn sampler(env: Environment<'_>) -> Share {
+    let Some(name) = env("OTEL_TRACES_SAMPLER") else { return Share::percent(1) };
+    match name.to_ascii_lowercase().trim_start_matches("parentbased_") {
+        "always_on" => Share::percent(100),
+        "always_off" => Share::percent(0),
         "traceidratio" => {
             let ratio = env("OTEL_TRACES_SAMPLER_ARG").map_or(Ok(1.0), |it| it.parse::<f64>());
             let share = ratio.ok().and_then(|it| Share::deserialize(serde_json::json!(it)).ok());
-            share.ok_or_else(|| "OTEL_TRACES_SAMPLER_ARG must be a number from 0 to 1".to_owned())
+            share.unwrap_or_else(|| {
+                warn!("OTEL_TRACES_SAMPLER_ARG is no number from 0 to 1; using 1");
+                Share::percent(100)
+            })
         }
-        _ => Err(format!("the sampler `{name}` is not supported; set `traces.sample`")),
+        sampler => {
+            warn!(sampler, "This sampler is not supported; tracing 1%, or set `traces.sample`");
+            Share::percent(1)
+        }
     }
 }
 
@@ -171,17 +195,23 @@ mod tests {
         let base = ("EXPORTER_OTLP_ENDPOINT", "http://a:1");
         let ratio =
             [base, ("TRACES_SAMPLER", "parentbased_traceidratio"), ("TRACES_SAMPLER_ARG", "0.25")];
-        let cases: [(&[_], _); 7] = [
+        let grpc = [("EXPORTER_OTLP_ENDPOINT", "a:1"), ("EXPORTER_OTLP_PROTOCOL", "GRPC")];
+        let cases: [(&[_], _); 12] = [
             (&[], "off"),
             (&[base], "http://a:1/v1/traces Http 1%"),
             (&[base, ("SDK_DISABLED", "TRUE")], "off"),
             (&[base, ("EXPORTER_OTLP_TRACES_ENDPOINT", "http://b/in")], "http://b/in Http 1%"),
             (&[base, ("EXPORTER_OTLP_PROTOCOL", "grpc")], "http://a:1/ Grpc 1%"),
             (&ratio, "http://a:1/v1/traces Http 25%"),
+            (&[base, ("EXPORTER_OTLP_PROTOCOL", "http/json")], "http://a:1/v1/traces Http 1%"),
+            (&grpc, "https://a:1/ Grpc 1%"),
+            (&[grpc[0], grpc[1], ("EXPORTER_OTLP_INSECURE", "true")], "http://a:1/ Grpc 1%"),
+            (&[base, ("TRACES_SAMPLER", "ALWAYS_ON")], "http://a:1/v1/traces Http 100%"),
             (
-                &[base, ("EXPORTER_OTLP_PROTOCOL", "http/json")],
-                "the protocol `http/json` is not `grpc` or `http/protobuf`",
+                &[base, ("TRACES_SAMPLER", "parentbased_jaeger_remote")],
+                "http://a:1/v1/traces Http 1%",
             ),
+            (&[base, ratio[1], ("TRACES_SAMPLER_ARG", "2")], "http://a:1/v1/traces Http 100%"),
         ];
         for (variables, expected) in cases {
             assert_eq!(resolve(&Config::default(), variables), expected);

@@ -10,7 +10,7 @@ use serde_json::Value;
 use tokio::time::timeout;
 use tracing::warn;
 
-use super::{Contents, Template, group::Group};
+use super::{Contents, Template, format::Group};
 use crate::{
     model::{limits, verbatim},
     outbound::{
@@ -156,7 +156,7 @@ fn group(template: &Template, name: &str, value: &[u8]) -> Result<Option<Group>,
     // Whoever may write the keys of one service cannot join another.
     let service = name.split_once('/').map_or(template.name.as_str(), |(service, _)| service);
     labels.insert(SERVICE_LABEL.to_owned(), service.to_owned());
-    Ok(Some(Group { targets: Some(vec![endpoint.addr]), labels: Some(labels) }))
+    Ok(Some(Group { targets: vec![endpoint.addr], labels }))
 }
 
 #[cfg(test)]

@@ -1,16 +1,26 @@
 //! Reads a list from its files, its URL or etcd.
 
-use std::{fs, io::Read as _, path::Path, time::Duration};
+use std::{fs, io::Read as _, os::unix::fs::MetadataExt as _, path::Path, time::Duration};
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, header};
 use tokio::task::spawn_blocking;
 
-use super::{Contents, List, Origin, etcd::Registered, group::Group};
-use crate::outbound::{Outbound, http::Client};
+use super::{
+    Contents, List, Origin, RECOVERED,
+    etcd::Registered,
+    format::{self, Group},
+};
+use crate::{
+    model::clock::{self, Timestamp},
+    outbound::{Outbound, http::Client},
+};
 
 /// Maximum size of a file.
 const MAX_FILE: u64 = 64 << 20;
+
+/// An empty file is one that is being rewritten, until it has been empty for so long.
+const REWRITE: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub(super) enum Reader {
@@ -58,6 +68,10 @@ impl Reader {
             let groups = part.map_err(|problem| _ = first.get_or_insert(problem)).ok();
             if let Some(groups) = groups.or_else(|| last.get(&name).cloned()) {
                 contents.insert(name, groups);
+            } else if !contents.contains_key(RECOVERED)
+                && let Some(recovered) = last.get(RECOVERED)
+            {
+                contents.insert(RECOVERED.to_owned(), recovered.clone());
             }
         }
         (contents, first)
@@ -75,8 +89,7 @@ async fn fetch(client: &Client, refresh: Duration) -> Part {
     ]);
     let response = client.send(Method::GET, headers, Bytes::new()).await;
     let response = response.map_err(|error| format!("{}: {error}", client.name()))?;
-    serde_json::from_slice(response.body())
-        .map_err(|error| format!("{}: not a list of target groups: {error}", client.name()))
+    format::json(response.body()).map_err(|problem| format!("{}: {problem}", client.name()))
 }
 
 /// A file that a wildcard no longer matches is gone, with its targets. A file that is named in full
@@ -108,17 +121,20 @@ fn read_file(path: &Path) -> Part {
     let read =
         fs::File::open(path).and_then(|file| file.take(MAX_FILE + 1).read_to_string(&mut text));
     let text = text.trim_start_matches('\u{feff}');
+    let is_json = path.extension().is_some_and(|it| it.eq_ignore_ascii_case("json"));
     let groups = match read {
         Err(error) => Err(error.to_string()),
         Ok(size) if size as u64 > MAX_FILE => Err(format!("larger than {} MiB", MAX_FILE >> 20)),
-        // As it is while another program rewrites it.
-        Ok(_) if text.trim().is_empty() => {
+        Ok(_) if text.trim().is_empty() && (is_json || is_recent(path)) => {
             Err("it is empty; a list without targets is `[]`".into())
         }
-        Ok(_) if path.extension().is_some_and(|it| it.eq_ignore_ascii_case("json")) => {
-            serde_json::from_str(text).map_err(|error| error.to_string())
-        }
-        Ok(_) => serde_saphyr::from_str(text).map_err(|error| error.to_string()),
+        Ok(_) if is_json => format::json(text.as_bytes()),
+        Ok(_) => format::yaml(text),
     };
     groups.map_err(|problem| format!("{}: {problem}", path.display()))
+}
+
+fn is_recent(path: &Path) -> bool {
+    let written = fs::metadata(path).ok().map(|it| Timestamp::from_seconds(it.mtime()));
+    written.is_none_or(|written| clock::now().since(written) < REWRITE)
 }

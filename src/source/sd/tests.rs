@@ -1,8 +1,13 @@
 //! From the text of a list to instances, and what is kept when it cannot be read.
 
-use std::fs;
+use std::{fs, sync::Arc, time::SystemTime};
 
 use super::*;
+use crate::{
+    monitor::checks::{CheckSpec, Definition},
+    probe::{Probe, Target, parse_short},
+    source::testing::discovered,
+};
 
 fn template(port: Option<u16>) -> Template {
     let name = "nodes".parse().unwrap();
@@ -45,13 +50,13 @@ fn labels_name_the_service_and_become_metadata() {
 
 #[test]
 fn an_invalid_target_is_named_and_the_others_stay() {
-    let contents = parse(r#"[{ "targets": ["a", "b:0", "https://c/", "d e:1", "f:1"] }]"#);
+    let contents = parse(r#"[{ "targets": ["a", "b:0", "https://u:secret@c/", "d e:1", "f:1"] }]"#);
     let (found, problems) = instances(None, &contents);
     assert_eq!(found, ["nodes nodes-f-1.nodes f:1 rollcall_source=sd"]);
-    let words = ["has no port", "from 1 to 65535", "belong in `checks`", "\"d e:1\": "];
+    let words = ["has no port", "from 1 to 65535", "target 3 of group 1", "\"d e:1\": "];
     assert_eq!(problems.len(), words.len());
     for (problem, words) in problems.iter().zip(words) {
-        assert!(problem.contains(words), "{problem}");
+        assert!(problem.contains(words) && !problem.contains("secret"), "{problem}");
     }
 }
 
@@ -88,4 +93,89 @@ async fn a_broken_file_keeps_its_targets_and_a_removed_one_loses_them() {
     fs::remove_dir_all(folder.path()).unwrap();
     let (found, problem) = read().await;
     assert!(found == "a:3 b:2" && problem.contains("No such file"), "{found} {problem}");
+}
+
+#[test]
+fn what_prometheus_reads_is_read() {
+    let targets = |groups: Result<Vec<Group>, String>| {
+        instances(None, &Contents::from([(String::new(), groups.unwrap())])).0.join("; ")
+    };
+    let plain = "nodes nodes-a-1.nodes a:1 rollcall_source=sd";
+    for (json, expected) in [
+        ("null", ""),
+        (r#"[{"Targets": ["a:1"], "LABELS": {}}]"#, plain),
+        (r#"[{"targets": ["a:1"], "labels": {"job": "", "zone": null}}]"#, plain),
+    ] {
+        assert_eq!(targets(format::json(json.as_bytes())), expected, "{json}");
+    }
+    for (yaml, expected) in [
+        ("---\n", ""),
+        ("# none yet\n", ""),
+        ("- targets: [a:1]\n  labels:\n    zone:\n---\n- targets: [b:1]\n", plain),
+        ("- { targets: [a:1], labels: { v: 1.10, w: no } }", &format!("{plain},v=1.10,w=no")),
+    ] {
+        assert_eq!(targets(format::yaml(yaml)), expected, "{yaml}");
+    }
+    let shared = "- { targets: [a:1], labels: *l }\n".repeat(20_000);
+    let first = "- labels: &l { a: b, c: d, e: f, g: h, i: j }\n";
+    assert_eq!(format::yaml(&format!("{first}{shared}")).unwrap().len(), 20_001);
+}
+
+#[test]
+fn aliases_cannot_multiply_text_and_no_error_quotes_a_target() {
+    let first = format!("- labels: &l {{ a: {} }}\n", "x".repeat(1 << 17));
+    assert!(format::yaml(&(first + &"- labels: *l\n".repeat(600))).is_err());
+    for text in [r#"["http://u:secret@a"]"#, r#"[{"targets": "http://u:secret@a"}]"#] {
+        for problem in [format::json(text.as_bytes()), format::yaml(text)].map(Result::unwrap_err) {
+            assert!(!problem.contains("secret") && problem.contains("line 1"), "{problem}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_yaml_file_that_stays_empty_has_no_targets() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("a.yml");
+    let mut reader = Reader::Files(vec![path.display().to_string()]);
+    let file = fs::File::create(&path).unwrap();
+    let written = file.metadata().unwrap().modified().unwrap();
+    file.set_modified(written + Duration::from_secs(3600)).unwrap();
+    assert!(reader.read(&Contents::new()).await.1.unwrap().contains("it is empty"));
+    file.set_modified(SystemTime::UNIX_EPOCH).unwrap();
+    assert_eq!(reader.read(&Contents::new()).await.1, None);
+}
+
+#[test]
+fn too_many_labels_are_dropped_and_their_targets_stay() {
+    let group = |size: usize, targets: std::ops::Range<u16>| Group {
+        targets: targets.map(|port| format!("a:{port}")).collect(),
+        labels: [("note".to_owned(), "x".repeat(size))].into(),
+    };
+    let groups = [group(1 << 20, 1..2), group(60_000, 2..2000), group(10, 2000..2001)];
+    let (found, problems) = template(None).apply(SourceId("sd"), groups.iter());
+    let labelled = found.iter().filter(|one| one.instance.meta.get("note").is_some());
+    assert_eq!((found.len(), labelled.count(), problems.len()), (2000, 1, 2), "{problems:?}");
+}
+
+#[test]
+fn a_url_gives_an_http_check_its_scheme_and_path() {
+    let usual = discovered(SourceId("sd"), "a", "1").registration.checks.remove(0);
+    let definition = Definition {
+        probe: Arc::new(Probe::new(&parse_short("http://a/health").unwrap().0).unwrap()),
+        ..Arc::into_inner(usual.definition).unwrap()
+    };
+    let check = CheckSpec { definition: Arc::new(definition), endpoint: None, consul_id: None };
+    let template = Template { checks: vec![check], ..template(None) };
+    let contents = parse(
+        r#"[{ "targets": ["https://a", "https://a/x?y=1", "https://a/z#top", "b:81/x", "c"] }]"#,
+    );
+    let (found, problems) = template.apply(SourceId("sd"), contents.values().flatten());
+    assert_eq!(problems, [""; 0]);
+    let urls = found.into_iter().map(|one| {
+        Target::new(Arc::clone(&one.checks[0].definition.probe), one.instance.endpoint).url()
+    });
+    assert_eq!(
+        urls.collect::<Vec<_>>().join(" "),
+        "https://a/health https://a/x?y=1 https://a/z http://b:81/x http://c/health"
+    );
 }

@@ -27,6 +27,8 @@ pub(super) struct Question {
     pub(super) window: Window,
     pub(super) tolerance: Tolerance,
     pub(super) expect: Option<super::Verdict>,
+    /// What Flagger is releasing.
+    pub(super) revision: Option<super::Revision>,
 }
 
 /// Which results count.
@@ -101,7 +103,7 @@ impl Question {
         if canary.0 == baseline.0 {
             return Err("`canary` and `baseline` are the same".into());
         }
-        Ok(Self { service, canary, baseline, check, window, tolerance, expect })
+        Ok(Self { service, canary, baseline, check, window, tolerance, expect, revision: None })
     }
 
     /// The group of a check that is compared. What matches both is the canary.
