@@ -51,7 +51,7 @@ pub(in crate::probe) struct Response {
     /// The number of bytes of the body.
     pub(in crate::probe) read: u64,
     pub(in crate::probe) body: Vec<u8>,
-    room: Reservation,
+    reservation: Reservation,
 }
 
 /// The head of a response.
@@ -75,6 +75,8 @@ impl Summary {
 pub(super) struct Sink<'a> {
     download: Download<'a>,
     response: &'a mut Response,
+    /// How many bytes of the body are kept, if it is.
+    room: usize,
 }
 
 impl Sink<'_> {
@@ -90,8 +92,9 @@ impl Sink<'_> {
             return Err(Fault::new(Reason::Body, format!("the body is longer than {most} bytes")));
         }
         if self.download.keeps_body {
-            self.response.room.grow_to(self.response.body.len() + part.len())?;
-            self.response.body.extend_from_slice(part);
+            let kept = &part[..part.len().min(self.room - self.response.body.len())];
+            self.response.reservation.grow_to(self.response.body.len() + kept.len())?;
+            self.response.body.extend_from_slice(kept);
         }
         Ok(())
     }
@@ -111,9 +114,9 @@ pub(in crate::probe) async fn download(
     let mut redirects = 0;
     loop {
         *response =
-            Response { redirects, room: trace.gate.bodies.reserve(), ..Response::default() };
+            Response { redirects, reservation: trace.gate.bodies.reserve(), ..Response::default() };
         let fields = walk.fields();
-        let sink = &mut Sink { download, response };
+        let sink = &mut Sink { download, response, room: usize::MAX };
         let result = exchange(probe, walk.outgoing(&fields), sink, trace).await;
         let head = result.map_err(|fault| if redirects > 0 { walk.blame(fault) } else { fault })?;
         let Some(redirect) = head.redirect else { return Ok(()) };
@@ -123,6 +126,19 @@ pub(in crate::probe) async fn download(
             return Ok(());
         }
     }
+}
+
+/// Makes one request and follows no redirect. Keeps as much of the body as a check judges.
+pub(super) async fn request_once(
+    probe: &Probe,
+    outgoing: Outgoing<'_>,
+    download: Download<'_>,
+    trace: &mut Trace,
+) -> Result<(Head, Response), Fault> {
+    let mut response = Response::default();
+    let sink = &mut Sink { download, response: &mut response, room: MAX_BODY };
+    let head = exchange(probe, outgoing, sink, trace).await?;
+    Ok((head, response))
 }
 
 /// Makes one request, on a connection of its own.
