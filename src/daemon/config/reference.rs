@@ -97,7 +97,8 @@ a sidecar proxy.
   A check outside a service belongs to the instance in its `service_id`, or else to the node.
 - Keys can be in snake case or camel case, and empty strings count as absent. Unknown keys and the
   settings of Consul's agent cause a warning, unless they start with `x-`, `_`, `$`, `#` or `//`.
-- JSON may have comments. HCL may have only literal values: no variables or functions.
+- JSON may have comments, and may be in an `.hcl` file. HCL is read as Consul reads it, with only
+  literal values: no variables or functions.
 - What Consul refuses, such as a check without an interval, is an error. A check that Consul accepts
   and rollcall cannot run causes a warning, and never passes: one with a malformed address, with an
   address that `egress` denies, or with a program that `checks.exec` does not allow.

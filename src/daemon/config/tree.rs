@@ -192,7 +192,8 @@ pub fn parse(source: &Arc<Source>) -> (Option<Node>, Vec<Problem>) {
 
 /// Parses a service file, which may also be HCL.
 pub(super) fn parse_service_file(source: &Arc<Source>) -> (Option<Node>, Vec<Problem>) {
-    if !is_hcl(source) {
+    // Consul reads JSON in an HCL file too.
+    if !is_hcl(source) || source.text().trim_start().starts_with('{') {
         return parse(source);
     }
     match hcl::parse(source) {

@@ -94,6 +94,42 @@ check = { name = "disk", ttl = "1m" }"#;
 }
 
 #[test]
+fn what_only_consuls_version_of_hcl_allows_means_what_it_means_there() {
+    for (hcl, json) in [
+        (r#"meta { a-1 = "x" "b" = "y" _ = "z" }"#, r#""meta": {"a-1": "x", "b": "y", "_": "z"}"#),
+        (
+            r#"proxy { config { a.9 = 1 "b c" = .5 größe = 0x1F d = -010 } }"#,
+            r#""proxy": {"config": {"a.9": 1, "b c": 0.5, "größe": 31, "d": -8}}"#,
+        ),
+        ("check // ours\n/* a\n */ {\nttl\n= # b\n\"5s\"\n}", r#""check": {"ttl": "5s"}"#),
+        ("meta = {\na = \"x\"\n, b =\n\"y\" }", r#""meta": {"a": "x", "b": "y"}"#),
+        ("tags = [, \"a\"\n,, \"b\"]\ntags = [\"c\"]", r#""tags": ["a", "b", "c"]"#),
+        ("port = 1 port = 2", r#""port": 2"#),
+        (
+            r#"tags = ["\x41\101\u00e4\xc3\xa4", "${b:-"c\d"}"]"#,
+            r#""tags": ["AAää", "${b:-\"c\\d\"}"]"#,
+        ),
+        (
+            r#"check = { ttl = "1s" } check = { ttl = "2s" }"#,
+            r#""checks": [{"ttl": "1s"}, {"ttl": "2s"}]"#,
+        ),
+        (
+            r#"proxy = { upstreams { local_bind_port = 1 } config "a" b { c = 1 } }"#,
+            r#""proxy": {"upstreams": [{"local_bind_port": 1}], "config": {"a": {"b": {"c": 1}}}}"#,
+        ),
+        ("tags = [<<-1E\n    a\n  1E\n, <<E\n\\n\nE\n]", r#""tags": ["  a\n", "\\n\n"]"#),
+    ] {
+        let json = format!(r#"{{ "service": {{ "name": "web", {json} }} }}"#);
+        let meant = read("a.json", &json);
+        let block = format!("service\n{{\nname = \"web\"\n{hcl}\n}}");
+        let object = format!("services = [{{ name = \"web\" {hcl} }}]");
+        for text in [block, object, json] {
+            assert_eq!(read("a.hcl", &text), meant, "{text}");
+        }
+    }
+}
+
+#[test]
 fn a_file_that_cannot_be_read_says_why_and_where() {
     let keys = (0..1001).map(|n| format!("k{n} = 1\n")).collect::<Vec<_>>().concat();
     for (name, text, parts) in [

@@ -1,9 +1,11 @@
 //! Converts HCL to the tree that the same file would have in JSON.
 
+mod literal;
 mod upgrade;
 
 use std::sync::Arc;
 
+use ecow::EcoString;
 use hcl_edit::{
     Span as _,
     expr::{Expression, ObjectKey},
@@ -79,18 +81,17 @@ impl Converter<'_> {
         Problem::error(rule).at(Location::new(self.source, span), label).into()
     }
 
+    /// The key at a position, where the parser has seen a placeholder.
+    fn key(&self, span: Option<Span>) -> Converted<(EcoString, Span)> {
+        let span = self.span(span);
+        let Some(Value::String(key)) = self.upgraded.replaced(span.start) else {
+            return Err(self.error(span, "a key must be a string", "put it in double quotes"));
+        };
+        Ok((key.clone(), span))
+    }
+
     fn body(&self, body: &Body) -> Converted<Value> {
-        let mut groups: Vec<Vec<Entry>> = Vec::new();
-        let mut known = HashMap::default();
-        for structure in body {
-            let entry = self.entry(structure)?;
-            let index = *known.entry(entry.key.clone()).or_insert(groups.len());
-            match groups.get_mut(index) {
-                Some(group) => group.push(entry),
-                None => groups.push(vec![entry]),
-            }
-        }
-        Ok(Value::Map(groups.into_iter().filter_map(join).collect()))
+        mapping(body.iter().map(|structure| self.entry(structure)))
     }
 
     fn entry(&self, structure: &Structure) -> Converted<Entry> {
@@ -104,17 +105,15 @@ impl Converter<'_> {
                 }
                 let mut node = Node { value: self.body(&block.body)?, span: span.clone() };
                 for label in block.labels.iter().rev() {
-                    let key_span = self.span(label.span());
-                    let entry = Entry { key: label.as_str().into(), key_span, value: node };
+                    let (key, key_span) = self.key(label.span())?;
+                    let entry = Entry { key, key_span, value: node };
                     node = Node { value: Value::Map(vec![entry]), span: span.clone() };
-                }
-                if LISTS.iter().any(|list| same_key(list, block.ident.as_str())) {
-                    node = Node { value: Value::Seq(vec![node]), span };
                 }
                 (&block.ident, node)
             }
         };
-        Ok(Entry { key: key.as_str().into(), key_span: self.span(key.span()), value })
+        let (key, key_span) = self.key(key.span())?;
+        Ok(Entry { key, key_span, value })
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "the others are all computed")]
@@ -126,17 +125,15 @@ impl Converter<'_> {
             Expression::Number(number) => number
                 .as_i64()
                 .map_or_else(|| Value::Float(number.as_f64().unwrap_or(f64::NAN)), Value::Int),
-            Expression::String(text) => Value::String(text.as_str().into()),
-            Expression::HeredocTemplate(heredoc) => {
-                let parts = heredoc.template.iter().filter_map(|part| part.as_literal());
-                Value::String(parts.map(|part| part.as_str()).collect::<String>().into())
+            Expression::String(text) => {
+                let replaced = self.upgraded.replaced(span.start).cloned();
+                replaced.unwrap_or_else(|| Value::String(text.as_str().into()))
             }
             Expression::Array(items) => {
                 Value::Seq(items.iter().map(|item| self.node(item)).collect::<Converted<_>>()?)
             }
             Expression::Object(members) => {
-                let entries = members.iter().map(|(key, value)| self.member(key, value.expr()));
-                Value::Map(entries.collect::<Converted<_>>()?)
+                mapping(members.iter().map(|(key, value)| self.member(key, value.expr())))?
             }
             _ => {
                 let rule = "variables, functions and operators are not supported";
@@ -148,21 +145,36 @@ impl Converter<'_> {
     }
 
     fn member(&self, key: &ObjectKey, value: &Expression) -> Converted<Entry> {
-        let key_span = self.span(key.span());
-        let text = match key {
-            ObjectKey::Ident(name) => Some(name.as_str()),
-            ObjectKey::Expression(expression) => expression.as_str(),
-        };
-        let Some(text) = text else {
-            return Err(self.error(key_span, "a key must be a string", "put it in double quotes"));
-        };
-        Ok(Entry { key: text.into(), key_span, value: self.node(value)? })
+        let (key, key_span) = self.key(key.span())?;
+        Ok(Entry { key, key_span, value: self.node(value)? })
     }
 }
 
-/// Joins the entries with one key: to one mapping if they are parts of it, otherwise to a list.
+/// The mapping of the entries of a block or object, whose keys may be repeated.
+fn mapping(entries: impl Iterator<Item = Converted<Entry>>) -> Converted<Value> {
+    let mut groups: Vec<Vec<Entry>> = Vec::new();
+    let mut known = HashMap::default();
+    for entry in entries {
+        let mut entry = entry?;
+        let is_map = matches!(entry.value.value, Value::Map(_));
+        if is_map && LISTS.iter().any(|list| same_key(list, &entry.key)) {
+            let span = entry.value.span.clone();
+            entry.value = Node { value: Value::Seq(vec![entry.value]), span };
+        }
+        let index = *known.entry(entry.key.clone()).or_insert(groups.len());
+        match groups.get_mut(index) {
+            Some(group) => group.push(entry),
+            None => groups.push(vec![entry]),
+        }
+    }
+    Ok(Value::Map(groups.into_iter().filter_map(join).collect()))
+}
+
+/// Joins the entries with one key: to one mapping if they are parts of it, otherwise to a list. Of
+/// scalars, the last one counts.
 fn join(mut group: Vec<Entry>) -> Option<Entry> {
-    if group.len() == 1 {
+    let is_scalar = |entry: &Entry| !matches!(entry.value.value, Value::Map(_) | Value::Seq(_));
+    if group.len() == 1 || group.iter().all(is_scalar) {
         return group.pop();
     }
     let Entry { key, key_span, .. } = group.first()?;

@@ -1,11 +1,15 @@
 //! Respells the first version of HCL, which Consul reads, as the second, which `hcl-edit` parses.
 //!
-//! The first allows commas or mere spaces between attributes, quoted keys, and blocks inside objects,
-//! and it takes `${` and `%{` literally. Nothing is validated here: that is left to the parser.
+//! In the first, line breaks mean nothing, commas are optional, objects may contain blocks, and a key
+//! may be quoted, have dots and be repeated. So keys, and the literals that the two versions read
+//! differently, are replaced by placeholders. Nothing is validated here: that is left to the parser.
 
-use std::{ops::Range, sync::LazyLock};
+use std::{iter::repeat_n, ops::Range, sync::LazyLock};
 
 use regex::Regex;
+
+use super::literal::{self, INTERPOLATION};
+use crate::daemon::config::tree::Value;
 
 /// Maximum number of keys in a block or object. The parser compares each key with all earlier ones.
 pub(super) const MAX_KEYS: usize = 1000;
@@ -13,8 +17,9 @@ pub(super) const MAX_KEYS: usize = 1000;
 /// A comment, a string, the start of a heredoc, a word, or any other character.
 static TOKEN: LazyLock<Regex> = LazyLock::new(|| {
     let comments = r"#[^\n]*|//[^\n]*|/\*(?s:.*?)(?:\*/|\z)";
-    let others = r#""(?:[^"\\\n]|\\.)*"?|<<-?[A-Za-z0-9_]+|[A-Za-z0-9_.+-]+|[^ \t\r\n]"#;
-    Regex::new(&[comments, others].join("|")).expect("it is valid")
+    let string = format!(r#""(?:{INTERPOLATION}|[^"\\\n]|\\.)*""#);
+    let others = r#""(?:[^"\\\n]|\\.)*|<<-?\w+|[\w.+-]+|[^ \t\r\n]"#;
+    Regex::new(&[comments, &string, others].join("|")).expect("it is valid")
 });
 
 /// A text in the second version.
@@ -23,9 +28,21 @@ pub(super) struct Upgraded {
     pub(super) text: String,
     /// The positions of the bytes that the original does not have, ascending.
     inserted: Vec<usize>,
-    /// The open brackets, each with the number of keys in it.
-    open: Vec<(Bracket, usize)>,
+    /// What the placeholders stand for, by their ascending positions in the original.
+    replaced: Vec<(usize, Value)>,
+    open: Vec<Open>,
     last: Last,
+    /// The number of objects that labels have opened since the last key.
+    labels: usize,
+}
+
+/// A bracket that is not closed yet.
+#[derive(Debug)]
+struct Open {
+    bracket: Bracket,
+    keys: usize,
+    /// The number of objects around it that end with it.
+    labels: usize,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,17 +68,13 @@ impl Upgraded {
     pub(super) fn of(original: &str) -> Result<Self, Range<usize>> {
         let (mut upgraded, mut end) = (Self::default(), 0);
         while let Some(found) = TOKEN.find_at(original, end) {
-            let gap = &original[end..found.start()];
-            upgraded.text.push_str(gap);
-            if gap.contains('\n') && upgraded.last == Last::Value {
-                upgraded.last = Last::Separator;
-            }
+            upgraded.gap(&original[end..found.start()]);
             end = found.end();
             if let Some(name) = found.as_str().strip_prefix("<<") {
                 end += heredoc_length(&original[end..], name.trim_start_matches('-'));
             }
             upgraded.token(&original[found.start()..end]);
-            if upgraded.open.last().is_some_and(|(_, keys)| *keys > MAX_KEYS) {
+            if upgraded.open.last().is_some_and(|open| open.keys > MAX_KEYS) {
                 return Err(found.range());
             }
         }
@@ -74,43 +87,79 @@ impl Upgraded {
         at - self.inserted.partition_point(|inserted| *inserted < at)
     }
 
+    /// What the original has at one of its positions, if the text has a placeholder for it.
+    pub(super) fn replaced(&self, at: usize) -> Option<&Value> {
+        let index = self.replaced.binary_search_by_key(&at, |(start, _)| *start).ok()?;
+        Some(&self.replaced[index].1)
+    }
+
     fn insert(&mut self, text: &str) {
         self.inserted.extend(self.text.len()..self.text.len() + text.len());
         self.text.push_str(text);
     }
 
+    /// Notes what the placeholder that comes next stands for.
+    fn replace(&mut self, value: Value) {
+        self.replaced.push((self.text.len() - self.inserted.len(), value));
+    }
+
+    fn blank(&mut self, text: &str) {
+        self.text.extend(repeat_n(' ', text.len()));
+    }
+
+    fn within(&self) -> Bracket {
+        self.open.last().map_or(Bracket::Block, |open| open.bracket)
+    }
+
+    /// Copies the space between two tokens. A key stays on one line with the start of its value.
+    fn gap(&mut self, gap: &str) {
+        if matches!(self.last, Last::Key | Last::Operator) {
+            return self.blank(gap);
+        }
+        self.text.push_str(gap);
+        if gap.contains('\n') && self.within() != Bracket::List {
+            self.last = Last::Separator;
+        }
+    }
+
     fn token(&mut self, token: &str) {
-        if token.starts_with('#') || token.starts_with("//") || token.starts_with("/*") {
+        if token.starts_with("/*") && !token.ends_with("*/") {
             return self.text.push_str(token);
         }
-        let within = self.open.last().map_or(Bracket::Block, |(bracket, _)| *bracket);
+        if token.starts_with('#') || token.starts_with("//") || token.starts_with("/*") {
+            return self.blank(token);
+        }
+        let within = self.within();
         self.last = match token {
             "{" => {
                 self.brace(within);
                 Last::Separator
             }
             "[" | "(" => {
-                self.open.push((Bracket::List, 0));
+                self.open.push(Open { bracket: Bracket::List, keys: 0, labels: 0 });
                 self.text.push_str(token);
                 Last::Separator
             }
             "}" | "]" | ")" => {
-                if matches!(self.open.pop(), Some((Bracket::Block, _))) {
-                    self.insert("\n");
-                }
-                self.text.push_str(token);
+                self.close(token);
                 Last::Value
             }
             "," => {
-                self.text.push(if within == Bracket::Block { '\n' } else { ',' });
+                self.text.push(match (within, self.last) {
+                    (Bracket::List, Last::Separator) => ' ',
+                    (Bracket::List, _) => ',',
+                    (Bracket::Block | Bracket::Object, _) => '\n',
+                });
                 Last::Separator
             }
-            _ if token.len() == 1 && !token.starts_with(char::is_alphanumeric) => {
+            _ if token.len() == 1
+                && !token.starts_with(|c: char| c.is_alphanumeric() || c == '_') =>
+            {
                 self.text.push_str(token);
                 Last::Operator
             }
             _ if within == Bracket::List || self.last == Last::Operator => {
-                self.literal(token);
+                self.value(token);
                 Last::Value
             }
             _ => {
@@ -125,49 +174,48 @@ impl Upgraded {
             self.insert("=");
         }
         self.text.push('{');
-        if within == Bracket::Block && self.last == Last::Key {
-            self.open.push((Bracket::Block, 0));
+        let is_block = within == Bracket::Block && self.last == Last::Key;
+        if is_block {
             self.insert("\n");
-        } else {
-            self.open.push((Bracket::Object, 0));
         }
+        let bracket = if is_block { Bracket::Block } else { Bracket::Object };
+        self.open.push(Open { bracket, keys: 0, labels: std::mem::take(&mut self.labels) });
     }
 
-    /// Copies a key, or the label of a block.
+    fn close(&mut self, token: &str) {
+        match self.open.pop() {
+            Some(Open { bracket: Bracket::Block, .. }) => self.insert("\n"),
+            Some(Open { labels, .. }) => self.insert(&"}".repeat(labels)),
+            None => {}
+        }
+        self.text.push_str(token);
+    }
+
+    /// Replaces a key, or the label of a block, by a name that no other has.
     fn key(&mut self, token: &str, within: Bracket) {
-        if self.last == Last::Key {
-            return self.literal(token);
-        }
-        if let Some((_, keys)) = self.open.last_mut() {
-            *keys += 1;
-        }
         if self.last == Last::Value {
             self.insert("\n");
         }
-        let name = token.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
-        match name.filter(|name| hcl_edit::Ident::try_new(*name).is_ok()) {
-            Some(name) if within == Bracket::Block => self.text.extend([" ", name, " "]),
-            Some(_) | None => self.literal(token),
+        if self.last != Last::Key {
+            self.open.last_mut().into_iter().for_each(|open| open.keys += 1);
+        } else if within == Bracket::Object {
+            self.insert("={");
+            self.labels += 1;
         }
+        let Some(key) = literal::key(token) else { return self.text.push_str(token) };
+        self.replace(Value::String(key.into()));
+        self.insert(&format!("k{}", self.replaced.len()));
+        self.text.extend(repeat_n('_', token.len()));
+        self.insert(" ");
     }
 
-    /// Copies a value, and escapes what would start a template.
-    fn literal(&mut self, token: &str) {
-        let mut previous = ' ';
-        for character in token.chars() {
-            match (previous, character) {
-                ('$' | '%', '{') if token.starts_with('"') => {
-                    self.insert("\\u007");
-                    self.text.push('b');
-                }
-                ('$' | '%', '{') => {
-                    self.insert(if previous == '$' { "$" } else { "%" });
-                    self.text.push('{');
-                }
-                _ => self.text.push(character),
-            }
-            previous = character;
-        }
+    /// Copies a value, or replaces it by a string of the same length.
+    fn value(&mut self, token: &str) {
+        let Some(value) = literal::value(token) else { return self.text.push_str(token) };
+        self.replace(value);
+        self.text.push('"');
+        self.text.extend(repeat_n('_', token.len() - 2));
+        self.text.push('"');
     }
 }
 
