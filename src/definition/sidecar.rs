@@ -47,6 +47,7 @@ impl ServiceDefinition {
         sidecar.name = sidecar.name.or_else(|| sidecar_id(name.as_str()).parse().ok());
         sidecar.kind = Some("connect-proxy".to_owned());
         sidecar.connect = None;
+        sidecar.address = sidecar.address.or_else(|| self.address.clone());
         if sidecar.tags.is_empty() {
             sidecar.tags.clone_from(&self.tags);
         }
@@ -133,6 +134,17 @@ mod tests {
         assert_eq!((&shown["port"], &shown["tags"]), (&json!(1), &json!(["b"])));
         assert_eq!(shown["proxy"]["DestinationServiceName"], "other");
         assert_eq!((&shown["check"]["ttl"], &shown["checks"]), (&json!("10s"), &Value::Null));
+    }
+
+    #[test]
+    fn a_proxy_without_an_address_has_that_of_its_service_and_is_checked_there() {
+        for (own, address) in [("", "127.0.0.9"), ("127.0.0.8", "127.0.0.8")] {
+            let service = json!({"Name": "web", "Address": "127.0.0.9",
+                                 "Connect": {"SidecarService": {"Address": own}}});
+            let shown = sidecar(&service).unwrap();
+            assert_eq!(shown["address"], address);
+            assert_eq!(shown["checks"][0]["tcp"], format!("{address}:21000"));
+        }
     }
 
     #[test]
