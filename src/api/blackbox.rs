@@ -1,5 +1,6 @@
 //! `/probe`, the endpoint of `blackbox_exporter`: in the daemon, and in a server of its own.
 
+pub(crate) mod access;
 pub(super) mod config;
 mod history;
 pub(crate) mod server;

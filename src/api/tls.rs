@@ -24,8 +24,9 @@ use crate::{
 
 mod loaded;
 mod names;
+mod terms;
 
-pub(crate) use self::{loaded::LoadError, names::ClientNames};
+pub(crate) use self::{loaded::LoadError, names::ClientNames, terms::Terms};
 
 /// How long a client may take for the handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -83,7 +84,7 @@ impl Config {
 
     /// Checks that the files can be used. Blocks.
     pub(crate) fn check(&self) -> Result<(), LoadError> {
-        Loaded::read(self).map(drop)
+        Loaded::read(self, &Terms::default()).map(drop)
     }
 }
 
@@ -98,10 +99,19 @@ pub(crate) struct Certificates {
 impl Certificates {
     /// Reads the files, and adds the metrics of TLS to the daemon's. Blocks.
     pub(crate) fn load(config: &Config, metrics: &metrics::Daemon) -> Result<Self, LoadError> {
+        Self::load_with(config, Terms::default(), metrics)
+    }
+
+    /// Like [`Certificates::load`], with further restrictions.
+    pub(crate) fn load_with(
+        config: &Config,
+        terms: Terms,
+        metrics: &metrics::Daemon,
+    ) -> Result<Self, LoadError> {
         let paths = [&config.cert_file, &config.key_file].into_iter();
         let paths = paths.chain(&config.client_ca_file).cloned().collect();
         let own = config.clone();
-        let files = Arc::new(Watched::new(paths, move || Loaded::read(&own))?);
+        let files = Arc::new(Watched::new(paths, move || Loaded::read(&own, &terms))?);
         let loaded = Self { config: config.clone(), files, metrics: Metrics::register(metrics) };
         loaded.measure();
         Ok(loaded)
@@ -155,6 +165,10 @@ impl Acceptor {
         match timeout(HANDSHAKE_TIMEOUT, handshake).await {
             Ok(Ok(stream)) => {
                 let own = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
+                if !self.files.get().terms.admit(own) {
+                    self.failures.inc();
+                    return Err(io::Error::other("the client has none of the allowed names"));
+                }
                 let names = own.and_then(ClientNames::of);
                 Ok((stream, names))
             }

@@ -3,19 +3,20 @@
 use std::{
     ffi::OsString,
     io::Write,
-    net::{Ipv6Addr, SocketAddr, ToSocketAddrs as _},
+    net::{Ipv6Addr, SocketAddr, TcpListener, ToSocketAddrs as _},
     num::{NonZeroU32, NonZeroUsize},
     path::{Path, PathBuf},
     time::Duration,
 };
 
 use anyhow::{Context as _, anyhow, ensure};
+use listenfd::ListenFd;
 use url::Url;
 
 use super::{Exit, run::raise_open_files_limit};
 use crate::{
     api::blackbox::server::{IMAGE_FILE, LOG_TARGET, Options},
-    daemon::blackbox::{self, Config, web_config},
+    daemon::blackbox::{self, Config, web_config::WebConfig},
     probe::egress::{self, Cidr, Policy},
     runtime::log,
 };
@@ -24,8 +25,20 @@ use crate::{
 const MAX_THREADS: usize = 4;
 
 /// How the names of the options begin. No other command has such options.
-const PREFIXES: [&str; 6] =
-    ["--config.", "--web.", "--log.", "--history.", "--egress.", "--timeout-offset"];
+const PREFIXES: [&str; 8] = [
+    "--config.",
+    "--web.",
+    "--log.",
+    "--history.",
+    "--egress.",
+    "--timeout-offset",
+    "--no-config.",
+    "--no-web.",
+];
+
+/// The exporter's switches can be turned off, which they are by default.
+const SWITCHES_OFF: [&str; 3] =
+    ["--no-config.check", "--no-config.enable-auto-reload", "--no-web.systemd-socket"];
 
 /// The only argument of the container image, unless it is given others.
 const IMAGE_DEFAULT: &str = "--image-default";
@@ -56,16 +69,17 @@ pub(super) struct Args {
     /// Where to listen; can be repeated.
     #[arg(long = "web.listen-address", value_name = "[HOST]:PORT", default_value = ":9115", value_parser = address)]
     listen: Vec<SocketAddr>,
-    /// A file with `tls_server_config`, to listen with TLS.
-    #[arg(long = "web.config.file", value_name = "FILE")]
+    /// A file with the settings of TLS and the users of basic authentication.
+    #[arg(long = "web.config.file", alias = "web.config", value_name = "FILE")]
     web_config: Option<OsString>,
-    /// The URL under which users reach this server, such as that of a reverse proxy.
+    /// The URL under which users reach this server, such as that of a reverse proxy, or its path.
     #[arg(long = "web.external-url", value_name = "URL")]
-    external_url: Option<Url>,
+    external_url: Option<String>,
     /// What all paths begin with [default: the path of the external URL].
     #[arg(long = "web.route-prefix", value_name = "PATH")]
     route_prefix: Option<String>,
-    #[arg(long = "web.systemd-socket", hide = true)]
+    /// Listen on the sockets that systemd passes, instead of on addresses.
+    #[arg(long = "web.systemd-socket")]
     systemd_socket: bool,
     /// The least severity to log.
     #[arg(long = "log.level", value_name = "LEVEL", default_value = "info", value_parser = LEVELS)]
@@ -104,6 +118,9 @@ pub(super) fn complete(arguments: impl Iterator<Item = OsString>) -> Vec<OsStrin
     } else if PREFIXES.iter().any(|prefix| first.starts_with(prefix)) {
         arguments.insert(1, "blackbox".into());
     }
+    if arguments.get(1).is_some_and(|command| command == "blackbox") {
+        arguments.retain(|argument| !SWITCHES_OFF.iter().any(|off| argument == off));
+    }
     arguments
 }
 
@@ -116,22 +133,48 @@ fn address(text: &str) -> Result<SocketAddr, String> {
     found.min_by_key(SocketAddr::is_ipv6).ok_or_else(|| "the name has no address".to_owned())
 }
 
+/// The listeners that systemd has passed. Changes the environment, so no other thread may run yet.
+fn passed_sockets() -> anyhow::Result<Vec<TcpListener>> {
+    let mut passed = ListenFd::from_env();
+    let sockets = (0..passed.len()).filter_map(|index| passed.take_tcp_listener(index).transpose());
+    let sockets: Vec<_> = sockets.collect::<Result<_, _>>().context("`--web.systemd-socket`")?;
+    ensure!(!sockets.is_empty(), "`--web.systemd-socket`: systemd has passed no socket");
+    Ok(sockets)
+}
+
+/// What all paths begin with, and where `/` leads then. Empty options are missing ones.
+fn prefix_and_home(route_prefix: &str, external_url: &str) -> (String, String) {
+    let url = Url::parse(external_url).ok();
+    let external_path = match &url {
+        Some(url) if url.cannot_be_a_base() => "",
+        Some(url) => url.path(),
+        None => external_url,
+    };
+    let rooted = |path: &str| match path.trim_matches('/') {
+        "" => String::new(),
+        path => format!("/{path}"),
+    };
+    let prefix = rooted(if route_prefix.is_empty() { external_path } else { route_prefix });
+    let base = match &url {
+        Some(url) if url.has_host() => url.as_str().trim_end_matches('/').to_owned(),
+        _ if external_path.is_empty() => prefix.clone(),
+        _ => rooted(external_path),
+    };
+    (prefix, base + "/")
+}
+
 impl Args {
-    fn into_config(self) -> anyhow::Result<Config> {
-        ensure!(!self.systemd_socket, "`--web.systemd-socket` is not supported");
+    fn into_config(self, sockets: Vec<TcpListener>) -> anyhow::Result<Config> {
         let file = self.file.unwrap_or_else(|| {
             let is_image = !Path::new("blackbox.yml").exists() && Path::new(IMAGE_FILE).exists();
             PathBuf::from(if is_image { IMAGE_FILE } else { "blackbox.yml" })
         });
-        let path = self.route_prefix.as_deref().or(self.external_url.as_ref().map(Url::path));
-        let route_prefix = match path.unwrap_or_default().trim_matches('/') {
-            "" => String::new(),
-            path => format!("/{path}"),
-        };
-        let base = self.external_url.as_ref().map_or(route_prefix.as_str(), Url::as_str);
-        let home = format!("{}/", base.trim_end_matches('/'));
+        let (route_prefix, home) = prefix_and_home(
+            &self.route_prefix.unwrap_or_default(),
+            &self.external_url.unwrap_or_default(),
+        );
         let (timeout_offset, history_limit) = (self.timeout_offset, self.history_limit);
-        let web_config = self.web_config.filter(|path| !path.is_empty());
+        let web_config = self.web_config.filter(|path| !path.is_empty()).map(PathBuf::from);
         let only = Some(self.only).filter(|only| !only.is_empty());
         let egress = egress::Config {
             allow: self.allow,
@@ -142,8 +185,9 @@ impl Args {
         let every = Duration::from_secs(self.reload_interval.get().into());
         Ok(Config {
             options: Options { file, timeout_offset, history_limit, route_prefix, home },
-            addresses: self.listen,
-            tls: web_config.map_or(Ok(None), |path| web_config::read(Path::new(&path)))?,
+            addresses: if self.systemd_socket { Vec::new() } else { self.listen },
+            sockets,
+            web: WebConfig::read(web_config)?,
             egress: Policy::new(&egress),
             reload_every: self.auto_reload.then_some(every),
         })
@@ -152,17 +196,22 @@ impl Args {
 
 /// Serves until it is stopped or fails.
 pub(super) fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit> {
+    let sockets = if args.systemd_socket && !args.check { passed_sockets()? } else { Vec::new() };
     let format = if args.log_format == "json" { log::Format::Json } else { log::Format::Text };
     let probes = args.log_probes.as_deref().unwrap_or("off");
     let filter = format!("{},{LOG_TARGET}={probes}", args.log_level);
     let (_log, _flush) = log::init(&log::Config { format, filter })?;
     let only_checks = args.check;
-    let config = args.into_config()?;
-    let modules = config.options.read().map_err(|problem| anyhow!(problem))?;
+    let config = args.into_config(sockets)?;
     if only_checks {
+        let (_, warnings) = config.options.check().map_err(|problem| anyhow!(problem))?;
+        for warning in warnings {
+            writeln!(out, "warning: {warning}")?;
+        }
         writeln!(out, "{} is valid", config.options.file.display())?;
         return Ok(Exit::Ok);
     }
+    let modules = config.options.read().map_err(|problem| anyhow!(problem))?;
     raise_open_files_limit();
     let threads = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
     let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -187,8 +236,23 @@ mod tests {
         };
         assert_eq!(meant("rollcall --config.file=b.yml"), "rollcall blackbox --config.file=b.yml");
         assert_eq!(meant("rollcall --log.level debug"), "rollcall blackbox --log.level debug");
+        assert_eq!(meant("rollcall --no-config.check"), "rollcall blackbox");
         for line in ["rollcall", "rollcall --version", "rollcall run --config r.yml"] {
             assert_eq!(meant(line), line);
+        }
+    }
+
+    #[test]
+    fn the_external_url_may_be_a_path_or_empty() {
+        for (route_prefix, external_url, prefix, home) in [
+            ("", "", "", "/"),
+            ("", "/prober", "/prober", "/prober/"),
+            ("", "https://a.example/bb/", "/bb", "https://a.example/bb/"),
+            ("/", "https://a.example/bb", "", "https://a.example/bb/"),
+            ("in", "", "/in", "/in/"),
+            ("", "localhost:9115", "", "/"),
+        ] {
+            assert_eq!(prefix_and_home(route_prefix, external_url), (prefix.into(), home.into()));
         }
     }
 

@@ -18,6 +18,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
+use self::web_config::WebConfig;
 use super::{BindError, fault_of, hang_up, listen, listen_for_metrics, signal::Stop};
 use crate::{
     api::{
@@ -41,7 +42,9 @@ const GRACE: Duration = Duration::from_secs(5);
 pub(crate) struct Config {
     pub(crate) options: Options,
     pub(crate) addresses: Vec<SocketAddr>,
-    pub(crate) tls: Option<api::tls::Config>,
+    /// Listeners that systemd has passed.
+    pub(crate) sockets: Vec<std::net::TcpListener>,
+    pub(crate) web: WebConfig,
     pub(crate) egress: Policy,
     /// How often to look whether the file has changed, if at all.
     pub(crate) reload_every: Option<Duration>,
@@ -49,20 +52,28 @@ pub(crate) struct Config {
 
 /// Serves until a signal says to stop.
 pub(crate) async fn run(config: Config, modules: Modules) -> anyhow::Result<()> {
-    let Config { options, addresses, tls, egress, reload_every } = config;
+    let Config { options, addresses, sockets, web, egress, reload_every } = config;
     let mut signals = Stop::listen().map_err(BindError::Signals)?;
     let mut hang_up = hang_up().map_err(BindError::Signals)?;
     let file = options.file.clone();
     let server = Server::new(options, modules, Exporter::new(egress));
     let (mut listeners, mut others) = (Tasks::default(), Tasks::default());
     let (stop, metrics) = (CancellationToken::new(), metrics::Daemon::new());
-    let tls = tls.map(|tls| Certificates::load(&tls, &metrics)).transpose()?;
+    let tls = web.tls.map(|(tls, terms)| Certificates::load_with(&tls, terms, &metrics));
+    let (tls, access) = (tls.transpose()?, Arc::new(web.access));
+    let mut bound = Vec::new();
     for address in addresses {
-        let socket = bind(address).await?;
+        bound.push(bind(address).await?);
+    }
+    for socket in sockets {
+        socket.set_nonblocking(true)?;
+        bound.push(TcpListener::from_std(socket)?);
+    }
+    for socket in bound {
         info!(address = %socket.local_addr()?, tls = tls.is_some(), "Listening");
         let listener =
             Listener { socket, tls: tls.as_ref().and_then(|it| it.acceptor(Port::Http)) };
-        let router = Arc::clone(&server).router();
+        let router = Arc::clone(&server).router(Arc::clone(&access));
         listeners
             .spawn("http", api::serve::routed(listener, router, metrics.clone(), stop.clone()));
     }

@@ -32,7 +32,15 @@ pub(crate) fn parse_certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'stati
 
 /// The certificates in a file, at least one.
 pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, FileError> {
-    match parse_certificates(&read(path)?) {
+    certificates_in(path, &read(path)?)
+}
+
+/// Like [`certificates`], for a text from that file.
+pub(crate) fn certificates_in(
+    path: &Path,
+    pem: &[u8],
+) -> Result<Vec<CertificateDer<'static>>, FileError> {
+    match parse_certificates(pem) {
         Ok(all) if all.is_empty() => Err(FileError::new(path, "it contains no PEM certificate")),
         Ok(all) => Ok(all),
         Err(_) => Err(FileError::new(path, "its PEM is incomplete or invalid")),
@@ -41,7 +49,12 @@ pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, 
 
 /// The first private key in a file.
 pub(crate) fn key(path: &Path) -> Result<PrivateKeyDer<'static>, FileError> {
-    PrivateKeyDer::from_pem_slice(&read(path)?)
+    key_in(path, &read(path)?)
+}
+
+/// Like [`key`], for a text from that file.
+pub(crate) fn key_in(path: &Path, pem: &[u8]) -> Result<PrivateKeyDer<'static>, FileError> {
+    PrivateKeyDer::from_pem_slice(pem)
         .map_err(|_| FileError::new(path, "it contains no unencrypted PEM private key"))
 }
 

@@ -20,6 +20,7 @@ mod tcp;
 #[cfg(test)]
 mod tests;
 mod value;
+pub(crate) mod yaml;
 
 use std::{
     collections::BTreeMap,
@@ -58,7 +59,11 @@ enum Prepared {
 /// Why a module cannot be prepared.
 #[derive(Debug, thiserror::Error)]
 enum Unusable {
-    /// Its settings are wrong, or ask for something that is not supported.
+    /// It has a mistake for which the exporter refuses the whole file.
+    #[error("{0}")]
+    Refused(String),
+    /// It asks for something that is not supported, or has a mistake that the exporter finds only
+    /// when it probes.
     #[error("{0}")]
     Settings(String),
     /// A file that it names is missing or invalid, which may change.
@@ -90,23 +95,21 @@ struct ModuleTarget<'a> {
 impl Modules {
     /// Reads a file; see [`Modules::parse`]. Blocks.
     pub(crate) fn read(path: &Path) -> Result<(Self, Vec<String>), String> {
-        let text = std::fs::read_to_string(path);
-        let text = text.map_err(|error| format!("cannot read {}: {error}", path.display()))?;
-        Self::parse(&text).map_err(|problem| format!("{}: {problem}", path.display()))
+        Self::parse(&yaml::read(path)?).map_err(|problem| format!("{}: {problem}", path.display()))
     }
 
-    /// Prepares the modules in a text. Also returns a warning for each module that names a file which
-    /// cannot be used yet. Blocks.
+    /// Prepares the modules in a text. Also returns a warning for each module whose probes will fail.
+    /// Blocks.
     pub(crate) fn parse(text: &str) -> Result<(Self, Vec<String>), String> {
         let (mut modules, mut warnings, mut errors) = (BTreeMap::new(), Vec::new(), Vec::new());
         for (name, written) in file::parse(text)?.modules {
             let module = Module { name: name.clone(), written, prepared: OnceLock::new() };
             match module.prepared() {
                 Ok(_) => {}
-                Err(Unusable::Settings(problem)) => {
+                Err(Unusable::Refused(problem)) => {
                     errors.push(format!("module `{name}`: {problem}"));
                 }
-                Err(Unusable::File(problem)) => {
+                Err(Unusable::Settings(problem) | Unusable::File(problem)) => {
                     warnings.push(format!("probes of module `{name}` will fail: {problem}"));
                 }
             }
@@ -149,10 +152,18 @@ impl Module {
         file::show(&self.written)
     }
 
+    /// Why its probes fail until it is rewritten, if they do. Blocks.
+    pub(crate) fn defect(&self) -> Option<String> {
+        match self.prepared() {
+            Err(Unusable::Refused(problem) | Unusable::Settings(problem)) => Some(problem),
+            Ok(_) | Err(Unusable::File(_)) => None,
+        }
+    }
+
     fn probe_type(&self) -> ProbeType {
         match self.written.prober {
             file::Type::Http | file::Type::Websocket => ProbeType::Http,
-            file::Type::Tcp | file::Type::Unix => ProbeType::Tcp,
+            file::Type::Tcp | file::Type::Unix | file::Type::Unknown => ProbeType::Tcp,
             file::Type::Dns => ProbeType::Dns,
             file::Type::Icmp => ProbeType::Icmp,
             file::Type::Grpc => ProbeType::Grpc,
@@ -171,13 +182,21 @@ impl Module {
             file::Type::Tcp => Prepared::Tcp(tcp::Module::over_tcp(tcp.unwrap_or_default())?),
             file::Type::Unix => Prepared::Tcp(tcp::Module::over_unix(unix.unwrap_or_default())?),
             file::Type::Dns => {
-                Prepared::Dns(Box::new(dns::Module::prepare(dns.unwrap_or_default())?))
+                // Without its section, the exporter asks for the root.
+                let root = || file::Dns { query_name: Some(".".to_owned()), ..Default::default() };
+                Prepared::Dns(Box::new(dns::Module::prepare(dns.unwrap_or_else(root))?))
             }
             file::Type::Icmp => Prepared::Icmp(icmp::Module::prepare(&icmp.unwrap_or_default())?),
             file::Type::Grpc => {
                 Prepared::Grpc(Box::new(grpc::Module::prepare(grpc.unwrap_or_default())?))
             }
             file::Type::Websocket => return Err(unsupported("prober: websocket")),
+            file::Type::Unknown => {
+                return Err(invalid(
+                    "prober",
+                    "expected http, tcp, unix, dns, icmp, grpc or websocket",
+                ));
+            }
         };
         Ok(self.prepared.get_or_init(|| prepared))
     }
@@ -190,7 +209,7 @@ impl Module {
                 http::url(target).map(|(url, _)| url.endpoint)
             }
             file::Type::Tcp => address::endpoint(target, None),
-            file::Type::Unix => return Ok(None),
+            file::Type::Unix | file::Type::Unknown => return Ok(None),
             file::Type::Dns => {
                 dns::endpoint(target, written.dns.as_ref().is_some_and(|dns| dns.dns_over_tls))
             }
@@ -238,6 +257,7 @@ impl Module {
             file::Type::Dns => dns::write(found, series),
             file::Type::Icmp => icmp::write(found, series),
             file::Type::Grpc => grpc::write(found, series),
+            file::Type::Unknown => {}
         }
     }
 }
@@ -271,8 +291,8 @@ fn unsupported(option: &str) -> Unusable {
     Unusable::Settings(format!("`{option}` is not supported"))
 }
 
-/// Refuses the first of these options that is set.
-fn refuse(options: &[(&str, bool)]) -> Result<(), Unusable> {
+/// Names the first of these options that is set as not supported.
+fn lack(options: &[(&str, bool)]) -> Result<(), Unusable> {
     options.iter().find(|(_, is_set)| *is_set).map_or(Ok(()), |(name, _)| Err(unsupported(name)))
 }
 
@@ -280,12 +300,17 @@ fn invalid(option: &str, problem: impl fmt::Display) -> Unusable {
     Unusable::Settings(format!("`{option}`: {problem}"))
 }
 
+/// Like [`invalid`], for a mistake that keeps the exporter from loading the file.
+fn refused(option: &str, problem: impl fmt::Display) -> Unusable {
+    Unusable::Refused(format!("`{option}`: {problem}"))
+}
+
 /// Checks that at most one of these options is set.
 fn at_most_one(options: &[(&str, bool)]) -> Result<(), Unusable> {
     let mut set = options.iter().filter(|(_, is_set)| *is_set);
     match (set.next(), set.next()) {
         (Some((one, _)), Some((other, _))) => {
-            Err(Unusable::Settings(format!("`{one}` and `{other}` cannot be combined")))
+            Err(Unusable::Refused(format!("`{one}` and `{other}` cannot be combined")))
         }
         _ => Ok(()),
     }

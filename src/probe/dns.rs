@@ -26,7 +26,7 @@ use hickory_proto::{
 use serde::{Deserialize, de::IntoDeserializer};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 
-pub(super) use self::verdict::text_of;
+pub(super) use self::verdict::quoted;
 use super::{
     PrepareError,
     endpoint::{Endpoint, Host},

@@ -1,5 +1,7 @@
 //! `rollcall blackbox`, and modules in the daemon: `/probe`, reloads, and checks that name a module.
 
+mod web;
+
 use std::{
     fs,
     io::{Read as _, Write as _},
@@ -8,6 +10,7 @@ use std::{
 };
 
 use rustix::process::Signal;
+use socket2::{Domain, Socket, Type};
 
 use crate::support::{
     daemon::{Daemon, program, temporary_folder, unused_address},
@@ -20,12 +23,19 @@ const MODULES: &str = "modules:
   ready: { prober: http, http: { fail_if_body_not_matches_regexp: [alive], bearer_token: hunter2 } }
 ";
 
-/// The status and body of a response, or 0 if there is none. `rest` are further header lines.
-fn ask(address: SocketAddr, request: &str, rest: &str) -> (u16, String) {
-    let Ok(mut stream) = TcpStream::connect(address) else { return (0, String::new()) };
+/// The whole response, if anything listens. `rest` are further header lines.
+fn response(address: SocketAddr, request: &str, rest: &str) -> Option<String> {
+    let mut stream = TcpStream::connect(address).ok()?;
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     write!(stream, "{request} HTTP/1.0\r\n{rest}\r\n").unwrap();
     let mut text = String::new();
     stream.read_to_string(&mut text).unwrap();
+    Some(text)
+}
+
+/// The status and body of a response, or 0 if there is none.
+fn ask(address: SocketAddr, request: &str, rest: &str) -> (u16, String) {
+    let Some(text) = response(address, request, rest) else { return (0, String::new()) };
     (text[9..12].parse().unwrap(), text.split_once("\r\n\r\n").unwrap().1.to_owned())
 }
 
@@ -88,10 +98,10 @@ fn a_reload_takes_a_valid_file_and_keeps_the_modules_otherwise() {
         |line: &str| ask(address, "GET /bb/metrics", "").1.lines().any(|it| it == line);
     assert_eq!((ask(address, "GET /", "").0, ask(address, "GET /probe", "").0), (302, 404));
 
-    write("modules: { new: { prober: http, http: { enable_http3: true } } }");
+    write("modules: { new: { prober: http, http: { body: a, body_file: b } } }");
     let (status, text) = ask(address, "POST /bb/-/reload", "");
     assert!(
-        status == 500 && text.contains("module `new`: `enable_http3` is not supported"),
+        status == 500 && text.contains("module `new`: `body` and `body_file` cannot be"),
         "{text}"
     );
     assert!(has("connect") && !has("new"));
@@ -100,12 +110,83 @@ fn a_reload_takes_a_valid_file_and_keeps_the_modules_otherwise() {
     let checked =
         program().current_dir(folder.path()).args(["blackbox", "--config.check"]).output().unwrap();
     assert_eq!(checked.status.code(), Some(1));
-    assert!(String::from_utf8_lossy(&checked.stderr).contains("`enable_http3` is not supported"));
+    assert!(String::from_utf8_lossy(&checked.stderr).contains("`body` and `body_file` cannot be"));
 
     write("modules: { new: { prober: tcp } }");
     process.signal(Signal::HUP);
     wait_for("the new module is there", || has("new"));
     assert!(!has("connect") && has_metric("blackbox_exporter_config_last_reload_successful 1"));
+}
+
+#[test]
+fn only_what_the_exporter_refuses_keeps_a_file_from_loading() {
+    let folder = temporary_folder().unwrap();
+    let encoded = |accepted: &str| {
+        format!(
+            "prober: http, http: {{ compression: gzip, headers: {{ accept-encoding: '{accepted}' }} }}"
+        )
+    };
+    for (module, loads, named) in [
+        (encoded("deflate").as_str(), false, "rules out gzip"),
+        (&encoded("*;q=0"), false, "rules out gzip"),
+        (&encoded("br, *;q=0.1"), true, ""),
+        ("prober: tcp, tcp: { query_response: [{ expect: '(' }] }", false, "expression `(`"),
+        ("prober: http, http: { tls_config: { min_version: SSL3 } }", false, "`min_version`"),
+        ("prober: dns, dns: { query_type: A }", false, "`query_name`"),
+        ("prober: dns, dns: { query_name: a, query_type: B }", false, "`query_type`"),
+        ("prober: dns", true, ""),
+        ("prober: dns, dns: { query_name: a, valid_rcodes: [FINE] }", true, ""),
+        (
+            "prober: dns, dns: { query_name: a, validate_answer_rrs: { fail_if_matches_regexp: ['('] } }",
+            true,
+            "expression `(`",
+        ),
+        ("prober: dns, dns: { query_name: a, transport_protocol: quic }", true, "udp or tcp"),
+        ("prober: tcp, tcp: { source_ip_address: eth0 }", true, "`source_ip_address`"),
+        (
+            "prober: tcp, tcp: { tls: true, query_response: [{ starttls: true }] }",
+            true,
+            "`starttls`",
+        ),
+        (
+            "prober: http, http: { headers: { Upgrade: x }, tls_config: { ca_file: absent } }",
+            true,
+            "Upgrade",
+        ),
+        ("prober: smtp", true, "`prober`: expected"),
+        ("", true, "`prober`: expected"),
+    ] {
+        let text = format!("modules: {{ m: {{ {module} }} }}");
+        fs::write(folder.path().join("blackbox.yml"), text).unwrap();
+        let output = program().current_dir(folder.path()).arg("--config.check").output().unwrap();
+        let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert!(output.status.success() == loads && said.contains(named), "{module}: {said}");
+        assert_eq!(said.contains("module `m`"), !named.is_empty(), "{module}: {said}");
+    }
+}
+
+#[test]
+fn a_grpc_module_connects_to_the_other_address_of_a_name() {
+    // The port is kept closed on 127.0.0.1, which is tried first.
+    let (_closed, server) = (0..100)
+        .find_map(|_| {
+            let closed = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
+            closed.bind(&SocketAddr::from(([127, 0, 0, 1], 0)).into()).unwrap();
+            let port = closed.local_addr().unwrap().as_socket().unwrap().port();
+            Some((closed, TcpListener::bind(("::1", port)).ok()?))
+        })
+        .unwrap();
+    server.set_nonblocking(true).unwrap();
+    let folder = temporary_folder().unwrap();
+    let (_process, address) = start(folder.path(), &[]);
+    let text = "modules: { rpc: { prober: grpc, timeout: 300ms } }";
+    fs::write(folder.path().join("blackbox.yml"), text).unwrap();
+    assert_eq!(ask(address, "POST /-/reload", "").0, 200);
+    let port = server.local_addr().unwrap().port();
+    wait_for("the server is connected to", || {
+        ask(address, &format!("GET /probe?module=rpc&target=localhost:{port}"), "");
+        server.accept().is_ok()
+    });
 }
 
 #[test]
@@ -197,7 +278,8 @@ services:
 #[test]
 fn mistakes_about_modules_are_named() {
     let folder = temporary_folder().unwrap();
-    fs::write(folder.path().join("blackbox.yml"), MODULES).unwrap();
+    let modules = format!("{MODULES}  v3: {{ prober: http, http: {{ enable_http3: true }} }}");
+    fs::write(folder.path().join("blackbox.yml"), modules).unwrap();
     let with = |check: &str| {
         format!(
             "blackbox: {{ modules_file: blackbox.yml }}\n\
@@ -207,6 +289,7 @@ fn mistakes_about_modules_are_named() {
     for (text, named) in [
         (with("{ module: redy }"), "has no module `redy`; it has: connect, ready"),
         (with("{ module: ready, tcp: {} }"), "`tcp` cannot be combined with `module`"),
+        (with("{ module: v3 }"), "module `v3` cannot be used: `enable_http3` is not supported"),
         (with("{ target: db, tcp: {} }"), "`target` needs `module`"),
         (with("{ module: connect, target: db }"), "it has no port"),
         ("blackbox: { modules_file: absent.yml }".to_owned(), "cannot read absent.yml"),

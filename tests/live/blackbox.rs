@@ -2,21 +2,24 @@
 //! must report the same series with the same values, but for timings and for the differences in
 //! `docs/blackbox.md`.
 
+mod records;
 mod servers;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    fmt::Write as _,
     fs,
+    process::Command,
 };
 
 use regex::Regex;
 
 use self::servers::{Servers, fill};
 use crate::{
-    http::{encode, get},
+    http::{accepts, encode, get},
     monitoring,
     rig::{empty_folder, free_ports},
-    support::daemon::BINARY,
+    support::{daemon::BINARY, process::Process},
 };
 
 /// Metrics that later versions of the exporter have added.
@@ -130,13 +133,20 @@ fn rollcall_reports_what_blackbox_exporter_does() {
     }
     let folder = empty_folder("blackbox");
     let servers = Servers::start(&folder);
-    fs::write(folder.join("blackbox.yml"), include_str!("blackbox/modules.yml")).unwrap();
+    let mut modules = fill(include_str!("blackbox/modules.yml"), &servers.ports);
+    let mut cases = include_str!("blackbox/cases.txt").to_owned();
+    for (name, module) in records::modules() {
+        writeln!(modules, "  {name}: {module}").unwrap();
+        writeln!(cases, "1 {name} 127.0.0.1:RECORDS").unwrap();
+    }
+    fs::write(folder.join("blackbox.yml"), modules + "---\nonly: the first document counts\n")
+        .unwrap();
     let ports: [u16; 2] = free_ports();
     let _both =
         [("prometheus-blackbox-exporter", ports[0]), (BINARY, ports[1])].map(|(program, port)| {
             monitoring::start(&folder, program, port, "/-/healthy", &["--config.file=blackbox.yml"])
         });
-    let cases = fill(include_str!("blackbox/cases.txt"), &servers.ports);
+    let cases = fill(&cases, &servers.ports);
     let cases: Vec<_> = cases.lines().filter(|line| line.starts_with(['0', '1'])).collect();
     let wrong: Vec<_> = cases
         .iter()
@@ -157,9 +167,63 @@ fn rollcall_reports_what_blackbox_exporter_does() {
         let [theirs, ours] = ports.map(|port| get(port, path)).map(|it| (it.status, it.text()));
         assert_eq!(ours, theirs, "{path}");
     }
+    // Unlike this version of the exporter, we keep credentials from unrelated hosts.
+    let away = "module=login&target=shop.invalid/go?to=http://myshop.invalid/guarded";
+    assert_eq!(Scrape::of(ports[1], away).values["probe_http_status_code"].to_string(), "401");
     let expired = fill("module=tls&target=127.0.0.1:EXPIRED", &servers.ports);
     assert_eq!(Scrape::of(ports[1], &expired).values[EARLIEST_EXPIRY].to_string(), "1577836800");
     let cbc = fill("module=https&target=https://127.0.0.1:CBC", &servers.ports);
     let cipher = r#"probe_tls_cipher_info{cipher="TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA"}"#;
     assert!(Scrape::of(ports[1], &cbc).values.contains_key(cipher));
+}
+
+#[test]
+fn each_option_of_the_exporter_works_or_is_named_as_lacking() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
+    let folder = empty_folder("blackbox-options");
+    let servers = Servers::start(&folder);
+    let mut text = fill(include_str!("blackbox/every_option.yml"), &servers.ports);
+    for name in ["root.pem", "good.pem", "good.key"] {
+        let pem = fs::read_to_string(folder.join(name)).unwrap();
+        text = text.replace(&format!("<{name}>"), &format!("{pem:?}"));
+    }
+    fs::write(folder.join("blackbox.yml"), &text).unwrap();
+    fs::write(folder.join("secret"), "secret").unwrap();
+    fs::write(folder.join("deflated"), b"\x01\x02\0\xfd\xffok").unwrap();
+    let [port] = free_ports();
+    let mut command = Command::new("env");
+    command.current_dir(&folder).arg(fill("HTTP_PROXY=http://127.0.0.1:CLOSED", &servers.ports));
+    command.args([BINARY, &format!("--web.listen-address=127.0.0.1:{port}")]);
+    let mut process = Process::start(&folder, "rollcall-blackbox", &command);
+    process.wait_ready(|| accepts(port));
+    let checked = command.arg("--config.check").output().unwrap();
+    assert!(checked.status.success(), "{checked:?}");
+    let checked = String::from_utf8(checked.stdout).unwrap();
+
+    let modules = Regex::new(r"(?m)^  (\w+):(?: # (works with|lacks) (.*))?").unwrap();
+    for module in modules.captures_iter(&text) {
+        let (name, works, what) = (&module[1], &module[2] == "works with", &module[3]);
+        let target = encode(if works { what } else { "127.0.0.1" });
+        let log = get(port, &format!("/probe?module={name}&target={target}&debug=true")).text();
+        if name == "icmp" && log.contains("ping_group_range") {
+            println!("NOT TRIED: this user may not ping");
+            continue;
+        }
+        assert!(log.contains(&format!("\nprobe_success {}\n", u8::from(works))), "{log}");
+        let warning = format!("probes of module `{name}` will fail");
+        let says = |text: &str, start: &str| {
+            text.lines().any(|line| line.split_once(start).is_some_and(|it| it.1.contains(what)))
+        };
+        if works {
+            assert!(!checked.contains(&warning), "{checked}");
+        } else {
+            assert!(
+                says(&checked, &warning) && says(&process.log(), &warning),
+                "{name}: {checked}"
+            );
+            assert!(says(&log, "Probe failed"), "{log}");
+        }
+    }
 }

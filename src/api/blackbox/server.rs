@@ -19,7 +19,7 @@ use http::{Method, StatusCode, header, request::Parts};
 use tracing::{error, info, warn};
 
 pub(crate) use super::history::LOG_TARGET;
-use super::{Endpoint, history::History, module_of, respond};
+use super::{Endpoint, access::Access, history::History, module_of, respond};
 use crate::{
     api::{
         error::{ApiError, ApiResult},
@@ -27,6 +27,7 @@ use crate::{
         params::Params,
     },
     model::clock::{self, Timestamp},
+    net::watched::Watched,
     probe::blackbox::{Modules, Report},
     runtime::{
         build,
@@ -88,16 +89,20 @@ struct Home {
 }
 
 impl Options {
+    /// Reads the modules. Also returns a warning for each whose probes will fail. Blocks.
+    pub(crate) fn check(&self) -> Result<(Modules, Vec<String>), String> {
+        if self.file.as_os_str() == IMAGE_FILE && !self.file.exists() {
+            warn!(file = IMAGE_FILE, "No such file; using the built-in modules");
+            return Modules::parse(IMAGE_MODULES);
+        }
+        Modules::read(&self.file)
+    }
+
     /// Reads the modules, and logs the warnings about them. Blocks.
     pub(crate) fn read(&self) -> Result<Modules, String> {
-        let (modules, warnings) = if self.file.as_os_str() == IMAGE_FILE && !self.file.exists() {
-            warn!(file = IMAGE_FILE, "No such file; using the built-in modules");
-            Modules::parse(IMAGE_MODULES)?
-        } else {
-            Modules::read(&self.file)?
-        };
+        let (modules, warnings) = self.check()?;
         for warning in warnings {
-            warn!(%warning, "Module is not usable yet");
+            warn!(%warning, "Module is not usable");
         }
         Ok(modules)
     }
@@ -141,10 +146,16 @@ impl Server {
         }
     }
 
-    /// Serves all paths. There is no access control but that of TLS, as in the exporter.
-    pub(crate) fn router(self: Arc<Self>) -> Router {
-        let handler = |State(server): State<Arc<Self>>, head: Parts| async move {
-            server.answer(&head).await
+    /// Serves all paths, to those whom `access` admits.
+    pub(crate) fn router(self: Arc<Self>, access: Arc<Watched<Access>>) -> Router {
+        let handler = move |State(server): State<Arc<Self>>, head: Parts| async move {
+            let access = access.get();
+            let mut response = match access.refusal(&head.headers).await {
+                Some(refusal) => refusal,
+                None => server.answer(&head).await.into_response(),
+            };
+            response.headers_mut().extend(access.headers.clone());
+            response
         };
         Router::new().fallback(handler).with_state(self)
     }

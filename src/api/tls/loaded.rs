@@ -4,13 +4,13 @@ use std::{path::Path, sync::Arc};
 
 use rustls::{
     ServerConfig,
-    crypto::{CryptoProvider, ring},
+    crypto::CryptoProvider,
     pki_types::CertificateDer,
     server::{NoServerSessionStorage, WebPkiClientVerifier, danger::ClientCertVerifier},
 };
 use x509_parser::parse_x509_certificate;
 
-use super::Config;
+use super::{Config, Terms};
 use crate::net::{
     pem::{self, FileError},
     roots,
@@ -40,20 +40,27 @@ pub(super) struct Loaded {
     pub(super) http2: Arc<ServerConfig>,
     /// For each setting with certificates, the first of them to expire.
     pub(super) expiries: Vec<(&'static str, Expiry)>,
+    pub(super) terms: Terms,
 }
 
 /// When a certificate expires, in seconds since the Unix epoch, and its lifetime in seconds.
 pub(super) type Expiry = (i64, i64);
 
 impl Loaded {
-    pub(super) fn read(config: &Config) -> Result<Self, LoadError> {
-        let provider = Arc::new(ring::default_provider());
-        let (chain, expiry) = dated(&config.cert_file).map_err(blame(CERT))?;
-        let key = regular(&config.key_file).and_then(pem::key).map_err(blame(KEY))?;
+    pub(super) fn read(config: &Config, terms: &Terms) -> Result<Self, LoadError> {
+        let provider = Arc::clone(&terms.provider);
+        let inline = |setting: &str| terms.inline.get(setting).map(String::as_bytes);
+        let (chain, expiry) = dated(&config.cert_file, inline(CERT)).map_err(blame(CERT))?;
+        let key = match inline(KEY) {
+            Some(text) => pem::key_in(&config.key_file, text),
+            None => regular(&config.key_file).and_then(pem::key),
+        };
+        let key = key.map_err(blame(KEY))?;
         let mut expiries = vec![(CERT, expiry)];
         let verifier = match &config.client_ca_file {
             Some(path) => {
-                let (authorities, expiry) = dated(path).map_err(blame(CLIENT_CA))?;
+                let (authorities, expiry) =
+                    dated(path, inline(CLIENT_CA)).map_err(blame(CLIENT_CA))?;
                 expiries.push((CLIENT_CA, expiry));
                 let is_required = config.require_client_cert.unwrap_or(true);
                 verifier(path, authorities, is_required, &provider).map_err(blame(CLIENT_CA))?
@@ -61,8 +68,8 @@ impl Loaded {
             None => WebPkiClientVerifier::no_client_auth(),
         };
         let mut server = ServerConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .expect("ring supports TLS 1.2 and 1.3")
+            .with_protocol_versions(&terms.versions)
+            .expect("the terms have a curve, and cipher suites for their versions")
             .with_client_cert_verifier(verifier)
             .with_single_cert(chain, key)
             .map_err(|error| blame(KEY)(pem::unfit_key(&config.key_file, &error)))?;
@@ -76,7 +83,8 @@ impl Loaded {
             server.alpn_protocols = protocols.iter().map(|name| name.as_bytes().into()).collect();
             Arc::new(server)
         };
-        Ok(Self { http1: offering(&["http/1.1", "http/1.0"]), http2: offering(&["h2"]), expiries })
+        let (http1, http2) = (offering(&["http/1.1", "http/1.0"]), offering(&["h2"]));
+        Ok(Self { http1, http2, expiries, terms: terms.clone() })
     }
 }
 
@@ -88,9 +96,15 @@ fn regular(path: &Path) -> Result<&Path, FileError> {
     Ok(path)
 }
 
-/// The certificates in a file, and when the first of them expires.
-fn dated(path: &Path) -> Result<(Vec<CertificateDer<'static>>, Expiry), FileError> {
-    let certificates = pem::certificates(regular(path)?)?;
+/// The certificates in a file or in the text that stands for it, and when the first of them expires.
+fn dated(
+    path: &Path,
+    text: Option<&[u8]>,
+) -> Result<(Vec<CertificateDer<'static>>, Expiry), FileError> {
+    let certificates = match text {
+        Some(text) => pem::certificates_in(path, text)?,
+        None => pem::certificates(regular(path)?)?,
+    };
     let mut first = (i64::MAX, 0);
     for certificate in &certificates {
         let (_, parsed) = parse_x509_certificate(certificate)

@@ -21,6 +21,13 @@ impl ClientNames {
     }
 }
 
+/// Only the alternative names in a certificate.
+pub(super) fn alternative(certificate: &CertificateDer<'_>) -> Option<Vec<String>> {
+    let (_, certificate) = parse_x509_certificate(certificate).ok()?;
+    let names = certificate.subject_alternative_name().ok()??;
+    Some(names.value.general_names.iter().filter_map(text).collect())
+}
+
 fn text(name: &GeneralName<'_>) -> Option<String> {
     if let GeneralName::DNSName(text) | GeneralName::URI(text) | GeneralName::RFC822Name(text) =
         name

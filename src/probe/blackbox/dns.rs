@@ -1,5 +1,7 @@
 //! Modules with `prober: dns`. The target is the server; the module says what it is asked.
 
+mod record;
+
 use hickory_proto::{
     op::{Message, Query},
     rr::{DNSClass, RData, Record, RecordType},
@@ -10,7 +12,8 @@ use super::{
     address::{self, Choice},
     client,
     file::{self, Records, given},
-    invalid,
+    invalid, refused,
+    regexp::{self, Regexp},
     series::{Series, gauge},
 };
 use crate::{
@@ -25,9 +28,31 @@ use crate::{
 };
 
 /// The names of response codes, by their numbers.
-const RCODES: [&str; 11] = [
-    "NOERROR", "FORMERR", "SERVFAIL", "NXDOMAIN", "NOTIMP", "REFUSED", "YXDOMAIN", "YXRRSET",
-    "NXRRSET", "NOTAUTH", "NOTZONE",
+const RCODES: [&str; 24] = [
+    "NOERROR",
+    "FORMERR",
+    "SERVFAIL",
+    "NXDOMAIN",
+    "NOTIMP",
+    "REFUSED",
+    "YXDOMAIN",
+    "YXRRSET",
+    "NXRRSET",
+    "NOTAUTH",
+    "NOTZONE",
+    "DSOTYPENI",
+    "12",
+    "13",
+    "14",
+    "15",
+    "BADSIG",
+    "BADKEY",
+    "BADTIME",
+    "BADMODE",
+    "BADNAME",
+    "BADALG",
+    "BADTRUNC",
+    "BADCOOKIE",
 ];
 
 pub(super) struct Module {
@@ -56,12 +81,14 @@ pub(super) fn endpoint(target: &str, has_tls: bool) -> Result<Endpoint, Fault> {
 impl Module {
     pub(super) fn prepare(written: file::Dns) -> Result<Self, Unusable> {
         let name = given(written.query_name.as_ref());
-        let name = name.ok_or_else(|| invalid("query_name", "it must be set for a DNS module"))?;
+        let name = name.ok_or_else(|| refused("query_name", "it must be set for a DNS module"))?;
         let name = QueryName::try_from(name.to_owned()).map_err(|it| invalid("query_name", it))?;
-        let kind = given(written.query_type.as_ref()).unwrap_or("ANY").to_ascii_uppercase();
-        let kind = kind.parse::<RecordType>().map_err(|error| invalid("query_type", error))?;
+        let kind = given(written.query_type.as_ref()).unwrap_or("ANY");
+        let kind = record::type_named(kind)
+            .ok_or_else(|| refused("query_type", format!("{kind:?} is no type of record")))?;
         let class = given(written.query_class.as_ref()).unwrap_or("IN").to_ascii_uppercase();
-        let class = class.parse::<DNSClass>().map_err(|error| invalid("query_class", error))?;
+        let class = if class == "CS" { Ok(DNSClass::from(2)) } else { class.parse::<DNSClass>() };
+        let class = class.map_err(|error| refused("query_class", error))?;
         let mut query = Query::query(name.0, kind);
         query.set_query_class(class);
         let transport = match given(written.transport_protocol.as_ref()) {
@@ -72,12 +99,14 @@ impl Module {
             Some("tcp") => Transport::Tcp,
             Some(_) => return Err(invalid("transport_protocol", "expected udp or tcp")),
         };
-        if let Some(code) = written.valid_rcodes.iter().find(|it| !RCODES.contains(&it.as_str())) {
-            return Err(invalid(
-                "valid_rcodes",
-                format!("{code} is none of {}", RCODES.join(", ")),
-            ));
-        }
+        let sections = [
+            &written.validate_answer_rrs,
+            &written.validate_authority_rrs,
+            &written.validate_additional_rrs,
+        ];
+        // The exporter compiles these only when it probes.
+        regexp::validate(sections.into_iter().flat_map(patterns))
+            .map_err(|problem| Unusable::Settings(problem.to_string()))?;
         let choice = Choice::new(
             written.preferred_ip_protocol.as_ref(),
             written.ip_protocol_fallback,
@@ -138,14 +167,25 @@ impl Module {
     }
 }
 
+fn patterns(rules: &Records) -> impl Iterator<Item = &Regexp> {
+    [
+        &rules.fail_if_matches_regexp,
+        &rules.fail_if_all_match_regexp,
+        &rules.fail_if_not_matches_regexp,
+        &rules.fail_if_none_matches_regexp,
+    ]
+    .into_iter()
+    .flatten()
+}
+
 /// The first rule that the records break.
 fn broken(rules: &Records, records: &[Record]) -> Option<&'static str> {
     if *rules == Records::default() {
         return None;
     }
-    let lines: Vec<_> = records.iter().map(line).collect();
+    let lines: Vec<_> = records.iter().map(record::line).collect();
     // For each pair of an expression and a record, whether they match.
-    let matches = |patterns: &[super::regexp::Regexp]| -> Vec<bool> {
+    let matches = |patterns: &[Regexp]| -> Vec<bool> {
         patterns.iter().flat_map(|it| lines.iter().map(move |line| it.is_match(line))).collect()
     };
     let (all, one) = (&rules.fail_if_not_matches_regexp, &rules.fail_if_none_matches_regexp);
@@ -160,13 +200,6 @@ fn broken(rules: &Records, records: &[Record]) -> Option<&'static str> {
         ("fail_if_none_matches_regexp", !one.is_empty() && !matches(one).contains(&true)),
     ];
     verdicts.into_iter().find_map(|(rule, is_broken)| is_broken.then_some(rule))
-}
-
-/// A record as in a zone file, with tabs.
-fn line(record: &Record) -> String {
-    let (name, kind, data) =
-        (record.name.to_ascii(), record.record_type(), dns::text_of(&record.data));
-    format!("{name}\t{}\t{}\t{kind}\t{data}", record.ttl, record.dns_class)
 }
 
 pub(super) fn write(found: &super::Findings, series: &mut Series) {

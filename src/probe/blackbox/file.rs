@@ -7,22 +7,13 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     regexp::Regexp,
-    value::{Any, Bytes, Secret, Size, Timeout, hide_headers, or_default},
+    value::{Any, Bytes, Secret, Size, Timeout, hide_headers},
+    yaml::{self, entries, items, or_default},
 };
 
 /// Reads the first document of a text.
 pub(super) fn parse(text: &str) -> Result<File, String> {
-    // Many modules often share one anchor. Lines are not quoted, because they may hold secrets.
-    let budget = serde_saphyr::budget! { enforce_alias_anchor_ratio: false };
-    let options = serde_saphyr::options! {
-        budget: budget,
-        with_snippet: false,
-        ignore_binary_tag_for_string: true,
-    };
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    let files: Vec<File> = serde_saphyr::from_str_multiple_with_options(text, options)
-        .map_err(|error| error.to_string())?;
-    files.into_iter().next().ok_or_else(|| "the file is empty; it needs `modules`".to_owned())
+    yaml::parse(text)?.ok_or_else(|| "the file is empty; it needs `modules`".to_owned())
 }
 
 /// A part of the file as YAML.
@@ -36,14 +27,15 @@ pub(super) fn show<T: Serialize>(part: &T) -> String {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct File {
-    #[serde(default, deserialize_with = "or_default")]
+    #[serde(default, deserialize_with = "entries")]
     pub(super) modules: BTreeMap<String, Module>,
 }
 
 /// A module.
-#[derive(Clone, PartialEq, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
+#[derive(Clone, PartialEq, Default, Deserialize, Serialize)]
+#[serde(deny_unknown_fields, default)]
 pub(super) struct Module {
+    #[serde(deserialize_with = "or_default")]
     pub(super) prober: Type,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) timeout: Option<Timeout>,
@@ -64,7 +56,7 @@ pub(super) struct Module {
 }
 
 /// The value of `prober`.
-#[derive(Clone, Copy, PartialEq, Deserialize, Serialize)]
+#[derive(Clone, Copy, PartialEq, Default, Deserialize, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Type {
     Http,
@@ -74,6 +66,9 @@ pub(super) enum Type {
     Icmp,
     Grpc,
     Websocket,
+    #[default]
+    #[serde(other)]
+    Unknown,
 }
 
 /// A switch that is on by default.
@@ -95,20 +90,21 @@ impl Default for Yes {
 pub(super) struct Http {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) preferred_ip_protocol: Option<String>,
+    #[serde(deserialize_with = "or_default")]
     pub(super) ip_protocol_fallback: Yes,
-    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "or_default")]
-    pub(super) valid_status_codes: Vec<u16>,
-    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "or_default")]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "items")]
+    pub(super) valid_status_codes: Vec<i64>,
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "items")]
     pub(super) valid_http_versions: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) method: Option<String>,
     #[serde(
         skip_serializing_if = "BTreeMap::is_empty",
         serialize_with = "hide_headers",
-        deserialize_with = "or_default"
+        deserialize_with = "entries"
     )]
     pub(super) headers: BTreeMap<String, String>,
-    #[serde(skip_serializing_if = "BTreeMap::is_empty", deserialize_with = "or_default")]
+    #[serde(skip_serializing_if = "BTreeMap::is_empty", deserialize_with = "entries")]
     pub(super) http_headers: BTreeMap<String, HeaderSource>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) body: Option<Bytes>,
@@ -118,24 +114,29 @@ pub(super) struct Http {
     pub(super) body_size_limit: Option<Size>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) compression: Option<String>,
+    #[serde(deserialize_with = "or_default")]
     pub(super) follow_redirects: Yes,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) no_follow_redirects: Option<bool>,
+    #[serde(deserialize_with = "or_default")]
     pub(super) fail_if_ssl: bool,
+    #[serde(deserialize_with = "or_default")]
     pub(super) fail_if_not_ssl: bool,
-    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "or_default")]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "items")]
     pub(super) fail_if_body_matches_regexp: Vec<Regexp>,
-    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "or_default")]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "items")]
     pub(super) fail_if_body_not_matches_regexp: Vec<Regexp>,
-    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "or_default")]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "items")]
     pub(super) fail_if_header_matches: Vec<HeaderMatch>,
-    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "or_default")]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "items")]
     pub(super) fail_if_header_not_matches: Vec<HeaderMatch>,
-    #[serde(skip_serializing)]
-    pub(super) fail_if_body_json_matches_cel: Option<Any>,
-    #[serde(skip_serializing)]
-    pub(super) fail_if_body_json_not_matches_cel: Option<Any>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) fail_if_body_json_matches_cel: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) fail_if_body_json_not_matches_cel: Option<String>,
+    #[serde(deserialize_with = "or_default")]
     pub(super) enable_http2: Yes,
+    #[serde(deserialize_with = "or_default")]
     pub(super) enable_http3: bool,
     #[serde(deserialize_with = "or_default")]
     pub(super) tls_config: Tls,
@@ -151,23 +152,25 @@ pub(super) struct Http {
     pub(super) oauth2: Option<Any>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) proxy_url: Option<Secret>,
-    #[serde(skip_serializing_if = "BTreeMap::is_empty", deserialize_with = "or_default")]
+    #[serde(skip_serializing_if = "BTreeMap::is_empty", deserialize_with = "entries")]
     pub(super) proxy_connect_header: BTreeMap<String, Vec<Secret>>,
+    #[serde(deserialize_with = "or_default")]
     pub(super) skip_resolve_phase_with_proxy: bool,
+    #[serde(deserialize_with = "or_default")]
     pub(super) proxy_from_environment: bool,
-    #[serde(skip_serializing)]
-    pub(super) no_proxy: Option<Any>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) no_proxy: Option<String>,
 }
 
 /// The values of a header in `http_headers`.
 #[derive(Clone, PartialEq, Default, Deserialize, Serialize)]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct HeaderSource {
-    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "or_default")]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "items")]
     pub(super) values: Vec<Secret>,
-    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "or_default")]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "items")]
     pub(super) secrets: Vec<Secret>,
-    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "or_default")]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "items")]
     pub(super) files: Vec<PathBuf>,
 }
 
@@ -177,7 +180,7 @@ pub(super) struct HeaderSource {
 pub(super) struct HeaderMatch {
     pub(super) header: String,
     pub(super) regexp: Regexp,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "or_default")]
     pub(super) allow_missing: bool,
 }
 
@@ -189,14 +192,14 @@ pub(super) struct BasicAuth {
     pub(super) username: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) username_file: Option<PathBuf>,
-    #[serde(skip_serializing)]
-    pub(super) username_ref: Option<Any>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) username_ref: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) password: Option<Secret>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) password_file: Option<PathBuf>,
-    #[serde(skip_serializing)]
-    pub(super) password_ref: Option<Any>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) password_ref: Option<String>,
 }
 
 /// The section `authorization`.
@@ -209,8 +212,8 @@ pub(super) struct Authorization {
     pub(super) credentials: Option<Secret>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) credentials_file: Option<PathBuf>,
-    #[serde(skip_serializing)]
-    pub(super) credentials_ref: Option<Any>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) credentials_ref: Option<String>,
 }
 
 /// A section `tls_config`.
@@ -221,22 +224,23 @@ pub(super) struct Tls {
     pub(super) ca: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) ca_file: Option<PathBuf>,
-    #[serde(skip_serializing)]
-    pub(super) ca_ref: Option<Any>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) ca_ref: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) cert: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) cert_file: Option<PathBuf>,
-    #[serde(skip_serializing)]
-    pub(super) cert_ref: Option<Any>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) cert_ref: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) key: Option<Secret>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) key_file: Option<PathBuf>,
-    #[serde(skip_serializing)]
-    pub(super) key_ref: Option<Any>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) key_ref: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) server_name: Option<String>,
+    #[serde(deserialize_with = "or_default")]
     pub(super) insecure_skip_verify: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) min_version: Option<String>,
@@ -250,11 +254,13 @@ pub(super) struct Tls {
 pub(super) struct Tcp {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) preferred_ip_protocol: Option<String>,
+    #[serde(deserialize_with = "or_default")]
     pub(super) ip_protocol_fallback: Yes,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) source_ip_address: Option<String>,
-    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "or_default")]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "items")]
     pub(super) query_response: Vec<Step>,
+    #[serde(deserialize_with = "or_default")]
     pub(super) tls: bool,
     #[serde(deserialize_with = "or_default")]
     pub(super) tls_config: Tls,
@@ -264,8 +270,9 @@ pub(super) struct Tcp {
 #[derive(Clone, PartialEq, Default, Deserialize, Serialize)]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct Unix {
-    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "or_default")]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "items")]
     pub(super) query_response: Vec<Step>,
+    #[serde(deserialize_with = "or_default")]
     pub(super) tls: bool,
     #[serde(deserialize_with = "or_default")]
     pub(super) tls_config: Tls,
@@ -279,10 +286,11 @@ pub(super) struct Step {
     pub(super) expect: Option<Regexp>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) expect_bytes: Option<Bytes>,
-    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "or_default")]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "items")]
     pub(super) labels: Vec<Label>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) send: Option<Bytes>,
+    #[serde(deserialize_with = "or_default")]
     pub(super) starttls: bool,
 }
 
@@ -290,7 +298,9 @@ pub(super) struct Step {
 #[derive(Clone, PartialEq, Default, Deserialize, Serialize)]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct Label {
+    #[serde(deserialize_with = "or_default")]
     pub(super) name: String,
+    #[serde(deserialize_with = "or_default")]
     pub(super) value: String,
 }
 
@@ -301,6 +311,7 @@ pub(super) struct Label {
 pub(super) struct Dns {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) preferred_ip_protocol: Option<String>,
+    #[serde(deserialize_with = "or_default")]
     pub(super) ip_protocol_fallback: Yes,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) source_ip_address: Option<String>,
@@ -310,13 +321,15 @@ pub(super) struct Dns {
     pub(super) query_type: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) query_class: Option<String>,
+    #[serde(deserialize_with = "or_default")]
     pub(super) recursion_desired: Yes,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) transport_protocol: Option<String>,
+    #[serde(deserialize_with = "or_default")]
     pub(super) dns_over_tls: bool,
     #[serde(deserialize_with = "or_default")]
     pub(super) tls_config: Tls,
-    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "or_default")]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "items")]
     pub(super) valid_rcodes: Vec<String>,
     #[serde(deserialize_with = "or_default")]
     pub(super) validate_answer_rrs: Records,
@@ -331,13 +344,13 @@ pub(super) struct Dns {
 #[serde(deny_unknown_fields, default)]
 #[expect(clippy::struct_field_names, reason = "they are the keys of the file")]
 pub(super) struct Records {
-    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "or_default")]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "items")]
     pub(super) fail_if_matches_regexp: Vec<Regexp>,
-    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "or_default")]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "items")]
     pub(super) fail_if_all_match_regexp: Vec<Regexp>,
-    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "or_default")]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "items")]
     pub(super) fail_if_not_matches_regexp: Vec<Regexp>,
-    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "or_default")]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "items")]
     pub(super) fail_if_none_matches_regexp: Vec<Regexp>,
 }
 
@@ -347,11 +360,13 @@ pub(super) struct Records {
 pub(super) struct Icmp {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) preferred_ip_protocol: Option<String>,
+    #[serde(deserialize_with = "or_default")]
     pub(super) ip_protocol_fallback: Yes,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) source_ip_address: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) payload_size: Option<u16>,
+    pub(super) payload_size: Option<u32>,
+    #[serde(deserialize_with = "or_default")]
     pub(super) dont_fragment: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) ttl: Option<u8>,
@@ -363,11 +378,13 @@ pub(super) struct Icmp {
 pub(super) struct Grpc {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) preferred_ip_protocol: Option<String>,
+    #[serde(deserialize_with = "or_default")]
     pub(super) ip_protocol_fallback: Yes,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) service: Option<String>,
-    #[serde(skip_serializing_if = "BTreeMap::is_empty", deserialize_with = "or_default")]
+    #[serde(skip_serializing_if = "BTreeMap::is_empty", deserialize_with = "entries")]
     pub(super) metadata: BTreeMap<String, Vec<Secret>>,
+    #[serde(deserialize_with = "or_default")]
     pub(super) tls: bool,
     #[serde(deserialize_with = "or_default")]
     pub(super) tls_config: Tls,

@@ -62,6 +62,8 @@ impl Module {
     ) -> Result<(), Fault> {
         let endpoint = endpoint(params.target, self.probe.tls().is_some())?;
         self.choice.pin(&endpoint, found, trace).await?;
+        // The exporter connects to the name, so any of its addresses will do.
+        trace.pinned = None;
         let result = grpc::examine(&self.probe, &endpoint, &mut found.grpc, trace).await;
         result.map_err(|fault| Fault { detail: self.probe.secrets().hide(&fault.detail), ..fault })
     }

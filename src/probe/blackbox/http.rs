@@ -16,7 +16,7 @@ use super::{
     address::{Choice, malformed},
     client,
     file::{self, HeaderMatch, given},
-    invalid, refuse, regexp,
+    invalid, lack, refused, regexp,
     series::{FAILED_DUE_TO_REGEX, Series, gauge},
     unsupported,
 };
@@ -26,9 +26,7 @@ use crate::{
     probe::{
         Close, Dialect, HttpUrl,
         fault::{Fault, printable},
-        http::{
-            self, AuthSpec, Authority, Download, Headers, Proxy, Response, Summary, User, Version,
-        },
+        http::{self, Authority, Download, Proxy, Response, Summary, User, Version},
         secrets,
         trace::Trace,
     },
@@ -98,17 +96,7 @@ pub(super) fn shown(target: &str) -> String {
 
 impl Module {
     pub(super) fn prepare(written: file::Http) -> Result<Self, Unusable> {
-        refuse(&[
-            ("enable_http3", written.enable_http3),
-            ("fail_if_body_json_matches_cel", written.fail_if_body_json_matches_cel.is_some()),
-            (
-                "fail_if_body_json_not_matches_cel",
-                written.fail_if_body_json_not_matches_cel.is_some(),
-            ),
-            ("oauth2", written.oauth2.is_some()),
-            ("proxy_from_environment", written.proxy_from_environment),
-            ("no_proxy", written.no_proxy.is_some()),
-        ])?;
+        validate(&written)?;
         let compression =
             match given(written.compression.as_ref()).map(str::to_ascii_lowercase).as_deref() {
                 None | Some("identity") => None,
@@ -139,7 +127,7 @@ impl Module {
         let (tls, contents) =
             match (client::prepare(&written.tls_config), Contents::watch(&written)) {
                 (Ok(tls), Ok(contents)) => (tls, contents),
-                (_, Err(error @ Unusable::Settings(_))) | (Ok(_), Err(error)) | (Err(error), _) => {
+                (Ok(_) | Err(Unusable::File(_)), Err(error)) | (Err(error), _) => {
                     return Err(error);
                 }
             };
@@ -183,7 +171,6 @@ impl Module {
         trace.dial = None;
         found.http.has_begun = true;
         let (written, contents) = (&self.written, self.contents.get());
-        let headers = with_user(&contents.headers, user);
         let follows = written.no_follow_redirects.map_or(written.follow_redirects.0, |no| !no);
         let keeps_body = self.compression.is_some()
             || !written.fail_if_body_matches_regexp.is_empty()
@@ -193,7 +180,8 @@ impl Module {
         let download = Download {
             url: &url,
             host: named.as_ref().or(self.host.as_ref()),
-            headers: &headers,
+            headers: &contents.headers,
+            user: user.as_ref(),
             body: &contents.body,
             most_redirects: if follows { MAX_REDIRECTS } else { 0 },
             most_bytes,
@@ -204,7 +192,10 @@ impl Module {
         let result = result.and(self.decompress(response, most_bytes));
         let result = result.and(self.judge(found));
         result.map_err(|fault| {
-            let mut secrets = Contents::secrets(&headers);
+            let mut secrets = Contents::secrets(&contents.headers);
+            if let Some(value) = user.as_ref().and_then(User::header) {
+                secrets.add_header("Authorization", value.as_str());
+            }
             secrets.add_query(params.target);
             Fault { detail: secrets.hide(&fault.detail), ..fault }
         })
@@ -235,7 +226,7 @@ impl Module {
         let (written, response) = (&self.written, &found.http.response);
         let Some(summary) = &response.summary else { return Ok(()) };
         let (status, valid) = (summary.status, &written.valid_status_codes);
-        if !(valid.contains(&status) || valid.is_empty() && (200..300).contains(&status)) {
+        if !(valid.contains(&status.into()) || valid.is_empty() && (200..300).contains(&status)) {
             let expected = if valid.is_empty() { "2xx".to_owned() } else { format!("{valid:?}") };
             return Err(Fault::new(
                 Reason::Status,
@@ -263,12 +254,51 @@ impl Module {
     }
 }
 
+/// Checks for mistakes, and then for what is not supported.
+fn validate(written: &file::Http) -> Result<(), Unusable> {
+    request::validate(written)?;
+    let mut accepted =
+        written.headers.iter().filter(|(name, _)| name.eq_ignore_ascii_case("accept-encoding"));
+    if let Some(compression) = given(written.compression.as_ref())
+        && accepted.any(|(_, accepted)| !accepts(accepted, compression))
+    {
+        let problem = format!("the header `Accept-Encoding` rules out {compression}");
+        return Err(refused("compression", problem));
+    }
+    let body = [&written.fail_if_body_matches_regexp, &written.fail_if_body_not_matches_regexp];
+    let headers = written.fail_if_header_matches.iter().chain(&written.fail_if_header_not_matches);
+    regexp::validate(body.into_iter().flatten().chain(headers.map(|rule| &rule.regexp)))?;
+    let is_set = |option: &Option<String>| given(option.as_ref()).is_some();
+    let has_proxy = ["HTTP_PROXY", "HTTPS_PROXY", "http_proxy", "https_proxy"]
+        .iter()
+        .any(|name| std::env::var_os(name).is_some_and(|value| !value.is_empty()));
+    lack(&[
+        ("enable_http3", written.enable_http3),
+        ("fail_if_body_json_matches_cel", is_set(&written.fail_if_body_json_matches_cel)),
+        ("fail_if_body_json_not_matches_cel", is_set(&written.fail_if_body_json_not_matches_cel)),
+        ("oauth2", written.oauth2.is_some()),
+        ("proxy_from_environment", written.proxy_from_environment && has_proxy),
+        ("no_proxy", is_set(&written.no_proxy)),
+    ])
+}
+
+/// Whether a value of `Accept-Encoding` allows an encoding.
+fn accepts(accepted: &str, encoding: &str) -> bool {
+    let allows = |item: &str| {
+        let (name, quality) = item.rsplit_once(';').unwrap_or((item, "1"));
+        let quality = quality.trim().trim_start_matches("q=").parse::<f32>();
+        (name.trim() == "*" || name.trim().eq_ignore_ascii_case(encoding))
+            && quality.is_ok_and(|quality| quality > 0.0)
+    };
+    accepted.is_empty() || accepted.split(',').any(allows)
+}
+
 fn proxy(written: &file::Http) -> Result<Option<Proxy>, Unusable> {
     let Some(url) = given(written.proxy_url.as_ref().map(|url| &url.0)) else {
-        if written.proxy_connect_header.is_empty() {
+        if written.proxy_connect_header.is_empty() || written.proxy_from_environment {
             return Ok(None);
         }
-        return Err(invalid("proxy_connect_header", "it needs `proxy_url`"));
+        return Err(refused("proxy_connect_header", "it needs `proxy_url`"));
     };
     let lines = written
         .proxy_connect_header
@@ -277,19 +307,6 @@ fn proxy(written: &file::Http) -> Result<Option<Proxy>, Unusable> {
     let headers = request::headers("proxy_connect_header", lines.collect())?;
     let proxy = Proxy::at(url, headers, written.skip_resolve_phase_with_proxy);
     proxy.map(Some).map_err(|problem| invalid("proxy_url", problem))
-}
-
-/// The headers with the credentials from the target, unless the module has its own.
-fn with_user(headers: &Headers, user: Option<User>) -> Cow<'_, Headers> {
-    let mut headers = Cow::Borrowed(headers);
-    if user.is_some()
-        && !headers.keys().any(|name| name.as_str().eq_ignore_ascii_case("authorization"))
-        && let Ok(value) = (AuthSpec { user, ..AuthSpec::default() }).header()
-        && let Ok(own) = request::headers("target", vec![("Authorization".to_owned(), value)])
-    {
-        headers.to_mut().extend(own);
-    }
-    headers
 }
 
 fn match_headers(written: &file::Http, summary: &Summary) -> Result<(), Fault> {

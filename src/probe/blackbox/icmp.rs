@@ -27,8 +27,9 @@ pub(super) fn endpoint(target: &str) -> Result<Endpoint, Fault> {
 
 impl Module {
     pub(super) fn prepare(written: &file::Icmp) -> Result<Self, Unusable> {
+        let size = written.payload_size.filter(|size| *size > 0);
         let spec = icmp::Spec {
-            payload_size: written.payload_size.filter(|size| *size > 0).unwrap_or(PAYLOAD),
+            payload_size: size.map_or(PAYLOAD, |size| size.try_into().unwrap_or(u16::MAX)),
             ttl: NonZeroU8::new(written.ttl.unwrap_or(64)),
             dont_fragment: written.dont_fragment,
             ..icmp::Spec::default()

@@ -6,27 +6,22 @@
 
 use std::borrow::Cow;
 
-use regex::bytes::{Regex, RegexBuilder};
-use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
+use regex::bytes::{Captures, Regex, RegexBuilder};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// A compiled expression.
+use super::Unusable;
+
+/// An expression. One that cannot be compiled matches nothing, and [`validate`] tells why.
 #[derive(Clone)]
 pub(super) struct Regexp {
     written: String,
-    pub(super) compiled: Regex,
+    compiled: Result<Regex, regex::Error>,
 }
 
 impl Regexp {
-    fn new(written: String) -> Result<Self, String> {
-        match RegexBuilder::new(&translate(&written)).octal(true).build() {
-            Ok(compiled) => Ok(Self { written, compiled }),
-            Err(error) => {
-                // The message contains a diagram; its last line names the problem.
-                let text = error.to_string();
-                let problem = text.lines().last().unwrap_or_default().trim_start_matches("error: ");
-                Err(format!("cannot compile the regular expression `{written}`: {problem}"))
-            }
-        }
+    fn new(written: String) -> Self {
+        let compiled = RegexBuilder::new(&translate(&written)).octal(true).build();
+        Self { written, compiled }
     }
 
     pub(super) fn as_str(&self) -> &str {
@@ -34,8 +29,27 @@ impl Regexp {
     }
 
     pub(super) fn is_match(&self, text: &str) -> bool {
-        self.compiled.is_match(text.as_bytes())
+        self.compiled.as_ref().is_ok_and(|compiled| compiled.is_match(text.as_bytes()))
     }
+
+    pub(super) fn captures<'a>(&self, text: &'a str) -> Option<Captures<'a>> {
+        self.compiled.as_ref().ok()?.captures(text.as_bytes())
+    }
+}
+
+/// Checks that all expressions have been compiled.
+pub(super) fn validate<'a>(all: impl IntoIterator<Item = &'a Regexp>) -> Result<(), Unusable> {
+    for Regexp { written, compiled } in all {
+        let Err(error) = compiled else { continue };
+        // The message contains a diagram; its last line names the problem.
+        let text = error.to_string();
+        let cause = text.lines().last().unwrap_or_default().trim_start_matches("error: ");
+        let problem = format!("cannot compile the regular expression `{written}`: {cause}");
+        // Go has more Unicode classes, and another limit.
+        let is_ours = cause.contains("Unicode") || matches!(error, regex::Error::CompiledTooBig(_));
+        return Err(if is_ours { Unusable::Settings(problem) } else { Unusable::Refused(problem) });
+    }
+    Ok(())
 }
 
 /// Bytes as Go's expressions see them: what is not UTF-8 is a replacement character.
@@ -129,7 +143,7 @@ impl PartialEq for Regexp {
 
 impl<'de> Deserialize<'de> for Regexp {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Self::new(String::deserialize(deserializer)?).map_err(D::Error::custom)
+        String::deserialize(deserializer).map(Self::new)
     }
 }
 
@@ -163,11 +177,11 @@ mod tests {
             (r"\p{Lu}\x{e9}\040", "A\u{e9} ", "a\u{e9} "),
             ("^+OK", "OK", "+OK"),
         ] {
-            let regexp = Regexp::new(pattern.to_owned()).unwrap();
+            let regexp = Regexp::new(pattern.to_owned());
             assert!(regexp.is_match(found), "{pattern} in {found}");
             assert!(!regexp.is_match(not_found), "{pattern} in {not_found}");
         }
-        assert!(Regexp::new("a.b".to_owned()).unwrap().is_match(&text(b"a\xe9b")));
-        assert!(Regexp::new("(".to_owned()).is_err());
+        assert!(Regexp::new("a.b".to_owned()).is_match(&text(b"a\xe9b")));
+        assert!(validate([&Regexp::new("(".to_owned())]).is_err());
     }
 }

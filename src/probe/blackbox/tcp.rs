@@ -61,10 +61,11 @@ impl Module {
 
     pub(super) fn over_unix(written: file::Unix) -> Result<Self, Unusable> {
         let file::Unix { query_response: steps, tls: starts_with_tls, tls_config } = written;
+        regexp::validate(steps.iter().flat_map(|step| &step.expect))?;
         for step in &steps {
             at_most_one(&[
                 ("expect", step.expect.is_some()),
-                ("expect_bytes", step.expect_bytes.is_some()),
+                ("expect_bytes", step.expect_bytes.as_ref().is_some_and(|it| !it.0.is_empty())),
             ])?;
             if let Some(label) = step.labels.iter().find(|label| !is_label_name(&label.name)) {
                 return Err(invalid("labels", format!("{:?} is not a label name", label.name)));
@@ -162,7 +163,7 @@ async fn converse(
                 format!("no line matches /{}/", pattern.as_str()),
             ));
         };
-        if let Some(groups) = pattern.compiled.captures(line.as_bytes()) {
+        if let Some(groups) = pattern.captures(&line) {
             let expand = |template: &[u8]| {
                 let mut expanded = Vec::new();
                 groups.expand(template, &mut expanded);

@@ -52,28 +52,11 @@ fn the_password_in_a_target_is_hidden_with_and_without_a_scheme() {
 }
 
 #[test]
-fn what_is_not_supported_is_refused_by_name() {
+fn a_mistake_in_the_format_is_refused_by_name() {
     for (module, named) in [
-        ("prober: http, http: { enable_http3: true }", "`enable_http3` is not supported"),
-        ("prober: http, http: { oauth2: { client_id: a } }", "`oauth2` is not supported"),
-        ("prober: http, http: { fail_if_body_json_matches_cel: x }", "matches_cel` is not"),
-        ("prober: http, http: { compression: br }", "`compression: br` is not supported"),
-        ("prober: http, http: { proxy_from_environment: true }", "`proxy_from_environment`"),
-        ("prober: http, http: { proxy_url: 'socks5://p:1' }", "`proxy_url`"),
-        ("prober: http, http: { tls_config: { min_version: TLS10 } }", "`min_version: TLS10`"),
-        (
-            "prober: http, http: { headers: { Upgrade: x }, tls_config: { ca_file: /no } }",
-            "Upgrade",
-        ),
         ("prober: http, http: { body: a, body_file: b }", "`body` and `body_file`"),
         ("prober: http, http: { methd: GET }", "methd"),
         ("prober: http, http: { body_size_limit: 1024 }", "a size with a unit"),
-        ("prober: websocket", "`prober: websocket` is not supported"),
-        ("prober: smtp", "smtp"),
-        ("prober: dns", "`query_name`"),
-        ("prober: dns, dns: { query_name: a, valid_rcodes: [FINE] }", "FINE"),
-        ("prober: tcp, tcp: { query_response: [{ expect: '(' }] }", "regular expression `(`"),
-        ("prober: tcp, tcp: { tls: true, query_response: [{ starttls: true }] }", "`starttls`"),
         ("prober: icmp, timeout: 5", "no unit"),
     ] {
         let error = Modules::parse(&format!("modules:\n  m: {{ {module} }}\n")).unwrap_err();

@@ -35,13 +35,6 @@ pub(super) fn hide_headers<S: Serializer>(
     }))
 }
 
-/// Reads a list or a mapping, which may be left without a value.
-pub(super) fn or_default<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
-    deserializer: D,
-) -> Result<T, D::Error> {
-    Option::<T>::deserialize(deserializer).map(Option::unwrap_or_default)
-}
-
 /// The value of an option that is not supported.
 #[derive(Clone, PartialEq)]
 pub(super) struct Any;

@@ -110,13 +110,8 @@ impl Data {
     }
 }
 
-/// The data of a record as in a zone file.
-pub(in crate::probe) fn text_of(data: &RData) -> String {
-    Data::of(data).text
-}
-
 /// A string as in a zone file (RFC 1035, 5.1).
-fn quoted(string: &[u8]) -> String {
+pub(in crate::probe) fn quoted(string: &[u8]) -> String {
     let mut text = String::from("\"");
     for byte in string {
         match byte {

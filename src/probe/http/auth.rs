@@ -75,6 +75,11 @@ impl User {
         url.set_username("").and_then(|()| url.set_password(None)).ok()?;
         Some(user)
     }
+
+    /// The value of `Authorization`; `None` if these credentials cannot be sent.
+    pub(in crate::probe) fn header(&self) -> Option<super::HeaderValue> {
+        AuthSpec { user: Some(self.clone()), ..AuthSpec::default() }.header().ok()?.parse().ok()
+    }
 }
 
 impl fmt::Debug for User {

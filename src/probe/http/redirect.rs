@@ -3,14 +3,15 @@
 //! In rollcall's own form, what the configuration sends to one origin is not sent to another, and
 //! https is never left for http. Checks in Consul's form trust the whole host, on any port and with
 //! either scheme, as Go's client does. In both, a redirect (307, 308) that would send a body elsewhere
-//! is not followed, because the request would not be the same without it.
+//! is not followed, because the request would not be the same without it. The modules of
+//! `blackbox_exporter` trust a whole [`Site`].
 
 use std::borrow::Cow;
 
 use url::Url;
 
 use super::{
-    Authority, CredentialSource, HttpSpec, Probe,
+    Authority, CredentialSource, HttpSpec, Probe, User,
     body::After,
     cookies::Jar,
     exchange::{Origin, Received, Route},
@@ -22,7 +23,7 @@ use super::{
 use crate::{
     model::Reason,
     probe::{
-        endpoint::Endpoint,
+        endpoint::{Endpoint, Host},
         fault::Fault,
         secrets,
         trace::Trace,
@@ -42,6 +43,26 @@ pub(crate) enum Redirects {
     Kubelet,
 }
 
+/// Hosts that get what is configured, like the names below them, even after a detour to others.
+pub(super) struct Site {
+    /// The target's own is the last.
+    pub(super) hosts: Vec<Host>,
+    /// The credentials in the current URL. A location that names a host replaces them by its own.
+    pub(super) user: Option<User>,
+}
+
+impl Site {
+    fn has(&self, host: &Host) -> bool {
+        self.hosts.iter().any(|own| match (own, host) {
+            (Host::Name(own), Host::Name(name)) => {
+                let (own, name) = (own.to_ascii_lowercase(), name.to_ascii_lowercase());
+                name.strip_suffix(&own).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
+            }
+            (own, host) => own == host,
+        })
+    }
+}
+
 /// The current request while redirects are followed.
 pub(super) struct Walk<'a> {
     spec: &'a HttpSpec,
@@ -51,6 +72,7 @@ pub(super) struct Walk<'a> {
     method: &'a str,
     body: &'a str,
     origin: Origin,
+    site: Option<Box<Site>>,
     /// Whether the configured `Host` header still applies.
     has_host: bool,
     jar: Jar,
@@ -94,9 +116,15 @@ impl<'a> Walk<'a> {
             method,
             body,
             origin: Origin::Own,
+            site: None,
             has_host: true,
             jar: Jar::default(),
         }
+    }
+
+    /// Trusts a site instead of the origin or host.
+    pub(super) fn stay_within(&mut self, site: Site) {
+        self.site = Some(Box::new(site));
     }
 
     async fn run(
@@ -131,12 +159,17 @@ impl<'a> Walk<'a> {
     /// Moves on to where a response points, or explains why not.
     pub(super) fn step(&mut self, redirect: &Redirect, status: u16) -> Result<(), String> {
         let like_go = self.spec.form.is_consuls() || self.spec.redirects == Redirects::Kubelet;
-        let next = resolve(&self.at, &redirect.location).map_err(|error| error.to_string())?;
+        let mut next = resolve(&self.at, &redirect.location).map_err(|error| error.to_string())?;
+        let user = self.site.as_ref().and_then(|_| User::take(&mut next));
+        let next = HttpUrl::try_from(&next).map_err(|error| error.to_string())?;
         if self.at.scheme == Scheme::Https && next.scheme == Scheme::Http && !like_go {
             return Err(format!("{} does not use https", shown(&next)));
         }
         let is_same = next.scheme == self.at.scheme && next.endpoint.is_at(&self.at.endpoint);
-        let is_trusted = is_same || like_go && next.endpoint.host.is(&self.at.endpoint.host);
+        let is_trusted = match &self.site {
+            Some(site) => site.has(&next.endpoint.host),
+            None => is_same || like_go && next.endpoint.host.is(&self.at.endpoint.host),
+        };
         if !is_trusted && self.spec.redirects != Redirects::Anywhere {
             return Err(format!("{} is another origin", shown(&next)));
         }
@@ -155,7 +188,14 @@ impl<'a> Walk<'a> {
         if let Some(from) = self.named_url().filter(|_| self.spec.cookies) {
             self.jar.take(&from, &redirect.cookies);
         }
-        if !is_trusted {
+        if let Some(site) = &mut self.site {
+            // The settings of TLS are for the target's own name.
+            let is_own = site.hosts.last().is_some_and(|own| own.is(&next.endpoint.host));
+            self.origin = if is_own { Origin::Own } else { Origin::Foreign };
+            if !is_same || names_host(&redirect.location) {
+                site.user = user;
+            }
+        } else if !is_trusted {
             self.origin = Origin::Foreign;
         }
         // Go keeps it only for a relative location.
@@ -178,9 +218,17 @@ impl<'a> Walk<'a> {
     /// The headers that go to the current URL.
     pub(super) fn fields(&self) -> Fields<'a> {
         let mut headers = Cow::Borrowed(self.headers);
-        if self.origin == Origin::Foreign {
+        let site = self.site.as_deref();
+        if self.origin == Origin::Foreign && !site.is_some_and(|it| it.has(&self.at.endpoint.host))
+        {
             let like_go = self.spec.form.is_consuls();
             headers.to_mut().retain(|name, _| like_go && secrets::is_public_header(name.as_str()));
+        }
+        if let Some(value) = site.and_then(|site| site.user.as_ref()?.header())
+            && !request::is_given(&headers, "Authorization")
+            && let Ok(name) = "Authorization".parse()
+        {
+            headers.to_mut().insert(name, value.into());
         }
         let is_cookie = |name: &str| name.eq_ignore_ascii_case("cookie");
         let configured = request::each(&headers).filter(|(name, _)| is_cookie(name));
@@ -235,12 +283,17 @@ impl<'a> Walk<'a> {
     }
 }
 
-fn resolve(base: &HttpUrl, location: &str) -> Result<HttpUrl, UrlError> {
+/// Whether a location has a host of its own.
+pub(super) fn names_host(location: &str) -> bool {
+    location.starts_with("//") || Url::parse(location).is_ok()
+}
+
+fn resolve(base: &HttpUrl, location: &str) -> Result<Url, UrlError> {
     let syntax = |error: url::ParseError| UrlError::Syntax(error.to_string());
     let mut url =
         Url::parse(&base.to_string()).and_then(|base| base.join(location)).map_err(syntax)?;
     url.set_fragment(None);
-    HttpUrl::try_from(&url)
+    Ok(url)
 }
 
 fn shown(url: &HttpUrl) -> String {

@@ -9,11 +9,11 @@ use tokio::io::AsyncWriteExt as _;
 use tokio_util::either::Either;
 
 use super::{
-    Authority, Probe,
+    Authority, Probe, User,
     body::{After, Decoder, MAX_BODY, Progress},
     exchange::{MAX_INTERIM, Origin},
     head::{self, Body, Framing, Head, Scan, Terms},
-    redirect::Walk,
+    redirect::{Site, Walk, names_host},
     request::{Destination, Headers, Request},
     session::{self, HttpConnection, Outgoing, Stream},
 };
@@ -32,6 +32,8 @@ pub(in crate::probe) struct Download<'a> {
     /// The host to name in the request and in the handshake, if not that of the URL.
     pub(in crate::probe) host: Option<&'a Authority>,
     pub(in crate::probe) headers: &'a Headers,
+    /// The credentials that the URL had. They are sent unless `headers` has others.
+    pub(in crate::probe) user: Option<&'a User>,
     pub(in crate::probe) body: &'a str,
     pub(in crate::probe) most_redirects: u8,
     /// A longer body is a fault.
@@ -104,6 +106,8 @@ pub(in crate::probe) async fn download(
     let Download { host, headers, body, .. } = download;
     let first = Request { host, headers, body, ..probe.spec.request(None) };
     let mut walk = Walk::new(&probe.spec, download.url.clone(), first);
+    let hosts = host.and_then(host_of).into_iter().chain([download.url.endpoint.host.clone()]);
+    walk.stay_within(Site { hosts: hosts.collect(), user: download.user.cloned() });
     let mut redirects = 0;
     loop {
         *response = Response { redirects, ..Response::default() };
@@ -116,6 +120,10 @@ pub(in crate::probe) async fn download(
         response.redirects = redirects;
         if redirects > download.most_redirects || walk.step(&redirect, head.status).is_err() {
             return Ok(());
+        }
+        // Another port of the host may be open on another of its addresses.
+        if names_host(&redirect.location) {
+            trace.pinned = None;
         }
     }
 }

@@ -158,7 +158,7 @@ pub(super) fn timestamp(time: UnixTime) -> Timestamp {
     Timestamp::from_seconds(i64::try_from(time.as_secs()).unwrap_or(i64::MAX))
 }
 
-/// Whether a certificate is itself trusted as an authority, as self-signed ones are. The server then
+/// Whether a certificate is itself trusted as an authority, whoever has issued it. The server then
 /// proves in the handshake that it has the authority's key.
 fn is_one_of(roots: &RootCertStore, certificate: &CertificateDer<'_>) -> bool {
     let mut own = RootCertStore::empty();
@@ -238,7 +238,8 @@ impl ServerCertVerifier for Verifier {
             .map(|()| ServerCertVerified::assertion());
         match (&verified, facts) {
             (Err(Error::InvalidCertificate(error)), Some(facts))
-                if is_ca_as_leaf(error) && is_one_of(roots, end_entity) =>
+                if (is_ca_as_leaf(error) || *error == CertificateError::UnknownIssuer)
+                    && is_one_of(roots, end_entity) =>
             {
                 judge_itself(&facts.certificate, now).map(|()| ServerCertVerified::assertion())
             }

@@ -33,6 +33,31 @@ modules:
       compression: gzip
       headers: { Accept-Encoding: gzip }
       fail_if_body_not_matches_regexp: [well]
+  # What Go's YAML allows beyond the standard, and keys without values.
+  spelt:
+    prober: http
+    timeout:
+    http:
+      method: "POST"# no space before this
+      body: '{
+  "a": [1,
+	2]
+}'
+      follow_redirects:
+      valid_status_codes: [200, ~]
+      headers:
+        X-Team:
+        Connection: keep-alive
+      tls_config:
+        insecure_skip_verify:
+      fail_if_body_not_matches_regexp: ['^POST \S+  15 $|well']
+  empty:
+  login:
+    prober: http
+    http:
+      proxy_url: http://127.0.0.1:WEB
+      skip_resolve_phase_with_proxy: true
+      basic_auth: { username: alice, password: secret }
   needs_tls: { prober: http, http: { fail_if_not_ssl: true } }
   https: &https
     prober: http
@@ -58,6 +83,13 @@ modules:
   tcp: { prober: tcp }
   tcp_source: { prober: tcp, tcp: { source_ip_address: 127.0.0.1 } }
   tls: { prober: tcp, tcp: { tls: true, tls_config: *trust } }
+  tls_old_allowed:
+    { prober: tcp, tcp: { tls: true, tls_config: { ca_file: root.pem, min_version: TLS10 } } }
+  tls_own: { prober: tcp, tcp: { tls: true, tls_config: { ca_file: good-alone.pem } } }
+  tls_own_other_name:
+    prober: tcp
+    tcp: { tls: true, tls_config: { ca_file: good-alone.pem, server_name: other.example } }
+  tls_own_expired: { prober: tcp, tcp: { tls: true, tls_config: { ca_file: expired-alone.pem } } }
   redis:
     prober: tcp
     tcp:

@@ -86,6 +86,7 @@ impl Servers {
             ("DNS", dns.port()),
             ("DOT", serve(move |client| dns_over_tls(client, &tls, dns))),
             ("STARTTLS", serve(move |client| starttls(client, good))),
+            ("RECORDS", super::records::serve()),
             ("SILENT", silent.local_addr().unwrap().port()),
         ]);
         Self { ports, _processes: processes, _dns: daemon, _silent: silent }
@@ -180,6 +181,8 @@ fn write_certificates(folder: &Path) {
             "self-signed" => params.self_signed(&key).unwrap().pem(),
             _ => params.signed_by(&key, &middle).unwrap().pem() + &middle.pem(),
         };
+        let alone = chain.split_inclusive("END CERTIFICATE-----\n").next().unwrap();
+        fs::write(folder.join(format!("{name}-alone.pem")), alone).unwrap();
         fs::write(folder.join(format!("{name}.pem")), chain).unwrap();
         fs::write(folder.join(format!("{name}.key")), key.serialize_pem()).unwrap();
     }

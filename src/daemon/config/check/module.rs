@@ -57,5 +57,9 @@ fn prepare(
         let known = if known.is_empty() { "none" } else { &known };
         ("module", format!("`blackbox.modules_file` has no module `{name}`; it has: {known}"))
     })?;
+    // Such a check would never have a verdict.
+    if let Some(defect) = module.defect() {
+        return Err(("module", format!("module `{name}` cannot be used: {defect}")));
+    }
     Probe::of_module(module, check.target.as_deref()).map_err(|problem| ("target", problem))
 }

@@ -10,7 +10,7 @@ use crate::{
         blackbox::{
             Unusable, at_most_one,
             file::{Http, given, path},
-            invalid, refuse,
+            invalid, lack,
             value::Secret,
         },
         http::{HeaderName, HeaderValue, Headers},
@@ -21,6 +21,18 @@ use crate::{
 /// Firewalls and logs know the exporter's requests by this prefix.
 const USER_AGENT: &str = concat!("Blackbox-Exporter/0.28.0 rollcall/", env!("CARGO_PKG_VERSION"));
 
+/// Headers that are set anyway, or that make no difference to a connection with one request.
+const NOT_SENT: [&str; 8] = [
+    "connection",
+    "content-length",
+    "host",
+    "keep-alive",
+    "proxy-connection",
+    "te",
+    "trailer",
+    "transfer-encoding",
+];
+
 /// What is sent, except for the method, the URL and `Host`.
 pub(super) struct Contents {
     pub(super) headers: Headers,
@@ -28,9 +40,8 @@ pub(super) struct Contents {
 }
 
 impl Contents {
-    /// Checks the settings and reads the files.
+    /// Reads the files.
     pub(super) fn watch(written: &Http) -> Result<Watched<Self>, Unusable> {
-        validate(written)?;
         let (basic, other) = (written.basic_auth.as_ref(), written.authorization.as_ref());
         let named = [
             written.body_file.as_ref(),
@@ -49,9 +60,8 @@ impl Contents {
         let mut lines = Vec::new();
         for (name, value) in &written.headers {
             let is = |known: &str| name.eq_ignore_ascii_case(known);
-            // These are sent anyway.
-            let closes = is("connection") && value.eq_ignore_ascii_case("close");
-            if !(is("host") || is("content-length") || closes) {
+            let upgrades = is("connection") && value.to_ascii_lowercase().contains("upgrade");
+            if upgrades || !NOT_SENT.into_iter().any(is) {
                 lines.push((name.clone(), value.clone()));
             }
         }
@@ -102,7 +112,8 @@ pub(super) fn headers(option: &str, lines: Vec<(String, String)>) -> Result<Head
     Ok(headers.into_iter().map(|(name, values)| (name, values.into())).collect())
 }
 
-fn validate(written: &Http) -> Result<(), Unusable> {
+/// Checks the options for the body and for credentials.
+pub(super) fn validate(written: &Http) -> Result<(), Unusable> {
     let is_text = |secret: &Option<Secret>| secret.as_ref().is_some_and(|it| !it.0.is_empty());
     let is_file = |file: &Option<PathBuf>| path(file.as_ref()).is_some();
     let has_body = written.body.as_ref().is_some_and(|body| !body.0.is_empty());
@@ -114,9 +125,9 @@ fn validate(written: &Http) -> Result<(), Unusable> {
         ("bearer_token_file", is_file(&written.bearer_token_file)),
     ])?;
     if let Some(basic) = &written.basic_auth {
-        refuse(&[
-            ("username_ref", basic.username_ref.is_some()),
-            ("password_ref", basic.password_ref.is_some()),
+        lack(&[
+            ("username_ref", given(basic.username_ref.as_ref()).is_some()),
+            ("password_ref", given(basic.password_ref.as_ref()).is_some()),
         ])?;
         let has_name = given(basic.username.as_ref()).is_some();
         at_most_one(&[("username", has_name), ("username_file", is_file(&basic.username_file))])?;
@@ -126,7 +137,7 @@ fn validate(written: &Http) -> Result<(), Unusable> {
         ])?;
     }
     if let Some(other) = &written.authorization {
-        refuse(&[("credentials_ref", other.credentials_ref.is_some())])?;
+        lack(&[("credentials_ref", given(other.credentials_ref.as_ref()).is_some())])?;
         at_most_one(&[
             ("credentials", is_text(&other.credentials)),
             ("credentials_file", is_file(&other.credentials_file)),
