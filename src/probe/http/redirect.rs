@@ -75,7 +75,7 @@ pub(super) struct Walk<'a> {
     site: Option<Box<Site>>,
     /// Whether the configured `Host` header still applies.
     has_host: bool,
-    jar: Jar,
+    pub(super) jar: Jar,
 }
 
 /// Follows the redirect in `answer` and further ones, as many as allowed, and judges the last
@@ -185,9 +185,7 @@ impl<'a> Walk<'a> {
         if !is_trusted && !self.body.is_empty() {
             return Err(format!("the request body must not be sent to {}", shown(&next)));
         }
-        if let Some(from) = self.named_url().filter(|_| self.spec.cookies) {
-            self.jar.take(&from, &redirect.cookies);
-        }
+        self.take_cookies(&redirect.cookies);
         if let Some(site) = &mut self.site {
             // The settings of TLS are for the target's own name.
             let is_own = site.hosts.last().is_some_and(|own| own.is(&next.endpoint.host));
@@ -202,6 +200,13 @@ impl<'a> Walk<'a> {
         self.has_host &= is_same && !(like_go && Url::parse(&redirect.location).is_ok());
         self.at = next;
         Ok(())
+    }
+
+    /// Takes the `Set-Cookie` headers of the response from the current URL.
+    pub(super) fn take_cookies(&mut self, headers: &[Box<str>]) {
+        if let Some(from) = self.named_url().filter(|_| self.spec.cookies) {
+            self.jar.take(&from, headers);
+        }
     }
 
     /// The current URL as the target knows it: with the host that the request names.
