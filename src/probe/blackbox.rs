@@ -14,12 +14,15 @@ mod file;
 mod grpc;
 mod http;
 mod icmp;
+mod oauth2;
+mod proxy;
 mod regexp;
 mod series;
 mod tcp;
 #[cfg(test)]
 mod tests;
 mod value;
+mod websocket;
 pub(crate) mod yaml;
 
 use std::{
@@ -33,7 +36,14 @@ use std::{
 pub(super) use self::check::Check;
 pub(crate) use self::exporter::{Exporter, Report, Request};
 use self::{address::Lookup, series::Series};
-use super::{Endpoint, PrepareError, ProbeType, fault::Fault, trace::Trace};
+use super::{
+    Endpoint, PrepareError, ProbeType,
+    fault::Fault,
+    oauth2::{Tokens, is_refusal},
+    secrets::Secrets,
+    trace::Trace,
+};
+use crate::model::Phase;
 
 /// The modules of one file, by name. Clones share them.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -54,6 +64,7 @@ enum Prepared {
     Dns(Box<dns::Module>),
     Icmp(icmp::Module),
     Grpc(Box<grpc::Module>),
+    Websocket(Box<websocket::Module>),
 }
 
 /// Why a module cannot be prepared.
@@ -82,6 +93,8 @@ struct Findings {
     dns: Option<dns::Findings>,
     hop_limit: Option<i32>,
     grpc: super::grpc::Call,
+    /// Whether a WebSocket handshake has succeeded.
+    is_upgraded: bool,
 }
 
 /// The parameters of one probe.
@@ -162,7 +175,8 @@ impl Module {
 
     fn probe_type(&self) -> ProbeType {
         match self.written.prober {
-            file::Type::Http | file::Type::Websocket => ProbeType::Http,
+            file::Type::Http => ProbeType::Http,
+            file::Type::Websocket => ProbeType::Websocket,
             file::Type::Tcp | file::Type::Unix | file::Type::Unknown => ProbeType::Tcp,
             file::Type::Dns => ProbeType::Dns,
             file::Type::Icmp => ProbeType::Icmp,
@@ -174,7 +188,8 @@ impl Module {
         if let Some(prepared) = self.prepared.get() {
             return Ok(prepared);
         }
-        let file::Module { prober, http, tcp, unix, dns, icmp, grpc, .. } = self.written.clone();
+        let file::Module { prober, http, tcp, unix, dns, icmp, grpc, websocket, .. } =
+            self.written.clone();
         let prepared = match prober {
             file::Type::Http => {
                 Prepared::Http(Box::new(http::Module::prepare(http.unwrap_or_default())?))
@@ -190,7 +205,9 @@ impl Module {
             file::Type::Grpc => {
                 Prepared::Grpc(Box::new(grpc::Module::prepare(grpc.unwrap_or_default())?))
             }
-            file::Type::Websocket => return Err(unsupported("prober: websocket")),
+            file::Type::Websocket => Prepared::Websocket(Box::new(websocket::Module::prepare(
+                websocket.unwrap_or_default(),
+            )?)),
             file::Type::Unknown => {
                 return Err(invalid(
                     "prober",
@@ -205,9 +222,8 @@ impl Module {
     fn endpoint(&self, target: &str) -> Result<Option<Endpoint>, String> {
         let written = &self.written;
         let endpoint = match written.prober {
-            file::Type::Http | file::Type::Websocket => {
-                http::url(target).map(|(url, _)| url.endpoint)
-            }
+            file::Type::Http => http::url(target).map(|(url, _)| url.endpoint),
+            file::Type::Websocket => websocket::url(target).map(|url| url.endpoint),
             file::Type::Tcp => address::endpoint(target, None),
             file::Type::Unix | file::Type::Unknown => return Ok(None),
             file::Type::Dns => {
@@ -229,35 +245,75 @@ impl Module {
         trace: &mut Trace,
     ) -> Result<(), Fault> {
         let prepared = self.prepared().map_err(|problem| Fault::ours(problem.to_string()))?;
+        let Some(tokens) = prepared.tokens() else {
+            return prepared.probe(params, None, found, trace).await;
+        };
+        // The exporter asks for a token each time, so one that was revoked must not fail a probe.
+        let mut may_repeat = true;
         loop {
-            // Boxed, so that each probe has only the size of its own type.
-            let (result, may_fall_back) = match prepared {
-                Prepared::Http(it) => {
-                    (Box::pin(it.probe(params, found, trace)).await, it.has_tls12)
-                }
-                Prepared::Tcp(it) => (Box::pin(it.probe(params, found, trace)).await, it.has_tls12),
-                Prepared::Dns(it) => (Box::pin(it.probe(params, found, trace)).await, it.has_tls12),
-                Prepared::Icmp(it) => (Box::pin(it.probe(params, found, trace)).await, false),
-                Prepared::Grpc(it) => {
-                    (Box::pin(it.probe(params, found, trace)).await, it.has_tls12)
-                }
-            };
-            if result.is_ok() || !may_fall_back || !trace.falls_back() {
-                return result;
+            let token = Box::pin(tokens.get(trace)).await?;
+            let result = prepared.probe(params, Some(token.header()), found, trace).await;
+            if !(may_repeat && is_refusal(&result, trace) && tokens.refuse(&token)) {
+                let mut secrets = Secrets::default();
+                tokens.add_secrets(&mut secrets);
+                return result.map_err(|it| Fault { detail: secrets.hide(&it.detail), ..it });
             }
-            *found = Findings::default();
+            (may_repeat, *found) = (false, Findings::default());
+            (trace.dial, trace.pinned) = (None, None);
+            trace.begin_again();
+            trace.enter(Phase::Resolve);
         }
     }
 
     /// Writes the metrics of the module's probe type.
     fn write(&self, found: &Findings, series: &mut Series) {
         match self.written.prober {
-            file::Type::Http | file::Type::Websocket => http::write(found, series),
+            file::Type::Http => http::write(found, series),
+            file::Type::Websocket => websocket::write(found, series),
             file::Type::Tcp | file::Type::Unix => tcp::write(found, series),
             file::Type::Dns => dns::write(found, series),
             file::Type::Icmp => icmp::write(found, series),
             file::Type::Grpc => grpc::write(found, series),
             file::Type::Unknown => {}
+        }
+    }
+}
+
+impl Prepared {
+    fn tokens(&self) -> Option<&Tokens> {
+        match self {
+            Self::Http(it) => it.tokens.as_ref(),
+            Self::Websocket(it) => it.tokens.as_ref(),
+            Self::Tcp(_) | Self::Dns(_) | Self::Icmp(_) | Self::Grpc(_) => None,
+        }
+    }
+
+    /// Probes a target, and again if it may need the other TLS library.
+    async fn probe(
+        &self,
+        params: ModuleTarget<'_>,
+        token: Option<&str>,
+        found: &mut Findings,
+        trace: &mut Trace,
+    ) -> Result<(), Fault> {
+        loop {
+            // Boxed, so that each probe has only the size of its own type.
+            let (result, may_fall_back) = match self {
+                Self::Http(it) => {
+                    (Box::pin(it.probe(params, token, found, trace)).await, it.has_tls12)
+                }
+                Self::Tcp(it) => (Box::pin(it.probe(params, found, trace)).await, it.has_tls12),
+                Self::Dns(it) => (Box::pin(it.probe(params, found, trace)).await, it.has_tls12),
+                Self::Icmp(it) => (Box::pin(it.probe(params, found, trace)).await, false),
+                Self::Grpc(it) => (Box::pin(it.probe(params, found, trace)).await, it.has_tls12),
+                Self::Websocket(it) => {
+                    (Box::pin(it.probe(params, token, found, trace)).await, it.has_tls12)
+                }
+            };
+            if result.is_ok() || !may_fall_back || !trace.falls_back() {
+                return result;
+            }
+            *found = Findings::default();
         }
     }
 }

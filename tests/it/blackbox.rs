@@ -128,8 +128,8 @@ fn only_what_the_exporter_refuses_keeps_a_file_from_loading() {
     };
     for (module, loads, named) in [
         (encoded("deflate").as_str(), false, "rules out gzip"),
-        (&encoded("*;q=0"), false, "rules out gzip"),
-        (&encoded("br, *;q=0.1"), true, ""),
+        (encoded("*;q=0").as_str(), false, "rules out gzip"),
+        (encoded("br, *;q=0.1").as_str(), true, ""),
         ("prober: tcp, tcp: { query_response: [{ expect: '(' }] }", false, "expression `(`"),
         ("prober: http, http: { tls_config: { min_version: SSL3 } }", false, "`min_version`"),
         ("prober: dns, dns: { query_type: A }", false, "`query_name`"),

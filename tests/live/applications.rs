@@ -20,22 +20,22 @@ use crate::{
 };
 
 /// What `applications.py` expects.
-const SECRET: &str = "s3cret +/:&=%";
+pub(crate) const SECRET: &str = "s3cret +/:&=%";
 const PASSWORD: &str = "open \"sesame\" & more";
 
 /// The servers, by their ports.
-struct Servers {
+pub(crate) struct Servers {
     _process: Process,
-    folder: PathBuf,
-    web: u16,
-    secure_web: u16,
-    ws: u16,
-    secure_ws: u16,
+    pub(crate) folder: PathBuf,
+    pub(crate) web: u16,
+    pub(crate) secure_web: u16,
+    pub(crate) ws: u16,
+    pub(crate) secure_ws: u16,
     grpc: u16,
 }
 
 impl Servers {
-    fn start(name: &str) -> Self {
+    pub(crate) fn start(name: &str) -> Self {
         let folder = empty_folder(name);
         let pair = Authority::new(&folder, "ca").issue("server", Authority::UNTIL);
         fs::write(folder.join("secret"), SECRET).unwrap();
@@ -49,18 +49,18 @@ impl Servers {
         Self { _process: process, folder, web, secure_web, ws, secure_ws, grpc }
     }
 
-    fn send(&self, method: &str, path: &str) -> Value {
+    pub(crate) fn send(&self, method: &str, path: &str) -> Value {
         let client = Client::connect(SocketAddr::from((Ipv4Addr::LOCALHOST, self.web)), SOON);
         let response = client.unwrap().send_once(Request::new(method, path)).unwrap();
         assert_eq!(response.status, 200, "{path}");
         response.json().unwrap_or_default()
     }
 
-    fn count(&self, what: &str) -> u64 {
+    pub(crate) fn count(&self, what: &str) -> u64 {
         self.send("GET", "/counts")[what].as_u64().unwrap_or(0)
     }
 
-    fn url(&self, path: &str) -> String {
+    pub(crate) fn url(&self, path: &str) -> String {
         format!("http://127.0.0.1:{}{path}", self.web)
     }
 
@@ -68,7 +68,7 @@ impl Servers {
         json!({ "ca_file": self.folder.join("ca.pem") })
     }
 
-    fn oauth2(&self, client: &str) -> Value {
+    pub(crate) fn oauth2(&self, client: &str) -> Value {
         let (url, file) = (self.url("/token"), self.folder.join("secret"));
         json!({ "token_url": url, "client_id": client, "client_secret_file": file })
     }

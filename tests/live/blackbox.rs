@@ -13,9 +13,11 @@ use std::{
 };
 
 use regex::Regex;
+use serde_json::json;
 
 use self::servers::{Servers, fill};
 use crate::{
+    applications,
     http::{accepts, encode, get},
     monitoring,
     rig::{empty_folder, free_ports},
@@ -183,9 +185,17 @@ fn each_option_of_the_exporter_works_or_is_named_as_lacking() {
         return;
     }
     let folder = empty_folder("blackbox-options");
-    let servers = Servers::start(&folder);
+    let (mut servers, more) =
+        (Servers::start(&folder), applications::Servers::start("blackbox-more"));
+    servers.ports.extend([
+        ("API", more.web),
+        ("SECURE_API", more.secure_web),
+        ("SECURE_WS", more.secure_ws),
+    ]);
+    fs::copy(more.folder.join("ca.pem"), folder.join("applications.pem")).unwrap();
+    fs::write(folder.join("client-secret"), applications::SECRET).unwrap();
     let mut text = fill(include_str!("blackbox/every_option.yml"), &servers.ports);
-    for name in ["root.pem", "good.pem", "good.key"] {
+    for name in ["root.pem", "good.pem", "good.key", "client-secret"] {
         let pem = fs::read_to_string(folder.join(name)).unwrap();
         text = text.replace(&format!("<{name}>"), &format!("{pem:?}"));
     }
@@ -201,6 +211,8 @@ fn each_option_of_the_exporter_works_or_is_named_as_lacking() {
     let checked = command.arg("--config.check").output().unwrap();
     assert!(checked.status.success(), "{checked:?}");
     let checked = String::from_utf8(checked.stdout).unwrap();
+
+    assert!(!get(port, "/config").text().contains(applications::SECRET));
 
     let modules = Regex::new(r"(?m)^  (\w+):(?: # (works with|lacks) (.*))?").unwrap();
     for module in modules.captures_iter(&text) {
@@ -226,4 +238,53 @@ fn each_option_of_the_exporter_works_or_is_named_as_lacking() {
             assert!(says(&log, "Probe failed"), "{log}");
         }
     }
+}
+
+#[test]
+fn modules_tell_broken_websockets_and_token_servers_from_working_ones() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
+    let servers = applications::Servers::start("blackbox-applications");
+    let api = |client| json!({ "prober": "http", "http": { "oauth2": servers.oauth2(client) } });
+    let modules = json!({ "modules": {
+        "api": api("api"),
+        "late": api("late"),
+        "ws": { "prober": "websocket" },
+        "private": { "prober": "websocket", "websocket": { "http_config": { "oauth2": servers.oauth2("ws") } } },
+        "ping": { "prober": "websocket", "websocket": { "query_response": [{ "send": "ping" }, { "expect": "pong" }] } },
+    } });
+    fs::write(servers.folder.join("blackbox.yml"), modules.to_string()).unwrap();
+    let [port] = free_ports();
+    let _process = monitoring::start(&servers.folder, BINARY, port, "/-/healthy", &[]);
+    let room = |path: &str| format!("ws://127.0.0.1:{}{path}", servers.ws);
+    // Success, status, upgraded, and failed due to an expression.
+    for (module, target, expected) in [
+        ("ws", room("/"), "1 101 1 0"),
+        ("ws", room("/gone"), "0 404 0 0"),
+        ("ws", room("/private"), "0 401 0 0"),
+        ("ws", format!("127.0.0.1:{}/counts", servers.web), "0 200 0 0"),
+        ("private", room("/private"), "1 101 1 0"),
+        ("ping", room("/"), "0 101 1 1"),
+        ("ping", room("/crash"), "0 101 1 1"),
+    ] {
+        let values = Scrape::of(port, &format!("module={module}&target={target}")).values;
+        let own = ["status_code", "connection_upgraded", "failed_due_to_regex"]
+            .map(|name| values[&format!("probe_websocket_{name}")].to_string());
+        let found = format!("{} {}", values["probe_success"], own.join(" "));
+        assert_eq!(found, expected, "{module} {target}");
+    }
+
+    let query = |module: &str| format!("module={module}&target={}", servers.url("/api"));
+    let works = || Scrape::of(port, &query("api")).is_success();
+    assert!(works() && works());
+    assert_eq!(servers.count("tokens api"), 1);
+    servers.send("PUT", "/revoke");
+    assert!(works());
+    assert_eq!(servers.count("tokens api"), 2);
+    servers.send("PUT", "/break/token");
+    assert!(works());
+    let log = get(port, &format!("/probe?{}&debug=true", query("late"))).text();
+    let cause = format!("the OAuth2 token server {} fails", servers.url("/token"));
+    assert!(log.contains(&cause) && log.contains("\nprobe_success 0\n"), "{log}");
 }

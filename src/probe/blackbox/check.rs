@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::{Findings, Module, ModuleTarget, http};
 use crate::probe::{
     CommonSettings, Endpoint, Host, Kind, Probe, ProbeSpec, ProbeType, dns, fault::Fault, grpc,
-    icmp, tcp, trace::Trace,
+    icmp, tcp, trace::Trace, websocket,
 };
 
 /// Stands for the instance's address and port in a target.
@@ -66,6 +66,8 @@ impl Check {
             ProbeSpec::Icmp(icmp::Spec::default())
         } else if self.protocol == ProbeType::Grpc {
             ProbeSpec::Grpc(grpc::GrpcSpec::default())
+        } else if self.protocol == ProbeType::Websocket {
+            ProbeSpec::Websocket(websocket::Spec::default())
         } else {
             ProbeSpec::Http(crate::probe::http::HttpSpec::default())
         }

@@ -51,8 +51,8 @@ pub(super) struct Module {
     pub(super) icmp: Option<Icmp>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) grpc: Option<Grpc>,
-    #[serde(skip_serializing)]
-    websocket: Option<Any>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) websocket: Option<Websocket>,
 }
 
 /// The value of `prober`.
@@ -148,8 +148,8 @@ pub(super) struct Http {
     pub(super) bearer_token: Option<Secret>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) bearer_token_file: Option<PathBuf>,
-    #[serde(skip_serializing)]
-    pub(super) oauth2: Option<Any>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) oauth2: Option<Box<OAuth2>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) proxy_url: Option<Secret>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty", deserialize_with = "entries")]
@@ -214,6 +214,55 @@ pub(super) struct Authorization {
     pub(super) credentials_file: Option<PathBuf>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) credentials_ref: Option<String>,
+}
+
+/// The section `oauth2`.
+#[derive(Clone, PartialEq, Default, Deserialize, Serialize)]
+#[serde(deny_unknown_fields, default)]
+pub(super) struct OAuth2 {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) client_id: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) client_secret: Option<Secret>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) client_secret_file: Option<PathBuf>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) client_secret_ref: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) grant_type: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) token_url: Option<Secret>,
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "items")]
+    pub(super) scopes: Vec<String>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty", deserialize_with = "entries")]
+    pub(super) endpoint_params: BTreeMap<String, Secret>,
+    #[serde(deserialize_with = "or_default")]
+    pub(super) tls_config: Tls,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) proxy_url: Option<Secret>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty", deserialize_with = "entries")]
+    pub(super) proxy_connect_header: BTreeMap<String, Vec<Secret>>,
+    #[serde(deserialize_with = "or_default")]
+    pub(super) proxy_from_environment: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) no_proxy: Option<String>,
+    // These belong to the grant with a JSON Web Token.
+    #[serde(skip_serializing)]
+    client_certificate_key: Option<Any>,
+    #[serde(skip_serializing)]
+    client_certificate_key_file: Option<Any>,
+    #[serde(skip_serializing)]
+    client_certificate_key_id: Option<Any>,
+    #[serde(skip_serializing)]
+    client_certificate_key_ref: Option<Any>,
+    #[serde(skip_serializing)]
+    signature_algorithm: Option<Any>,
+    #[serde(skip_serializing)]
+    iss: Option<Any>,
+    #[serde(skip_serializing)]
+    audience: Option<Any>,
+    #[serde(skip_serializing)]
+    claims: Option<Any>,
 }
 
 /// A section `tls_config`.
@@ -388,6 +437,23 @@ pub(super) struct Grpc {
     pub(super) tls: bool,
     #[serde(deserialize_with = "or_default")]
     pub(super) tls_config: Tls,
+}
+
+/// The section `websocket`.
+#[derive(Clone, PartialEq, Default, Deserialize, Serialize)]
+#[serde(deny_unknown_fields, default)]
+pub(super) struct Websocket {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) preferred_ip_protocol: Option<String>,
+    #[serde(deserialize_with = "or_default")]
+    pub(super) ip_protocol_fallback: Yes,
+    /// Only its credentials, headers and TLS have an effect.
+    #[serde(deserialize_with = "or_default")]
+    pub(super) http_config: Http,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty", deserialize_with = "entries")]
+    pub(super) headers: BTreeMap<String, HeaderSource>,
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "items")]
+    pub(super) query_response: Vec<Step>,
 }
 
 /// The value of an option, unless it is empty: Go does not tell that from a missing one.

@@ -1,6 +1,6 @@
 //! Modules with `prober: http`.
 
-mod request;
+pub(super) mod request;
 
 use std::{
     borrow::Cow,
@@ -16,7 +16,7 @@ use super::{
     address::{Choice, malformed},
     client,
     file::{self, HeaderMatch, given},
-    invalid, lack, refused, regexp,
+    invalid, lack, oauth2, proxy, refused, regexp,
     series::{FAILED_DUE_TO_REGEX, Series, gauge},
     unsupported,
 };
@@ -26,7 +26,8 @@ use crate::{
     probe::{
         Close, Dialect, HttpUrl,
         fault::{Fault, printable},
-        http::{self, Authority, Download, Proxy, Response, Summary, User, Version},
+        http::{self, Authority, Download, Response, Summary, User, Version},
+        oauth2::Tokens,
         secrets,
         trace::Trace,
     },
@@ -46,6 +47,7 @@ pub(super) struct Module {
     host: Option<Authority>,
     contents: Watched<Contents>,
     compression: Option<Compression>,
+    pub(super) tokens: Option<Tokens>,
     pub(super) has_tls12: bool,
 }
 
@@ -108,9 +110,16 @@ impl Module {
         let host = host.map(|(_, host)| host.parse::<Authority>()).transpose();
         let host = host.map_err(|error| invalid("headers", error))?;
         let method = given(written.method.as_ref()).unwrap_or("GET").parse::<http::Method>();
+        let proxy = proxy::Options {
+            url: written.proxy_url.as_ref(),
+            connect_header: &written.proxy_connect_header,
+            from_environment: written.proxy_from_environment,
+            no_proxy: written.no_proxy.as_ref(),
+            resolves: written.skip_resolve_phase_with_proxy,
+        };
         let spec = http::HttpSpec {
             method: method.map_err(|error| invalid("method", error))?,
-            proxy: proxy(&written)?,
+            proxy: proxy.prepare()?,
             close: Close::Fin,
             version: if written.enable_http2.0 { Version::Auto } else { Version::Http1 },
             // Redirects are followed as Go's client does.
@@ -137,6 +146,7 @@ impl Module {
             host,
             contents,
             compression,
+            tokens: written.oauth2.as_deref().map(oauth2::prepare).transpose()?,
             has_tls12: client::has_tls12(&written.tls_config),
             written,
         })
@@ -153,9 +163,11 @@ impl Module {
         }
     }
 
+    /// `token` is the value of `Authorization` that `tokens` has given.
     pub(super) async fn probe(
         &self,
         params: ModuleTarget<'_>,
+        token: Option<&str>,
         found: &mut super::Findings,
         trace: &mut Trace,
     ) -> Result<(), Fault> {
@@ -171,6 +183,13 @@ impl Module {
         trace.dial = None;
         found.http.has_begun = true;
         let (written, contents) = (&self.written, self.contents.get());
+        let mut headers = Cow::Borrowed(&contents.headers);
+        if let Some(token) = token
+            && !headers.keys().any(|name| name.as_str().eq_ignore_ascii_case("authorization"))
+        {
+            let own = request::headers("oauth2", vec![("Authorization".into(), token.into())]);
+            headers.to_mut().extend(own.map_err(|problem| Fault::ours(problem.to_string()))?);
+        }
         let follows = written.no_follow_redirects.map_or(written.follow_redirects.0, |no| !no);
         let keeps_body = self.compression.is_some()
             || !written.fail_if_body_matches_regexp.is_empty()
@@ -180,7 +199,7 @@ impl Module {
         let download = Download {
             url: &url,
             host: named.as_ref().or(self.host.as_ref()),
-            headers: &contents.headers,
+            headers: &headers,
             user: user.as_ref(),
             body: &contents.body,
             most_redirects: if follows { MAX_REDIRECTS } else { 0 },
@@ -269,16 +288,10 @@ fn validate(written: &file::Http) -> Result<(), Unusable> {
     let headers = written.fail_if_header_matches.iter().chain(&written.fail_if_header_not_matches);
     regexp::validate(body.into_iter().flatten().chain(headers.map(|rule| &rule.regexp)))?;
     let is_set = |option: &Option<String>| given(option.as_ref()).is_some();
-    let has_proxy = ["HTTP_PROXY", "HTTPS_PROXY", "http_proxy", "https_proxy"]
-        .iter()
-        .any(|name| std::env::var_os(name).is_some_and(|value| !value.is_empty()));
     lack(&[
         ("enable_http3", written.enable_http3),
         ("fail_if_body_json_matches_cel", is_set(&written.fail_if_body_json_matches_cel)),
         ("fail_if_body_json_not_matches_cel", is_set(&written.fail_if_body_json_not_matches_cel)),
-        ("oauth2", written.oauth2.is_some()),
-        ("proxy_from_environment", written.proxy_from_environment && has_proxy),
-        ("no_proxy", is_set(&written.no_proxy)),
     ])
 }
 
@@ -291,22 +304,6 @@ fn accepts(accepted: &str, encoding: &str) -> bool {
             && quality.is_ok_and(|quality| quality > 0.0)
     };
     accepted.is_empty() || accepted.split(',').any(allows)
-}
-
-fn proxy(written: &file::Http) -> Result<Option<Proxy>, Unusable> {
-    let Some(url) = given(written.proxy_url.as_ref().map(|url| &url.0)) else {
-        if written.proxy_connect_header.is_empty() || written.proxy_from_environment {
-            return Ok(None);
-        }
-        return Err(refused("proxy_connect_header", "it needs `proxy_url`"));
-    };
-    let lines = written
-        .proxy_connect_header
-        .iter()
-        .flat_map(|(name, values)| values.iter().map(move |value| (name.clone(), value.0.clone())));
-    let headers = request::headers("proxy_connect_header", lines.collect())?;
-    let proxy = Proxy::at(url, headers, written.skip_resolve_phase_with_proxy);
-    proxy.map(Some).map_err(|problem| invalid("proxy_url", problem))
 }
 
 fn match_headers(written: &file::Http, summary: &Summary) -> Result<(), Fault> {

@@ -14,7 +14,7 @@ use crate::{model::duration::Period, probe::secrets::is_public_header};
 const HIDDEN: &str = "<secret>";
 
 /// A text that is never shown.
-#[derive(Clone, PartialEq, Deserialize)]
+#[derive(Clone, PartialEq, Default, Deserialize)]
 #[serde(transparent)]
 pub(super) struct Secret(pub(super) String);
 

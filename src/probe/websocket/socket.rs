@@ -151,14 +151,6 @@ impl Socket {
         Err(Fault::new(Reason::Body, format!("gave up after {MAX_MESSAGES} messages")))
     }
 
-    /// The encrypted connection below it, if there is one.
-    pub(in crate::probe) fn tls(&self) -> Option<&tls::Stream> {
-        match self.stream.get_ref() {
-            Either::Left(_) => None,
-            Either::Right(tls) => Some(tls),
-        }
-    }
-
     /// Makes the closing handshake, as far as that is possible well before the probe's deadline.
     pub(in crate::probe) async fn close(mut self, deadline: Instant) {
         let left = deadline.saturating_duration_since(Instant::now());

@@ -39,7 +39,7 @@ fn every_path_needs_a_password_and_users_follow_the_file() {
     write("alice");
     let (process, address) = start(folder.path(), &["--web.config.file=web.yml"]);
     let probe = format!("GET /probe?module=connect&target={address}");
-    for request in [&probe, "GET /", "GET /metrics", "GET /-/healthy", "POST /-/reload"] {
+    for request in [probe.as_str(), "GET /", "GET /metrics", "GET /-/healthy", "POST /-/reload"] {
         assert_eq!(ask(address, request, &login("alice:secret")).0, 200, "{request}");
         for wrong in ["alice:wrong", "alice:", "bob:secret", "alice"].map(login) {
             assert_eq!(ask(address, request, &wrong).0, 401, "{request} {wrong}");

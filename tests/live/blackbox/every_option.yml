@@ -1,6 +1,6 @@
 # Every prober and option of blackbox_exporter 0.28, and the `websocket` prober of its next release.
 # After a module's name is either a target that it must succeed with, or what it must say it lacks.
-# `:NAME` is a port of servers.rs, and `<NAME>` the text of a file.
+# `:NAME` is the port of a server, and `<NAME>` the text of a file.
 modules:
   http: # works with https://127.0.0.1:GOOD/echo
     prober: http
@@ -72,19 +72,18 @@ modules:
   tls_inline: # works with https://127.0.0.1:MUTUAL/
     prober: http
     http: { tls_config: { ca: <root.pem>, cert: <good.pem>, key: <good.key> } }
-  oauth2: # lacks `oauth2`
+  oauth2: # works with 127.0.0.1:API/api
     prober: http
     http:
       oauth2:
         client_id: monitor
-        client_secret: secret
+        client_secret: <client-secret>
         grant_type: client_credentials
-        token_url: https://127.0.0.1:GOOD/token
+        token_url: https://127.0.0.1:SECURE_API/token
         scopes: [health]
         endpoint_params: { audience: shop }
-        tls_config: { ca_file: root.pem }
-      fail_if_body_not_matches_regexp: [" Bearer issued$"]
-  oauth2_by_proxy: # lacks `oauth2`
+        tls_config: { ca_file: applications.pem }
+  oauth2_by_proxy: # works with 127.0.0.1:WEB/echo
     prober: http
     http:
       oauth2:
@@ -96,7 +95,7 @@ modules:
         proxy_from_environment: false
         no_proxy: ""
       fail_if_body_not_matches_regexp: [" Bearer issued$"]
-  oauth2_jwt: # lacks `oauth2`
+  oauth2_jwt: # lacks jwt-bearer
     prober: http
     http:
       oauth2:
@@ -111,7 +110,7 @@ modules:
         iss: monitor
         audience: shop
         claims: { team: [a] }
-  oauth2_ref: # lacks `oauth2`
+  oauth2_ref: # lacks `client_secret_ref`
     prober: http
     http: { oauth2: { client_id: a, client_secret_ref: b, token_url: "http://127.0.0.1:WEB/token" } }
   http3: # lacks `enable_http3`
@@ -204,11 +203,17 @@ modules:
   grpc_binary: # lacks `-bin`
     { prober: grpc, grpc: { metadata: { trace-bin: [a] } } }
 
-  websocket: # lacks `prober: websocket`
+  websocket: # works with wss://127.0.0.1:SECURE_WS/greeting
     prober: websocket
     websocket:
       preferred_ip_protocol: ip4
       ip_protocol_fallback: false
-      http_config: { basic_auth: { username: alice, password: secret }, tls_config: { ca_file: root.pem } }
-      headers: { X-Team: { values: [a] } }
-      query_response: [{ send: ping 1 }, { expect: "^ping (.)$", send: "again ${1}" }, { expect: ^again 1$ }]
+      http_config:
+        basic_auth: { username: alice, password: secret }
+        tls_config: { ca_file: applications.pem }
+      headers: { X-Team: { values: [a] }, Host: { values: [shop.example] } }
+      query_response:
+        - { expect: "^wel(.*)$", send: "${1} in" }
+        - expect: ^you said come in$
+  websocket_by_proxy: # lacks `http_config.proxy_url`
+    { prober: websocket, websocket: { http_config: { proxy_url: "http://127.0.0.1:WEB" } } }

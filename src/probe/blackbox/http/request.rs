@@ -34,14 +34,14 @@ const NOT_SENT: [&str; 8] = [
 ];
 
 /// What is sent, except for the method, the URL and `Host`.
-pub(super) struct Contents {
-    pub(super) headers: Headers,
-    pub(super) body: String,
+pub(in crate::probe::blackbox) struct Contents {
+    pub(in crate::probe::blackbox) headers: Headers,
+    pub(in crate::probe::blackbox) body: String,
 }
 
 impl Contents {
     /// Reads the files.
-    pub(super) fn watch(written: &Http) -> Result<Watched<Self>, Unusable> {
+    pub(in crate::probe::blackbox) fn watch(written: &Http) -> Result<Watched<Self>, Unusable> {
         let (basic, other) = (written.basic_auth.as_ref(), written.authorization.as_ref());
         let named = [
             written.body_file.as_ref(),
@@ -92,7 +92,7 @@ impl Contents {
     }
 
     /// What a message must not quote.
-    pub(super) fn secrets(headers: &Headers) -> Secrets {
+    pub(in crate::probe::blackbox) fn secrets(headers: &Headers) -> Secrets {
         let mut secrets = Secrets::default();
         for (name, values) in headers {
             values.iter().for_each(|value| secrets.add_header(name.as_str(), value.as_str()));
@@ -102,7 +102,10 @@ impl Contents {
 }
 
 /// Checks header lines, which an option has given.
-pub(super) fn headers(option: &str, lines: Vec<(String, String)>) -> Result<Headers, Unusable> {
+pub(in crate::probe::blackbox) fn headers(
+    option: &str,
+    lines: Vec<(String, String)>,
+) -> Result<Headers, Unusable> {
     let mut headers = BTreeMap::<HeaderName, Vec<HeaderValue>>::new();
     for (name, value) in lines {
         let name = name.parse::<HeaderName>().map_err(|error| invalid(option, error))?;
@@ -113,13 +116,14 @@ pub(super) fn headers(option: &str, lines: Vec<(String, String)>) -> Result<Head
 }
 
 /// Checks the options for the body and for credentials.
-pub(super) fn validate(written: &Http) -> Result<(), Unusable> {
+pub(in crate::probe::blackbox) fn validate(written: &Http) -> Result<(), Unusable> {
     let is_text = |secret: &Option<Secret>| secret.as_ref().is_some_and(|it| !it.0.is_empty());
     let is_file = |file: &Option<PathBuf>| path(file.as_ref()).is_some();
     let has_body = written.body.as_ref().is_some_and(|body| !body.0.is_empty());
     at_most_one(&[("body", has_body), ("body_file", is_file(&written.body_file))])?;
     at_most_one(&[
         ("basic_auth", written.basic_auth.is_some()),
+        ("oauth2", written.oauth2.is_some()),
         ("authorization", written.authorization.is_some()),
         ("bearer_token", is_text(&written.bearer_token)),
         ("bearer_token_file", is_file(&written.bearer_token_file)),
