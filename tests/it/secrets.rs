@@ -60,6 +60,9 @@ services:
       - { id: g, port: UDP, udp: { send: "AUTH hunter2-udp", expect: OK } }
       - { id: h, exec: { args: [/bin/false, "--password=hunter2-exec"] } }
       - { id: i, etcd: { members: [AT], auth: { username: me, password_file: secret } } }
+      - { id: k, websocket: { path: "/?token=hunter2-ws", headers: { X-Key: hunter2-ws }, send: hunter2-ws, expect: OK } }
+      - { id: l, http: { oauth2: { token_url: "http://AT/?key=hunter2-oauth", client_id: me, client_secret: hunter2-client } } }
+      - { id: m, steps: [{ name: in, secret_files: { pw: secret }, http: { path: "/{{pw}}?key=hunter2-first" } }] }
       - { id: j, module: web, target: "http://me:hunter2-user@{instance}/?token=hunter2-module" }
 "#;
 
@@ -67,6 +70,7 @@ const MODULES: &str = r#"modules:
   web: { prober: http, http: { method: POST, body: "pw=hunter2-a", headers: { X-Key: hunter2-b } } }
   basic: { prober: http, http: { basic_auth: { username: me, password: hunter2-c } } }
   token: { prober: http, http: { bearer_token: hunter2-d, proxy_url: "http://me:hunter2-e@AT" } }
+  grant: { prober: http, http: { oauth2: { token_url: "http://AT/", client_id: me, client_secret: hunter2-i } } }
   login: { prober: tcp, tcp: { query_response: [{ send: "LOGIN hunter2-f" }, { expect: OK }] } }
 "#;
 
@@ -130,7 +134,7 @@ fn assert_api_shows_no_secret(daemon: &Daemon, at: SocketAddr) {
         assert_no_secret(path, &response.text());
     }
     assert_no_secret("another data centre", &daemon.get("/v1/catalog/nodes?dc=far").text());
-    for check in ["a", "b", "c", "d", "e", "f", "h", "i", "j"] {
+    for check in ["a", "b", "c", "d", "e", "f", "h", "i", "j", "k", "l", "m"] {
         let response = daemon.request("PUT", &format!("/v1/rollcall/probe/web-1:{check}"));
         assert_eq!(response.status, 200, "{check}");
         assert_no_secret(check, &response.text());
@@ -205,7 +209,7 @@ fn the_exporter_shows_no_secret_of_a_module_or_a_target() {
         response.status
     };
     let targets = [at.to_string(), format!("me:hunter2-g@{at}"), format!("{at}/?key=hunter2-h")];
-    let modules_in_use = ["web", "basic", "token", "login"].into_iter();
+    let modules_in_use = ["web", "basic", "token", "grant", "login"].into_iter();
     let probes = modules_in_use.flat_map(|module| targets.iter().map(move |it| (module, it)));
     for (id, (module, target)) in probes.enumerate() {
         assert_eq!(ask("GET", &format!("/probe?debug=true&module={module}&target={target}")), 200);

@@ -14,7 +14,7 @@ use crate::{model::duration::Period, probe::secrets::is_public_header};
 const HIDDEN: &str = "<secret>";
 
 /// A text that is never shown.
-#[derive(Clone, PartialEq, Deserialize)]
+#[derive(Clone, PartialEq, Default, Deserialize)]
 #[serde(transparent)]
 pub(super) struct Secret(pub(super) String);
 
@@ -33,13 +33,6 @@ pub(super) fn hide_headers<S: Serializer>(
         let is_public = is_public_header(name) || name.eq_ignore_ascii_case("host");
         (name, if is_public { value.as_str() } else { HIDDEN })
     }))
-}
-
-/// Reads a list or a mapping, which may be left without a value.
-pub(super) fn or_default<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
-    deserializer: D,
-) -> Result<T, D::Error> {
-    Option::<T>::deserialize(deserializer).map(Option::unwrap_or_default)
 }
 
 /// The value of an option that is not supported.

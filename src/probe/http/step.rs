@@ -48,6 +48,7 @@ pub(in crate::probe) async fn ask_step(
         url,
         host: None,
         headers,
+        user: None,
         body,
         most_redirects: spec.follow_redirects.min(trace.gate.egress.most_redirects()),
         most_bytes: u64::MAX,

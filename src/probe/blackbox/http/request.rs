@@ -10,7 +10,7 @@ use crate::{
         blackbox::{
             Unusable, at_most_one,
             file::{Http, given, path},
-            invalid, refuse,
+            invalid, lack,
             value::Secret,
         },
         http::{HeaderName, HeaderValue, Headers},
@@ -21,16 +21,27 @@ use crate::{
 /// Firewalls and logs know the exporter's requests by this prefix.
 const USER_AGENT: &str = concat!("Blackbox-Exporter/0.28.0 rollcall/", env!("CARGO_PKG_VERSION"));
 
+/// Headers that are set anyway, or that make no difference to a connection with one request.
+const NOT_SENT: [&str; 8] = [
+    "connection",
+    "content-length",
+    "host",
+    "keep-alive",
+    "proxy-connection",
+    "te",
+    "trailer",
+    "transfer-encoding",
+];
+
 /// What is sent, except for the method, the URL and `Host`.
-pub(super) struct Contents {
-    pub(super) headers: Headers,
-    pub(super) body: String,
+pub(in crate::probe::blackbox) struct Contents {
+    pub(in crate::probe::blackbox) headers: Headers,
+    pub(in crate::probe::blackbox) body: String,
 }
 
 impl Contents {
-    /// Checks the settings and reads the files.
-    pub(super) fn watch(written: &Http) -> Result<Watched<Self>, Unusable> {
-        validate(written)?;
+    /// Reads the files.
+    pub(in crate::probe::blackbox) fn watch(written: &Http) -> Result<Watched<Self>, Unusable> {
         let (basic, other) = (written.basic_auth.as_ref(), written.authorization.as_ref());
         let named = [
             written.body_file.as_ref(),
@@ -49,9 +60,8 @@ impl Contents {
         let mut lines = Vec::new();
         for (name, value) in &written.headers {
             let is = |known: &str| name.eq_ignore_ascii_case(known);
-            // These are sent anyway.
-            let closes = is("connection") && value.eq_ignore_ascii_case("close");
-            if !(is("host") || is("content-length") || closes) {
+            let upgrades = is("connection") && value.to_ascii_lowercase().contains("upgrade");
+            if upgrades || !NOT_SENT.into_iter().any(is) {
                 lines.push((name.clone(), value.clone()));
             }
         }
@@ -82,7 +92,7 @@ impl Contents {
     }
 
     /// What a message must not quote.
-    pub(super) fn secrets(headers: &Headers) -> Secrets {
+    pub(in crate::probe::blackbox) fn secrets(headers: &Headers) -> Secrets {
         let mut secrets = Secrets::default();
         for (name, values) in headers {
             values.iter().for_each(|value| secrets.add_header(name.as_str(), value.as_str()));
@@ -92,7 +102,10 @@ impl Contents {
 }
 
 /// Checks header lines, which an option has given.
-pub(super) fn headers(option: &str, lines: Vec<(String, String)>) -> Result<Headers, Unusable> {
+pub(in crate::probe::blackbox) fn headers(
+    option: &str,
+    lines: Vec<(String, String)>,
+) -> Result<Headers, Unusable> {
     let mut headers = BTreeMap::<HeaderName, Vec<HeaderValue>>::new();
     for (name, value) in lines {
         let name = name.parse::<HeaderName>().map_err(|error| invalid(option, error))?;
@@ -102,21 +115,23 @@ pub(super) fn headers(option: &str, lines: Vec<(String, String)>) -> Result<Head
     Ok(headers.into_iter().map(|(name, values)| (name, values.into())).collect())
 }
 
-fn validate(written: &Http) -> Result<(), Unusable> {
+/// Checks the options for the body and for credentials.
+pub(in crate::probe::blackbox) fn validate(written: &Http) -> Result<(), Unusable> {
     let is_text = |secret: &Option<Secret>| secret.as_ref().is_some_and(|it| !it.0.is_empty());
     let is_file = |file: &Option<PathBuf>| path(file.as_ref()).is_some();
     let has_body = written.body.as_ref().is_some_and(|body| !body.0.is_empty());
     at_most_one(&[("body", has_body), ("body_file", is_file(&written.body_file))])?;
     at_most_one(&[
         ("basic_auth", written.basic_auth.is_some()),
+        ("oauth2", written.oauth2.is_some()),
         ("authorization", written.authorization.is_some()),
         ("bearer_token", is_text(&written.bearer_token)),
         ("bearer_token_file", is_file(&written.bearer_token_file)),
     ])?;
     if let Some(basic) = &written.basic_auth {
-        refuse(&[
-            ("username_ref", basic.username_ref.is_some()),
-            ("password_ref", basic.password_ref.is_some()),
+        lack(&[
+            ("username_ref", given(basic.username_ref.as_ref()).is_some()),
+            ("password_ref", given(basic.password_ref.as_ref()).is_some()),
         ])?;
         let has_name = given(basic.username.as_ref()).is_some();
         at_most_one(&[("username", has_name), ("username_file", is_file(&basic.username_file))])?;
@@ -126,7 +141,7 @@ fn validate(written: &Http) -> Result<(), Unusable> {
         ])?;
     }
     if let Some(other) = &written.authorization {
-        refuse(&[("credentials_ref", other.credentials_ref.is_some())])?;
+        lack(&[("credentials_ref", given(other.credentials_ref.as_ref()).is_some())])?;
         at_most_one(&[
             ("credentials", is_text(&other.credentials)),
             ("credentials_file", is_file(&other.credentials_file)),
