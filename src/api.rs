@@ -31,6 +31,7 @@ pub mod overload;
 mod owner;
 mod params;
 mod peer;
+mod places;
 mod reflection;
 mod reload;
 mod request;
@@ -39,7 +40,7 @@ mod router;
 pub mod serve;
 mod socket;
 mod state;
-mod status_page;
+pub(crate) mod status_page;
 #[cfg(test)]
 mod tests;
 pub mod tls;

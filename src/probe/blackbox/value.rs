@@ -14,7 +14,7 @@ use crate::{model::duration::Period, probe::secrets::is_public_header};
 const HIDDEN: &str = "<secret>";
 
 /// A text that is never shown.
-#[derive(Clone, PartialEq, Deserialize)]
+#[derive(Clone, PartialEq, Default, Deserialize)]
 #[serde(transparent)]
 pub(super) struct Secret(pub(super) String);
 
@@ -35,13 +35,6 @@ pub(super) fn hide_headers<S: Serializer>(
     }))
 }
 
-/// Reads a list or a mapping, which may be left without a value.
-pub(super) fn or_default<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
-    deserializer: D,
-) -> Result<T, D::Error> {
-    Option::<T>::deserialize(deserializer).map(Option::unwrap_or_default)
-}
-
 /// The value of an option that is not supported.
 #[derive(Clone, PartialEq)]
 pub(super) struct Any;
@@ -52,7 +45,7 @@ impl<'de> Deserialize<'de> for Any {
     }
 }
 
-/// A text, or any bytes as `!!binary`.
+/// A text, or any bytes as `!!binary`. It is never shown, since a body or a dialogue may log in.
 #[derive(Clone, PartialEq)]
 pub(super) struct Bytes(pub(super) Vec<u8>);
 
@@ -70,10 +63,7 @@ impl<'de> Deserialize<'de> for Bytes {
 
 impl Serialize for Bytes {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        match std::str::from_utf8(&self.0) {
-            Ok(text) => serializer.serialize_str(text),
-            Err(_) => serializer.serialize_bytes(&self.0),
-        }
+        serializer.serialize_str(HIDDEN)
     }
 }
 
