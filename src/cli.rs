@@ -9,7 +9,7 @@ use std::{
     process::ExitCode,
 };
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 /// Replaces the standard macro in all subcommands: errors quote what others have written.
 macro_rules! eprintln {
@@ -25,6 +25,7 @@ mod doctor;
 mod explain;
 mod file;
 mod gate;
+mod help;
 mod import;
 mod incidents;
 mod init;
@@ -43,6 +44,7 @@ mod replay;
 mod run;
 mod schema;
 mod snapshot;
+mod status_page;
 mod tag_expiry;
 #[cfg(test)]
 mod testing;
@@ -103,6 +105,9 @@ enum Command {
     /// Try the receivers of alerts and messages.
     #[command(subcommand)]
     Notify(notify::Command),
+    /// Write messages on the public status page.
+    #[command(subcommand)]
+    StatusPage(status_page::Command),
     /// Show status changes as they happen.
     Watch(watch::Args),
     /// Compare a canary's error rate and latency with its baseline's, and decide about the release.
@@ -195,7 +200,7 @@ impl From<Exit> for ExitCode {
 
 /// Parses the command line and runs the subcommand.
 pub fn main() -> ExitCode {
-    let cli = Cli::parse_from(blackbox::complete(std::env::args_os()));
+    let cli = parse();
     match cli.command.execute() {
         Ok(exit) => exit.into(),
         // The reader of our output is gone, as with `| head`.
@@ -205,6 +210,12 @@ pub fn main() -> ExitCode {
             Exit::Failure.into()
         }
     }
+}
+
+fn parse() -> Cli {
+    let arguments = blackbox::complete(std::env::args_os());
+    let matches = help::grouped(Cli::command()).get_matches_from(arguments);
+    Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
 }
 
 impl Command {
@@ -225,6 +236,7 @@ impl Command {
             Self::Explain(args) => asynchronously(explain::run(args, out)),
             Self::Incidents(args) => asynchronously(incidents::run(args, out)),
             Self::Notify(args) => asynchronously(notify::run(args, out)),
+            Self::StatusPage(args) => asynchronously(status_page::run(args, out)),
             Self::Watch(args) => asynchronously(watch::run(args, out)),
             Self::Gate(args) => return Ok(gate::run(&args, out)),
             Self::Replay(args) => asynchronously(replay::run(args, out)),
@@ -315,8 +327,6 @@ fn is_broken_pipe(error: &anyhow::Error) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use clap::CommandFactory as _;
-
     use super::*;
 
     #[test]

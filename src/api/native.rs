@@ -41,6 +41,7 @@ mod probe;
 pub(crate) mod replay;
 mod self_health;
 mod snapshot;
+pub(crate) mod status_messages;
 pub(crate) mod tag_expiry;
 
 pub use events::{Event, Missed};
@@ -158,6 +159,12 @@ pub struct Check {
     pub interval_seconds: f64,
 }
 
+/// Whether a path changes nothing, whatever the method. Such a request may wait for long, and ends
+/// with its client or its token, whereas a write is always finished.
+pub(super) fn changes_nothing(path: &str) -> bool {
+    path == gate::PATH || path.starts_with(PROBE)
+}
+
 /// The routes of this API.
 pub(super) fn routes() -> Routes {
     Routes::new()
@@ -183,6 +190,7 @@ pub(super) fn routes() -> Routes {
         .route(UNDO, put(rule::WRITE_SERVICES.logged(), consul::register::undo))
         .route(RECHECK, put(rule::PROBE, recheck))
         .merge(maintenance::routes())
+        .merge(status_messages::routes())
 }
 
 /// Probes checks at once, outside their schedule; the results count as usual. Answers with the

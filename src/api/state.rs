@@ -8,6 +8,7 @@ use super::{
     limits::Limits,
     offload::Offload,
     overload::Limiter,
+    places::HttpPlaces,
     view::DaemonView,
 };
 use std::sync::Arc;
@@ -20,9 +21,11 @@ pub(super) struct App {
     pub(super) gate: Gate,
     pub(super) limiter: Limiter,
     pub(super) waiters: Waiters,
+    pub(super) places: HttpPlaces,
     pub(super) cache: ResponseCache,
     pub(super) offload: Offload,
     pub(super) fired: Fired,
+    pub(super) revisions: Arc<super::native::gate::Revisions>,
     pub(super) answers: Arc<idempotency::Answers>,
     pub(super) stop: CancellationToken,
 }
@@ -39,9 +42,11 @@ impl App {
             gate: Gate::new(view.access.clone(), view.node_name.clone(), rules),
             limiter: Limiter::new(limits, &view.metrics),
             view,
+            places: HttpPlaces::default(),
             cache: ResponseCache::default(),
             offload: Offload::default(),
             fired: Fired::default(),
+            revisions: Arc::default(),
             answers: Arc::default(),
             stop,
         }

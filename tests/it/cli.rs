@@ -6,10 +6,12 @@ use crate::support::daemon::{Daemon, program};
 
 mod doctor;
 mod escapes;
+mod first_use;
 mod guides;
 mod import;
 mod setup;
 mod snapshot;
+mod status_page;
 
 /// What a command has left behind.
 #[derive(Debug)]
