@@ -32,6 +32,7 @@ pub mod overload;
 mod owner;
 mod params;
 mod peer;
+mod places;
 mod reflection;
 mod reload;
 mod request;
@@ -40,7 +41,7 @@ mod router;
 pub mod serve;
 mod socket;
 mod state;
-mod status_page;
+pub(crate) mod status_page;
 #[cfg(test)]
 mod tests;
 pub mod tls;

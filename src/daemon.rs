@@ -48,8 +48,12 @@ use crate::{
     monitor::{
         availability::sampler,
         checks::checkpoint::{self, Checkpoint, Saver},
+        latency,
     },
-    runtime::tasks::{Ended, How, Tasks},
+    runtime::{
+        files,
+        tasks::{Ended, How, Tasks},
+    },
     store::{self, Store, WriteError, Writer},
 };
 pub use reload::Reloader;
@@ -219,12 +223,14 @@ impl Daemon {
         core.start_agent(&config, (pushed, heartbeats), &mut store_writer, (&stops, &mut tasks))
             .await?;
         let address = http.local_addr().unwrap_or(config.listen.http);
-        cluster::start(&mut core, address, &stops, &mut tasks)?;
+        cluster::start(&mut core, address, &config.data_dir, &stops, &mut tasks)?;
         let (reload, requests) = api::reload_channel();
         reloader.supply_status_page(&reload, &config);
         let (view, limits) =
             (core.view(&config, reloader.streams(), reload, listeners), config.limits.clone());
         let end = || stops.listening.clone();
+        let board = api::status_page::board::open(view.clone(), config.data_dir.clone(), end());
+        tasks.spawn("status page", Box::pin(board).await);
         let tls = listeners::Tls::start(&config, &core.metrics, &end(), &mut tasks)?;
         let (http, grpc) = (tls.on(Port::Http, http), tls.on(Port::Grpc, grpc));
         tasks.spawn("http", api::serve::http_on(http, view.clone(), limits.clone(), end()));
@@ -249,6 +255,8 @@ impl Daemon {
         reloader.control(core.access.clone());
         reloader.share_by(sources.sharding.take(), core.leave.clone());
         let sampling = sampler::run(Arc::clone(&core.check_table), config.data_dir.clone(), end());
+        let latency = latency::run(Arc::clone(&core.check_table), config.data_dir.clone(), end());
+        tasks.spawn("latency", latency);
         reloader.begin(&core.reloaded(), config).await;
         Box::pin(reloader.start_remote(&core, &end(), &mut tasks)).await;
         tasks.spawn("availability", sampling);
@@ -365,11 +373,15 @@ impl DataDir {
     fn open(path: &Path) -> Result<Self, BindError> {
         let refused = |source| BindError::DataDir { path: path.to_owned(), source };
         fs::DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(refused)?;
-        let lock = fs::File::create(path.join("lock")).map_err(refused)?;
+        let lock = files::create(&path.join("lock")).map_err(refused)?;
         match lock.try_lock() {
             Ok(()) => {}
             Err(fs::TryLockError::WouldBlock) => return Err(BindError::InUse(path.to_owned())),
             Err(fs::TryLockError::Error(source)) => return Err(refused(source)),
+        }
+        // Earlier releases let everybody read these, and they may never be replaced.
+        for name in ["recording.json", "availability.json"] {
+            files::make_private(&path.join(name));
         }
         Checkpoint::ensure_readable(path).map_err(BindError::State)?;
         let (store, store_writer) = Store::open(&path.join(REGISTRY)).map_err(BindError::Store)?;

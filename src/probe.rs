@@ -9,6 +9,7 @@
 //! recorded in a `trace::Trace`, which outlives the future that the deadline may cancel.
 
 pub mod blackbox;
+pub(crate) mod bodies;
 mod bytes;
 pub mod certificate;
 pub mod dial;
@@ -30,6 +31,7 @@ mod http2;
 pub mod icmp;
 pub(crate) mod kubernetes;
 mod latency;
+pub(crate) mod listed;
 mod malformed;
 mod network;
 pub(crate) mod oauth2;

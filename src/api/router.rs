@@ -130,6 +130,7 @@ async fn index(State(app): State<Arc<App>>, headers: HeaderMap) -> Response {
         (native::replay::PATH, "recorded results of ?service= with other thresholds"),
         (native::tag_expiry::PATH, "tags and metadata that expire"),
         (native::maintenance::PATH, "what is in maintenance, and until when"),
+        (native::status_messages::PATH, "the messages of the status page; POST: write one"),
         ("/v1/rollcall/sd", "instances as targets for Prometheus; ?service=, ?tag=, ?health="),
         ("/v1/health/service/NAME", "instances of a service; ?passing: only healthy ones"),
         ("/v1/health/checks/NAME", "checks of a service"),
@@ -173,7 +174,10 @@ async fn ready(State(app): State<Arc<App>>) -> Response {
     let unready = |text| ApiError::unavailable(text).into_response();
     let readiness = *app.view.readiness.borrow();
     match readiness {
-        Readiness::Ready => "rollcall is ready\n".into_response(),
+        Readiness::Ready => match app.view.cluster_obstacle() {
+            Some(why) => ApiError::unavailable(format!("{why}\n")).into_response(),
+            None => "rollcall is ready\n".into_response(),
+        },
         Readiness::Recalling | Readiness::Resuming => {
             unready("starting: not all registered instances are probed yet\n")
         }

@@ -6,7 +6,10 @@ use arcstr::ArcStr;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::{auth::Access, listen::Listeners, on_demand::OnDemand, reload::ReloadHandle};
+use super::{
+    auth::Access, listen::Listeners, on_demand::OnDemand, reload::ReloadHandle,
+    status_page::board::Board,
+};
 use crate::{
     agent::{
         Agent,
@@ -42,6 +45,7 @@ pub(crate) struct DaemonView {
     /// Recent transitions.
     pub(crate) events: events::Log,
     pub(crate) incidents: Incidents,
+    pub(crate) status_board: Arc<Board>,
     /// Live streams of the daemon's own log.
     pub(crate) log: Streams,
     /// Metrics about the daemon itself.
@@ -80,6 +84,16 @@ impl DaemonView {
     /// [`DaemonView::store`].
     pub(crate) const fn catalog(&self) -> &Arc<Store> {
         &self.leases.store
+    }
+
+    /// Why clients should use another daemon of the cluster; `None` if this one serves them.
+    pub(super) fn cluster_obstacle(&self) -> Option<String> {
+        self.cluster.as_ref()?.obstacle()
+    }
+
+    /// Whether this daemon answers as Consul's leader: it has a current catalog, and may write to it.
+    pub(super) fn is_leader(&self) -> bool {
+        !self.catalog().is_stale() && self.cluster_obstacle().is_none()
     }
 
     /// Rejects a check that has just been put into the catalog if a cluster would have to probe it, but

@@ -158,6 +158,7 @@ impl Client {
             url: &self.spec.token_url,
             host: None,
             headers: &headers,
+            user: None,
             body: &body,
             most_redirects: 0,
             most_bytes: MAX_RESPONSE,
