@@ -52,8 +52,8 @@ pub(crate) struct Entry {
     name: ServiceNameText,
     /// The longest time without a report, 1s to 400d. Default: none.
     ttl: Option<Period>,
-    /// When its runs begin, as in a crontab: `30 2 * * *` or `@daily`. With six fields, the first is
-    /// the second. Default: none.
+    /// When its runs begin, as in a crontab: `30 2 * * *` or `@daily`. With six fields, seconds
+    /// come first. Default: none.
     #[schemars(with = "Option<String>")]
     cron: Option<Cron>,
     /// The time zone of `cron`, such as `Europe/Berlin` or `UTC`. Required with `cron`.
