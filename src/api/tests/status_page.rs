@@ -27,13 +27,13 @@ async fn shop(settings: Value) -> Rig {
     for instance in ["db-1", "shop-1", "shop-2", "shop-3"] {
         rig.pass(instance);
     }
-    rig.publish(settings);
+    rig.set_page(settings);
     sampler::sample(&rig.view.check_table).await;
     rig
 }
 
 impl Rig {
-    fn publish(&self, settings: Value) {
+    fn set_page(&self, settings: Value) {
         self.view.reload.status_page.store(Arc::new(serde_json::from_value(settings).unwrap()));
     }
 
@@ -92,7 +92,7 @@ async fn the_threshold_decides_what_reads_degraded_and_what_is_an_incident() {
     let times = "Resolved 2026-11-20 14:01:00 UTC – 2026-11-20 14:10:00 UTC";
     has(&rig.words().await, &["shop up for 0s", title, times]);
     assert_eq!(rig.entries().await, [(open[0].0.clone(), format!("Resolved: {title}"))]);
-    rig.publish(json!({"services": ["db"]}));
+    rig.set_page(json!({"services": ["db"]}));
     assert!(!rig.words().await.contains("shop") && rig.entries().await.is_empty());
 }
 
@@ -107,16 +107,16 @@ async fn nothing_internal_is_shown_unless_it_is_revealed() {
     rig.derive_incidents();
     has(&rig.words().await, &["Data down Orders down", "Other services up shop up"]);
     has(&rig.get("/ui/status.svg?service=db").await.body, &["Orders: down"]);
-    rig.publish(json!({"groups": [{"name": "All", "services": ["*"]}]}));
+    rig.set_page(json!({"groups": [{"name": "All", "services": ["*"]}]}));
     has(&rig.words().await, &["All degraded db down"]);
     let private = Regex::new(r"\bdb\b|10\.0\.|refused|node-1").unwrap();
     let marks = [("cause", "Cause: "), ("instances", "Instances: db-1"), ("output", "Output: ")];
     for path in ["/ui/status", "/ui/status/", "/ui/status/feed.atom"] {
-        rig.publish(settings(&[]));
+        rig.set_page(settings(&[]));
         let text = rig.get(path).await.body;
         assert!(text.contains("Orders") && !private.is_match(&text), "{text}");
         for (revealed, _) in marks {
-            rig.publish(settings(&[revealed]));
+            rig.set_page(settings(&[revealed]));
             let text = rig.get(path).await.body;
             for (detail, mark) in marks {
                 assert_eq!(text.contains(mark), detail == revealed, "{detail} in {text}");
@@ -164,7 +164,7 @@ async fn a_bad_message_is_refused_and_changes_nothing() {
     let _clock = clock::played::begin(START);
     let rig = shop(json!({})).await;
     has(&rig.write_message("", json!({"title": "a"})).await.body, &["there is no status page"]);
-    rig.publish(json!({"services": ["shop"]}));
+    rig.set_page(json!({"services": ["shop"]}));
     for (mut draft, problem) in [
         (json!({"title": " "}), "needs a `title`"),
         (json!({"title": "a\nb"}), "one line"),
@@ -255,7 +255,7 @@ async fn history_and_messages_survive_a_restart_and_a_failed_write_is_not_shown(
 async fn badges_and_the_feed_have_only_characters_that_xml_allows() {
     let name = "a\u{ffff}\u{fffe}<&";
     let rig = Rig::new(&[&format!("{name} a-1 http http://10.0.0.1/")]).await;
-    rig.publish(json!({"title": "b\u{1}\u{0}", "services": ["*"]}));
+    rig.set_page(json!({"title": "b\u{1}\u{0}", "services": ["*"]}));
     rig.fail("a-1");
     sampler::sample(&rig.view.check_table).await;
     let draft = json!({"title": name, "text": name, "services": [name]});
