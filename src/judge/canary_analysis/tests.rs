@@ -163,9 +163,18 @@ fn one_burst_is_inconclusive_and_a_dead_canary_is_rolled_back() {
 
 #[test]
 fn nothing_goes_without_evidence() {
-    assert_eq!(Scene { probes: 10, errors: 0.0, ..USUAL }.decide(1), Decision::Inconclusive);
-    assert_eq!(Scene { instances: [0, 3], ..USUAL }.decide(1), Decision::Inconclusive);
-    assert_eq!(Scene { instances: [0, 0], ..USUAL }.decide(1), Decision::Inconclusive);
+    assert_eq!(
+        Scene { probes: 10, errors: 0.0, ..USUAL }.decide(1, Tolerance::default()),
+        Decision::Inconclusive
+    );
+    assert_eq!(
+        Scene { instances: [0, 3], ..USUAL }.decide(1, Tolerance::default()),
+        Decision::Inconclusive
+    );
+    assert_eq!(
+        Scene { instances: [0, 0], ..USUAL }.decide(1, Tolerance::default()),
+        Decision::Inconclusive
+    );
     assert_eq!(decide(&steady(["a"; 2], |_, _| (FAILED, 5000))), Decision::Inconclusive);
 }
 
