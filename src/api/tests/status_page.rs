@@ -1,6 +1,7 @@
 //! The status page, its feed and its messages, without a browser; `tests/browser` has one.
 
 use regex::Regex;
+use serde_json::json;
 
 use super::*;
 use crate::{
