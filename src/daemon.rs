@@ -48,8 +48,12 @@ use crate::{
     monitor::{
         availability::sampler,
         checks::checkpoint::{self, Checkpoint, Saver},
+        latency,
     },
-    runtime::tasks::{Ended, How, Tasks},
+    runtime::{
+        files,
+        tasks::{Ended, How, Tasks},
+    },
     store::{self, Store, WriteError, Writer},
 };
 pub use reload::Reloader;
@@ -152,6 +156,7 @@ pub struct Daemon {
     grpc: TcpListener,
     dns: Option<dns::Sockets>,
     metrics: Option<TcpListener>,
+    heartbeats: Option<TcpListener>,
     data: DataDir,
     stop: Stop,
     hang_up: tokio::signal::unix::Signal,
@@ -168,6 +173,7 @@ impl Daemon {
             grpc: listen("gRPC", config.listen.grpc).await?,
             dns: dns::Sockets::bind(config.listen.dns).await?,
             metrics: listen_for_metrics(config.listen.metrics).await?,
+            heartbeats: listen_if_on("heartbeats", config.heartbeat_listen.0).await?,
             config,
             reloader,
         })
@@ -187,16 +193,21 @@ impl Daemon {
     fn announce(&self) {
         if let Ok((http, grpc, dns)) = self.addresses() {
             let metrics = self.metrics_address().map(tracing::field::display);
-            info!(%http, %grpc, %dns, metrics, data_dir = %self.config.data_dir.display(), "Listening");
+            let heartbeats = self.heartbeats.as_ref().and_then(|socket| socket.local_addr().ok());
+            let heartbeats = heartbeats.map(tracing::field::display);
+            info!(%http, %grpc, %dns, metrics, heartbeats, data_dir = %self.config.data_dir.display(), "Listening");
         }
     }
 
     /// Runs until the daemon is told to stop or a part fails.
-    pub async fn run(self) -> Result<Stopped, Fault> {
+    pub async fn run(mut self) -> Result<Stopped, Fault> {
         self.announce();
         let bound = self.addresses();
         let metrics_port = self.metrics_address().map(|address| address.port());
-        let Self { config, mut reloader, http, grpc, dns, metrics, data, mut stop, hang_up } = self;
+        let for_jobs = self.heartbeats.take();
+        let Self {
+            config, mut reloader, http, grpc, dns, metrics, data, mut stop, hang_up, ..
+        } = self;
         let config = Box::pin(reloader.resume_remote(config)).await;
         let DataDir { store, mut store_writer, _lock } = data;
         let stops = Stops::default();
@@ -212,17 +223,23 @@ impl Daemon {
         core.start_agent(&config, (pushed, heartbeats), &mut store_writer, (&stops, &mut tasks))
             .await?;
         let address = http.local_addr().unwrap_or(config.listen.http);
-        cluster::start(&mut core, address, &stops, &mut tasks)?;
+        cluster::start(&mut core, address, &config.data_dir, &stops, &mut tasks)?;
         let (reload, requests) = api::reload_channel();
         reloader.supply_status_page(&reload, &config);
         let (view, limits) =
             (core.view(&config, reloader.streams(), reload, listeners), config.limits.clone());
         let end = || stops.listening.clone();
+        let board = api::status_page::board::open(view.clone(), config.data_dir.clone(), end());
+        tasks.spawn("status page", Box::pin(board).await);
         let tls = listeners::Tls::start(&config, &core.metrics, &end(), &mut tasks)?;
         let (http, grpc) = (tls.on(Port::Http, http), tls.on(Port::Grpc, grpc));
         tasks.spawn("http", api::serve::http_on(http, view.clone(), limits.clone(), end()));
         if let Some(open) = metrics.map(|socket| tls.on(Port::Metrics, socket)) {
             tasks.spawn("metrics", api::serve::metrics(open, view.clone(), limits.clone(), end()));
+        }
+        if let Some(open) = for_jobs.map(|socket| tls.on(Port::Http, socket)) {
+            let serving = api::serve::heartbeats(open, view.clone(), limits.clone(), end());
+            tasks.spawn("reports", serving);
         }
         dns::start(dns, &config, &core, &mut tasks, &end());
         tasks.spawn("sessions", sessions.run(end()));
@@ -238,6 +255,8 @@ impl Daemon {
         reloader.control(core.access.clone());
         reloader.share_by(sources.sharding.take(), core.leave.clone());
         let sampling = sampler::run(Arc::clone(&core.check_table), config.data_dir.clone(), end());
+        let latency = latency::run(Arc::clone(&core.check_table), config.data_dir.clone(), end());
+        tasks.spawn("latency", latency);
         reloader.begin(&core.reloaded(), config).await;
         Box::pin(reloader.start_remote(&core, &end(), &mut tasks)).await;
         tasks.spawn("availability", sampling);
@@ -319,15 +338,22 @@ async fn listen(what: &'static str, address: SocketAddr) -> Result<TcpListener, 
     TcpListener::bind(address).await.map_err(|source| BindError::Listen { what, address, source })
 }
 
-/// One configuration has to serve nodes with and without IPv6.
 async fn listen_for_metrics(binding: Binding) -> Result<Option<TcpListener>, BindError> {
+    listen_if_on("metrics", binding).await
+}
+
+/// One configuration has to serve nodes with and without IPv6.
+async fn listen_if_on(
+    what: &'static str,
+    binding: Binding,
+) -> Result<Option<TcpListener>, BindError> {
     let Some(address) = binding.address() else { return Ok(None) };
     let no_ipv6 = Some(rustix::io::Errno::AFNOSUPPORT.raw_os_error());
-    match listen("metrics", address).await {
+    match listen(what, address).await {
         Err(BindError::Listen { source, .. })
             if address.ip() == Ipv6Addr::UNSPECIFIED && source.raw_os_error() == no_ipv6 =>
         {
-            listen("metrics", (Ipv4Addr::UNSPECIFIED, address.port()).into()).await.map(Some)
+            listen(what, (Ipv4Addr::UNSPECIFIED, address.port()).into()).await.map(Some)
         }
         result => result.map(Some),
     }
@@ -347,11 +373,15 @@ impl DataDir {
     fn open(path: &Path) -> Result<Self, BindError> {
         let refused = |source| BindError::DataDir { path: path.to_owned(), source };
         fs::DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(refused)?;
-        let lock = fs::File::create(path.join("lock")).map_err(refused)?;
+        let lock = files::create(&path.join("lock")).map_err(refused)?;
         match lock.try_lock() {
             Ok(()) => {}
             Err(fs::TryLockError::WouldBlock) => return Err(BindError::InUse(path.to_owned())),
             Err(fs::TryLockError::Error(source)) => return Err(refused(source)),
+        }
+        // Earlier releases let everybody read these, and they may never be replaced.
+        for name in ["recording.json", "availability.json"] {
+            files::make_private(&path.join(name));
         }
         Checkpoint::ensure_readable(path).map_err(BindError::State)?;
         let (store, store_writer) = Store::open(&path.join(REGISTRY)).map_err(BindError::Store)?;

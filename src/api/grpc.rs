@@ -13,7 +13,7 @@
 use std::{sync::Arc, time::Duration};
 
 use futures_util::stream;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch::Receiver};
+use tokio::sync::watch::Receiver;
 use tonic::{Request, Response, Status as Refused};
 use tonic_health::pb::{
     HealthCheckRequest, HealthCheckResponse,
@@ -22,10 +22,11 @@ use tonic_health::pb::{
 };
 
 pub(super) use self::calls::Calls;
-use self::calls::{MAX_WATCHES, Messages, place};
+use self::calls::{MAX_WATCHES, Messages};
 use super::{
     auth::{Caller, Level, Resource},
     overload::Kind,
+    places::{Place, Places},
     view::{DaemonView, Readiness},
 };
 use crate::{
@@ -56,7 +57,7 @@ const SETTLE: Duration = Duration::from_millis(20);
 
 /// The health service.
 pub(super) fn service(calls: Arc<Calls>) -> HealthServer<Answers> {
-    HealthServer::new(Answers { calls, own_watches: Arc::new(Semaphore::new(MAX_WATCHES)) })
+    HealthServer::new(Answers { calls, own_watches: Places::new("watches", MAX_WATCHES) })
         .max_decoding_message_size(MAX_REQUEST)
 }
 
@@ -65,7 +66,7 @@ pub(super) fn service(calls: Arc<Calls>) -> HealthServer<Answers> {
 pub(super) struct Answers {
     calls: Arc<Calls>,
     /// Watches of the daemon itself, which need no token and so must not crowd out the others.
-    own_watches: Arc<Semaphore>,
+    own_watches: Places,
 }
 
 #[tonic::async_trait]
@@ -94,7 +95,7 @@ impl Health for Answers {
         } else {
             &self.calls.watches
         };
-        let place = place(pool, "watches")?;
+        let place = pool.take(&caller)?;
         let catalog = self.calls.view.catalog();
         let topics = catalog.is_mirror().then(|| catalog::topics(&request.get_ref().service));
         let watcher = Watcher {
@@ -140,6 +141,9 @@ impl Answers {
     }
 }
 
+/// How often a watch of the daemon itself looks at its standing in the cluster.
+const REVIEW_CLUSTER: Duration = Duration::from_secs(1);
+
 /// One watch.
 struct Watcher {
     name: String,
@@ -149,7 +153,7 @@ struct Watcher {
     catalog: Listener,
     readiness: Receiver<Readiness>,
     calls: Arc<Calls>,
-    _place: OwnedSemaphorePermit,
+    _place: Place,
 }
 
 impl Watcher {
@@ -164,7 +168,9 @@ impl Watcher {
                 self.last = Some(status);
                 return status;
             }
+            let depends_on_cluster = self.name.is_empty() && self.calls.view.cluster.is_some();
             tokio::select! {
+                () = tokio::time::sleep(REVIEW_CLUSTER), if depends_on_cluster => {}
                 () = self.changes.wait() => {}
                 () = self.catalog.changed() => {}
                 Ok(()) = self.readiness.changed() => {}
@@ -191,7 +197,8 @@ async fn settled(view: &DaemonView, caller: &Caller, name: &str) -> ServingStatu
 
 fn answer(view: &DaemonView, caller: &Caller, name: &str) -> ServingStatus {
     if name.is_empty() {
-        let is_ready = *view.readiness.borrow() == Readiness::Ready;
+        let has_started = *view.readiness.borrow() == Readiness::Ready;
+        let is_ready = has_started && view.cluster_obstacle().is_none();
         return if is_ready { ServingStatus::Serving } else { ServingStatus::NotServing };
     }
     let catalog = view.catalog();

@@ -18,7 +18,7 @@ use super::{
     blackbox::{self, config::Listener},
     consul,
     error::{ApiError, ApiResult},
-    exposition,
+    exposition, heartbeat,
     limits::Limits,
     middleware, native,
     params::Params,
@@ -42,6 +42,7 @@ pub(super) fn routes() -> Routes {
         .route("/", get(ANY_ROLE, index))
         .route("/-/reload", put_or_post(OPERATE, reload))
         .merge(blackbox::routes(Listener::Http))
+        .merge(heartbeat::routes())
         .merge(native::routes())
         .merge(consul::routes())
         .merge(web::routes())
@@ -57,6 +58,19 @@ pub(super) fn monitoring_router(
         monitoring_routes().merge(blackbox::routes(Listener::Metrics)).into_parts();
     let app = Arc::new(App::new(view, rules, limits, stop));
     let text = "this port serves only /metrics, /-/healthy and /-/ready\n";
+    let routes = routes.fallback(async move || ApiError::not_found(text));
+    middleware::around(routes, &app).with_state(app)
+}
+
+/// What `heartbeat_listen` serves.
+pub(super) fn heartbeat_router(
+    view: DaemonView,
+    limits: &Limits,
+    stop: CancellationToken,
+) -> Router {
+    let (routes, rules) = heartbeat::routes().into_parts();
+    let app = Arc::new(App::new(view, rules, limits, stop));
+    let text = "this port serves only /heartbeat/NAME/TOKEN\n";
     let routes = routes.fallback(async move || ApiError::not_found(text));
     middleware::around(routes, &app).with_state(app)
 }
@@ -116,6 +130,7 @@ async fn index(State(app): State<Arc<App>>, headers: HeaderMap) -> Response {
         (native::replay::PATH, "recorded results of ?service= with other thresholds"),
         (native::tag_expiry::PATH, "tags and metadata that expire"),
         (native::maintenance::PATH, "what is in maintenance, and until when"),
+        (native::status_messages::PATH, "the messages of the status page; POST: write one"),
         ("/v1/rollcall/sd", "instances as targets for Prometheus; ?service=, ?tag=, ?health="),
         ("/v1/health/service/NAME", "instances of a service; ?passing: only healthy ones"),
         ("/v1/health/checks/NAME", "checks of a service"),
@@ -159,7 +174,10 @@ async fn ready(State(app): State<Arc<App>>) -> Response {
     let unready = |text| ApiError::unavailable(text).into_response();
     let readiness = *app.view.readiness.borrow();
     match readiness {
-        Readiness::Ready => "rollcall is ready\n".into_response(),
+        Readiness::Ready => match app.view.cluster_obstacle() {
+            Some(why) => ApiError::unavailable(format!("{why}\n")).into_response(),
+            None => "rollcall is ready\n".into_response(),
+        },
         Readiness::Recalling | Readiness::Resuming => {
             unready("starting: not all registered instances are probed yet\n")
         }

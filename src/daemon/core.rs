@@ -3,12 +3,13 @@
 use std::{path::Path, sync::Arc};
 
 use tokio::sync::{mpsc, watch};
-use tokio_util::sync::CancellationToken;
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use super::{COMMAND_DEPTH, Fault, reload::Reloaded, sources, state, stops::Stops};
 use crate::{
     agent::{
         Admission, Agent, LocalNode, Setup,
+        jobs::Jobs,
         passive::{Engine, Heartbeat},
         upkeep::{Reaper, Sweeper, TagExpiry, maintenance::Planner},
     },
@@ -61,6 +62,7 @@ pub(super) struct Core {
     pub(super) agent: Arc<Agent>,
     tag_expiry: Arc<TagExpiry>,
     pub(super) maintenance: Arc<Planner>,
+    jobs: Arc<Jobs>,
     pub(super) datacenters: Arc<Datacenters>,
     pub(super) leases: Renewer,
     pub(super) check_table: Arc<CheckTable>,
@@ -71,6 +73,9 @@ pub(super) struct Core {
     pub(super) self_health: SelfHealth,
     pub(super) readiness: watch::Sender<Readiness>,
     /// Cancelled by the API to stop the daemon.
+    /// Has a token for each source whose instances are in the registry, but cannot be probed until
+    /// it has been read.
+    pub(super) unread_sources: TaskTracker,
     pub(super) leave: CancellationToken,
     pub(super) access: Access,
     attempts: crate::monitor::state::Kept,
@@ -112,14 +117,17 @@ impl Core {
             .reusing_sockets(config.scheduler.reuse_sockets);
         let (windows, has_pods) = (config.maintenance_windows.clone(), config.kubernetes.enabled);
         let maintenance = Arc::new(Planner::new(&agent, windows, has_pods));
+        let agent = Arc::new(agent);
         let core = Self {
             incidents: Incidents::new(maintenance.mutes.clone(), has_pods),
             maintenance,
             tag_expiry: Arc::new(TagExpiry::new(&agent, config.tag_expiry.clone())),
-            agent: Arc::new(agent),
+            jobs: Arc::new(Jobs::new(&agent, &config.heartbeats)),
+            agent,
             datacenters: Arc::new(datacenters.map_err(Fault::of("datacenters"))?),
 
             cluster: None,
+            unread_sources: TaskTracker::new(),
             shared,
             store,
             catalog,
@@ -221,6 +229,7 @@ impl Core {
         tasks.spawn("reaper", Reaper::of(agent).run(end.clone()));
         tasks.spawn_until(end, "tags", Arc::clone(&self.tag_expiry).run());
         tasks.spawn_until(end, "maintenance", Arc::clone(&self.maintenance).run_when_configured());
+        tasks.spawn_until(end, "jobs", Arc::clone(&self.jobs).run());
         tasks.spawn_until(end, "stale", Arc::clone(&agent.stale).run());
         self.readiness.send_replace(Readiness::Starting);
         Ok(())
@@ -238,9 +247,11 @@ impl Core {
     /// The parts that a reload changes.
     pub(super) fn reloaded(&self) -> Reloaded {
         Reloaded {
+            unread_sources: self.unread_sources.clone(),
             agent: Arc::clone(&self.agent),
             tag_expiry: Arc::clone(&self.tag_expiry),
             maintenance: Arc::clone(&self.maintenance),
+            jobs: Arc::clone(&self.jobs),
         }
     }
 
@@ -258,6 +269,7 @@ impl Core {
             shared: self.shared.clone(),
             tag_expiry: Arc::clone(&self.tag_expiry),
             maintenance: Arc::clone(&self.maintenance),
+            jobs: Arc::clone(&self.jobs),
             node_name: config.node_name.as_str().into(),
             node_address: config.node_address(),
             agent: Arc::clone(&self.agent),
@@ -266,6 +278,7 @@ impl Core {
             check_table: Arc::clone(&self.check_table),
             events: self.events.clone(),
             incidents: self.incidents.clone(),
+            status_board: Arc::default(),
             log,
             metrics: self.metrics.clone(),
             self_health: self.self_health.clone(),

@@ -14,12 +14,16 @@ mod file;
 mod grpc;
 mod http;
 mod icmp;
+mod oauth2;
+mod proxy;
 mod regexp;
 mod series;
 mod tcp;
 #[cfg(test)]
 mod tests;
 mod value;
+mod websocket;
+pub(crate) mod yaml;
 
 use std::{
     collections::BTreeMap,
@@ -32,7 +36,14 @@ use std::{
 pub(super) use self::check::Check;
 pub(crate) use self::exporter::{Exporter, Report, Request};
 use self::{address::Lookup, series::Series};
-use super::{Endpoint, PrepareError, ProbeType, fault::Fault, trace::Trace};
+use super::{
+    Endpoint, PrepareError, ProbeType,
+    fault::Fault,
+    oauth2::{Tokens, is_refusal},
+    secrets::Secrets,
+    trace::Trace,
+};
+use crate::model::Phase;
 
 /// The modules of one file, by name. Clones share them.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -53,12 +64,17 @@ enum Prepared {
     Dns(Box<dns::Module>),
     Icmp(icmp::Module),
     Grpc(Box<grpc::Module>),
+    Websocket(Box<websocket::Module>),
 }
 
 /// Why a module cannot be prepared.
 #[derive(Debug, thiserror::Error)]
 enum Unusable {
-    /// Its settings are wrong, or ask for something that is not supported.
+    /// It has a mistake for which the exporter refuses the whole file.
+    #[error("{0}")]
+    Refused(String),
+    /// It asks for something that is not supported, or has a mistake that the exporter finds only
+    /// when it probes.
     #[error("{0}")]
     Settings(String),
     /// A file that it names is missing or invalid, which may change.
@@ -77,6 +93,8 @@ struct Findings {
     dns: Option<dns::Findings>,
     hop_limit: Option<i32>,
     grpc: super::grpc::Call,
+    /// Whether a WebSocket handshake has succeeded.
+    is_upgraded: bool,
 }
 
 /// The parameters of one probe.
@@ -90,23 +108,25 @@ struct ModuleTarget<'a> {
 impl Modules {
     /// Reads a file; see [`Modules::parse`]. Blocks.
     pub(crate) fn read(path: &Path) -> Result<(Self, Vec<String>), String> {
-        let text = std::fs::read_to_string(path);
-        let text = text.map_err(|error| format!("cannot read {}: {error}", path.display()))?;
-        Self::parse(&text).map_err(|problem| format!("{}: {problem}", path.display()))
+        let text = yaml::read(path)?;
+        let shown = |problem: &String| crate::model::redact::quotations(problem, &text);
+        let (modules, warnings) = Self::parse(&text)
+            .map_err(|problem| format!("{}: {}", path.display(), shown(&problem)))?;
+        Ok((modules, warnings.iter().map(shown).collect()))
     }
 
-    /// Prepares the modules in a text. Also returns a warning for each module that names a file which
-    /// cannot be used yet. Blocks.
+    /// Prepares the modules in a text. Also returns a warning for each module whose probes will fail.
+    /// Blocks.
     pub(crate) fn parse(text: &str) -> Result<(Self, Vec<String>), String> {
         let (mut modules, mut warnings, mut errors) = (BTreeMap::new(), Vec::new(), Vec::new());
         for (name, written) in file::parse(text)?.modules {
             let module = Module { name: name.clone(), written, prepared: OnceLock::new() };
             match module.prepared() {
                 Ok(_) => {}
-                Err(Unusable::Settings(problem)) => {
+                Err(Unusable::Refused(problem)) => {
                     errors.push(format!("module `{name}`: {problem}"));
                 }
-                Err(Unusable::File(problem)) => {
+                Err(Unusable::Settings(problem) | Unusable::File(problem)) => {
                     warnings.push(format!("probes of module `{name}` will fail: {problem}"));
                 }
             }
@@ -149,10 +169,19 @@ impl Module {
         file::show(&self.written)
     }
 
+    /// Why its probes fail until it is rewritten, if they do. Blocks.
+    pub(crate) fn defect(&self) -> Option<String> {
+        match self.prepared() {
+            Err(Unusable::Refused(problem) | Unusable::Settings(problem)) => Some(problem),
+            Ok(_) | Err(Unusable::File(_)) => None,
+        }
+    }
+
     fn probe_type(&self) -> ProbeType {
         match self.written.prober {
-            file::Type::Http | file::Type::Websocket => ProbeType::Http,
-            file::Type::Tcp | file::Type::Unix => ProbeType::Tcp,
+            file::Type::Http => ProbeType::Http,
+            file::Type::Websocket => ProbeType::Websocket,
+            file::Type::Tcp | file::Type::Unix | file::Type::Unknown => ProbeType::Tcp,
             file::Type::Dns => ProbeType::Dns,
             file::Type::Icmp => ProbeType::Icmp,
             file::Type::Grpc => ProbeType::Grpc,
@@ -163,7 +192,8 @@ impl Module {
         if let Some(prepared) = self.prepared.get() {
             return Ok(prepared);
         }
-        let file::Module { prober, http, tcp, unix, dns, icmp, grpc, .. } = self.written.clone();
+        let file::Module { prober, http, tcp, unix, dns, icmp, grpc, websocket, .. } =
+            self.written.clone();
         let prepared = match prober {
             file::Type::Http => {
                 Prepared::Http(Box::new(http::Module::prepare(http.unwrap_or_default())?))
@@ -171,13 +201,23 @@ impl Module {
             file::Type::Tcp => Prepared::Tcp(tcp::Module::over_tcp(tcp.unwrap_or_default())?),
             file::Type::Unix => Prepared::Tcp(tcp::Module::over_unix(unix.unwrap_or_default())?),
             file::Type::Dns => {
-                Prepared::Dns(Box::new(dns::Module::prepare(dns.unwrap_or_default())?))
+                // Without its section, the exporter asks for the root.
+                let root = || file::Dns { query_name: Some(".".to_owned()), ..Default::default() };
+                Prepared::Dns(Box::new(dns::Module::prepare(dns.unwrap_or_else(root))?))
             }
             file::Type::Icmp => Prepared::Icmp(icmp::Module::prepare(&icmp.unwrap_or_default())?),
             file::Type::Grpc => {
                 Prepared::Grpc(Box::new(grpc::Module::prepare(grpc.unwrap_or_default())?))
             }
-            file::Type::Websocket => return Err(unsupported("prober: websocket")),
+            file::Type::Websocket => Prepared::Websocket(Box::new(websocket::Module::prepare(
+                websocket.unwrap_or_default(),
+            )?)),
+            file::Type::Unknown => {
+                return Err(invalid(
+                    "prober",
+                    "expected http, tcp, unix, dns, icmp, grpc or websocket",
+                ));
+            }
         };
         Ok(self.prepared.get_or_init(|| prepared))
     }
@@ -186,11 +226,10 @@ impl Module {
     fn endpoint(&self, target: &str) -> Result<Option<Endpoint>, String> {
         let written = &self.written;
         let endpoint = match written.prober {
-            file::Type::Http | file::Type::Websocket => {
-                http::url(target).map(|(url, _)| url.endpoint)
-            }
+            file::Type::Http => http::url(target).map(|(url, _)| url.endpoint),
+            file::Type::Websocket => websocket::url(target).map(|url| url.endpoint),
             file::Type::Tcp => address::endpoint(target, None),
-            file::Type::Unix => return Ok(None),
+            file::Type::Unix | file::Type::Unknown => return Ok(None),
             file::Type::Dns => {
                 dns::endpoint(target, written.dns.as_ref().is_some_and(|dns| dns.dns_over_tls))
             }
@@ -210,34 +249,75 @@ impl Module {
         trace: &mut Trace,
     ) -> Result<(), Fault> {
         let prepared = self.prepared().map_err(|problem| Fault::ours(problem.to_string()))?;
+        let Some(tokens) = prepared.tokens() else {
+            return prepared.probe(params, None, found, trace).await;
+        };
+        // The exporter asks for a token each time, so one that was revoked must not fail a probe.
+        let mut may_repeat = true;
         loop {
-            // Boxed, so that each probe has only the size of its own type.
-            let (result, may_fall_back) = match prepared {
-                Prepared::Http(it) => {
-                    (Box::pin(it.probe(params, found, trace)).await, it.has_tls12)
-                }
-                Prepared::Tcp(it) => (Box::pin(it.probe(params, found, trace)).await, it.has_tls12),
-                Prepared::Dns(it) => (Box::pin(it.probe(params, found, trace)).await, it.has_tls12),
-                Prepared::Icmp(it) => (Box::pin(it.probe(params, found, trace)).await, false),
-                Prepared::Grpc(it) => {
-                    (Box::pin(it.probe(params, found, trace)).await, it.has_tls12)
-                }
-            };
-            if result.is_ok() || !may_fall_back || !trace.falls_back() {
-                return result;
+            let token = Box::pin(tokens.get(trace)).await?;
+            let result = prepared.probe(params, Some(token.header()), found, trace).await;
+            if !(may_repeat && is_refusal(&result, trace) && tokens.refuse(&token)) {
+                let mut secrets = Secrets::default();
+                tokens.add_secrets(&mut secrets);
+                return result.map_err(|it| Fault { detail: secrets.hide(&it.detail), ..it });
             }
-            *found = Findings::default();
+            (may_repeat, *found) = (false, Findings::default());
+            (trace.dial, trace.pinned) = (None, None);
+            trace.begin_again();
+            trace.enter(Phase::Resolve);
         }
     }
 
     /// Writes the metrics of the module's probe type.
     fn write(&self, found: &Findings, series: &mut Series) {
         match self.written.prober {
-            file::Type::Http | file::Type::Websocket => http::write(found, series),
+            file::Type::Http => http::write(found, series),
+            file::Type::Websocket => websocket::write(found, series),
             file::Type::Tcp | file::Type::Unix => tcp::write(found, series),
             file::Type::Dns => dns::write(found, series),
             file::Type::Icmp => icmp::write(found, series),
             file::Type::Grpc => grpc::write(found, series),
+            file::Type::Unknown => {}
+        }
+    }
+}
+
+impl Prepared {
+    fn tokens(&self) -> Option<&Tokens> {
+        match self {
+            Self::Http(it) => it.tokens.as_ref(),
+            Self::Websocket(it) => it.tokens.as_ref(),
+            Self::Tcp(_) | Self::Dns(_) | Self::Icmp(_) | Self::Grpc(_) => None,
+        }
+    }
+
+    /// Probes a target, and again if it may need the other TLS library.
+    async fn probe(
+        &self,
+        params: ModuleTarget<'_>,
+        token: Option<&str>,
+        found: &mut Findings,
+        trace: &mut Trace,
+    ) -> Result<(), Fault> {
+        loop {
+            // Boxed, so that each probe has only the size of its own type.
+            let (result, may_fall_back) = match self {
+                Self::Http(it) => {
+                    (Box::pin(it.probe(params, token, found, trace)).await, it.has_tls12)
+                }
+                Self::Tcp(it) => (Box::pin(it.probe(params, found, trace)).await, it.has_tls12),
+                Self::Dns(it) => (Box::pin(it.probe(params, found, trace)).await, it.has_tls12),
+                Self::Icmp(it) => (Box::pin(it.probe(params, found, trace)).await, false),
+                Self::Grpc(it) => (Box::pin(it.probe(params, found, trace)).await, it.has_tls12),
+                Self::Websocket(it) => {
+                    (Box::pin(it.probe(params, token, found, trace)).await, it.has_tls12)
+                }
+            };
+            if result.is_ok() || !may_fall_back || !trace.falls_back() {
+                return result;
+            }
+            *found = Findings::default();
         }
     }
 }
@@ -271,8 +351,8 @@ fn unsupported(option: &str) -> Unusable {
     Unusable::Settings(format!("`{option}` is not supported"))
 }
 
-/// Refuses the first of these options that is set.
-fn refuse(options: &[(&str, bool)]) -> Result<(), Unusable> {
+/// Names the first of these options that is set as not supported.
+fn lack(options: &[(&str, bool)]) -> Result<(), Unusable> {
     options.iter().find(|(_, is_set)| *is_set).map_or(Ok(()), |(name, _)| Err(unsupported(name)))
 }
 
@@ -280,12 +360,17 @@ fn invalid(option: &str, problem: impl fmt::Display) -> Unusable {
     Unusable::Settings(format!("`{option}`: {problem}"))
 }
 
+/// Like [`invalid`], for a mistake that keeps the exporter from loading the file.
+fn refused(option: &str, problem: impl fmt::Display) -> Unusable {
+    Unusable::Refused(format!("`{option}`: {problem}"))
+}
+
 /// Checks that at most one of these options is set.
 fn at_most_one(options: &[(&str, bool)]) -> Result<(), Unusable> {
     let mut set = options.iter().filter(|(_, is_set)| *is_set);
     match (set.next(), set.next()) {
         (Some((one, _)), Some((other, _))) => {
-            Err(Unusable::Settings(format!("`{one}` and `{other}` cannot be combined")))
+            Err(Unusable::Refused(format!("`{one}` and `{other}` cannot be combined")))
         }
         _ => Ok(()),
     }

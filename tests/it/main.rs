@@ -4,6 +4,7 @@
 
 mod access;
 mod blackbox;
+mod bounds;
 mod braked;
 mod cli;
 mod client;
@@ -22,6 +23,7 @@ mod example;
 mod explain;
 mod exposed;
 mod fixture;
+mod heartbeats;
 mod hostile;
 mod incidents;
 mod limits;
@@ -33,6 +35,7 @@ mod registry;
 #[cfg(target_os = "linux")]
 mod rejected;
 mod remote;
+mod secrets;
 #[cfg(target_os = "linux")]
 mod sockets;
 #[path = "../support/lib.rs"]

@@ -20,6 +20,7 @@
 
 mod alerting;
 mod answering;
+mod applications;
 mod backend;
 mod beside_consul;
 mod blackbox;

@@ -57,6 +57,8 @@ named after the host. Checks without an `id` are numbered: `http`, `http-2`.
 | `dns: server/name?type=MX` | `dns://server/name?type=MX` | port 53 and type `A`, unless given |
 | `etcd: host` | `etcd://host` | port 2379, unless one is given; `etcds://` adds TLS |
 | `icmp: host` | `icmp://host` | `icmp: {}` with `address` |
+| `websocket: host:port/path` | `ws://host:port/path` | `wss://` adds TLS |
+| `websocket: /path` | | `websocket: { path: /path }`, at the instance |
 
 A check also takes the URL of the second column as its value. An HTTP URL on the command line follows
 up to 10 redirects; in a file, set `follow_redirects`.
@@ -97,7 +99,8 @@ a sidecar proxy.
   A check outside a service belongs to the instance in its `service_id`, or else to the node.
 - Keys can be in snake case or camel case, and empty strings count as absent. Unknown keys and the
   settings of Consul's agent cause a warning, unless they start with `x-`, `_`, `$`, `#` or `//`.
-- JSON may have comments. HCL may have only literal values: no variables or functions.
+- JSON may have comments, and may be in an `.hcl` file. HCL is read as Consul reads it, with only
+  literal values: no variables or functions.
 - What Consul refuses, such as a check without an interval, is an error. A check that Consul accepts
   and rollcall cannot run causes a warning, and never passes: one with a malformed address, with an
   address that `egress` denies, or with a program that `checks.exec` does not allow.

@@ -9,17 +9,19 @@ use tokio::io::AsyncWriteExt as _;
 use tokio_util::either::Either;
 
 use super::{
-    Authority, Probe,
+    Authority, Probe, User,
     body::{After, Decoder, MAX_BODY, Progress},
     exchange::{MAX_INTERIM, Origin},
     head::{self, Body, Framing, Head, Scan, Terms},
-    redirect::Walk,
+    redirect::{Site, Walk, names_host},
     request::{Destination, Headers, Request},
     session::{self, HttpConnection, Outgoing, Stream},
 };
 use crate::{
     model::{Answer, Phase, Reason},
-    probe::{Host, HttpUrl, fault::Fault, resolve, tls, trace::Trace, url::Scheme},
+    probe::{
+        Host, HttpUrl, bodies::Reservation, fault::Fault, resolve, tls, trace::Trace, url::Scheme,
+    },
 };
 
 /// How much is read at once, in bytes. Less than [`MAX_BODY`], so that the decoder cuts off nothing.
@@ -32,6 +34,8 @@ pub(in crate::probe) struct Download<'a> {
     /// The host to name in the request and in the handshake, if not that of the URL.
     pub(in crate::probe) host: Option<&'a Authority>,
     pub(in crate::probe) headers: &'a Headers,
+    /// The credentials that the URL had. They are sent unless `headers` has others.
+    pub(in crate::probe) user: Option<&'a User>,
     pub(in crate::probe) body: &'a str,
     pub(in crate::probe) most_redirects: u8,
     /// A longer body is a fault.
@@ -49,6 +53,7 @@ pub(in crate::probe) struct Response {
     /// The number of bytes of the body.
     pub(in crate::probe) read: u64,
     pub(in crate::probe) body: Vec<u8>,
+    reservation: Reservation,
 }
 
 /// The head of a response.
@@ -72,6 +77,8 @@ impl Summary {
 pub(super) struct Sink<'a> {
     download: Download<'a>,
     response: &'a mut Response,
+    /// How many bytes of the body are kept, if it is.
+    room: usize,
 }
 
 impl Sink<'_> {
@@ -87,7 +94,9 @@ impl Sink<'_> {
             return Err(Fault::new(Reason::Body, format!("the body is longer than {most} bytes")));
         }
         if self.download.keeps_body {
-            self.response.body.extend_from_slice(part);
+            let kept = &part[..part.len().min(self.room - self.response.body.len())];
+            self.response.reservation.grow_to(self.response.body.len() + kept.len())?;
+            self.response.body.extend_from_slice(kept);
         }
         Ok(())
     }
@@ -104,11 +113,14 @@ pub(in crate::probe) async fn download(
     let Download { host, headers, body, .. } = download;
     let first = Request { host, headers, body, ..probe.spec.request(None) };
     let mut walk = Walk::new(&probe.spec, download.url.clone(), first);
+    let hosts = host.and_then(host_of).into_iter().chain([download.url.endpoint.host.clone()]);
+    walk.stay_within(Site { hosts: hosts.collect(), user: download.user.cloned() });
     let mut redirects = 0;
     loop {
-        *response = Response { redirects, ..Response::default() };
+        *response =
+            Response { redirects, reservation: trace.gate.bodies.reserve(), ..Response::default() };
         let fields = walk.fields();
-        let sink = &mut Sink { download, response };
+        let sink = &mut Sink { download, response, room: usize::MAX };
         let result = exchange(probe, walk.outgoing(&fields), sink, trace).await;
         let head = result.map_err(|fault| if redirects > 0 { walk.blame(fault) } else { fault })?;
         let Some(redirect) = head.redirect else { return Ok(()) };
@@ -117,7 +129,24 @@ pub(in crate::probe) async fn download(
         if redirects > download.most_redirects || walk.step(&redirect, head.status).is_err() {
             return Ok(());
         }
+        // Another port of the host may be open on another of its addresses.
+        if names_host(&redirect.location) {
+            trace.pinned = None;
+        }
     }
+}
+
+/// Makes one request and follows no redirect. Keeps as much of the body as a check judges.
+pub(super) async fn request_once(
+    probe: &Probe,
+    outgoing: Outgoing<'_>,
+    download: Download<'_>,
+    trace: &mut Trace,
+) -> Result<(Head, Response), Fault> {
+    let mut response = Response::default();
+    let sink = &mut Sink { download, response: &mut response, room: MAX_BODY };
+    let head = exchange(probe, outgoing, sink, trace).await?;
+    Ok((head, response))
 }
 
 /// Makes one request, on a connection of its own.

@@ -7,9 +7,16 @@ use crate::api::auth::rule::{ADMIN, PUBLIC};
 const OPEN: &[&str] = &[
     "/-/healthy",
     "/-/ready",
+    "/heartbeat/{name}/{token}",
+    "/heartbeat/{name}/{token}/{result}",
     "/ui/assets/{name}",
     "/ui/status",
     "/ui/status.svg",
+    "/ui/status/",
+    "/ui/status/assets/{name}",
+    "/ui/status/badge.svg",
+    "/ui/status/feed.atom",
+    "/ui/status/logo",
     "/v1/agent/token/{*kind}",
     "/v1/status/leader",
     "/v1/status/peers",
@@ -101,6 +108,7 @@ async fn only_the_listed_routes_are_public() {
     let (_, rules) = router::routes().into_parts();
     let mut open: Vec<_> = rules.iter().filter(|(.., rule)| *rule == PUBLIC).map(|r| r.0).collect();
     open.sort_unstable();
+    open.dedup();
     assert_eq!(open, OPEN);
     let guarded = Guarded::new().await;
     for who in ["", "wrong"] {
