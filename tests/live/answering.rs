@@ -14,18 +14,16 @@ pub(crate) fn what_is_down(stage: &mut Stage) {
     let changed =
         stage.daemon.metrics().sum("rollcall_target_last_state_change_timestamp_seconds", &changed);
     let cause = "the only instance of closed fails with connection_refused";
-    let target = row(stage, OVERVIEW, "Failing targets", ("target", "closed"));
-    assert_eq!(target.labels["reason"], "connection_refused");
-    assert_eq!(target.labels["cause"], cause);
+    let wanted = [("target", "closed"), ("reason", "connection_refused"), ("cause", cause)];
+    let target = row(stage, OVERVIEW, "Failing targets", &wanted);
     assert!((target.values[0] / 1000.0 - changed.unwrap()).abs() < 0.01, "{target:?}");
 
     // The incident that the target links to is listed, and its detail has the target's service.
     let id = target.labels["incident"].as_str().unwrap();
-    let incident = row(stage, OVERVIEW, "Incidents", ("incident", id));
+    let incident = row(stage, OVERVIEW, "Incidents", &[("incident", id)]);
     assert!(incident.values[0] > 0.0 && incident.values[0] <= target.values[0] + 1.0);
     assert!(incident.labels["cause"].as_str().unwrap().contains("fail"), "{incident:?}");
-    let service = row(stage, "rollcall-incident", "Services", ("service_name", "closed"));
-    assert_eq!(service.labels["cause"], cause);
+    row(stage, "rollcall-incident", "Services", &[("service_name", "closed"), ("cause", cause)]);
 
     wait_for("the alerts that are counted are listed", SOON, || {
         let count = stage.monitoring.query(&panel(OVERVIEW, "Firing alerts").expr);
@@ -74,7 +72,7 @@ pub(crate) fn maintenance_shows(stage: &mut Stage) {
 }
 
 pub(crate) fn nothing_passes(stage: &mut Stage) {
-    let down = row(stage, OVERVIEW, "Incidents", ("cause", "Prometheus cannot scrape it"));
+    let down = row(stage, OVERVIEW, "Incidents", &[("cause", "Prometheus cannot scrape it")]);
     assert_eq!(down.labels["services"], format!("daemon 127.0.0.1:{}", stage.daemon.http));
     for title in ["Targets healthy", "Targets unhealthy", "Targets unknown", "In maintenance"] {
         let shown = stage.monitoring.query(&panel(OVERVIEW, title).expr);
@@ -96,12 +94,13 @@ fn panel(dashboard: &str, title: &str) -> Query {
     found.unwrap_or_else(|| panic!("{dashboard} has no panel {title}"))
 }
 
-/// Waits for the row of a table that has this label.
-fn row(stage: &Stage, dashboard: &str, title: &str, (label, value): (&str, &str)) -> Series {
-    let table = panel(dashboard, title);
-    wait_for(&format!("{title} has {value}"), SOON, || {
-        let mut rows = stage.monitoring.query(&table.expr);
-        let found = rows.iter().position(|row| row.labels[label] == value);
+/// Waits for the row of a table that has these labels, in a time range that covers the whole stage.
+fn row(stage: &Stage, dashboard: &str, title: &str, labels: &[(&str, &str)]) -> Series {
+    let expr = panel(dashboard, title).expr.replace("[60s", "[1h");
+    wait_for(&format!("{title} has {labels:?}"), SOON, || {
+        let mut rows = stage.monitoring.query(&expr);
+        let fits = |row: &Series| labels.iter().all(|(name, value)| row.labels[*name] == *value);
+        let found = rows.iter().position(fits);
         found.map(|at| rows.swap_remove(at)).ok_or_else(|| format!("{rows:?}"))
     })
 }
