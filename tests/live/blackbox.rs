@@ -18,7 +18,7 @@ use serde_json::json;
 use self::servers::{Servers, fill};
 use crate::{
     applications,
-    http::{accepts, encode, get},
+    http::{encode, get},
     monitoring,
     rig::{empty_folder, free_ports},
     support::{daemon::BINARY, process::Process},
@@ -207,7 +207,9 @@ fn each_option_of_the_exporter_works_or_is_named_as_lacking() {
     command.current_dir(&folder).arg(fill("HTTP_PROXY=http://127.0.0.1:CLOSED", &servers.ports));
     command.args([BINARY, &format!("--web.listen-address=127.0.0.1:{port}")]);
     let mut process = Process::start(&folder, "rollcall-blackbox", &command);
-    process.wait_ready(|| accepts(port));
+    // The warnings come before this line.
+    let log = folder.join("rollcall-blackbox.log");
+    process.wait_ready(|| fs::read_to_string(&log).unwrap().contains("Listening"));
     let checked = command.arg("--config.check").output().unwrap();
     assert!(checked.status.success(), "{checked:?}");
     let checked = String::from_utf8(checked.stdout).unwrap();
@@ -263,7 +265,7 @@ fn modules_tell_broken_websockets_and_token_servers_from_working_ones() {
         ("ws", room("/"), "1 101 1 0"),
         ("ws", room("/gone"), "0 404 0 0"),
         ("ws", room("/private"), "0 401 0 0"),
-        ("ws", format!("127.0.0.1:{}/counts", servers.web), "0 200 0 0"),
+        ("ws", format!("127.0.0.1:{port}/-/healthy"), "0 200 0 0"),
         ("private", room("/private"), "1 101 1 0"),
         ("ping", room("/"), "0 101 1 1"),
         ("ping", room("/crash"), "0 101 1 1"),

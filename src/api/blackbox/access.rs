@@ -76,12 +76,12 @@ impl Access {
         }
         let user = Arc::clone(user);
         let verified = tokio::task::spawn_blocking(move || {
-            // Held here, because the client may leave before the end.
-            let _turn = turn;
             let is_right = bcrypt::verify(password, &user.hash).unwrap_or(false);
             if is_right {
                 user.known.get_or_init(|| quick);
             }
+            // Only now, even if the client has left.
+            drop(turn);
             is_right
         });
         verified.await.unwrap_or(false) && named.is_some()

@@ -24,7 +24,7 @@ use crate::{
         blackbox::access::Access,
         tls::{self, Terms},
     },
-    model::duration::Period,
+    model::{duration::Period, redact},
     net::watched::Watched,
     probe::blackbox::yaml::{self, entries, items, or_default},
 };
@@ -122,7 +122,9 @@ impl WebConfig {
 
 /// Reads a part of a file.
 fn read<T>(path: &Path, part: impl FnOnce(File) -> anyhow::Result<T>) -> Result<T, Error> {
-    let file = yaml::read(path).and_then(|text| yaml::parse::<File>(&text));
+    let file = yaml::read(path).and_then(|text| {
+        yaml::parse::<File>(&text).map_err(|problem| redact::quotations(&problem, &text))
+    });
     let part = file.map_err(anyhow::Error::msg).and_then(|file| part(file.unwrap_or_default()));
     part.map_err(|problem| Error { path: path.to_owned(), problem })
 }

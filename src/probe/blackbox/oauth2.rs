@@ -3,7 +3,7 @@
 use super::{
     Unusable, at_most_one, client,
     file::{OAuth2, given, path},
-    invalid, lack, proxy, refused, unsupported,
+    invalid, lack, proxy, refused,
 };
 use crate::probe::{
     HttpUrl,
@@ -19,9 +19,8 @@ pub(super) fn prepare(written: &OAuth2) -> Result<Tokens, Unusable> {
     let secret = given(written.client_secret.as_ref().map(|secret| &secret.0));
     let file = path(written.client_secret_file.as_ref());
     at_most_one(&[("client_secret", secret.is_some()), ("client_secret_file", file.is_some())])?;
-    if let Some(other) = given(written.grant_type.as_ref()).filter(|it| *it != "client_credentials")
-    {
-        return Err(unsupported(&format!("grant_type: {other}")));
+    if given(written.grant_type.as_ref()).is_some_and(|it| it != "client_credentials") {
+        return Err(invalid("grant_type", "only client_credentials is supported"));
     }
     lack(&[("client_secret_ref", given(written.client_secret_ref.as_ref()).is_some())])?;
     let proxy = proxy::Options {

@@ -106,8 +106,8 @@ fn what_only_consuls_version_of_hcl_allows_means_what_it_means_there() {
         ("tags = [, \"a\"\n,, \"b\"]\ntags = [\"c\"]", r#""tags": ["a", "b", "c"]"#),
         ("port = 1 port = 2", r#""port": 2"#),
         (
-            r#"tags = ["\x41\101\u00e4\xc3\xa4", "${b:-"c\d"}"]"#,
-            r#""tags": ["AAää", "${b:-\"c\\d\"}"]"#,
+            r#"tags = ["\x41\101\u00e4\xc3\xa4", "${f("c\d")}"]"#,
+            r#""tags": ["AAää", "${f(\"c\\d\")}"]"#,
         ),
         (
             r#"check = { ttl = "1s" } check = { ttl = "2s" }"#,
@@ -119,10 +119,12 @@ fn what_only_consuls_version_of_hcl_allows_means_what_it_means_there() {
         ),
         ("tags = [<<-1E\n    a\n  1E\n, <<E\n\\n\nE\n]", r#""tags": ["  a\n", "\\n\n"]"#),
     ] {
-        let json = format!(r#"{{ "service": {{ "name": "web", {json} }} }}"#);
+        let check = r#""check": { "name": "up", "service_id": "web", "ttl": "1m" }"#;
+        let json = format!(r#"{{ {check}, "service": {{ "name": "web", {json} }} }}"#);
         let meant = read("a.json", &json);
-        let block = format!("service\n{{\nname = \"web\"\n{hcl}\n}}");
-        let object = format!("services = [{{ name = \"web\" {hcl} }}]");
+        let check = r#"check { name = "up" service_id = "web" ttl = "1m" }"#;
+        let block = format!("{check}\nservice\n{{\nname = \"web\"\n{hcl}\n}}");
+        let object = format!("{check} services = [{{ name = \"web\" {hcl} }}]");
         for text in [block, object, json] {
             assert_eq!(read("a.hcl", &text), meant, "{text}");
         }

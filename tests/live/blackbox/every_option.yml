@@ -95,7 +95,7 @@ modules:
         proxy_from_environment: false
         no_proxy: ""
       fail_if_body_not_matches_regexp: [" Bearer issued$"]
-  oauth2_jwt: # lacks jwt-bearer
+  oauth2_jwt: # lacks `grant_type`
     prober: http
     http:
       oauth2:

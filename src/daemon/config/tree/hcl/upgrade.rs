@@ -197,7 +197,9 @@ impl Upgraded {
             self.insert("\n");
         }
         if self.last != Last::Key {
-            self.open.last_mut().into_iter().for_each(|open| open.keys += 1);
+            if let Some(open) = self.open.last_mut() {
+                open.keys += 1;
+            }
         } else if within == Bracket::Object {
             self.insert("={");
             self.labels += 1;
