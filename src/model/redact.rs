@@ -65,8 +65,8 @@ mod tests {
             ("{ X-Key:sesame }", "`X-Key:sesame` is no name", "`X-Key:xxxxx` is no name"),
             ("Me:Pw@db", "`me:pw@db` is no host", "`xxxxx` is no host"),
             (
-                "a: https://h/T0/B0",
-                "cannot read https://h/T0/B0: no",
+                "a: https://h/T0/B0/k",
+                "cannot read https://h/T0/B0/k: no",
                 "cannot read https:xxxxx: no",
             ),
             ("a: Bearer sesame", "string \"Bearer sesame\", not", "string \"Bearer xxxxx\", not"),
