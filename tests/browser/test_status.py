@@ -58,7 +58,12 @@ class StatusPage(unittest.TestCase):
         self.settings = {"services": ["*"], "logo_file": str(folder / "logo.svg")} | settings
         self.daemon = Daemon(folder, status_page=self.settings, damping={"enabled": False})
         self.addCleanup(self.daemon.stop)
-        self.page = browser.new_page(java_script_enabled=has_script, base_url=self.daemon.public_url)
+        self.page = browser.new_page(
+            java_script_enabled=has_script,
+            base_url=self.daemon.public_url,
+            timezone_id="Asia/Kathmandu",
+            locale="en-GB",
+        )
         self.addCleanup(self.page.close)
         self.errors = []
         self.page.on("console", lambda line: line.type == "error" and self.errors.append(line.text))
@@ -100,7 +105,7 @@ class StatusPage(unittest.TestCase):
         expect(page.locator(".headline")).to_have_text("All services are up")
         self.report("fail", "web-2", "secret output")
         self.post("Pages load slowly", kind="incident", text="We are on it.", services=["web"])
-        expect(page.locator(".standing").first).to_have_text(re.compile(r"degraded\s+for .*, since .*\d"))
+        expect(page.locator(".standing").first).to_have_text(re.compile(r"degraded\s+for .*, since .*GMT\+5:45"))
         expect(page.locator(".announced")).to_contain_text("Affects Storefront")
         self.report("pass", "web-2")
         self.post("Pages loaded slowly", "/1", text="It is mended.", resolved=True)

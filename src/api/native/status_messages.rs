@@ -70,7 +70,7 @@ pub(super) fn routes() -> Routes {
     let one = put_or_post(OPERATE, edit).on(Method::DELETE, OPERATE, remove);
     Routes::new()
         .route(PATH, put_or_post(OPERATE, post).on(Method::GET, READ_OPERATOR, list))
-        .route(&format!("{PATH}/{{id}}"), one)
+        .route(&format!("{PATH}/{{*id}}"), one)
 }
 
 /// The latest first.
@@ -107,8 +107,8 @@ async fn change(
     asked: &ApiRequest,
     how: impl FnOnce(&mut List, Millis) -> Result<Arc<messages::Message>, Error> + Send + 'static,
 ) -> ApiResult<Json<Message>> {
-    let board = Arc::clone(&asked.app.view.status_board);
-    let work = move || board.messages.change(|list| how(list, clock::now().millis()));
+    let (board, now) = (Arc::clone(&asked.app.view.status_board), clock::now().millis());
+    let work = move || board.messages.change(|list| how(list, now));
     let message = blocking(work).await?;
     Ok(Json(Message::of(&message)))
 }
