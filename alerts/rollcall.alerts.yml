@@ -361,6 +361,7 @@ groups:
       # are inconclusive, or after ten minutes. Pods that were never reached are left to
       # RollcallPodUnreachable. The last term outlasts a failed scrape. A scrape that has the state
       # passing but not another is a compact one, in which that other is 0.
+      # A scheduled job is unknown until its first report, which has a deadline of its own.
       - alert: RollcallCheckUnknown
         expr: |
           label_replace(
@@ -375,6 +376,7 @@ groups:
                   or
                   min_over_time(rollcall_targets{state="unknown"}[10m]) > 0
                   and rollcall_targets{state="unknown"} offset 10m
+                  unless rollcall_targets{check="heartbeat", protocol="ttl", state="unknown"}
                   unless ignoring (state)
                   count_over_time(rollcall_targets{state="unknown"}[10m])
                     < ignoring (state)

@@ -24,6 +24,8 @@ tests:
         values: 1x8 0x7
       - series: rollcall_targets{job="rollcall", instance="a:8500", check="http", service_name="never", protocol="http", state="unknown"}
         values: 1x16
+      - series: rollcall_targets{job="rollcall", instance="a:8500", check="heartbeat", service_name="monthly", protocol="ttl", state="unknown"}
+        values: 1x16
       - series: rollcall_targets{job="rollcall", instance="a:8500", check="http", service_name="rolling", protocol="http", state="unknown"}
         values: 1x4 0 1x4 0 1x4
       - series: rollcall_targets{job="rollcall", instance="a:8500", check="http", service_name="firewalled", protocol="http", state="unknown"}

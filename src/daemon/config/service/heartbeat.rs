@@ -206,7 +206,7 @@ fn definition(name: String, ttl: Duration, [interval, timeout]: [Duration; 2]) -
         probe: Arc::new(Probe::new(&ProbeSpec::Ttl(ttl)).expect("it has nothing to prepare")),
         schedule: Schedule { interval, timeout, jitter: 0.0, initial_delay, pace: Pace::STEADY },
         thresholds: Thresholds::new(one, one, one).expect("they are in order"),
-        // Nothing is overdue yet, and a month without a status would raise an alert of its own.
+        // For the registry: nothing is overdue yet, and the first run may be a month away.
         initial: Verdict::Passing,
         slo_objective: Definition::DEFAULT_OBJECTIVE,
     }
