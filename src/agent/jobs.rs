@@ -109,6 +109,18 @@ impl Jobs {
         self.table().get(name).filter(|watched| watched.job.digest == digest).cloned()
     }
 
+    /// The schedule of a job, if it has one.
+    pub(crate) fn timetable(&self, name: &str) -> Option<Timetable> {
+        self.table().get(name)?.job.timetable.clone()
+    }
+
+    /// By when a job with a schedule has to report next; `None` also while a result is being recorded.
+    pub(crate) fn deadline(&self, name: &str) -> Option<Timestamp> {
+        let watched = Arc::clone(self.table().get(name)?);
+        let awaited = watched.awaited.as_ref()?.try_lock().ok()?;
+        Some(awaited.deadline(watched.job.timetable.as_ref()?))
+    }
+
     /// Records the result of a run. Returns once it is on disk.
     pub(crate) async fn report(
         &self,

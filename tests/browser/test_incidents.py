@@ -28,9 +28,9 @@ def setUpModule():
 
 
 class Incidents(unittest.TestCase):
-    def start(self, services, has_script=True):
+    def start(self, services, has_script=True, **settings):
         folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        self.daemon = Daemon(folder, services=services, damping={"enabled": False})
+        self.daemon = Daemon(folder, services=services, damping={"enabled": False}, **settings)
         self.addCleanup(self.daemon.stop)
         self.page = browser.new_page(
             java_script_enabled=has_script, base_url=self.daemon.url, timezone_id=ZONE, locale="en-GB"
@@ -97,8 +97,9 @@ class Incidents(unittest.TestCase):
         self.link("assets-2").click()
         expect(self.page.get_by_label("Last result")).to_contain_text("refused")
 
-    def test_markup_in_names_and_causes_is_text_and_fits_a_phone(self):
-        self.start([])
+    def test_markup_is_text_views_fit_a_phone_and_heartbeats_are_due(self):
+        job = {"name": "backup", "cron": "0 3 * * *", "time_zone": "UTC", "grace": "30m"}
+        self.start([], heartbeats=[job | {"token": "a-token-for-this-test"}])
         page, long = self.page, "x" * 200
         for name, meta in [(MARKUP, {}), (long, {"depends_on": MARKUP})]:
             check = {"CheckID": name, "TTL": "1h"}
@@ -119,6 +120,9 @@ class Incidents(unittest.TestCase):
         page.locator(".members .name a").first.click()
         expect(page.locator("h1")).to_have_text(MARKUP)
         expect(page.locator("dl")).to_contain_text(re.compile(r"GMT\+5:45: next heartbeat due in (59m|58m|1h)"))
+        page.goto("/ui/instance?id=backup")
+        expect(page.locator("dl")).to_contain_text("a heartbeat within 30m of each run at 0 3 * * * (UTC)")
+        expect(page.locator("dl")).to_contain_text(re.compile(r"09:15:00 GMT\+5:45: (next )?heartbeat"))
 
     def test_a_page_says_that_the_daemon_is_dead_and_has_the_latency_again_after_it(self):
         target = Target()

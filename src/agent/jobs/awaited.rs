@@ -45,11 +45,16 @@ impl Awaited {
         }
     }
 
+    /// By when the run has to be reported.
+    pub(super) fn deadline(&self, timetable: &Timetable) -> Timestamp {
+        self.run.after(timetable.grace)
+    }
+
     /// The run whose grace time is over, if there is one.
     pub(super) fn overdue(&self, timetable: &Timetable, now: Timestamp) -> Option<Timestamp> {
         let patience = timetable.grace.min(REPEATED_WITHIN);
         let may_repeat = self.resumed.is_some_and(|at| now < at.after(patience));
-        (self.run.after(timetable.grace) <= now && !may_repeat).then_some(self.run)
+        (self.deadline(timetable) <= now && !may_repeat).then_some(self.run)
     }
 
     /// Gives up on all runs whose grace time is over.

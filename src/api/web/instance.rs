@@ -13,6 +13,7 @@ use super::{
     row::{self, Due, Expiry},
 };
 use crate::{
+    agent::jobs,
     api::{
         auth::Resource,
         native::{Attempt, Certificate, Explanation, Holding},
@@ -134,8 +135,8 @@ impl CheckCard {
             notes: definition.notes.as_ref().map(ToString::to_string),
             is_probed: protocol.is_probed(),
             holding: explained.holding.iter().filter_map(headed).collect(),
-            target: target(check),
-            due: Due::of(check, now),
+            target: target(view, check),
+            due: Due::of(view, check, now),
             ownership: view.shared.as_deref().and_then(|it| it.ownership(&it.row_of(check)?.0)),
             since: observed
                 .since
@@ -183,10 +184,13 @@ fn headed(holding: &Holding) -> Option<(&'static str, String)> {
     Some((heading, holding.text.clone()))
 }
 
-fn target(check: &Check) -> String {
-    match row::time_to_live(check) {
-        Some(ttl) => format!("a heartbeat at least every {}", format::period(ttl)),
-        None => check.target.url(),
+fn target(view: &DaemonView, check: &Check) -> String {
+    let Some(ttl) = row::time_to_live(check) else { return check.target.url() };
+    match view.jobs.timetable(check.instance.as_str()).filter(|_| ttl == jobs::ENDLESS) {
+        Some(runs) => {
+            format!("a heartbeat within {} of each run at {runs}", format::period(runs.grace))
+        }
+        None => format!("a heartbeat at least every {}", format::period(ttl)),
     }
 }
 

@@ -8,6 +8,7 @@ use super::{
     format::{self, Moment},
 };
 use crate::{
+    agent::jobs,
     api::{auth::Resource, view::DaemonView},
     model::{InstanceId, Outcome, Status, Validity, clock::Timestamp},
     monitor::checks::{Check, Instance, InstanceView},
@@ -56,9 +57,13 @@ pub(super) struct Due {
 
 impl Due {
     /// `None` if the check takes no heartbeats, or has expired before the daemon started.
-    pub(super) fn of(check: &Check, now: Timestamp) -> Option<Self> {
-        time_to_live(check)?;
-        let at = Moment::new(check.slot.read_numbers().next_run?, now);
+    pub(super) fn of(view: &DaemonView, check: &Check, now: Timestamp) -> Option<Self> {
+        let at = if time_to_live(check)? == jobs::ENDLESS {
+            view.jobs.deadline(check.instance.as_str())
+        } else {
+            check.slot.read_numbers().next_run
+        };
+        let at = Moment::new(at?, now);
         let text = if at.at > now {
             format!("next heartbeat due in {}", at.distance)
         } else {
@@ -169,7 +174,7 @@ impl CheckRow {
             marks: marks.into_iter().flatten().collect(),
             certificate: stats.certificate_expiry.map(|at| Expiry::new(at, check, now)),
             plot: Plot::new(&attempts),
-            due: Due::of(check, now),
+            due: Due::of(view, check, now),
         }
     }
 }
