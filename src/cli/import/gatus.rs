@@ -233,7 +233,7 @@ fn enable(entry: &mut Entry, switch: Option<&Switch>) {
             entry.notes.push("left out: it is not enabled".to_owned());
         }
         Some(Switch::Variable(text)) => {
-            entry.changes.push(variable::assumed("enabled", text, true))
+            entry.changes.push(variable::assumed("enabled", text, true));
         }
         Some(Switch::On) | None => {}
     }

@@ -87,10 +87,10 @@ impl Alerts {
 
 impl Threshold {
     /// Zero stands for none.
-    fn of(text: String) -> Option<Self> {
+    fn of(text: &str) -> Option<Self> {
         match text.parse::<i64>() {
             Ok(number) => u32::try_from(number).ok().filter(|it| *it > 0).map(Self::Number),
-            Err(_) => Some(Self::Text(variables(&text))),
+            Err(_) => Some(Self::Text(variables(text))),
         }
     }
 }
@@ -132,8 +132,9 @@ impl Alerting {
                 Some(Switch::On) | None => {}
             }
             let threshold = |own: &Option<String>, key: &str, otherwise| {
-                let own = own.clone().and_then(Threshold::of);
-                own.or_else(|| Threshold::of(default(key)?)).unwrap_or(Threshold::Number(otherwise))
+                let own = own.as_deref().and_then(Threshold::of);
+                own.or_else(|| Threshold::of(&default(key)?))
+                    .unwrap_or(Threshold::Number(otherwise))
             };
             alerts.failures.insert(threshold(
                 &alert.failure_threshold,
