@@ -38,6 +38,7 @@ self_health: { anchors: ["http://AT/anchor?token=hunter2-anchor"] }
 blackbox: { modules_file: blackbox.yml, listeners: [http] }
 checks: { exec: files }
 check_defaults: { interval: 2s, failures_before_critical: 2 }
+heartbeats: [{ name: job, ttl: 1h, token: hunter2-of-the-job }]
 webhooks:
   - { url: "http://AT/T0/hunter2-hook", headers: { X-Key: hunter2-header, X-File: { file: secret } } }
   - { url_file: url, format: slack, auth: { basic: { username: me, password_file: secret } } }
@@ -168,6 +169,7 @@ fn no_secret_of_the_settings_is_shown_even_when_they_are_refused() {
     for used in "alerts consul remote anchor hook list query check tcp step module".split(' ') {
         wait_for(used, || heard.lock().unwrap().contains(&format!("{MARK}-{used}")));
     }
+    assert_eq!(daemon.get("/heartbeat/job/hunter2-of-the-job").status, 200);
     assert_api_shows_no_secret(&daemon, at);
 
     for wrong in mistakes(SETTINGS) {
