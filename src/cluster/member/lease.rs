@@ -115,8 +115,8 @@ impl Holder {
             }
             warn!("Membership lost; joining again");
             self.set(None);
-            // The others may have lost theirs too: a leader of etcd that wakes from a stall revokes
-            // all leases that have seemed to expire, although its successor has renewed them.
+            // The others may have lost theirs too: a leader of etcd that wakes from a stall can
+            // revoke leases that have seemed to expire, although its successor has renewed them.
             self.membership.0.contact.send_replace(Contact::default());
             sleep_until(held.since + RETRY).await;
         }
