@@ -25,7 +25,7 @@ const SHOWN: usize = 60;
 #[schemars(rename = "Take")]
 pub(super) struct Take {
     /// A path (RFC 9535) in a JSON body, such as `$.token`. The first value that it selects is taken:
-    /// a string without its quotes, anything else as JSON. `null` counts as missing. Default: none.
+    /// a string without its quotes, anything else as JSON. Default: none.
     json: Option<JsonPath>,
     /// The name of a header, in any case. Default: none.
     header: Option<AnswerHeader>,
