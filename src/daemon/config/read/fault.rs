@@ -72,10 +72,7 @@ impl Fault {
         else {
             return;
         };
-        let mapping = above.iter().try_fold(root, |node, &step| {
-            node.items().get(step).or_else(|| Some(&node.entries().get(step)?.value))
-        });
-        if let Some(advice) = mapping.and_then(|it| misplaced::advice(key, valid, it)) {
+        if let Some(advice) = misplaced::advice(key, valid, root, above) {
             self.help.pop();
             self.help.push(advice);
         }

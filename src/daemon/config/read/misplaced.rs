@@ -13,10 +13,19 @@ use crate::daemon::config::{
 /// Most places that are named. A key that more of them have says too little of what was meant.
 const MOST: usize = 4;
 
+/// The mappings that are read by themselves, besides the whole file.
+const READ_ALONE: [&str; 4] = ["Check", "Instance", "Service", "Discovery"];
+
 static SCHEMA: LazyLock<Value> = LazyLock::new(schema);
 
-/// Where to put a key of this mapping, whose valid keys are `valid`.
-pub(super) fn advice(key: &str, valid: &[&str], mapping: &Node) -> Option<String> {
+/// Where to put a key whose neighbours may be `valid`. `path` leads from `root` to its mapping.
+pub(super) fn advice(key: &str, valid: &[&str], root: &Node, path: &[usize]) -> Option<String> {
+    let (mut mapping, mut route) = (root, Vec::new());
+    for &step in path {
+        let entry = mapping.entries().get(step);
+        route.extend(entry.map(|entry| entry.key.as_str()));
+        mapping = entry.map(|entry| &entry.value).or_else(|| mapping.items().get(step))?;
+    }
     let is_this =
         |it: &&Value| properties(it).count() == valid.len() && valid.iter().all(|key| has(it, key));
     let this = mappings().find(is_this)?;
@@ -29,7 +38,14 @@ pub(super) fn advice(key: &str, valid: &[&str], mapping: &Node) -> Option<String
     if (1..=MOST).contains(&places.len()) {
         return Some(format!("put it under {}", alternatives(&places)));
     }
-    // It is not known which of these the mapping is in, so the advice must hold for all.
+    if let Some((name, above)) = route.split_last() {
+        let roots = READ_ALONE.iter().map(|name| &SCHEMA["$defs"][*name]).chain([&*SCHEMA]);
+        let mut outers =
+            roots.filter_map(|root| above.iter().try_fold(root, |from, name| under(from, name)));
+        let outer = outers.find(|outer| under(outer, name) == Some(this))?;
+        return has(outer, key).then(|| format!("move it out of `{name}`, one level up"));
+    }
+    // It is not known what a mapping that is read alone is in, so the advice must hold for all.
     let mut names = Vec::new();
     for outer in mappings() {
         for (name, _) in properties(outer).filter(|(_, it)| within(it) == Some(this)) {
@@ -48,6 +64,10 @@ fn mappings() -> impl Iterator<Item = &'static Value> {
 
 fn has(mapping: &Value, key: &str) -> bool {
     mapping["properties"].get(key).is_some()
+}
+
+fn under(mapping: &Value, key: &str) -> Option<&'static Value> {
+    within(mapping["properties"].get(key)?)
 }
 
 /// The mapping that the value of a key is, or is a list of.
