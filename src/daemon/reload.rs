@@ -228,7 +228,7 @@ impl Reloader {
     /// Applies the version on offer if it is valid, and otherwise changes nothing.
     async fn follow_remote(&mut self, parts: &Reloaded) {
         match self.load_offered().await {
-            Some(Ok(loaded)) => drop(self.take_over(parts, loaded).await),
+            Some(Ok(loaded)) => drop(Box::pin(self.take_over(parts, loaded)).await),
             Some(Err(_)) => failed(parts.metrics()),
             None => {}
         }
@@ -361,14 +361,14 @@ impl Reloader {
         }
         // The files may have been mended for it.
         let refusal = match self.load_offered().await {
-            Some(Ok(loaded)) => return Ok(self.take_over(parts, loaded).await),
+            Some(Ok(loaded)) => return Ok(Box::pin(self.take_over(parts, loaded)).await),
             Some(Err(problems)) => {
                 format!("the newest remote configuration is refused: {problems}\n")
             }
             None => String::new(),
         };
         match load(self.inputs.clone()).await {
-            Ok(loaded) => Ok(self.take_over(parts, loaded).await + refusal.as_str()),
+            Ok(loaded) => Ok(Box::pin(self.take_over(parts, loaded)).await + refusal.as_str()),
             Err(rejected) => Err(refused(parts.metrics(), &rejected)),
         }
     }

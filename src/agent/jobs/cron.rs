@@ -155,7 +155,7 @@ mod tests {
             Timetable { cron: cron.unwrap(), zone: zone.unwrap(), grace: Duration::ZERO };
         let after: jiff::Timestamp = format!("2026-{after}Z").parse().unwrap();
         let mut at = Timestamp::from_millis(after.as_millisecond());
-        let next = |_| {
+        let next = |()| {
             at = timetable.next(at);
             at.to_string()[5..16].to_owned()
         };
