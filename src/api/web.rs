@@ -85,13 +85,13 @@ async fn changes(State(app): State<Arc<App>>, params: Params) -> ApiResult<()> {
     let mark = page::mark(&incidents.borrow_and_update());
     let is_behind = params.has("incidents") && params.number("incidents")? != mark;
     if app.view.events.last() == after && !is_behind {
-        let changed = async {
+        let either = async {
             tokio::select! {
                 () = changes.wait() => {}
                 _ = incidents.changed() => {}
             }
         };
-        app.stop.run_until_cancelled(timeout(REFRESH, changed)).await;
+        app.stop.run_until_cancelled(timeout(REFRESH, either)).await;
     }
     Ok(())
 }
