@@ -4,6 +4,7 @@
 //! Other messages are skipped, because many servers greet a client or broadcast to it. The connection
 //! ends with the closing handshake, so that the target does not log an abnormal closure.
 
+mod handshake;
 mod socket;
 
 #[cfg(test)]

@@ -10,17 +10,17 @@ use tokio::{
     time::{Instant, timeout},
 };
 use tokio_tungstenite::{
-    WebSocketStream, client_async_with_config,
+    WebSocketStream,
     tungstenite::{
         Error, Message,
         client::IntoClientRequest as _,
         error::{CapacityError, ProtocolError},
-        protocol::{CloseFrame, WebSocketConfig, frame::coding::CloseCode},
+        protocol::{CloseFrame, Role, WebSocketConfig, frame::coding::CloseCode},
     },
 };
 use tokio_util::either::Either;
 
-use super::WsUrl;
+use super::{WsUrl, handshake};
 use crate::{
     model::{Answer, Phase, Reason},
     probe::{
@@ -69,7 +69,7 @@ pub(in crate::probe) async fn open(
     request: Request<'_>,
     trace: &mut Trace,
 ) -> Result<Socket, Fault> {
-    let handshake = request.render().ok_or_else(|| {
+    let rendered = request.render().ok_or_else(|| {
         Fault::new(Reason::Protocol, "the path or a header cannot be sent in a handshake")
     })?;
     let HttpUrl { scheme, endpoint, .. } = request.url;
@@ -77,7 +77,7 @@ pub(in crate::probe) async fn open(
     let options = resolve::Options { close: Close::Fin, acknowledge: Acknowledge::Late };
     let stream = resolve::connect(endpoint, options, trace).await?;
     stream.set_nodelay(true).map_err(|error| Fault::connect(&error))?;
-    let stream = match (scheme, request.tls) {
+    let mut stream = match (scheme, request.tls) {
         (Scheme::Http, _) => Either::Left(stream),
         (Scheme::Https, Some(tls)) => {
             Either::Right(Box::new(Box::pin(tls.connect(&endpoint.host, stream, trace)).await?))
@@ -89,9 +89,12 @@ pub(in crate::probe) async fn open(
         .read_buffer_size(4096)
         .max_message_size(Some(MAX_RECEIVED))
         .max_frame_size(Some(MAX_RECEIVED));
-    match Box::pin(client_async_with_config(handshake, stream, Some(config))).await {
-        Ok((stream, response)) => {
-            trace.answer = Answer::Http(response.status().as_u16());
+    match Box::pin(handshake::make(rendered, &mut stream)).await {
+        Ok(rest) => {
+            let stream =
+                WebSocketStream::from_partially_read(stream, rest, Role::Client, Some(config));
+            let stream = Box::pin(stream).await;
+            trace.answer = Answer::Http(101);
             trace.enter(Phase::Transfer);
             Ok(Socket { stream, messages: 0, bytes: 0 })
         }

@@ -4,11 +4,14 @@ use std::time::Duration;
 
 use futures_util::SinkExt as _;
 use serde_json::{Value, json};
-use tokio_tungstenite::{accept_async, tungstenite::Message};
+use tokio_tungstenite::{
+    accept_async,
+    tungstenite::{Message, handshake::derive_accept_key},
+};
 
 use crate::probe::{
     Network, ProbeSpec, Prober, Target, parse_short,
-    testing::{self, PATIENCE, Server, ask, denied_listener, hold, response, verdict},
+    testing::{self, PATIENCE, Server, ask, denied_listener, hold, replying, response, verdict},
 };
 
 fn check(settings: Value, server: &Server) -> Target {
@@ -72,6 +75,34 @@ async fn what_is_no_handshake_is_named() {
         let observation = ask(&check(json!({ "headers": { "X-Key": "k3y-k3y" } }), &server)).await;
         assert_eq!(verdict(&observation), result, "{observation:?}");
         assert!(observation.detail.as_deref().unwrap().contains(cause), "{observation:?}");
+    }
+}
+
+#[tokio::test]
+async fn the_headers_of_a_handshake_are_lists() {
+    let valid = "Upgrade: websocket\r\nConnection: Upgrade";
+    let choosing = |name| format!("{valid}\r\nSec-WebSocket-Protocol: {name}");
+    for (headers, offered, cause) in [
+        ("Upgrade: websocket\r\nConnection: keep-alive, Upgrade", json!([]), None),
+        ("Upgrade: WebSocket\r\nConnection: keep-alive\r\nConnection: upgrade", json!([]), None),
+        ("Upgrade: websocket\r\nConnection: keep-alive", json!([]), Some("Connection")),
+        ("Upgrade: h2c\r\nConnection: Upgrade", json!([]), Some("Upgrade: websocket")),
+        (choosing("b").as_str(), json!(["a", "b"]), None),
+        (choosing("c").as_str(), json!(["a", "b"]), Some("invalid subprotocol")),
+        (choosing("a").as_str(), json!([]), Some("none was requested")),
+        (valid, json!(["a"]), Some("no subprotocol")),
+    ] {
+        let head = format!("HTTP/1.1 101 X\r\n{headers}\r\nSec-WebSocket-Accept: ");
+        let (server, _) = replying(move |request, _| {
+            let key = request.lines().find_map(|line| line.strip_prefix("Sec-WebSocket-Key: "));
+            format!("{head}{}\r\n\r\n", derive_accept_key(key.unwrap().as_bytes()))
+        })
+        .await;
+        let observation = ask(&check(json!({ "subprotocols": offered }), &server)).await;
+        let result = if cause.is_some() { "failure protocol" } else { "success 101" };
+        assert_eq!(verdict(&observation), result, "{headers}: {observation:?}");
+        let detail = observation.detail.unwrap_or_default();
+        assert!(detail.contains(cause.unwrap_or_default()), "{detail}");
     }
 }
 
