@@ -74,10 +74,10 @@ class StatusPage(unittest.TestCase):
 
     def register(self, service, *instances):
         for instance in instances:
-            check = {"CheckID": instance, "TTL": "1h"}
+            # Otherwise it is critical at first, which the page may record as an outage.
+            check = {"CheckID": instance, "TTL": "1h", "Status": "passing"}
             body = {"Name": service, "ID": instance, "Check": check}
             self.daemon.call("/v1/agent/service/register", "PUT", body)
-            self.report("pass", instance)
 
     def report(self, result, instance, note=""):
         self.daemon.call(f"/v1/agent/check/{result}/{instance}?note={quote(note, safe='')}", "PUT")
@@ -160,6 +160,8 @@ class StatusPage(unittest.TestCase):
         self.addCleanup(proxy.shutdown)
         page, site = self.page, f"http://127.0.0.1:{proxy.server_address[1]}"
         for prefix, url in [("/a/b/", site + "/a/b/"), ("/", site + "/"), ("/", "/ui/status")]:
+            # An open page would go on asking for the former path.
+            page.goto("about:blank")
             proxy.prefix = prefix
             page.goto(url)
             page.get_by_role("link", name="7 days").click()
