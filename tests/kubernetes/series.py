@@ -274,6 +274,8 @@ def main():
         full, compact = (settled(url, 0) for url in urls)
         default_is_unchanged(full)
         counts = compare(full, compact, selectors)
+        pods = [dict(labels) for labels in compact.of("rollcall_kubernetes_pods")]
+        expect("the states that have pods", pods, [{"state": "probed"}])
 
         is_broken.set()
         full, compact = (settled(url, 1) for url in urls)

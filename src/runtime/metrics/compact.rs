@@ -54,6 +54,7 @@ const REDUCED: &[(&Family, Shape)] = &[
     (&catalogue::SERIES_DROPPED, Shape::NonZero),
     (&catalogue::TARGET_CONSECUTIVE_FAILURES, Shape::NonZero),
     // One series stays, so that sums are 0 rather than absent.
+    (&catalogue::KUBERNETES_PODS, Shape::NonZeroOr("state=\"probed\"")),
     (&catalogue::PROBES_IN_FLIGHT, Shape::NonZeroOr("protocol=\"http\"")),
     (&catalogue::TARGETS, Shape::NonZeroOr("state=\"passing\"")),
     // A quantile never exceeds the highest bound, so RollcallProbeLatencyHigh needs that one.
