@@ -74,10 +74,10 @@ class StatusPage(unittest.TestCase):
 
     def register(self, service, *instances):
         for instance in instances:
-            # Otherwise it is critical at first, which the page may record as an outage.
-            check = {"CheckID": instance, "TTL": "1h", "Status": "passing"}
+            check = {"CheckID": instance, "TTL": "1h"}
             body = {"Name": service, "ID": instance, "Check": check}
             self.daemon.call("/v1/agent/service/register", "PUT", body)
+            self.report("pass", instance)
 
     def report(self, result, instance, note=""):
         self.daemon.call(f"/v1/agent/check/{result}/{instance}?note={quote(note, safe='')}", "PUT")
