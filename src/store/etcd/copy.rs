@@ -86,8 +86,11 @@ pub(super) async fn keep(
     stop: &CancellationToken,
 ) {
     let (mut saved, mut pause, mut bytes, mut has_failed) = (None, PAUSE, 0, false);
-    while !stop.is_cancelled() {
-        if stop.run_until_cancelled(sleep(pause)).await.is_none() && bytes > MAX_BYTES_AT_STOP {
+    let mut is_last = false;
+    while !is_last {
+        // A save that is under way at the stop may lack the last changes, so another follows it.
+        is_last = stop.run_until_cancelled(sleep(pause)).await.is_none();
+        if is_last && bytes > MAX_BYTES_AT_STOP {
             return;
         }
         let state = Some((store.read().index(), store.is_stale()));
