@@ -21,6 +21,9 @@ const MAX_PAUSE_IF_SINGLED_OUT: Duration = Duration::from_secs(60);
 /// After so many failures, the newest notification of the subject is tried in its place.
 const FAILURES_TO_SKIP: u32 = 3;
 
+/// At so many times the capacity, a notification that has only failed counts as never sent.
+const OVERFILL: usize = 2;
+
 /// A notification that waits.
 #[derive(Debug)]
 pub(super) struct Entry<N> {
@@ -126,15 +129,16 @@ impl<N: Notification> Outbox<N> {
     }
 
     /// Adds a notification. Returns how many had to be dropped for lack of room, which never
-    /// changes what the receiver knows in the end.
+    /// changes the outcome of a subject that the receiver has accepted.
     pub(in crate::sink) fn push(&mut self, notification: Arc<N>, now: Instant) -> usize {
         let (subject, is_full) = (notification.subject(), self.waiting >= N::CAPACITY);
         (self.serial, self.turn) = (self.serial + 1, self.turn + 1);
         let entry = Entry { serial: self.serial, turn: self.turn, added: now, notification };
         let queue = self.queues.entry(subject.clone()).or_default();
         let before = queue.waiting.len();
+        let may_know = queue.was_sent && self.waiting < OVERFILL * N::CAPACITY;
         // The receiver has not heard of the subject, or will forget it if it has.
-        let needs_no_end = queue.settled.is_none() && (N::EXPIRES || before > 0 && !queue.was_sent);
+        let needs_no_end = queue.settled.is_none() && (N::EXPIRES || before > 0 && !may_know);
         let mut dropped = 0;
         if is_full && needs_no_end && entry.notification.is_end() {
             dropped = before + 1;

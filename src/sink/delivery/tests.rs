@@ -168,6 +168,24 @@ async fn a_full_outbox_keeps_the_last_word_on_each_subject() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_receiver_that_fails_every_request_does_not_make_the_outbox_grow_for_ever() {
+    let (mut outbox, now) = (Outbox::<Note<1>>::default(), Instant::now());
+    let note = |text: String| Arc::new(Note(text));
+    outbox.assume(&note("A1".into()));
+    for subject in 'a'..='z' {
+        outbox.push(note(format!("{subject}1")), now);
+        for entry in outbox.batch(usize::MAX, usize::MAX, now) {
+            outbox.fail(&entry, true, now);
+        }
+        outbox.push(note(format!("{subject}2.")), now);
+        assert!(outbox.len() < 2 * Note::<1>::CAPACITY, "{subject}");
+    }
+    // What has not ended still gets in, and so does the end of what the receiver has accepted.
+    assert_eq!(["B1", "A2."].map(|text| outbox.push(note(text.into()), now)), [0, 0]);
+    assert_eq!(['A', 'B', 'h', 'z'].map(|it| outbox.is_waiting(&it)), [true, true, true, false]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_restart_neither_loses_nor_repeats_and_a_stop_does_not_wait_for_a_dead_receiver() {
     let folder = tempfile::tempdir().unwrap();
     let first = open::<1>(folder.path(), "a1 b1 a2. c1").await;
