@@ -14,8 +14,9 @@ use rustix::process::Signal;
 use serde_json::json;
 
 use crate::support::{
-    daemon::{Daemon, Launcher, QUIET, program, temporary_folder, unused_address},
+    daemon::{Addresses, Daemon, Launcher, QUIET, program, temporary_folder, unused_address},
     http::{Client, Request},
+    pki::Authority,
     process::Process,
     wait::{TIMEOUT, wait_for},
 };
@@ -190,6 +191,46 @@ fn no_secret_of_the_settings_is_shown_even_when_they_are_refused() {
     let streamed = streamed.join().unwrap();
     assert!(streamed.contains("Configuration not reloaded"));
     assert_no_secret("the stream of the log", &streamed);
+}
+
+#[test]
+fn neither_the_password_for_a_clusters_etcd_nor_a_private_key_is_shown() {
+    let folder = temporary_folder().unwrap();
+    let write = |name: &str, text: &str| fs::write(folder.path().join(name), text).unwrap();
+    let key = Authority::new(folder.path(), "ca").issue("own", Authority::UNTIL).key;
+    let key = fs::read_to_string(key).unwrap();
+    let assert_hidden = |place: &str, text: &str| {
+        assert_no_secret(place, text);
+        assert!(!text.contains(key.lines().nth(2).unwrap()), "{place}: {text}");
+    };
+    write("secret", "hunter2-in-a-file");
+    write("damaged.key", &key.replacen('\n', "\nhunter2!", 1));
+    let keys = |file: &str| json!({"cert_file": "own.pem", "key_file": file});
+    for tls in [json!({}), keys("own.key")] {
+        let (at, heard) = failing_server();
+        let etcd = |tls| json!({"endpoints": [at], "username": "me", "password_file": "secret", "tls": tls});
+        let good = json!({"log": {"filter": "trace"}, "cluster": {"etcd": etcd(tls)}});
+        let launcher = Launcher::new().files_in(folder.path(), &good.to_string()).unwrap();
+        let launcher = launcher.listen(Addresses::ANY).args(["--log-format", "json"]);
+        let daemon = launcher.listening().unwrap();
+        wait_for("it has tried etcd", || {
+            let is_waiting = daemon.get("/-/ready").text().contains("no catalog yet");
+            is_waiting && !heard.lock().unwrap().is_empty()
+        });
+        for path in ["/-/ready", "/metrics", "/v1/agent/self", "/v1/rollcall/self", "/v1/kv/k"] {
+            assert_hidden(path, &daemon.get(path).text());
+        }
+        let of_client = json!({"cluster": {"etcd": etcd(keys("damaged.key"))}});
+        for wrong in [of_client, json!({"tls": keys("damaged.key")})] {
+            write("rollcall.yml", &wrong.to_string());
+            let response = daemon.request("PUT", "/-/reload");
+            let text = response.text();
+            assert!(response.status == 500 && text.contains("damaged.key"), "{text}");
+            assert_hidden("a refused reload", &text);
+        }
+        daemon.process.signal(Signal::TERM);
+        assert_hidden("the log", &daemon.ended().log);
+    }
 }
 
 #[test]
