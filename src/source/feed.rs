@@ -120,6 +120,8 @@ impl Feed {
                 drop(unknown.take());
                 self.listed.send_replace(true);
             }
+            // A share of contents that are not known would be empty.
+            let can_share = *self.listed.borrow() && unknown.is_none();
             tokio::select! {
                 () = source.changed() => {
                     let reading = source.read(&mut contents).await;
@@ -132,7 +134,7 @@ impl Feed {
                         refreshes.report(reading.problem);
                     }
                 }
-                Some(()) = resharded(self.sharding.as_mut()), if *self.listed.borrow() => is_due = true,
+                Some(()) = resharded(self.sharding.as_mut()), if can_share => is_due = true,
                 () = sleep(RETRY), if is_due => {}
                 () = sleep_until(save_at.unwrap_or_else(Instant::now)), if save_at.is_some() => {
                     save_at = self.save(&contents, save_at).await;
@@ -298,8 +300,13 @@ mod tests {
     async fn without_a_copy_the_instances_in_the_registry_are_unknown_until_there_is_a_list() {
         let unknown = tokio_util::task::TaskTracker::new();
         let registered = Registered { rows: vec![Service::default()], unknown: unknown.token() };
-        let rig = start(Feed { registered: Some(registered), ..Feed::new(ID) });
+        let (members, sharding) = watch::channel(None);
+        let (registered, sharding) = (Some(registered), Some(sharding));
+        let rig = start(Feed { sharding, registered, ..Feed::new(ID) });
         rig.list.send(Err("down".into())).unwrap();
+        sleep(RETRY).await;
+        let sharding = Sharding { own: "a".into(), members: vec!["a".into()], replicas: 1 };
+        members.send(Some(sharding)).unwrap();
         sleep(RETRY * 3).await;
         assert!(rig.changes.is_empty() && !unknown.is_empty());
         rig.list.send(Ok(Vec::new())).unwrap();
