@@ -72,10 +72,10 @@ pub(super) struct Core {
     pub(super) outbound: Outbound,
     pub(super) self_health: SelfHealth,
     pub(super) readiness: watch::Sender<Readiness>,
-    /// Cancelled by the API to stop the daemon.
     /// Has a token for each source whose instances are in the registry, but cannot be probed until
     /// it has been read.
     pub(super) unread_sources: TaskTracker,
+    /// Cancelled by the API to stop the daemon.
     pub(super) leave: CancellationToken,
     pub(super) access: Access,
     attempts: crate::monitor::state::Kept,

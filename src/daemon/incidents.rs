@@ -23,7 +23,7 @@ pub(super) async fn start(
     let population: Arc<dyn Population> = if let Some(shared) = &core.shared {
         Arc::new(Catalog::new(Arc::clone(shared)))
     } else {
-        Arc::new(Local::new(Arc::clone(&core.check_table)))
+        Arc::new(Local::new(Arc::clone(&core.check_table)).awaiting(core.unread_sources.clone()))
     };
     let (incidents, metrics) = (core.incidents.clone(), core.metrics.incidents.clone());
     let (mut readiness, directory, stop) =

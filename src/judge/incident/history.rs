@@ -413,7 +413,7 @@ fn forget_past_services(incident: &mut Incident, now: Millis) {
 fn end_of(sample: &Sample, service: &str, is_starting: bool) -> Option<Step> {
     match sample.counts.get(service) {
         _ if sample.failing.contains_key(service) => None,
-        None => (!is_starting).then_some(Step::Removed),
+        None => (!is_starting && !sample.is_incomplete).then_some(Step::Removed),
         Some(counts) if counts.unknown > 0 && (is_starting || counts.passing == 0) => None,
         Some(counts) if counts.passing > 0 => Some(Step::Recovered),
         Some(_) => Some(Step::Removed),

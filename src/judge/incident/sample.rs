@@ -72,6 +72,8 @@ pub(crate) struct Sample {
     pub(super) passes_at: [HashMap<ArcStr, Option<Millis>>; PLACES],
     /// For each kind of place, the latest success of an instance that has one.
     pub(super) last_passed: [Option<Millis>; PLACES],
+    /// Whether services may be missing because their source cannot be read.
+    pub(crate) is_incomplete: bool,
 }
 
 /// The instances of a service that do not fail.

@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use arcstr::ArcStr;
+use tokio_util::task::TaskTracker;
 
 use super::population::{Population, Subject};
 use crate::{
@@ -25,11 +26,18 @@ const FREQUENT: Duration = Duration::from_secs(60);
 pub(crate) struct Local {
     check_table: Arc<CheckTable>,
     changes: Mutex<Changes>,
+    unread_sources: TaskTracker,
 }
 
 impl Local {
     pub(crate) fn new(check_table: Arc<CheckTable>) -> Self {
-        Self { changes: Mutex::new(check_table.changes()), check_table }
+        let changes = Mutex::new(check_table.changes());
+        Self { check_table, changes, unread_sources: TaskTracker::new() }
+    }
+
+    /// Makes it incomplete while there is a token for a source that has not been read.
+    pub(crate) fn awaiting(self, unread_sources: TaskTracker) -> Self {
+        Self { unread_sources, ..self }
     }
 }
 
@@ -46,6 +54,10 @@ impl Population for Local {
 
     fn is_stale(&self) -> bool {
         false
+    }
+
+    fn is_incomplete(&self) -> bool {
+        !self.unread_sources.is_empty()
     }
 }
 

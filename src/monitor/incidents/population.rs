@@ -25,6 +25,11 @@ pub(crate) trait Population: Send + Sync {
 
     /// Whether the statuses may be out of date.
     fn is_stale(&self) -> bool;
+
+    /// Whether instances may be missing because their source cannot be read.
+    fn is_incomplete(&self) -> bool {
+        false
+    }
 }
 
 /// An instance of a [`Population`].
@@ -49,6 +54,8 @@ pub(crate) trait Subject {
 
 pub(super) fn sample(population: &dyn Population, mutes: &Mutes) -> Sample {
     let mut sample = Sample::default();
+    // Asked first: the instances of a source are there before it counts as read.
+    sample.is_incomplete = population.is_incomplete();
     population.each(&mut |subject| {
         let state = match subject.status() {
             Status::Passing | Status::Warning => State::Passing,

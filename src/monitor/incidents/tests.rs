@@ -21,6 +21,8 @@ struct Single {
     fails: AtomicBool,
     is_changed: AtomicBool,
     is_stale: AtomicBool,
+    is_absent: AtomicBool,
+    is_incomplete: AtomicBool,
     looks: AtomicUsize,
 }
 
@@ -35,7 +37,9 @@ impl Population for Single {
     fn each(&self, look: &mut dyn FnMut(&dyn Subject)) {
         self.is_changed.store(false, SeqCst);
         self.looks.fetch_add(1, SeqCst);
-        look(self);
+        if !self.is_absent.load(SeqCst) {
+            look(self);
+        }
     }
 
     fn has_changed(&self) -> bool {
@@ -44,6 +48,10 @@ impl Population for Single {
 
     fn is_stale(&self) -> bool {
         self.is_stale.load(SeqCst)
+    }
+
+    fn is_incomplete(&self) -> bool {
+        self.is_incomplete.load(SeqCst)
     }
 }
 
@@ -112,6 +120,23 @@ async fn changes_are_told_and_saved_and_a_stale_population_is_still_followed() {
     restarted.load(folder.path()).await;
     assert_eq!(restarted.present().history, incidents.present().history);
     assert_eq!((metrics.opened.get(), metrics.open.get()), (1, 1));
+}
+
+#[test]
+fn an_incident_goes_on_while_the_source_of_its_service_cannot_be_read() {
+    let (incidents, single, metrics) =
+        (Incidents::default(), Single::default(), Daemon::new().incidents);
+    let open = || {
+        incidents.update(&single, false, &metrics);
+        metrics.open.get()
+    };
+    single.set(true);
+    assert_eq!(open(), 1);
+    single.is_absent.store(true, SeqCst);
+    single.is_incomplete.store(true, SeqCst);
+    assert_eq!(open(), 1);
+    single.is_incomplete.store(false, SeqCst);
+    assert_eq!(open(), 0);
 }
 
 #[test]
