@@ -142,8 +142,8 @@ impl Template {
         let (mut meta, mut suffix) = (Arc::clone(meta), String::new());
         let (endpoint, checks) = if target.contains('/') {
             let url = listed::url(target).map_err(|error| error.to_string())?;
-            if let Some(path) = listed::own_path(&url) {
-                suffix = format!("-{:08x}", hash::check(path, "") >> 32);
+            if listed::own_path(&url).is_some() {
+                suffix = format!("-{:08x}", hash::check(&listed::request(&url), "") >> 32);
             }
             if let Some(text) = listed::without_secret(&url) {
                 let others = meta.iter().map(|(name, value)| (name.clone(), value.clone()));

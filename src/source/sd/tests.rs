@@ -167,7 +167,8 @@ fn a_url_gives_an_http_check_its_scheme_and_path() {
     let check = CheckSpec { definition: Arc::new(definition), endpoint: None, consul_id: None };
     let template = Template { checks: vec![check], ..template(None) };
     let contents = parse(
-        r#"[{ "targets": ["https://a", "https://a/x?y=1", "https://a/z#top", "b:81/x", "c"] }]"#,
+        r#"[{ "targets": ["https://a", "https://a/x?y=1", "https://a/z#top", "b:81/x", "c",
+                          "https://b:81/x"] }]"#,
     );
     let (found, problems) = template.apply(SourceId("sd"), contents.values().flatten());
     assert_eq!(problems, [""; 0]);
@@ -176,6 +177,6 @@ fn a_url_gives_an_http_check_its_scheme_and_path() {
     });
     assert_eq!(
         urls.collect::<Vec<_>>().join(" "),
-        "https://a/health https://a/x?y=1 https://a/z http://b:81/x http://c/health"
+        "https://a/health https://a/x?y=1 https://a/z http://b:81/x http://c/health https://b:81/x"
     );
 }
