@@ -210,7 +210,7 @@ fn usable_for(lifetime: Option<u64>) -> Duration {
 /// Whether a result says that the target does not accept the token.
 pub(super) fn is_refusal(result: &Result<(), Fault>, trace: &Trace) -> bool {
     let is_about_token =
-        |fault| trace.answer == Answer::Http(401) || grpc::is_unauthenticated(fault);
+        |fault| matches!(trace.answer, Answer::Http(401 | 403)) || grpc::is_unauthenticated(fault);
     result.as_ref().is_err_and(is_about_token)
 }
 

@@ -94,6 +94,14 @@ async fn a_refused_token_is_replaced_within_the_probe_and_never_shown() {
 }
 
 #[tokio::test]
+async fn a_token_that_gets_403_is_replaced_too() {
+    let server = issuer(json!(600)).await;
+    let status = |request: &str| if request.contains("token-2") { 200 } else { 403 };
+    let (api, _) = replying(move |request, _| response(status(request), "", "")).await;
+    assert_eq!(verdict(&ask(&check(&settings(server.address), &api)).await), "success 200");
+}
+
+#[tokio::test]
 async fn the_secret_goes_into_the_form_if_the_server_wants_it_there() {
     let (server, requests) = replying(|request, _| {
         if request.contains("client_secret=") {
