@@ -212,7 +212,7 @@ fn neither_the_password_for_a_clusters_etcd_nor_a_private_key_is_shown() {
         let good = json!({"log": {"filter": "trace"}, "cluster": {"etcd": etcd(tls)}});
         let launcher = Launcher::new().files_in(folder.path(), &good.to_string()).unwrap();
         let launcher = launcher.listen(Addresses::ANY).args(["--log-format", "json"]);
-        let daemon = launcher.listening().unwrap();
+        let daemon = launcher.current_dir(folder.path()).listening().unwrap();
         wait_for("it has tried etcd", || {
             let is_waiting = daemon.get("/-/ready").text().contains("no catalog yet");
             is_waiting && !heard.lock().unwrap().is_empty()
