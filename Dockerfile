@@ -2,7 +2,7 @@
 #
 #   docker build --tag rollcall --build-arg REVISION="$(git rev-parse HEAD)" .
 #
-# tests/image.sh builds this file and proves what docs/operation.md says about the image.
+# tests/image.sh builds this file and proves what docs/install.md says about the image.
 
 # Any image will do that has this Rust, its musl target and a C compiler for musl.
 ARG RUST_IMAGE=rust:1.95-alpine

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds the image of the Dockerfile and proves what docs/operation.md says about it: the binary is
+# Builds the image of the Dockerfile and proves what docs/install.md says about it: the binary is
 # static, there is nothing else to run, and the daemon works as nobody, on a read-only root, with
 # one writable volume.
 #
