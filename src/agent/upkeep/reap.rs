@@ -250,9 +250,9 @@ fn plan(
 /// The deregistered instances that can no longer be restored. Those within the window always stay,
 /// since they limit how many more may go.
 fn forgotten(tables: &Tables, ages: &Ages) -> Vec<ArcStr> {
-    let aged =
+    let with_age =
         tables.tombstones().map(|it| (ages.of(Timestamp::from_millis(it.at)), &it.service.id));
-    let mut all: Vec<_> = aged.collect();
+    let mut all: Vec<_> = with_age.collect();
     all.sort_unstable();
     let kept_for = |rank| if rank < MAX_RESTORABLE { RESTORABLE_FOR } else { WINDOW };
     let old = all.into_iter().enumerate().filter(|(rank, (age, _))| *age >= kept_for(*rank));
