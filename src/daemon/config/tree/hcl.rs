@@ -145,7 +145,12 @@ impl Converter<'_> {
     }
 
     fn member(&self, key: &ObjectKey, value: &Expression) -> Converted<Entry> {
+        // An expression such as `a*b` begins with a placeholder too.
+        let is_name = matches!(key, ObjectKey::Ident(_));
         let (key, key_span) = self.key(key.span())?;
+        if !is_name {
+            return Err(self.error(key_span, "a key must be a string", "put it in double quotes"));
+        }
         Ok(Entry { key, key_span, value: self.node(value)? })
     }
 }
