@@ -319,7 +319,13 @@ impl<T: Ticket> Poller<T> {
         if self.earliest.is_some_and(|earliest| earliest <= Instant::now()) {
             self.expire();
         }
-        ended.append(&mut self.landed);
+        if ended.is_empty() {
+            // Results are large, so they are handed over without a copy.
+            std::mem::swap(ended, &mut self.landed);
+            self.landed.reserve(ended.len());
+        } else {
+            ended.append(&mut self.landed);
+        }
     }
 
     /// Takes the probes that [`Poller::turn`] has found to be redirected. The caller has to finish
