@@ -234,13 +234,12 @@ impl Daemon {
         let tls = listeners::Tls::start(&config, &core.metrics, &end(), &mut tasks)?;
         let (http, grpc) = (tls.on(Port::Http, http), tls.on(Port::Grpc, grpc));
         tasks.spawn("http", api::serve::http_on(http, view.clone(), limits.clone(), end()));
-        if let Some(open) = metrics.map(|socket| tls.on(Port::Metrics, socket)) {
-            tasks.spawn("metrics", api::serve::metrics(open, view.clone(), limits.clone(), end()));
-        }
-        if let Some(open) = for_jobs.map(|socket| tls.on(Port::Http, socket)) {
-            let serving = api::serve::heartbeats(open, view.clone(), limits.clone(), end());
-            tasks.spawn("reports", serving);
-        }
+        let open = metrics.map(|socket| tls.on(Port::Metrics, socket));
+        let serving = open.map(|it| api::serve::metrics(it, view.clone(), limits.clone(), end()));
+        tasks.spawn_some("metrics", serving);
+        let open = for_jobs.map(|socket| tls.on(Port::Http, socket));
+        let serve = |it| api::serve::heartbeats(it, view.clone(), limits.clone(), end());
+        tasks.spawn_some("reports", open.map(serve));
         dns::start(dns, &config, &core, &mut tasks, &end());
         tasks.spawn("sessions", sessions.run(end()));
         let saver = Saver::new(&config.data_dir, &core.check_table, &core.metrics);

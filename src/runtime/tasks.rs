@@ -76,6 +76,17 @@ impl Tasks {
         self.names.insert(handle.id(), name);
     }
 
+    /// Like [`Tasks::spawn`], for a part that may be switched off.
+    pub(crate) fn spawn_some(
+        &mut self,
+        name: &'static str,
+        future: Option<impl Future<Output = ()> + Send + 'static>,
+    ) {
+        if let Some(future) = future {
+            self.spawn(name, future);
+        }
+    }
+
     /// Like [`Tasks::spawn`], for a future that is dropped at `stop`, wherever it waits.
     pub(crate) fn spawn_until(
         &mut self,

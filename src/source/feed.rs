@@ -127,12 +127,7 @@ impl Feed {
                     let reading = source.read(&mut contents).await;
                     is_new = reading.is_new;
                     is_due |= is_new || reading.is_due;
-                    if reading.problem.is_some() && !is_due {
-                        self.listed.send_replace(true);
-                    }
-                    if let Some(refreshes) = &mut refreshes {
-                        refreshes.report(reading.problem);
-                    }
+                    self.report(reading.problem, is_due, refreshes.as_mut());
                 }
                 Some(()) = resharded(self.sharding.as_mut()), if can_share => is_due = true,
                 () = sleep(RETRY), if is_due => {}
@@ -140,6 +135,16 @@ impl Feed {
                     save_at = self.save(&contents, save_at).await;
                 }
             }
+        }
+    }
+
+    /// Counts an attempt to read. After a failure, readiness waits only for instances that are due.
+    fn report(&self, problem: Option<String>, is_due: bool, refreshes: Option<&mut Refreshes>) {
+        if problem.is_some() && !is_due {
+            self.listed.send_replace(true);
+        }
+        if let Some(refreshes) = refreshes {
+            refreshes.report(problem);
         }
     }
 
