@@ -87,6 +87,12 @@ impl Differ {
         }
     }
 
+    /// The changes since the last list, which leave alone what no list has had.
+    fn changes_without_reset(&mut self, list: Vec<Discovered>) -> Vec<Change> {
+        self.last.get_or_insert_default();
+        self.changes(list)
+    }
+
     /// Makes the next list count as the first.
     fn forget(&mut self) {
         self.last = None;

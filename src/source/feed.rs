@@ -108,16 +108,22 @@ impl Feed {
         let (copy, mut unknown) = self.resume(&source, copy);
         let (mut is_due, mut contents) = (copy.is_some(), copy.unwrap_or_default());
         let (mut differ, mut is_new, mut save_at) = (Differ::default(), false, None);
+        // Whether the contents may lack instances that the registry has, and that have to stay.
+        let mut is_partial = false;
         loop {
             if is_due {
                 let own = self.share(source.instances(&contents));
-                let changes = differ.changes_or_reset(own, S::MOST_CHANGES);
-                if is_new && !(S::IS_VOLATILE && changes.is_empty()) {
+                let changes = if is_partial {
+                    differ.changes_without_reset(own)
+                } else {
+                    differ.changes_or_reset(own, S::MOST_CHANGES)
+                };
+                if is_new && !is_partial && !(S::IS_VOLATILE && changes.is_empty()) {
                     save_at = self.save(&contents, save_at).await;
                 }
                 (is_due, is_new) = (!apply_all(changes, &mut differ, &apply).await, false);
                 source.applied(!is_due);
-                drop(unknown.take());
+                drop(unknown.take_if(|_| !is_partial));
                 self.listed.send_replace(true);
             }
             // A share of contents that are not known would be empty.
@@ -126,7 +132,12 @@ impl Feed {
                 () = source.changed() => {
                     let reading = source.read(&mut contents).await;
                     is_new = reading.is_new;
+                    if is_partial && reading.problem.is_none() {
+                        differ.forget();
+                        (is_new, is_partial) = (true, false);
+                    }
                     is_due |= is_new || reading.is_due;
+                    is_partial |= is_due && unknown.is_some() && reading.problem.is_some();
                     self.report(reading.problem, is_due, refreshes.as_mut());
                 }
                 Some(()) = resharded(self.sharding.as_mut()), if can_share => is_due = true,
@@ -235,6 +246,9 @@ mod tests {
 
     const ID: SourceId = SourceId("test");
 
+    /// As the last id, it stands for a part of the list that cannot be read.
+    const UNREADABLE: &str = "unreadable";
+
     /// Reads the ids that it is sent.
     struct Ids(watch::Receiver<Result<Vec<String>, String>>);
 
@@ -246,8 +260,9 @@ mod tests {
         }
 
         async fn read(&mut self, contents: &mut Vec<String>) -> Reading {
-            let problem = self.0.borrow().clone().map(|ids| *contents = ids).err();
-            Reading { is_new: problem.is_none(), is_due: false, problem }
+            let read = self.0.borrow().clone().map(|ids| *contents = ids);
+            let part = contents.pop_if(|id| id == UNREADABLE);
+            Reading { is_new: read.is_ok(), is_due: false, problem: read.err().or(part) }
         }
 
         fn instances(&mut self, contents: &Vec<String>) -> Vec<Discovered> {
@@ -317,6 +332,26 @@ mod tests {
         rig.list.send(Ok(Vec::new())).unwrap();
         sleep(RETRY).await;
         assert!(rig.changes.len() == 1 && unknown.is_empty());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn without_a_copy_a_part_of_a_list_removes_nothing_from_the_registry() {
+        let (unknown, folder) =
+            (tokio_util::task::TaskTracker::new(), tempfile::tempdir().unwrap());
+        let registered = Registered { rows: vec![Service::default()], unknown: unknown.token() };
+        let copy = folder.path().join("test.json");
+        let (registered, path) = (Some(registered), Some(copy.clone()));
+        let mut rig = start(Feed { registered, copy: path, ..Feed::new(ID) });
+        rig.list.send(Ok(vec!["a".into(), UNREADABLE.into()])).unwrap();
+        let a = discovered(ID, "a", "1");
+        assert_eq!(rig.changes.recv().await, Some(Change::Upsert(a.clone())));
+        assert_eq!(rig.changes.recv().await, Some(Change::Recheck(a.id().clone())));
+        sleep(RETRY * 3).await;
+        assert!(rig.changes.is_empty() && !unknown.is_empty() && !copy.exists());
+        rig.list.send(Ok(vec!["a".into()])).unwrap();
+        assert_eq!(rig.changes.recv().await, Some(only("a")));
+        sleep(RETRY).await;
+        assert!(unknown.is_empty() && copy.exists());
     }
 
     #[tokio::test]
