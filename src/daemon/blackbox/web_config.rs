@@ -6,7 +6,10 @@ use std::{
     convert::Infallible,
     num::NonZeroU32,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
 };
 
 use anyhow::{Context as _, anyhow, bail, ensure};
@@ -114,18 +117,27 @@ impl WebConfig {
             let Ok(access) = Watched::new(Vec::new(), || Ok::<_, Infallible>(Access::default()));
             return Ok(Self { tls: None, access });
         };
-        let tls = read(&path, |file| file.tls_server_config.settings(&path))?;
-        let access = Watched::new(vec![path.clone()], move || read(&path, File::access))?;
+        let tls = read(&path, |file| file.unwrap_or_default().tls_server_config.settings(&path))?;
+        let is_reread = AtomicBool::new(false);
+        let access = Watched::new(vec![path.clone()], move || {
+            let may_be_empty = !is_reread.swap(true, Relaxed);
+            read(&path, |file| {
+                // As it is for a moment while it is rewritten.
+                let problem = "it is empty; to lift all restrictions, write `{}`";
+                ensure!(file.is_some() || may_be_empty, problem);
+                file.unwrap_or_default().access()
+            })
+        })?;
         Ok(Self { tls, access })
     }
 }
 
-/// Reads a part of a file.
-fn read<T>(path: &Path, part: impl FnOnce(File) -> anyhow::Result<T>) -> Result<T, Error> {
+/// Reads a part of a file, which is `None` if it is empty.
+fn read<T>(path: &Path, part: impl FnOnce(Option<File>) -> anyhow::Result<T>) -> Result<T, Error> {
     let file = yaml::read(path).and_then(|text| {
         yaml::parse::<File>(&text).map_err(|problem| redact::quotations(&problem, &text))
     });
-    let part = file.map_err(anyhow::Error::msg).and_then(|file| part(file.unwrap_or_default()));
+    let part = file.map_err(anyhow::Error::msg).and_then(part);
     part.map_err(|problem| Error { path: path.to_owned(), problem })
 }
 
@@ -282,6 +294,21 @@ mod tests {
             let found = (versions.len(), provider.cipher_suites.len(), provider.kx_groups.len());
             assert_eq!(found, expected, "{more}");
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_file_that_is_being_rewritten_lifts_no_restriction() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let access = WebConfig::read(Some(file.path().to_owned())).unwrap().access;
+        let is_taken = async |text: &str| {
+            let before = access.get();
+            std::fs::write(file.path(), text).unwrap();
+            tokio::time::advance(std::time::Duration::from_secs(1)).await;
+            !Arc::ptr_eq(&before, &access.get())
+        };
+        assert!(is_taken("rate_limit: { interval: 1s, burst: 1 }").await);
+        assert!(!is_taken("").await && !is_taken("# the users\n").await);
+        assert!(is_taken("{}").await);
     }
 
     #[test]
