@@ -153,7 +153,7 @@ impl Membership {
         self.0.incarnation.subscribe()
     }
 
-    /// Why this daemon is kept out: another has its name, or etcd refuses it.
+    /// Why this daemon is kept out: another has its name, or etcd refuses it or is full.
     pub(super) fn exclusion(&self) -> Option<String> {
         self.0.exclusion.lock().clone()
     }

@@ -132,7 +132,10 @@ impl Holder {
                 }
                 Err(obstacle) => obstacle,
             };
-            let is_refused = matches!(obstacle, Obstacle::Etcd(etcd::Error::Refused(_)));
+            let is_refused = matches!(
+                &obstacle,
+                Obstacle::Etcd(error) if matches!(error, etcd::Error::Refused(_)) || error.is_full()
+            );
             if is_refused || matches!(obstacle, Obstacle::Taken(_)) {
                 *self.membership.0.exclusion.lock() = Some(obstacle.to_string());
             }

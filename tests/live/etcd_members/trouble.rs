@@ -190,4 +190,9 @@ fn refusals_of_etcd_are_told_and_one_for_lack_of_space_costs_no_login() {
     assert!(logins() - before < REFUSALS / 2, "{before} logins have become {}", logins());
     assert_eq!(a.get("/-/ready").status, 200);
     doctor_says(false, "is out of space");
+
+    drop(a);
+    let a = cluster.launcher("a", "a").listening().unwrap();
+    is_not_ready(&a, "space exceeded");
+    assert!(a.get("/-/ready").text().contains("not in the cluster"));
 }
