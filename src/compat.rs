@@ -2,6 +2,18 @@
 //!
 //! Here are old paths and method names, and the released shapes of types that have gone on to grow
 //! under other names. Each is re-exported where it was. An old path is never reused for something else.
+//!
+//! New settings go into the daemon's own types:
+//!
+//! - Of a service, an instance or a list of targets: `ServiceEntry`, `WrittenInstance`,
+//!   `DiscoveryEntry`. The running daemon gets them in the metadata of instances, or as a `derived`
+//!   setting.
+//! - Of a check: `CheckEntry`, and its `over` if `check_defaults` may have them. The running daemon
+//!   gets them in the probe's `CommonSettings`, like `critical_latency`.
+//! - Of a probe: `HttpSpec`, `GrpcSpec`; of credentials: `AuthSpec`. Their errors have no front.
+//! - Of a receiver: `WebhookConfig`, `AlertingConfig`; of `/metrics`: `runtime::metrics::Settings`.
+//! - Of the whole file: the list in `daemon/config/settings.rs`; of what the API serves:
+//!   `DaemonView`.
 
 #![allow(missing_docs, reason = "the items are documented where they are defined")]
 

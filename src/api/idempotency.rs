@@ -6,6 +6,8 @@
 //! for the latest write that had it: what was registered, deregistered and registered again is
 //! there. A write that has started is completed even if the client disconnects, and a
 //! repetition then waits for its result.
+//!
+//! Keys are kept apart by identity, or without `auth` by token.
 
 use std::{
     collections::{HashMap, VecDeque},

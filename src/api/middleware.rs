@@ -1,4 +1,8 @@
 //! Middleware around every handler: access control, rate limit, size limit, panic handling and metrics.
+//!
+//! After a restart, a request waits only for what it needs: the saved state of the checks, or all
+//! of them to be scheduled again. Whoever needs an instance that is not scheduled yet has it
+//! scheduled first (`agent::reconcile::resume`).
 
 use std::{borrow::Cow, convert::Infallible, panic::AssertUnwindSafe, sync::Arc};
 

@@ -12,6 +12,15 @@
 //! after the *start* of its last renewal, which is before the daemon may expire it. And the command
 //! is killed before the lock-delay ends, however long the shutdown grace is, so nobody else gets the
 //! lock before that.
+//!
+//! - The fencing token is the key's `ModifyIndex` at acquisition, so it grows even if the key is
+//!   deleted in between. A key that is not a lock is rejected and left unchanged.
+//! - `INT`, `TERM`, `HUP` and `QUIT` end the wait, or are forwarded to the command's group while
+//!   the lock stays held. Standard input is passed on unless it is a terminal.
+//! - What the command leaves in its group is stopped before the lock is released.
+//! - If renewals fail, `TERM` comes early enough for the whole grace period, less a second. So a
+//!   grace period beyond the lock-delay plus a third of the TTL is rejected.
+//! - The exit code is 126 or 127 if the command cannot be run or does not exist, as in a shell.
 
 use std::{
     ffi::OsString,

@@ -3,6 +3,9 @@
 //! A change on either side marks its instance, which is then compared and written if it differs. Only
 //! the latest state is ever written, so an outage of etcd ends with one write for each instance that
 //! differs, however often it changed meanwhile.
+//!
+//! What is changed or removed at another daemon is restored, except for tags with
+//! `EnableTagOverride`.
 
 use std::{
     collections::{BTreeSet, HashMap, HashSet},

@@ -3,6 +3,9 @@
 //! They are derived by `judge::incident` from samples of a [`Population`]; probes know nothing of
 //! them. Whoever tells people of incidents reads [`Incidents::present`], and waits on
 //! [`Incidents::changes`].
+//!
+//! Each failing service has a `Standing` there. Direct alerts, messages and, by way of metrics, the
+//! rules all take from it the cause and whether the alert is withheld.
 
 use std::{
     collections::BTreeSet,

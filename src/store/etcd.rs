@@ -6,6 +6,11 @@
 //!
 //! Every write also puts one key, the head. Its revision is the store's index, and reading it tells
 //! how far a mirror must come to be current.
+//!
+//! On a conflict a write runs again for up to 5 s. A write that changes nothing only catches up and
+//! runs again. A daemon that has just listed the rows cannot tell when each topic last changed, so
+//! it puts the epoch key. From then on no daemon shows a lower index than that, except for a key
+//! that exists.
 
 use std::sync::Arc;
 

@@ -1,4 +1,7 @@
 //! Logs refused and operating requests, and slows down clients that keep sending wrong tokens.
+//!
+//! Beyond ten wrong tokens a minute, an address gets 429 for each, after a second. Its valid tokens
+//! still work. No line has a token or a query.
 
 use std::{
     net::IpAddr,

@@ -3,6 +3,8 @@
 //! A page can send requests to another site (cross-site request forgery), or have its own host name
 //! point to the daemon (DNS rebinding). Browsers say where a request comes from and which name it is
 //! for. Other programs reach the daemon by names that it cannot know, so they are not checked.
+//!
+//! What needs no permission is not checked. No CORS headers are sent.
 
 use std::net::IpAddr;
 

@@ -1,4 +1,7 @@
 //! The callers that a policy knows, and what becomes of them when it is replaced.
+//!
+//! A certificate is known by the first of its alternative names that is listed, or else by its
+//! common name.
 
 use std::{collections::HashMap, sync::Arc};
 

@@ -2,6 +2,19 @@
 //!
 //! An instance belongs to its service, and a check to its instance or else to its node. Ids belong to
 //! nobody, so what counts is the row that has the id, both before and after a change.
+//!
+//! So some writes take more than write on their own service or key:
+//!
+//! - Registering with the id of an existing instance or check: write on whatever has the id now.
+//! - A service with a sidecar: write on the sidecar's name. A proxy: write on its destination.
+//! - An alias, which a sidecar has by default: read on what it follows and on its node; on all
+//!   services if that instance does not exist yet.
+//! - Creating or changing a node along with an instance: write on the node, unless
+//!   `SkipNodeUpdate`.
+//! - Removing or renaming a node: write on every service on it.
+//! - Deleting a tree of keys: write on every possible key with the prefix.
+//! - Binding a session to a check other than `serfHealth`: read on the check.
+//! - Destroying a session: write on every key that it has locked.
 
 use super::{Caller, Denied, Level, Resource};
 use crate::{

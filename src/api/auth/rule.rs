@@ -2,6 +2,9 @@
 //!
 //! Most rules only ask for a permission on some name. Which names a request concerns, and which
 //! entries of a list the caller may see, is for the handler to ask.
+//!
+//! A caller who may read nothing of a kind gets 403 instead of an empty list. Filtered lists lack
+//! Consul's header `X-Consul-Results-Filtered-By-ACLs`.
 
 use std::collections::HashMap;
 

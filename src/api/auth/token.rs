@@ -2,6 +2,9 @@
 //!
 //! A token is hashed as soon as it is read, and only hashes are kept and compared. How long a
 //! comparison takes therefore says nothing about a token.
+//!
+//! A token is looked for in `?token=`, `X-Consul-Token`, `Authorization: Bearer` and the password
+//! of Basic authentication, in this order.
 
 use std::{
     fmt,

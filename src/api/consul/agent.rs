@@ -1,4 +1,6 @@
 //! The agent's view of what is registered with it, and maintenance mode.
+//!
+//! Maintenance that is enabled here has no end, even if it had one before. The first reason stays.
 
 use std::{collections::BTreeMap, sync::Arc};
 

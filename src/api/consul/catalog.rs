@@ -1,4 +1,7 @@
 //! The catalog: nodes and instances, without their health.
+//!
+//! A registration is written completely or not at all. Its checks keep the given status, by default
+//! `critical`. A known node `ID` under another name renames the node.
 
 use std::collections::{BTreeMap, BTreeSet};
 

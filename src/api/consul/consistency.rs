@@ -3,6 +3,9 @@
 //! A read first lets the mirror catch up with etcd, unless it says `?stale`. If etcd is away, it is
 //! answered from the mirror and marked as stale, unless it says `?consistent`. A single daemon's
 //! catalog is always current.
+//!
+//! A stale response has `X-Consul-KnownLeader: false`, `X-Consul-LastContact` and
+//! `X-Consul-Effective-Consistency: stale`.
 
 use std::time::Duration;
 

@@ -3,6 +3,9 @@
 //! The latest events are kept in memory and are lost on restart. The index of a list is derived
 //! from the newest event's id, so it identifies that event rather than counting events. A request
 //! with this index blocks until there is another event.
+//!
+//! An event is kept only if its filters `node`, `service` and `tag` match this node and an instance
+//! on it.
 
 use arcstr::ArcStr;
 use axum::extract::Path;

@@ -4,6 +4,14 @@
 //! costs each waiting client no more than the transfer. From the second client on, those that accept
 //! gzip share one compressed form of it. A client whose index lies in the future, as after data loss
 //! on our side, is answered at once; in a cluster, once the mirror is known to be current.
+//!
+//! - A query waits 5 minutes by default and 10 at most, plus up to a sixteenth. At shutdown all
+//!   return at once.
+//! - Only changes to what was asked for end the wait, including its creation; writing the same
+//!   thing again wakes nobody. `catalog/services` returns when names or tags change, although its
+//!   index also moves with instances. Check results wake neither it nor `catalog/nodes`.
+//! - An empty prefix has the index of the last change of any key, and a key that never existed that
+//!   of the last deletion.
 
 use std::{fmt::Write as _, net::IpAddr, pin::pin};
 

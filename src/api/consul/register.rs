@@ -1,4 +1,17 @@
 //! Registers services and checks with the agent, and accepts results reported for checks.
+//!
+//! - An existing check keeps its status, even with another target, which then has to fail as often
+//!   as any other. A new one has the given `Status`, or `critical`, until its first result.
+//! - An instance's other checks stay unless `replace-existing-checks` is given, which also ends an
+//!   operator's maintenance.
+//! - `Address` is any text without control characters; DNS omits what it cannot represent. A
+//!   check's address without a host means `localhost`. A check without a scheme or port is
+//!   accepted, and its probes fail.
+//! - For an HTTP check the status line decides, even if the body breaks off. Credentials in its URL
+//!   become an `Authorization` header unless one is given. A fragment is dropped, as are headers
+//!   that frame the message or manage the connection.
+//! - `Connect.SidecarService` registers `ID-sidecar-proxy`, by default at its service's address on
+//!   a port from 21000 to 21255, and it is removed with its service.
 
 use std::{convert::Infallible, sync::Arc};
 

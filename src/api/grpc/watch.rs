@@ -4,6 +4,10 @@
 //! So the instances that some deltas touch are copied from the tables, taken back to before these
 //! deltas, and then taken through them one by one. A resumed watch does the same with the deltas that
 //! the store remembers, so nothing is kept for a client that is away.
+//!
+//! A resumed watch gets a snapshot instead after a restart, from another daemon, after a reload
+//! with access control on, or if the service has changed and some deltas since its token are
+//! forgotten. So does a reader that falls far behind.
 
 use std::{
     collections::{BTreeSet, VecDeque},

@@ -1,4 +1,7 @@
 //! Incidents, as far as the caller may read their services.
+//!
+//! An incident is shown to those who may read one of its services, without the other services and
+//! the evidence about them. Its id, status and times are those of the whole.
 
 use std::cmp::Reverse;
 

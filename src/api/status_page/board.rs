@@ -1,4 +1,7 @@
 //! What the status page shows, and the task that keeps its history while nobody looks.
+//!
+//! Instances in maintenance do not count towards `degraded_percent`. An outage of mere warnings
+//! reveals nothing.
 
 use std::{mem, panic::resume_unwind, path::PathBuf, sync::Arc, time::Duration};
 

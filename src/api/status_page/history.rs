@@ -2,6 +2,12 @@
 //!
 //! These follow what the page has shown. The daemon's own incidents also have failures that the page's
 //! threshold hides, and join services for reasons that the public is not told.
+//!
+//! - A failure within five minutes of an outage's end continues it. A service that is unknown for
+//!   five minutes, as after its removal, ends its outage.
+//! - Both are recorded from the moment a service is on the page; one that has been up ever since
+//!   shows no time.
+//! - A restart keeps both. What changed meanwhile counts from when the daemon sees it.
 
 use std::{
     collections::{BTreeMap, VecDeque},

@@ -2,6 +2,19 @@
 //!
 //! `endpoint` and `suite` make services, `external` makes heartbeats, and `condition` the settings of
 //! checks. `alerting` and `maintenance` gather what the endpoints share.
+//!
+//! - A service that rollcall would reject, or that is not enabled, is written as a comment. A
+//!   variable as `enabled` is taken as true.
+//! - Without a condition on `[STATUS]` any status passes, or 2xx if another condition could not be
+//!   converted. Without one on `[DNS_RCODE]`, `NOERROR` is expected.
+//! - A `body` over TCP, UDP or WebSocket needs an answer. Conditions on the body see its first 64
+//!   KiB, and `null` counts as absent.
+//! - A `certificate` check runs at most hourly unless the endpoint has `alerts`.
+//! - Thresholds are those of `alerts`, of `default-alert`, or else 3 and 2, in runs an interval
+//!   apart.
+//! - The `ttl` of an external endpoint is `failure-threshold` and a half times its interval.
+//! - In a custom body, `[ALERT_DESCRIPTION]` becomes the message's title and `[ENDPOINT_URL]` its
+//!   link; `[ENDPOINT_GROUP]` is empty.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, HashSet},

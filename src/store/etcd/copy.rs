@@ -2,6 +2,8 @@
 //!
 //! The file is a line with a [`Label`], followed by a [backup](crate::store::backup). It is read only
 //! after etcd has failed to answer, and the first list from etcd replaces all its rows.
+//!
+//! It is saved two seconds after a change, or less often if the catalog is large.
 
 use std::{
     fs,

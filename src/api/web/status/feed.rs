@@ -1,4 +1,6 @@
 //! The events of the status page as an Atom feed (RFC 4287).
+//!
+//! An entry keeps its id when it is updated or resolved.
 
 use std::{cmp::Reverse, sync::Arc};
 
