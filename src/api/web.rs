@@ -4,6 +4,9 @@
 //! those that the caller may not see. Those of [`public_routes`] show only what the
 //! [`StatusPage`](super::StatusPage) names. All links are relative and names are in the query, so the page works behind
 //! a path prefix and with any name.
+//!
+//! The Content-Security-Policy allows no inline script or style. `tests/browser/run.sh` tests the
+//! page and takes screenshots, and `benches/web.py` measures its time and memory.
 
 use std::{sync::Arc, time::Duration};
 

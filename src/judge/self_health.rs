@@ -13,6 +13,20 @@
 //!             confidence, abstains, stretch, report ──▶ prober threads · whoever judges · api
 //! ```
 
+// The symptoms and their points:
+//
+// - `late_wakes`, 1: a thread woke more than 250 ms late.
+// - `late_starts`, 1: over 1 % of the last second's probes started more than 200 ms late.
+// - `inconclusive_probes`, 1: over 10 % of the probes of 10 s, and at least 3, had a local fault.
+// - `descriptors`, 1: under 5 % of the file descriptors are left.
+// - `ports`, 1: under 5 % of the local ports may be left, and a probe had a local fault within 10
+//   s.
+// - `canary`, 2: a probe of the daemon's own listener fails or takes over 500 ms.
+// - `most_anchors`, 2 each time they are probed: over half do not answer, but did within 5 minutes.
+//
+// While the only symptoms are late wakes and late starts, timeouts are multiplied by the score plus
+// one, up to three quarters of the interval.
+
 mod evidence;
 mod headroom;
 mod score;

@@ -3,6 +3,11 @@
 //! A [`sampler`] looks at the check table; probes do no work for this. Times are counted in the
 //! seconds for which the daemon has been running ([`uptime`]), so that time without a daemon is
 //! neither up nor down, and a restart adds nothing to the [`history`] of any service.
+//!
+//! Services are sampled a second after a change, at up to 50,000 instances a second. A history
+//! takes at most 1.2 KB, and outlives its service's last instance by 30 days. It is saved once a
+//! minute and at shutdown. A damaged file is renamed to `NAME.damaged-TIME`, and the history starts
+//! anew.
 
 use std::{
     collections::BTreeMap,

@@ -6,6 +6,10 @@
 //!
 //! Each failing service has a `Standing` there. Direct alerts, messages and, by way of metrics, the
 //! rules all take from it the cause and whether the alert is withheld.
+//!
+//! Outside a cluster, the checks of the node count as the service `_node`. Incidents are saved
+//! within 5 seconds of a change. For a minute after a start, a service without a status does not
+//! count as recovered.
 
 use std::{
     collections::BTreeSet,

@@ -3,6 +3,8 @@
 //! Probes add to the [`Pending`] sums of their class, and [`run`] moves these into the buckets of
 //! their service once a minute. Only probes that passed count: the time of a refused connection or
 //! of a timeout says nothing about the speed of a service.
+//!
+//! The history is saved every 15 minutes and at shutdown.
 
 use std::{
     collections::BTreeMap,

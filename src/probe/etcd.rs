@@ -12,6 +12,9 @@
 //!
 //! A learner does not list the members, so it is asked whether it can reach a majority instead.
 
+// A third of the timeout is reserved for the member list. With authentication a learner issues no
+// tokens, so only its `/health` counts.
+
 mod latency;
 mod login;
 mod member;

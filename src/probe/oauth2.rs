@@ -3,6 +3,11 @@
 //! All instances of a check share one token, until it expires or a target refuses it. The probe that
 //! needs a new one fetches it, within its own deadline and egress policy, while the others wait. So
 //! the server is only called for checks that run, and its failure is the failure of a probe.
+//!
+//! After a refusal (401, 403 or `UNAUTHENTICATED`) the probe fetches a new token and tries again,
+//! at most once in 10 s. Fetching counts as the phase `resolve`. The id and secret are sent with
+//! basic authentication, or in the form if the server refuses that. The check's `dial` applies to
+//! the token server, but its `tls` and `proxy` do not.
 
 mod grant;
 

@@ -6,6 +6,15 @@
 //! are read at scrape time. The names, types, labels and help texts of all metrics are in one
 //! table, [`catalogue`].
 
+// With `compact`:
+//
+// - Probe durations have the buckets 25 ms, 250 ms, 2.5 s and 30 s, so `RollcallProbeLatencyHigh`
+//   relies more on the last probe.
+// - These are absent instead of 0: failures by reason, consecutive failures, states other than
+//   `passing`, symptoms, and starting or ignored pods.
+// - `RollcallSeriesLimitHit` needs two scrapes over the limit.
+// - Further pods of a workload on the same node save little: eight series for each check, not nine.
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

@@ -5,6 +5,10 @@
 //! `agents` make and turn into instances, without any I/O. `targets` follows what belongs to no node,
 //! whoever probes it. `discovery` ties them together for one agent.
 
+// An agent keeps its last list until it has a complete new one. `rollcall_discovery_up` turns 0
+// within about 45 seconds if the API server is silent. A 429 or a broken connection is first
+// retried for 30 seconds.
+
 mod config;
 
 pub(crate) use config::PEERS;

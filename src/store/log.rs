@@ -20,6 +20,9 @@
 //!   anything). The next commit starts a new segment, which records where the acknowledged part of
 //!   the previous one ends.
 
+// The store takes a snapshot after 64 MiB of log, or after the last snapshot's size if that is
+// more.
+
 use std::{
     fs::{self, DirBuilder, File},
     io,

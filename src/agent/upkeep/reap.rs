@@ -13,6 +13,11 @@
 //! - When the wall clock is set, the time of all checks starts again.
 //!
 //! Deregistered instances can be restored for a day, unless there are too many.
+//!
+//! It looks every 30 s, and takes the longest critical first. Instances also stay if others wrote
+//! them into the catalog, or if their check is stale or was never judged; a TTL check counts as
+//! judged even without a heartbeat. The time also starts again when the daemon starts, the machine
+//! resumes, the check gets another target, or maintenance ends.
 
 use std::{borrow::Cow, collections::BTreeMap, sync::Arc, time::Duration};
 

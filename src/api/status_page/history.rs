@@ -5,9 +5,8 @@
 //!
 //! - A failure within five minutes of an outage's end continues it. A service that is unknown for
 //!   five minutes, as after its removal, ends its outage.
-//! - Both are recorded from the moment a service is on the page; one that has been up ever since
-//!   shows no time.
-//! - A restart keeps both. What changed meanwhile counts from when the daemon sees it.
+//! - History begins when a service is put on the page; one that has been up since shows no time.
+//! - A restart keeps it. What changed meanwhile counts from when the daemon sees it.
 
 use std::{
     collections::{BTreeMap, VecDeque},

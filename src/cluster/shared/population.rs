@@ -2,6 +2,12 @@
 //!
 //! Every daemon reads the same rows of the catalog, and so derives the same incidents. While these
 //! cannot be read or written, it lays its [`own`] statuses over them.
+//!
+//! - A daemon knows the reasons and times of probes only for its own instances, and the reasons for
+//!   shared checks. So a dependent gets the full 2 minutes to recover.
+//! - The instances of a failed daemon keep their last statuses.
+//! - An incident that opens while etcd is away goes on when it is back. A daemon that starts
+//!   without etcd knows only what it probes, and after a minute takes other services as removed.
 
 use std::{
     collections::HashMap,

@@ -10,6 +10,15 @@
 //! recovered. While anything is held, these instances continue to count after the window has passed;
 //! otherwise a lasting failure would empty a service window by window.
 
+// - A missed heartbeat is held only if the API listens beyond loopback.
+// - A check of the node counts as all its instances.
+// - Any response is an answer, healthy or not, but a refused connection, a program's result and a
+//   silent UDP target are none. An answer over loopback vouches only for targets on loopback and
+//   for programs, and a heartbeat only for TTL checks.
+// - To count, answers must come both before and after a further failure of the held target. If the
+//   answering instances are probed less often than every 10 s, that can take two of their
+//   intervals.
+
 use std::{
     collections::{BTreeMap, HashMap, hash_map::Entry},
     fmt,

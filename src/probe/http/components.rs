@@ -3,6 +3,12 @@
 //! Pure: bytes in, components out. The JSON formats differ mostly in their words, so one walk reads
 //! them all, whatever the `Content-Type`. JSON is parsed a level at a time, so a target cannot choose
 //! how deep the stack grows, and nothing is built of what healthy components say.
+//!
+//! Components are in `components` or `details` (Spring Boot, nested), `checks` (MicroProfile,
+//! `application/health+json`), `entries` or `results` (ASP.NET Core), `details` or `error`
+//! (Terminus), or in lines such as `[-]etcd failed` (Kubernetes). One is named if its status is
+//! `down`, `out_of_service`, `fatal`, `unhealthy`, `fail`, `failed`, `error`, `degraded`, `warn` or
+//! `warning`. In JSON, the overall status must be one of these too.
 
 #[cfg(test)]
 pub(super) mod tests;

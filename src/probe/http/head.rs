@@ -3,6 +3,11 @@
 //! By default, what curl or Go accepts is accepted: small scripts and old devices respond with bare
 //! line feeds, folded lines or worse. Such a head is repaired and parsed again, so that a regular one
 //! pays nothing for it. A strict check rejects what a proxy and a server could read differently.
+//!
+//! Also tolerated, unless strict: extra spaces, control characters, lines that are no header,
+//! `HTTP/2.0` in the status line, `Content-Length: 2, 2`, a length together with chunks, and
+//! `Transfer-Encoding: identity`. Always a failure: lengths that disagree, another transfer coding,
+//! and more than 8 interim responses.
 
 use std::{mem::MaybeUninit, sync::LazyLock};
 

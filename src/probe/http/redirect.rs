@@ -5,6 +5,9 @@
 //! either scheme, as Go's client does. In both, a redirect (307, 308) that would send a body elsewhere
 //! is not followed, because the request would not be the same without it. The modules of
 //! `blackbox_exporter` trust a whole [`Site`].
+//!
+//! Consul's form differs in three more ways: 301 and 302 turn every method but HEAD into GET, not
+//! only POST; the configured TLS server name applies to every host; and cookies are ignored.
 
 use std::borrow::Cow;
 

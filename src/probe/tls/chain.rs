@@ -1,5 +1,9 @@
 //! What one full handshake has learned about the target's certificates, and for how long that may be
 //! relied on.
+//!
+//! Of several paths, the one that lasts longest is used. Without verification, the presented
+//! issuers count. If a probe meets several targets, as with redirects, the metrics show the most
+//! urgent certificate.
 
 use std::{
     collections::BTreeMap,

@@ -1,6 +1,14 @@
 //! The objects of the Gateway API, as far as checks depend on them.
 //!
 //! The API server fills in the defaults of their definitions.
+//!
+//! - Verified HTTPS is preferred. If neither route nor listener names a host, the Gateway's address
+//!   is probed, with any certificate.
+//! - A route whose only parents are of the kinds `Service` or `ListenerSet` is reported and not
+//!   probed.
+//! - An agent that has probed a route goes on when it is no longer accepted, since its clients have
+//!   lost it.
+//! - If the kinds are missing or may not be listed, the agent asks again every five minutes.
 
 use k8s_openapi::NamespaceResourceScope;
 use kube::api::ObjectMeta;

@@ -1,4 +1,8 @@
 //! The checks of an annotated Ingress: one for each host, by its name, as its users reach it.
+//!
+//! Without a host that is no wildcard, a catch-all rule or default backend is probed at the address
+//! in the status. The path is the first `Exact` or `Prefix` path, or else one made up to match the
+//! first pattern, such as `/shop/` for `/shop/*`, or else `/`.
 
 use k8s_openapi::api::networking::v1::{Ingress, IngressRule, IngressSpec};
 use kube::ResourceExt as _;

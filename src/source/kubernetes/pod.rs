@@ -3,6 +3,14 @@
 //! A check starts when kubelet would start its probe: once the container runs, its startup probe
 //! has passed and the initial delay is over. From then on it runs until the pod is deleted or has
 //! ended, also while the container is restarted, since the pod is down then.
+//!
+//! Pods that may complete keep kubelet's pace, because their ports close before the API server
+//! reports their end.
+//!
+//! A ready pod that no probe has ever reached counts as unreachable, not as failing, unless it
+//! refuses the connection on a port that kubelet does not probe. A new agent has reached nobody
+//! yet, so it reports a ready but silent pod as unreachable, unless that pod's readiness gate is
+//! closed.
 
 mod path;
 mod probes;

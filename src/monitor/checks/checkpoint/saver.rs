@@ -1,5 +1,10 @@
 //! Saves the checkpoint regularly and during shutdown, and logs the results in between.
 
+// The state file is replaced five seconds after a change, otherwise once a minute, and at shutdown.
+// Writing it may use 2 % of a CPU, and so takes three minutes for a million checks. In between,
+// each result goes to the logs within a second at most; a streak takes 32 bytes. Answers other than
+// DNS wait up to a second for that, so that a kill undoes nothing that they showed.
+
 use std::{
     error::Error,
     panic::resume_unwind,
