@@ -3,6 +3,13 @@
 //! They are derived by `judge::incident` from samples of a [`Population`]; probes know nothing of
 //! them. Whoever tells people of incidents reads [`Incidents::present`], and waits on
 //! [`Incidents::changes`].
+//!
+//! Each failing service has a `Standing` there. Direct alerts, messages and, by way of metrics, the
+//! rules all take from it the cause and whether the alert is withheld.
+//!
+//! Outside a cluster, the checks of the node count as the service `_node`. Incidents are saved
+//! within 5 seconds of a change. For a minute after a start, a service without a status does not
+//! count as recovered.
 
 use std::{
     collections::BTreeSet,
