@@ -80,7 +80,10 @@ pub enum BindError {
         source: io::Error,
     },
     /// Another daemon is using the data directory.
-    #[error("the data directory {0} is in use by another rollcall process")]
+    #[error(
+        "the data directory {0} is in use by another rollcall process; stop that, or give this one \
+         another `--data-dir` and other ports"
+    )]
     InUse(PathBuf),
     /// The saved state cannot be read.
     #[error("cannot read the saved state")]
@@ -424,7 +427,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let held = DataDir::open(folder.path()).unwrap();
         let refused = DataDir::open(folder.path()).unwrap_err().to_string();
-        assert!(refused.ends_with("is in use by another rollcall process"), "{refused}");
+        assert!(refused.contains("is in use by another rollcall process; stop"), "{refused}");
         drop(held);
         assert!(DataDir::open(folder.path()).is_ok());
     }

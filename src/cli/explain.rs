@@ -240,6 +240,9 @@ fn asked(explained: &Explanation) -> String {
 
 fn published(explained: &Explanation, now: Timestamp) -> String {
     match &explained.published {
+        Some(published) if explained.observed.status == "maintenance" => {
+            format!("critical during the maintenance, then {}", published.status)
+        }
         Some(published) if published.judged => {
             format!("{} since {}", published.status, moment(&published.since, now))
         }

@@ -183,7 +183,8 @@ fn marked(check: &Check) -> String {
 
 fn reason(check: &Check, instance: &Instance) -> String {
     let text = match (&check.reason, &check.detail, &instance.maintenance) {
-        (_, _, Some(operator)) => operator.clone(),
+        (Some(reason), _, Some(operator)) => format!("probes: {reason}; {operator}"),
+        (None, _, Some(operator)) => operator.clone(),
         (Some(reason), Some(detail), None) => {
             format!("{reason}: {}", components_first(&check.protocol, detail)).replace('\n', " ")
         }

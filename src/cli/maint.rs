@@ -157,9 +157,10 @@ async fn list(client: &Client, json: bool, out: &mut impl Write) -> anyhow::Resu
     for (at, window) in windows.iter().enumerate() {
         let gap = if at == 0 { "\n" } else { "" };
         let state = if window.open { "is open since" } else { "opens at" };
+        let effect = if window.mute_only { "; it only mutes alerts and messages" } else { "" };
         writeln!(
             out,
-            "{gap}window {} {state} {}, until {}",
+            "{gap}window {} {state} {}, until {}{effect}",
             window.name, window.start, window.end
         )?;
     }

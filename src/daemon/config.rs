@@ -35,6 +35,7 @@ pub(crate) mod remote;
 pub mod service;
 mod setting;
 mod settings;
+mod slips;
 mod text;
 mod urls;
 mod validate;
@@ -162,7 +163,7 @@ fn assemble(
         let context = consul::Context { expand_env: inputs.expand_env, node_address };
         consul::read_all(&mut reader, &mut roll, &paths, context);
         limits::validate(&mut reader, &roll);
-        roll.validate_dependencies(&mut reader);
+        roll.validate_references(&mut reader, &root);
         let means = budget::Means::read();
         crowd::warn(&mut reader, &roll, file.scheduler.per_host_limit_of(means.files));
         budget::judge(&mut reader, &root, &roll, (&file.scheduler, &means));

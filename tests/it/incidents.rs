@@ -134,7 +134,7 @@ fn an_outage_without_etcd_is_an_incident_that_goes_on_when_etcd_is_back() {
         all.join(", ").replace('"', "")
     };
     let both = |db: &str, web: &str| {
-        let fails = |name| format!("the only instance of {name} fails with status");
+        let fails = |name| format!("the only instance of {name} fails with an unexpected status");
         format!("{} {db} 0, {} {web} 0", fails("db"), fails("web"))
     };
     etcd.kill(0);
@@ -168,7 +168,7 @@ fn an_outage_without_etcd_is_an_incident_that_goes_on_when_etcd_is_back() {
     let daemon = Daemon::start(folder.path(), Some(&config));
     own.answers(503);
     wait_for("it works with the saved catalog", || {
-        states(&daemon).contains("db fails with status open 1")
+        states(&daemon).contains("db fails with an unexpected status open 1")
     });
 }
 

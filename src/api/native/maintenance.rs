@@ -60,6 +60,8 @@ pub(crate) struct Entry {
 pub(crate) struct WindowEntry {
     pub(crate) name: String,
     pub(crate) open: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) mute_only: bool,
     pub(crate) start: String,
     pub(crate) end: String,
 }
@@ -90,7 +92,8 @@ async fn list(asked: ApiRequest) -> Json<Report> {
     let windows = windows.filter_map(|window| {
         let next = window.occurrence(now)?;
         let [start, end] = [next.start, next.end].map(|at| End::at(at).to_string());
-        Some(WindowEntry { name: window.name.clone(), open: next.start <= now, start, end })
+        let (name, mute_only) = (window.name.clone(), window.mute_only);
+        Some(WindowEntry { name, open: next.start <= now, mute_only, start, end })
     });
     Json(Report { current, windows: windows.collect() })
 }

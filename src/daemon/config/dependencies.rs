@@ -7,14 +7,12 @@ use super::{
     diagnostic::{Location, Problem},
     read::Reader,
     service::ServiceEntry,
+    slips::{self, Mention},
 };
 use crate::{
     judge::incident::dependencies::{self, Declared, KEY, MAX_DEPENDENCIES},
-    model::{ServiceName, limits, spelling},
+    model::{ServiceName, limits},
 };
-
-/// Most unknown names that are compared with the names of all services.
-const MAX_COMPARED: usize = 100;
 
 /// The dependencies that have been read so far, and where each service declares its own.
 #[derive(Debug, Default)]
@@ -51,7 +49,7 @@ impl Dependencies {
         reader.report(error.at(at, "declared here"));
     }
 
-    /// Rejects cycles, and warns of likely slips. Any other name may be registered later.
+    /// Rejects cycles, and warns of likely slips.
     pub(super) fn validate(
         &self,
         reader: &mut Reader<'_>,
@@ -66,19 +64,11 @@ impl Dependencies {
             );
         }
         let all = self.declared.iter().flat_map(|(of, names)| names.iter().map(move |it| (of, it)));
-        let is_known =
-            |name: &str| name.parse().is_ok_and(|it: ServiceName| services.contains_key(&it));
-        for (service, name) in all.filter(|(_, name)| !is_known(name)).take(MAX_COMPARED) {
-            let others =
-                services.keys().map(ServiceName::as_str).filter(|it| *it != service.as_str());
-            let nearest = others.map(|it| (spelling::distance(name, it), it)).min();
-            if let Some((_, meant)) = nearest.filter(|(slips, _)| *slips <= 2.min(name.len() / 4)) {
-                reader.report(
-                    Problem::warning(format!("the file has no service `{name}`"))
-                        .at(self.places[service.as_str()].clone(), "declared here")
-                        .help(format!("did you mean `{meant}`?")),
-                );
-            }
-        }
+        let mentions = all.map(|(service, name)| Mention {
+            name,
+            at: self.places[service.as_str()].clone(),
+            except: Some(service),
+        });
+        slips::warn(reader, services, mentions);
     }
 }

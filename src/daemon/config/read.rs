@@ -140,7 +140,9 @@ impl Reader<'_> {
             // If a key is missing because it was removed as invalid, that has already been
             // reported.
             let follows = fault.kind == Kind::Missing
-                && removed.iter().any(|gone| span.start <= gone.start && gone.end <= span.end);
+                && removed
+                    .iter()
+                    .any(|gone| fault.node.start <= gone.start && gone.end <= fault.node.end);
             fidelity = fidelity.max(match fault.kind {
                 Kind::Unknown => Fidelity::Trimmed,
                 Kind::Missing | Kind::Other => Fidelity::Lossy,

@@ -17,6 +17,7 @@ use super::{
     diagnostic::{Location, Problem},
     read::{Fidelity, Reader, Reading},
     scalar::{Address, InstanceIdText, ServiceNameText},
+    slips,
     tree::Node,
 };
 pub use crate::compat::file::{Endpointed, Service};
@@ -198,8 +199,10 @@ impl Roll {
     }
 
     /// Call it once all services have been read.
-    pub(super) fn validate_dependencies(&self, reader: &mut Reader<'_>) {
+    pub(super) fn validate_references(&self, reader: &mut Reader<'_>, root: &Node) {
         self.dependencies.validate(reader, &self.services);
+        let mentions = slips::in_windows(reader, root);
+        slips::warn(reader, &self.services, mentions.into_iter());
     }
 
     fn claim(&mut self, reader: &mut Reader<'_>, name: &ServiceName, location: Location) {

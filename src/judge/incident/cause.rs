@@ -12,6 +12,7 @@ use super::{
     Description, Incident, Member,
     sample::{Counts, Failing, KEYS},
 };
+use crate::model::Reason;
 
 /// Most statements of a cause.
 const MAX_EVIDENCE: usize = 10;
@@ -129,7 +130,13 @@ fn attributes(service: &str, failing: &Failing) -> Vec<Fact> {
 
 fn failure(service: &str, failing: &Failing, total: usize) -> Fact {
     let (who, ending) = share(failing.count, total, "instance");
-    let reason = failing.reason.map(|reason| format!(" with {reason}")).unwrap_or_default();
+    let reason = match failing.reason {
+        Some(part @ (Reason::Status | Reason::Header | Reason::Body)) => {
+            format!(" with an unexpected {part}")
+        }
+        Some(reason) => format!(" with {reason}"),
+        None => String::new(),
+    };
     Fact { kind: Kind::Failure, text: format!("{who} of {service} fail{ending}{reason}") }
 }
 

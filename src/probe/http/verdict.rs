@@ -98,6 +98,9 @@ fn unexpected(spec: &HttpSpec, status: u16, body: &[u8]) -> Fault {
         name(status)
     } else {
         let mut detail = format!("{}; expected {}", name(status), spec.expected_status);
+        if spec.follow_redirects == 0 && matches!(status, 301..=303 | 307 | 308) {
+            detail.push_str(", as `follow_redirects` is 0");
+        }
         append_body(&mut detail, body);
         detail
     };

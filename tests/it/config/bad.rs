@@ -1132,3 +1132,20 @@ fn a_guard_that_holds_for_days_and_damping_that_never_damps_are_refused() {
     "#]],
     );
 }
+
+#[test]
+fn an_invalid_value_in_a_long_mapping_is_not_also_missing() {
+    check(
+        "maintenance_windows:\n  - name: nightly\n    start: \"02:00\"\n    duration: 30m\n    services: [shop, api]\n    time_zone: Europe/Berln\n",
+        &expect![""],
+    );
+}
+
+#[test]
+fn an_unquoted_star_and_a_switch_for_a_number_get_advice() {
+    check("maintenance_windows:\n  - services: [*]\n", &expect![""]);
+    check(
+        "services:\n  - name: a\n    checks: [http: { url: \"http://a\", follow_redirects: true }]\n",
+        &expect![""],
+    );
+}

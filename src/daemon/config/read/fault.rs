@@ -45,7 +45,10 @@ pub(super) struct Fault {
     message: String,
     label: String,
     help: Vec<String>,
+    /// What the message marks.
     pub(super) span: Option<Span>,
+    /// All of the node, of which the message may mark only the start.
+    pub(super) node: Span,
     /// The path from the root to the node, as indices. It is collected from the node upwards and
     /// then reversed.
     pub(super) path: Vec<usize>,
@@ -61,6 +64,7 @@ impl Fault {
             label: String::new(),
             help: Vec::new(),
             span: None,
+            node: 0..0,
             path: Vec::new(),
             keys: None,
         }
@@ -97,6 +101,7 @@ impl Error {
             let long = fault.kind == Kind::Missing && node.span.len() > 80;
             let head = node.entries().first().filter(|_| long).map(|entry| &entry.key_span);
             fault.span = Some(head.unwrap_or(&node.span).clone());
+            fault.node = node.span.clone();
             if fault.label.is_empty() && fault.kind != Kind::Missing {
                 fault.label = format!("found {}", describe(node));
             }
@@ -118,6 +123,9 @@ fn advise(fault: &mut Fault, node: &Node) {
     let advice = match node.as_str().map(str::to_lowercase).as_deref() {
         None if node.value == Value::Null => "give the key a value, or remove it",
         None if scalar && fault.message == "expected a string" => "put it in quotes",
+        None if matches!(node.value, Value::Bool(_)) && fault.message.contains("integer") => {
+            "this is no switch; write a number"
+        }
         Some(_) if fault.message != "expected `true` or `false`" => return,
         Some("yes" | "on" | "y") => "write `true`",
         Some("no" | "off" | "n") => "write `false`",

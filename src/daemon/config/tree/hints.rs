@@ -63,6 +63,10 @@ pub(super) fn explain(problem: Problem) -> Problem {
         "a comment starts with `#`"
     } else if is_yaml && lines().any(|line| line.trim_start_matches(' ').starts_with('\t')) {
         "indent with spaces, not with tabs"
+    } else if is_yaml && problem.label.contains("anchor or alias") {
+        "put a value that starts with `*` or `&` in quotes, as in `[\"*\"]`"
+    } else if is_yaml && problem.label.starts_with("while parsing a block") {
+        "check the indentation: the keys of one mapping, and the `-` of one list, stand in one column"
     } else {
         return problem;
     };

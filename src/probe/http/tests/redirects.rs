@@ -136,6 +136,12 @@ async fn the_case_of_a_name_makes_no_other_origin_of_it() {
 }
 
 #[tokio::test]
+async fn a_failure_by_a_redirect_names_the_setting_that_follows_it() {
+    let text = detail(json!({}), redirect(301, "/new")).await;
+    assert!(text.contains("; expected 200-299, as `follow_redirects` is 0"), "{text}");
+}
+
+#[tokio::test]
 async fn a_redirect_that_cannot_be_followed_is_judged_by_itself() {
     for location in ["file:///etc/passwd", "http://user@host/", "http://:80/", "ftp://host/"] {
         let spec = json!({ "follow_redirects": 3 });
