@@ -63,6 +63,7 @@ nft nftables
 strace strace
 mkfs.ext4 e2fsprogs
 END
+    ! for_stage manual || echo 'git git'
     ! for_stage browser || echo 'chromium chromium'
     ! for_stage systemd || printf '%s\n' 'systemd-analyze systemd' 'systemd-nspawn systemd-container'
     ! for_stage image || printf '%s\n' 'buildah buildah' 'musl-gcc musl-tools' 'readelf binutils'
@@ -94,7 +95,16 @@ python_servers() {
         "$venv/bin/python" -m pip install -q 'flask>=3,<4' 'oauthlib>=3.2,<4' 'websockets>=15,<17'
 }
 
-from_conda() { conda_install "target/conda/$1" "$1" || echo "NOT INSTALLED: $1, from conda-forge"; }
+manual_python() {
+    local venv=target/manual-venv
+    "$venv/bin/python" -c 'import markdown_it, yaml' 2>/dev/null || {
+        python3 -m venv --clear "$venv" &&
+            "$venv/bin/python" -m pip install -q 'markdown-it-py>=3,<5' 'PyYAML>=6,<7'
+    }
+}
+
+# from_conda PACKAGE [VERSIONS]
+from_conda() { conda_install "target/conda/$1" "$1${2-}" || echo "NOT INSTALLED: $1, from conda-forge"; }
 
 # step COMMAND...: 77 is a skip, which the command has explained.
 failed=0
@@ -117,8 +127,14 @@ step debian
 ! for_stage scripts || step tests/lint.sh --install
 ! for_stage deny || step tests/deny.sh --install
 ! for_stage integration || step from_conda grpcurl
-! for_stage consul || step from_conda consul
+! for_stage consul manual || step from_conda consul
 ! for_stage messages || step from_conda ntfy
+if for_stage manual; then
+    step manual_python
+    step from_conda kubernetes-helm
+    # As in tests/kubernetes/setup.sh: another list would replace the environment.
+    step from_conda prometheus '>=2.34'
+fi
 if for_stage live etcd consul; then
     step python_with_grpc
     step python_servers

@@ -39,6 +39,7 @@ live        default  60    nginx, Redis, gRPC, gunicorn, MariaDB, Prometheus, Al
 catalog     default  100   the tests of Consul's API again, with the catalog in etcd
 browser     default  80    the web page in Chromium
 messages    default  40    messages for people: Alertmanager's templates, and the daemon's formats
+manual      default  50    the examples, first commands and links of the manual
 demo        default  20    deploy/demo
 crash       default  40    kills, power cuts, failing and full disks
 systemd     default  30    the unit, under a systemd in a container
@@ -135,6 +136,11 @@ stage_messages() {
     needs_namespace
     step tests/netns.sh --strict tests/messages.py
     step tests/netns.sh --strict tests/formats.py "$binary"
+}
+
+stage_manual() {
+    needs_namespace
+    tests/manual/run.sh "$binary"
 }
 
 # Snapshot tests find their files by this. Cargo must not see it, or it builds `ring` again.

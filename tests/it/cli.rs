@@ -7,7 +7,6 @@ use crate::support::daemon::{Daemon, program};
 mod doctor;
 mod escapes;
 mod first_use;
-mod guides;
 mod import;
 mod setup;
 mod snapshot;

@@ -1,0 +1,35 @@
+#!/usr/bin/env bash
+# Tests the manual: its examples, its first commands and its links. The files of tests run side by
+# side, each in a network namespace of its own, as their daemons listen on the default ports.
+#
+#   tests/manual/run.sh BINARY [examples | links | quick_start | readme]...
+#
+# `tests/run.sh --install manual` installs what it needs.
+set -euo pipefail
+
+if [[ ! -f ${1-} || ! -x $1 ]]; then
+    echo "usage: $0 BINARY [TEST...]" >&2
+    exit 2
+fi
+binary=$(readlink -f "$1")
+shift
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+
+programs=$(mktemp -d)
+trap 'rm -r "$programs"' EXIT
+ln -s "$binary" "$programs/rollcall"
+conda=$PWD/target/conda
+export PATH=$programs:$conda/kubernetes-helm/bin:$conda/consul/bin:$conda/prometheus/bin:$PATH:/usr/sbin
+export PYTHONDONTWRITEBYTECODE=1
+
+python=target/manual-venv/bin/python
+for program in "$python" "$conda/prometheus/bin/prometheus" helm consul promtool amtool nginx openssl dig curl git; do
+    command -v "$program" >/dev/null || {
+        echo "NOT INSTALLED: $program"
+        exit 77
+    }
+done
+
+files=(tests/manual/test_*.py)
+(($# == 0)) || mapfile -t files < <(printf 'tests/manual/test_%s.py\n' "$@")
+printf '%s\n' "${files[@]}" | xargs --max-procs 0 --max-args 1 tests/netns.sh --strict "$python"

@@ -1,0 +1,43 @@
+"""The README's file for one's own URLs, and its commands, do what the README says."""
+
+import unittest
+from datetime import timedelta
+
+from pages import page
+from walk import Walk
+
+TOKENS = page("README.md").section("Watch your own URLs")
+
+
+class Readme(Walk):
+    def test_watch_your_own_urls(self):
+        self.begin(TOKENS)
+        self.add_example("services")
+        self.assertIn("3 services, 3 instances, 3 checks", self.type("rollcall validate"))
+        self.type("rollcall notify test")
+        self.await_message(1, "(?i)test")
+        with self.start("rollcall run") as daemon:
+            self.await_statuses("passing", "passing", "passing")
+            self.assertTrue((self.folder / "rollcall-data").is_dir())
+            self.assert_web_page(TOKENS, "shop")
+            self.assertIn("window nightly opens at", self.type("rollcall maint ls"))
+
+            self.broken = ["shop"]
+            self.await_statuses("passing", "critical", "passing")
+            self.await_message(2, "shop is down")
+            self.assertIn("503", self.type("rollcall explain"))
+            self.broken = []
+            self.rollcall("recheck", self.instance_of("shop"))
+            self.await_message(3, "Resolved.*shop")
+
+            self.move_window(timedelta(minutes=-1))
+            self.type("rollcall reload")
+            self.await_statuses("maintenance", "maintenance", "maintenance")
+            self.type_the_rest()
+            self.assertEqual(daemon.interrupt(), 0)
+        self.assertEqual(len(self.chat), 3, self.chat)
+        self.assertEqual(self.examples, [])
+
+
+if __name__ == "__main__":
+    unittest.main()
