@@ -7,7 +7,7 @@ metadata:
   labels:
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/instance: "rollcall"
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
 spec:
   selector:
     matchLabels:
@@ -42,7 +42,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: rollcall
-          image: "rollcall:0.1.0"
+          image: "rollcall:0.2.0"
           imagePullPolicy: IfNotPresent
           command: [/rollcall]
           args:
