@@ -3,6 +3,7 @@
 #   docker build --tag rollcall --build-arg REVISION="$(git rev-parse HEAD)" .
 #
 # tests/image.sh builds this file and proves what docs/install.md says about the image.
+# release/build.sh replaces the stage `build` by a folder with the same /out, and so compiles nothing.
 
 # Any image will do that has this Rust, its musl target and a C compiler for musl.
 ARG RUST_IMAGE=rust:1.95-alpine

@@ -19,9 +19,13 @@ test *stages="unit integration":
 all:
     tests/run.sh
 
-# Also the image, the cost of a probe and long rounds of faults; any skip fails.
+# Also the image, the packages, the cost of a probe and long rounds of faults; any skip fails.
 release:
     tests/run.sh --strict release
+
+# The files of a release, in target/dist; see docs/install.md.
+dist *options:
+    release/build.sh {{options}}
 
 # Rewrite what is generated: docs/metrics.md, docs/configuration.md, snapshots.
 update:

@@ -64,8 +64,10 @@ strace strace
 mkfs.ext4 e2fsprogs
 END
     ! for_stage browser || echo 'chromium chromium'
-    ! for_stage systemd || printf '%s\n' 'systemd-analyze systemd' 'systemd-nspawn systemd-container'
-    ! for_stage image || printf '%s\n' 'buildah buildah' 'musl-gcc musl-tools' 'readelf binutils'
+    ! for_stage systemd package || printf '%s\n' 'systemd-analyze systemd' 'systemd-nspawn systemd-container'
+    ! for_stage image package || printf '%s\n' 'buildah buildah' 'musl-gcc musl-tools' 'readelf binutils'
+    ! for_stage package || printf '%s\n' 'dh debhelper' 'make make'
+    ! for_stage cargo-install || echo 'git git'
     ! for_stage cost || echo 'valgrind valgrind'
 }
 
@@ -80,6 +82,12 @@ debian() {
 }
 
 component() { cargo "${1/rustfmt/fmt}" --version >/dev/null 2>&1 || rustup component add "$1"; }
+
+musl_target() {
+    local target
+    target=$(uname -m)-unknown-linux-musl
+    [[ -d $(rustc --print sysroot)/lib/rustlib/$target ]] || rustup target add "$target"
+}
 
 python_with_grpc() {
     "$venv/bin/python" -c 'import grpc, grpc_health, opentelemetry.proto' 2>/dev/null || {
@@ -115,6 +123,7 @@ step debian
 ! for_stage format || step component rustfmt
 ! for_stage clippy || step component clippy
 ! for_stage scripts || step tests/lint.sh --install
+! for_stage scripts || step from_conda actionlint
 ! for_stage deny || step tests/deny.sh --install
 ! for_stage integration || step from_conda grpcurl
 ! for_stage consul || step from_conda consul
@@ -125,5 +134,9 @@ if for_stage live etcd consul; then
     step tests/live/clients/install.sh "$clients" "$venv/bin/python"
 fi
 ! for_stage browser || step tests/browser/run.sh --install
-! for_stage kubernetes || step tests/kubernetes/run.sh --install
+! for_stage kubernetes package || step tests/kubernetes/run.sh --install
+if for_stage package; then
+    step from_conda kubernetes-helm
+    [[ ${PACKAGE_BINARY-} ]] || step musl_target
+fi
 exit "$failed"

@@ -21,7 +21,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 table() {
     cat <<'END'
 format      quick    idle  cargo fmt
-scripts     quick    idle  shellcheck, ruff, mypy
+scripts     quick    idle  shellcheck, ruff, mypy, actionlint
 clippy      quick    idle  lints, with all features and with none
 docs        default  idle  rustdoc, and the client's examples in it
 deny        default  idle  licences, sources and bans of dependencies
@@ -46,6 +46,8 @@ compat      default  20    what earlier releases offered and stored
 faults      release  all   long rounds of kills, power cuts and faults in a cluster
 image       release  all   the container image, with an optimised build
 cost        release  all   instructions and system calls of a probe
+package     release  all   the files of a release, each installed and run
+cargo-install release all  cargo install, from git and from the crate's package
 END
 }
 
@@ -104,7 +106,15 @@ stage_build() {
 
 stage_format() { cargo fmt --all -- --check; }
 
-stage_scripts() { tests/lint.sh; }
+stage_scripts() {
+    local actionlint=target/conda/actionlint/bin/actionlint
+    step tests/lint.sh
+    if [[ -x $actionlint ]]; then
+        step "$actionlint" .github/workflows/*.yml
+    else
+        echo "NOT INSTALLED: actionlint, from conda-forge"
+    fi
+}
 
 stage_clippy() {
     step cargo clippy "${features[@]}" --all-targets --keep-going -- -D warnings
@@ -224,6 +234,10 @@ stage_cost() {
     fi
     tests/cost.sh "${optimised[0]}"
 }
+
+stage_package() { PROFILE=fast tests/package/run.sh ${PACKAGE_BINARY:+"$PACKAGE_BINARY"}; }
+
+stage_cargo-install() { tests/cargo-install.sh; }
 
 case ${1-} in
     --list) table ;;

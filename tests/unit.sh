@@ -14,7 +14,6 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 readonly unit=deploy/systemd/rollcall.service configuration=deploy/systemd/rollcall.yml
 # In tenths, as systemd-analyze takes it.
 readonly most_exposure=15
-readonly machine=rollcall-trial-$$
 work=
 
 say() { printf '%s\n' "$*"; }
@@ -23,25 +22,11 @@ skip() { say "NOT ${2:-TESTED}: the unit: $1"; exit 77; }
 passed=0
 ok() { say "ok    $*"; passed=$((passed + 1)); }
 
-# What systemd-nspawn leaves behind: control groups below our own, if they are empty, and a folder.
-sweep() {
-    local controllers own group
-    while IFS=: read -r _ controllers own; do
-        for group in /sys/fs/cgroup{,/unified,"/${controllers#name=}"}"${own%/}"/{payload,supervisor}; do
-            [[ ! -d $group ]] || find "$group" -depth -type d -exec rmdir {} + 2>/dev/null || true
-        done
-    done </proc/self/cgroup
-    rmdir "/run/systemd/nspawn/propagate/$machine" 2>/dev/null || true
-}
+source tests/nspawn.sh
 
 cleanup() {
     local status=$?
-    if [[ -n $work ]]; then
-        sweep
-        umount --quiet "$work/top/root" 2>/dev/null || true
-        umount --quiet "$work/top" 2>/dev/null || true
-        rm -rf --one-file-system "$work"
-    fi
+    [[ -z $work ]] || remove_container "$work"
     exit "$status"
 }
 trap cleanup EXIT
@@ -81,10 +66,7 @@ command -v systemd-nspawn >/dev/null || install systemd-container ||
 command -v curl >/dev/null || install curl || die "needs curl"
 [[ $EUID == 0 ]] || skip "the rest: needs root, to boot a container ($passed passed)"
 
-mkdir "$work/top" "$work/out"
-mount -t tmpfs tmpfs "$work/top"
-mkdir "$work/top/upper" "$work/top/work" "$work/top/root"
-mount -t overlay -o "lowerdir=/,upperdir=$work/top/upper,workdir=$work/top/work" overlay "$work/top/root"
+make_container "$work"
 readonly root=$work/top/root
 command install -m 0755 "$binary" "$root/usr/bin/rollcall"
 command install -D -m 0644 "$configuration" "$root/etc/rollcall/rollcall.yml"
@@ -93,40 +75,8 @@ command install -m 0644 "$unit" "$root/etc/systemd/system/rollcall.service"
 command -v openssl >/dev/null || install openssl || die "needs openssl"
 cp deploy/systemd/secure.{conf,yml} "$work/out"
 
-# Only what is named here is started: nothing that this machine has enabled.
-cat >"$root/etc/systemd/system/trial.target" <<'UNIT'
-[Unit]
-Requires=sysinit.target dbus.service trial.service
-UNIT
-cat >"$root/etc/systemd/system/trial.service" <<'UNIT'
-[Unit]
-After=sysinit.target dbus.service
-[Service]
-Type=oneshot
-ExecStart=/bin/bash /out/trial.sh
-ExecStopPost=/bin/bash -c 'journalctl -b -o cat -u rollcall >/out/journal; systemctl --force --force poweroff'
-UNIT
-
 cat >"$work/out/trial.sh" <<'TRIAL'
-set -euo pipefail
-exec >/out/results 2>&1
-configuration=/etc/rollcall/rollcall.yml
-fail() { echo "FAIL  $*"; exit 1; }
-is() { [[ $2 == "$3" ]] || fail "$1: expected '$3', found '$2'"; echo "ok    $1: $2"; }
-property() { systemctl show --value --property "$1" rollcall; }
-ask() { curl --silent --show-error --fail --max-time 5 "http://127.0.0.1:8500$1"; }
-metric() { ask /metrics | awk -v name="$1" '$1 == name { print $2 }'; }
-of_process() { awk -v key="$1:" '$1 == key { print $2 }' "/proc/$(property MainPID)/status"; }
-# within SECONDS COMMAND...: waits until it succeeds.
-within() {
-    local i limit=$1
-    shift
-    for ((i = 0; i < limit * 5; i++)); do
-        if "$@" 2>/dev/null; then return; fi
-        sleep 0.2
-    done
-    fail "not within $limit s: $*"
-}
+source /out/common.sh
 
 systemctl start rollcall
 is "ready as soon as systemd says so" "$(ask /-/ready)" "rollcall is ready"
@@ -216,21 +166,8 @@ echo "ok    a renewed certificate, without a reload"
 echo done
 TRIAL
 
-# Its own console is of no interest; what it says of the daemon is in the results and the journal.
-# In a process namespace that ends with this script, whatever becomes of it.
-boot=(--quiet --directory="$root" --machine="$machine" --link-journal=no --register=no
-    --private-network --bind="$work/out:/out" --console=pipe)
-# Without a systemd here there is nobody to ask for a control group.
-[[ -d /run/systemd/system ]] || boot+=(--keep-unit)
-timeout --kill-after=5 180 unshare --pid --fork --kill-child=KILL --mount-proc -- \
-    systemd-nspawn "${boot[@]}" --boot systemd.unit=trial.target >"$work/console" 2>&1 </dev/null || true
-if [[ ! -e $work/out/results ]]; then
-    cat "$work/console"
-    skip "the rest: systemd does not boot in a container here ($passed passed)"
-fi
-grep -v '^done$' "$work/out/results" || true
-if [[ $(tail -n 1 "$work/out/results") != 'done' ]]; then
-    tail -n 30 "$work/out/journal" "$work/console" || true
-    die "FAIL  the trial under systemd"
-fi
+run_trial "$work" || case $? in
+    77) skip "the rest: systemd does not boot in a container here ($passed passed)" ;;
+    *) die "FAIL  the trial under systemd" ;;
+esac
 say "$((passed + $(grep -c '^ok' "$work/out/results"))) passed"

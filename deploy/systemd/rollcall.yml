@@ -9,7 +9,8 @@
 data_dir: /var/lib/rollcall
 
 # Prometheus scrapes the first. Every program on this machine may read and change everything;
-# secure.yml beside this file has TLS and roles, and is open to other machines.
+# secure.yml (in /usr/share/doc/rollcall/examples, or beside this file) has TLS and roles, and is
+# open to other machines.
 listen:
   http: "127.0.0.1:8500"
   grpc: "127.0.0.1:8502"

@@ -43,7 +43,7 @@ install_tools() {
 
 # in_cluster NODES BINARY WORK SCRIPT ARG...: starts a cluster that has BINARY as the image
 # localhost/rollcall:test, runs the Python SCRIPT on its network, and ends the cluster. WORK is
-# emptied first, and has the logs afterwards.
+# emptied first, and has the logs afterwards. In place of BINARY, it takes an image as a .tar.
 in_cluster() {
     local nodes=$1 binary=$2 library
     work=$3
@@ -55,20 +55,25 @@ in_cluster() {
     trap 'exit 130' INT TERM
     "$cluster" down
 
-    # The Dockerfile's image, and the libraries of a binary that is not static.
     rm -rf "$work"
     mkdir -p "$work"
-    install -d -m 0755 "$work/root"
-    install -m 0755 "$binary" "$work/root/rollcall"
-    install -d -m 0700 -o 65532 -g 65532 "$work/root/data"
-    for library in $(ldd "$binary" 2>/dev/null | grep -o '/[^ ]*'); do
-        install -D "$library" "$work/root$library"
-    done
-    "$cluster" image localhost/rollcall:test "$work/root" "$work/image.tar" /rollcall
+    if [[ $binary == *.tar ]]; then
+        cp "$binary" "$work/image.tar"
+    else
+        # The Dockerfile's image, and the libraries of a binary that is not static.
+        install -d -m 0755 "$work/root"
+        install -m 0755 "$binary" "$work/root/rollcall"
+        install -d -m 0700 -o 65532 -g 65532 "$work/root/data"
+        for library in $(ldd "$binary" 2>/dev/null | grep -o '/[^ ]*'); do
+            install -D "$library" "$work/root$library"
+        done
+        "$cluster" image localhost/rollcall:test "$work/root" "$work/image.tar" /rollcall
+        rm -r "$work/root"
+    fi
 
     "$cluster" up "$nodes" 9>&-
     "$cluster" load "$work/image.tar"
-    rm -r "$work/root" "$work/image.tar"
+    rm "$work/image.tar"
     WORK=$work "$cluster" exec "$venv/bin/python" "$@" 9>&-
 }
 
