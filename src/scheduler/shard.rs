@@ -141,7 +141,10 @@ impl<P: Prober> Shard<P> {
             self.partners.beat.at(self.now());
             let (due, flying) = (self.next_wake(), !self.flights.is_empty());
             let next = self.stall.doze(due, flying, &self.partners.self_health);
-            if wake.deadline() != next {
+            if !flying && wake.deadline() < next && !wake.is_elapsed() {
+                // Tokio would still wake the thread at the old time, which costs as much as a probe.
+                wake.set(sleep_until(next));
+            } else if wake.deadline() != next {
                 wake.as_mut().reset(next);
             }
             tokio::select! {
