@@ -4,7 +4,7 @@
 #
 #   tests/run.sh [OPTION...]           the default stages
 #   tests/run.sh [OPTION...] quick     format, lints, unit and integration tests
-#   tests/run.sh [OPTION...] release   the default stages, the image, costs, and long rounds of faults
+#   tests/run.sh [OPTION...] release   also the image, the packages, costs, and long rounds of faults
 #   tests/run.sh [OPTION...] STAGE...  only these
 #
 #   --list     name the stages
@@ -185,10 +185,10 @@ done
 
 # --- The summary --------------------------------------------------------------------------
 
-printf '\n%-12s %-8s %8s %8s\n' stage result began took
+printf '\n%-13s %-8s %8s %8s\n' stage result began took
 passed=0 failed=()
 for name in "${ended[@]}"; do
-    printf '%-12s %-8s %6d s %6d s\n' "$name" "${verdict[$name]}" "${began[$name]}" "${took[$name]}"
+    printf '%-13s %-8s %6d s %6d s\n' "$name" "${verdict[$name]}" "${began[$name]}" "${took[$name]}"
     case ${verdict[$name]} in
         ok) passed=$((passed + 1)) ;;
         FAILED) failed+=("$name") ;;
