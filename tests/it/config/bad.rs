@@ -314,14 +314,16 @@ fn a_file_that_is_not_yaml_says_where() {
     check(
         "services:\n  - name: web\n  instances: []\n",
         &expect![[r#"
-        error: invalid YAML
-         --> rollcall.yaml:3:3
-          |
-        3 |   instances: []
-          |   ^ while parsing a block collection, did not find expected '-' indicator
+            error: invalid YAML
+             --> rollcall.yaml:3:3
+              |
+            3 |   instances: []
+              |   ^ while parsing a block collection, did not find expected '-' indicator
+              |
+              = help: check the indentation: the keys of one mapping, and the `-` of one list, stand in one column
 
-        error: 1 error, 0 warnings
-    "#]],
+            error: 1 error, 0 warnings
+        "#]],
     );
     check(
         "listen: { http: \"127.0.0.1:1\"\nnode_name: a\n",
@@ -1137,15 +1139,46 @@ fn a_guard_that_holds_for_days_and_damping_that_never_damps_are_refused() {
 fn an_invalid_value_in_a_long_mapping_is_not_also_missing() {
     check(
         "maintenance_windows:\n  - name: nightly\n    start: \"02:00\"\n    duration: 30m\n    services: [shop, api]\n    time_zone: Europe/Berln\n",
-        &expect![""],
+        &expect![[r#"
+            error: unknown time zone `Europe/Berln`; did you mean `Europe/Berlin`?
+             --> rollcall.yaml:6:16
+              |
+            6 |     time_zone: Europe/Berln
+              |                ^^^^^^^^^^^^ found the string `Europe/Berln`
+
+            error: 1 error, 0 warnings
+        "#]],
     );
 }
 
 #[test]
 fn an_unquoted_star_and_a_switch_for_a_number_get_advice() {
-    check("maintenance_windows:\n  - services: [*]\n", &expect![""]);
+    check(
+        "maintenance_windows:\n  - services: [*]\n",
+        &expect![[r#"
+        error: invalid YAML
+         --> rollcall.yaml:2:16
+          |
+        2 |   - services: [*]
+          |                ^ while scanning an anchor or alias, did not find expected alphabetic or numeric character
+          |
+          = help: put a value that starts with `*` or `&` in quotes, as in `["*"]`
+
+        error: 1 error, 0 warnings
+    "#]],
+    );
     check(
         "services:\n  - name: a\n    checks: [http: { url: \"http://a\", follow_redirects: true }]\n",
-        &expect![""],
+        &expect![[r#"
+            error: expected a non-negative integer
+             --> rollcall.yaml:3:57
+              |
+            3 |     checks: [http: { url: "http://a", follow_redirects: true }]
+              |                                                         ^^^^ found `true`
+              |
+              = help: this is no switch; write a number
+
+            error: 1 error, 0 warnings
+        "#]],
     );
 }

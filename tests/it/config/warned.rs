@@ -411,5 +411,15 @@ fn what_nothing_is_asked_of() {
 #[test]
 fn a_window_for_a_service_that_is_nearly_one_of_the_file() {
     let text = "services: [{ name: shop, checks: [tcp: \"10.0.0.1:80\"] }]\nmaintenance_windows:\n- { name: n, start: \"02:00\", duration: 1h, time_zone: UTC, services: [shop, shpo, sho*, shop2, later] }\n";
-    expect![""].assert_eq(&report(&[("rollcall.yaml", text)]));
+    expect![[r#"
+        warning: the file has no service `shpo`
+         --> rollcall.yaml:3:77
+          |
+        3 | - { name: n, start: "02:00", duration: 1h, time_zone: UTC, services: [shop, shpo, sho*, shop2, later] }
+          |                                                                             ^^^^ named here
+          |
+          = help: did you mean `shop`?
+
+        warning: 0 errors, 1 warning
+    "#]].assert_eq(&report(&[("rollcall.yaml", text)]));
 }
