@@ -36,13 +36,11 @@ update:
 deny:
     tests/run.sh deny
 
-# The benchmarks; see docs/performance.md.
-bench:
-    benches/run.sh
-    cargo bench --profile fast --bench registry
-    cargo bench --profile fast --bench detection
+# The benchmarks of a binary; see docs/performance.md.
+bench binary *parts:
+    benches/run.sh {{binary}} {{parts}}
 
-# A thousand kills and a hundred power cuts; see docs/performance.md.
+# A thousand kills and a hundred power cuts; see docs/testing.md.
 crash:
     CRASH_ROUNDS=1000 cargo test --profile fast --all-features --test crash -- --nocapture kill
     POWERCUT_PROFILE=fast tests/powercut.sh 120

@@ -432,6 +432,13 @@ def main() -> int:
             "MiB",
         ),
         compare(
+            "resident memory",
+            agent.resident_mib,
+            "blackbox_exporter",
+            blackbox.resident_mib,
+            "MiB",
+        ),
+        compare(
             "of that, anonymous",
             agent.anonymous_mib,
             "checks from a file",

@@ -1,10 +1,10 @@
-//! Results as a table for people, as JSON for programs, and with `--docs` in `docs/performance.md`.
+//! Results as a table for people, and as JSON for programs.
 
 use std::{fmt::Write as _, fs, io::Write as _, path::Path};
 
 use serde_json::json;
 
-use super::{Failure, figure, has_flag};
+use super::{Failure, figure};
 
 /// The target value of a figure.
 #[derive(Debug, Clone, Copy)]
@@ -123,9 +123,7 @@ impl Report {
         fs::create_dir_all(&folder)?;
         let json = json!({ "host": host()?, "rows": rows });
         fs::write(folder.join(format!("{title}.json")), format!("{json:#}\n"))?;
-        // The manual has the figures without the goals.
-        let figures: Vec<_> = table.into_iter().map(|[a, b, c, ..]| [a, b, c]).collect();
-        if has_flag("--docs") { document(title, &markdown(&figures)?) } else { Ok(()) }
+        Ok(())
     }
 }
 
@@ -150,15 +148,4 @@ fn host() -> Result<String, Failure> {
     let kernel = fs::read_to_string("/proc/sys/kernel/osrelease")?;
     let kernel = kernel.split(['-', '\n']).next().unwrap_or_default();
     Ok(format!("{}, Linux {kernel}", model.unwrap_or(std::env::consts::ARCH)))
-}
-
-/// Replaces the table with this title in the documentation.
-fn document(title: &str, table: &str) -> Result<(), Failure> {
-    const END: &str = "<!-- end -->";
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/performance.md");
-    let (page, begin) = (fs::read_to_string(path)?, format!("<!-- figures: {title} -->"));
-    let (before, rest) = page.split_once(&begin).ok_or(format!("{path} lacks {begin}"))?;
-    let (_, after) = rest.split_once(END).ok_or(format!("{path} lacks {END}"))?;
-    let host = host()?;
-    Ok(fs::write(path, format!("{before}{begin}\n\n{table}\nMeasured on {host}.\n{END}{after}"))?)
 }

@@ -69,6 +69,8 @@ fn an_outage_shows_again_after_a_duration_and_a_kill_and_after_a_window() {
     run(&daemon, "reload", true);
     wait_for("the window is open", || statuses(&daemon) == ["maintenance", "maintenance"]);
     assert!(run(&daemon, "explain db-1", true).contains("a window put the instance into"));
+    assert!(run(&daemon, "explain db-1", true).contains("critical during the maintenance, then"));
+    wait_for("failures show", || run(&daemon, "ls", true).contains("probes: connection_refused; "));
     assert!(run(&daemon, "maint ls", true).contains("window backup is open since"));
     fs::write(&file, services).unwrap();
     run(&daemon, "reload", true);

@@ -21,8 +21,11 @@ use super::{
     wait::TIMEOUT,
 };
 
-/// The program under test.
-pub(crate) const BINARY: &str = env!("CARGO_BIN_EXE_rollcall");
+/// The program under test. `benches/run.sh` names another than the one that Cargo has built.
+pub(crate) const BINARY: &str = match option_env!("ROLLCALL_MEASURED") {
+    Some(path) => path,
+    None => env!("CARGO_BIN_EXE_rollcall"),
+};
 
 /// Settings for a daemon under load: any free ports, and a log of little more than their numbers.
 pub(crate) const QUIET: &str = "\
