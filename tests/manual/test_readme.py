@@ -4,6 +4,7 @@ import unittest
 from datetime import timedelta
 
 from pages import page
+from programs import eventually
 from walk import Walk
 
 TOKENS = page("README.md").section("Watch your own URLs")
@@ -32,10 +33,18 @@ class Readme(Walk):
 
             self.move_window(timedelta(minutes=-1))
             self.type("rollcall reload")
-            self.await_statuses("maintenance", "maintenance", "maintenance")
+            self.assertIn("window nightly is open", self.rollcall("maint", "ls"))
+            self.broken = ["api"]
+            self.rollcall("recheck", self.instance_of("api"))
+            self.await_statuses("critical", "passing", "passing")
+            eventually(lambda: self.assertIn("api", self.rollcall("incidents")))
+            self.assertEqual(len(self.chat), 3, self.chat)
+            self.move_window(timedelta(hours=12))
+            self.rollcall("reload")
+            self.await_message(4, "api is down")
             self.type_the_rest()
             self.assertEqual(daemon.interrupt(), 0)
-        self.assertEqual(len(self.chat), 3, self.chat)
+        self.assertEqual(len(self.chat), 4, self.chat)
         self.assertEqual(self.examples, [])
 
 
