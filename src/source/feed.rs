@@ -126,8 +126,8 @@ impl Feed {
                 drop(unknown.take_if(|_| !is_partial));
                 self.listed.send_replace(true);
             }
-            // A share of contents that are not known would be empty.
-            let can_share = *self.listed.borrow() && unknown.is_none();
+            // A share of contents that are not known would be empty, and remove all.
+            let can_share = *self.listed.borrow() && (unknown.is_none() || is_partial);
             tokio::select! {
                 () = source.changed() => {
                     let reading = source.read(&mut contents).await;
@@ -266,8 +266,16 @@ mod tests {
         }
 
         fn instances(&mut self, contents: &Vec<String>) -> Vec<Discovered> {
-            contents.iter().map(|id| discovered(ID, id, "1")).collect()
+            let instance = |id: &String| if id == "far" { far() } else { discovered(ID, id, "1") };
+            contents.iter().map(instance).collect()
         }
+    }
+
+    /// An instance on another host, which only one daemon probes.
+    fn far() -> Discovered {
+        let mut one = discovered(ID, "far", "1");
+        one.registration.instance.endpoint.host = "10.0.0.1".parse().unwrap();
+        one
     }
 
     struct Rig {
@@ -352,6 +360,24 @@ mod tests {
         assert_eq!(rig.changes.recv().await, Some(only("a")));
         sleep(RETRY).await;
         assert!(unknown.is_empty() && copy.exists());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_part_of_a_list_is_shared_anew_when_the_members_change() {
+        let unknown = tokio_util::task::TaskTracker::new();
+        let registered = Registered { rows: vec![Service::default()], unknown: unknown.token() };
+        let only = |member: &str| {
+            Some(Sharding { own: "me".into(), members: vec![member.into()], replicas: 1 })
+        };
+        let (members, sharding) = watch::channel(only("other"));
+        let (registered, sharding) = (Some(registered), Some(sharding));
+        let mut rig = start(Feed { sharding, registered, ..Feed::new(ID) });
+        rig.list.send(Ok(vec!["far".into(), UNREADABLE.into()])).unwrap();
+        sleep(RETRY).await;
+        assert!(rig.changes.is_empty());
+        members.send(only("me")).unwrap();
+        sleep(RETRY).await;
+        assert_eq!(rig.changes.try_recv(), Ok(Change::Upsert(far())));
     }
 
     #[tokio::test]
