@@ -7,17 +7,7 @@
 
 // Differences from the exporter, besides those in `docs/blackbox.md`:
 //
-// - If a name has an address of the preferred family but no route to it, the exporter fails. Here
-//   the other family is used, if `ip_protocol_fallback` allows.
-// - `localhost` with fallback is 127.0.0.1, whatever `/etc/hosts` says.
-// - A `grpc` module without `ip_protocol_fallback` connects only to addresses of
-//   `preferred_ip_protocol`; the exporter connects to any.
 // - A gRPC server that does not answer fails at the timeout, instead of hanging the scrape.
-// - "Another site" is a host other than that of the target or of `Host`, and not below either.
-// - Rare types of DNS records, such as `APL`, `HIP` or `EUI48`, are matched as `\# LENGTH HEX`, not
-//   as in a zone file.
-// - A truncated DNS response is asked for again over TCP, instead of being judged.
-// - The headers `Connection`, `Keep-Alive` and `TE` are left out.
 // - The response of `/probe` is always text, and never compressed.
 
 mod address;

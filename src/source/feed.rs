@@ -113,11 +113,7 @@ impl Feed {
         loop {
             if is_due {
                 let own = self.share(source.instances(&contents));
-                let changes = if is_partial {
-                    differ.changes_without_reset(own)
-                } else {
-                    differ.changes_or_reset(own, S::MOST_CHANGES)
-                };
+                let changes = changes::<S>(&mut differ, own, is_partial);
                 if is_new && !is_partial && !(S::IS_VOLATILE && changes.is_empty()) {
                     save_at = self.save(&contents, save_at).await;
                 }
@@ -209,6 +205,14 @@ impl Feed {
             warn!(source = self.id.0, %error, "Cannot save the list of targets; will retry");
         }
         Some(Instant::now() + RETRY)
+    }
+}
+
+fn changes<S: Source>(differ: &mut Differ, list: Vec<Discovered>, is_partial: bool) -> Vec<Change> {
+    if is_partial {
+        differ.changes_without_reset(list)
+    } else {
+        differ.changes_or_reset(list, S::MOST_CHANGES)
     }
 }
 
