@@ -214,7 +214,7 @@ pub fn main() -> ExitCode {
 
 fn parse() -> Cli {
     let arguments = blackbox::complete(std::env::args_os());
-    let matches = help::grouped(Cli::command()).get_matches_from(arguments);
+    let matches = help::ordered(Cli::command()).get_matches_from(arguments);
     Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
 }
 

@@ -24,10 +24,13 @@ fn a_file_that_is_not_read_is_named() {
 }
 
 #[test]
-fn the_help_has_every_command_once_under_a_heading() {
+fn the_help_has_every_command_once_in_the_order_of_tasks() {
     let folder = tempfile::tempdir().unwrap();
     let help = run(folder.path(), "--help");
-    help.says(0, "\nSet up and run:\n  init ").says(0, "\n\nSee what is wrong:\n  ls ");
+    help.says(0, "\nCommands:\n  init ");
+    let places = ["run", "ls", "register", "notify", "kv", "members", "schema"]
+        .map(|name| help.out.find(&format!("\n  {name} ")).unwrap());
+    assert!(places.is_sorted(), "{}", help.out);
     help.says(0, "\n\nOptions:\n  -h, --help");
     assert!(!help.out.contains('\u{1b}'), "a pipe gets no colours");
     let names = |pattern: &str, text: &str| {
