@@ -46,7 +46,7 @@ route:
           receiver: team-shop
     # The first target of a total outage may be seen a probe or a scrape before the others. Its
     # ticket waits for the page that mutes it. The wait is no multiple of the evaluation interval,
-    # or tickets would go out just when Prometheus has ended the page, but not yet the targets' alerts.
+    # so that tickets do not go out while Prometheus is sending the page and the targets' alerts.
     - matchers:
         - alertname="RollcallTargetDown"
       receiver: ticket

@@ -211,6 +211,9 @@ groups:
       # recover one by one, and the last would get a ticket. It also outlasts 150 s in which the
       # failing targets have no verdict, as when they move to another agent. (keep_firing_for
       # would do that after a recovery and in maintenance too.)
+      #
+      # It ends one evaluation after the tickets that it mutes. Were they to end together,
+      # Alertmanager could hear of this end first, and send the tickets.
       - alert: RollcallCheckDown
         expr: |
           label_replace(
@@ -284,6 +287,14 @@ groups:
               sum by (job, target_namespace, check, service_name, protocol) (
                 rollcall_targets{state!="unknown"}
               )
+              or
+              group by (job, target_namespace, check, service_name, protocol) (
+                ALERTS{alertname="RollcallTargetDown", alertstate="firing"}
+              )
+              unless
+              sum by (job, target_namespace, check, service_name, protocol) (
+                rollcall_targets{state="critical"}
+              ) > 0
             ),
           "namespace", "$1", "target_namespace", "(.+)")
         for: 1m
@@ -292,25 +303,30 @@ groups:
         annotations:
           summary: Fewer than half of the targets of a check are healthy.
           description: >-
-            Only {{ $value | humanizePercentage }} of the targets of {{ $labels.protocol }} check
-            {{ $labels.check }} of service {{ $labels.service_name }} are healthy.
+            {{ if ne $value 1.0 }}Only {{ end }}{{ $value | humanizePercentage }} of the targets of
+            {{ $labels.protocol }} check {{ $labels.check }} of service {{ $labels.service_name }} are healthy.
+          # The last evaluation comes after the recovery, and its texts are those of the resolved page.
           cause: >-
-            {{ with printf "bottomk(1, rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q})"
-            $labels.job $labels.service_name | query }}{{ first . | label "cause" }}{{ end }}
+            {{ with printf "rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q}"
+            $labels.job $labels.service_name
+            | printf "bottomk(1, %[1]s or on () last_over_time(%[1]s[150s]))" | query }}{{ first . | label "cause" }}{{ end }}
           since: >-
-            {{ with printf "bottomk(1, rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q})"
-            $labels.job $labels.service_name | query }}{{ first . | value | humanizeTimestamp
+            {{ with printf "rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q}"
+            $labels.job $labels.service_name
+            | printf "bottomk(1, %[1]s or on () last_over_time(%[1]s[150s]))" | query }}{{ first . | value | humanizeTimestamp
             | reReplaceAll " ([0-9:]+).*" "T${1}Z" }}{{ end }}
           link: >-
-            {{ with printf "bottomk(1, rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q})"
-            $labels.job $labels.service_name | query }}{{ first . | label "link" }}{{ end }}
+            {{ with printf "rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q}"
+            $labels.job $labels.service_name
+            | printf "bottomk(1, %[1]s or on () last_over_time(%[1]s[150s]))" | query }}{{ first . | label "link" }}{{ end }}
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallCheckDown.md'
 
       # One daemon that sees the target down is enough here, unless it is cut off (see above).
       # With many vantage points prefer `avg by (…) (rollcall_target_healthy) < 0.5`.
       #
       # `for` is that of RollcallCheckDown, so that Prometheus sends and repeats them together.
-      # The alert outlasts 150 s without a verdict, unless maintenance is the reason.
+      # The alert outlasts 150 s without a verdict, unless maintenance is the reason, or healthy
+      # targets have replaced all those for which RollcallCheckDown fires.
       - alert: RollcallTargetDown
         expr: |
           label_replace(label_replace(
@@ -333,6 +349,22 @@ groups:
               last_over_time(rollcall_target_healthy[150s])
               unless on (job, instance, check, service_name, protocol)
               rollcall_targets{state="maintenance"} > 0
+              unless on (job, target_namespace, check, service_name, protocol)
+              (
+                max_over_time(
+                  sum by (job, target_namespace, check, service_name, protocol) (
+                    rollcall_targets{state="critical"}
+                  )[150s:15s]
+                )
+                  <=
+                sum by (job, target_namespace, check, service_name, protocol) (
+                  rollcall_targets{state!="unknown"}
+                )
+                and on (job, target_namespace, check, service_name, protocol)
+                ALERTS{alertname="RollcallCheckDown", alertstate="firing"}
+                unless on (job, target_namespace, check, service_name, protocol)
+                rollcall_targets{state="critical"} > 0
+              )
             ) == 0
             and on (job, target_namespace, target_node, check, service_name, protocol, target)
             ALERTS{alertname="RollcallTargetDown", alertstate="firing"},

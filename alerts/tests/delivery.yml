@@ -134,6 +134,10 @@ tests:
           - { labels: '{service_name="web"}', value: 1 }
       - expr: count by (service_name) (ALERTS{alertname="RollcallCheckDown", alertstate="firing"})
         eval_time: 12m
+        exp_samples:
+          - { labels: '{service_name="web"}', value: 1 }
+      - expr: count by (service_name) (ALERTS{alertname="RollcallCheckDown", alertstate="firing"})
+        eval_time: 12m15s
         exp_samples: []
       - expr: count by (target) (ALERTS{alertname="RollcallTargetDown", alertstate="firing"})
         eval_time: 1m
@@ -153,7 +157,7 @@ tests:
         eval_time: 12m
         exp_samples: []
 
-  - name: maintenance from minute 3 on ends the alerts at once
+  - name: maintenance from minute 3 on ends the ticket at once, and then the page
     interval: 1m
     input_series:
       - series: rollcall_targets{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", state="critical"}
@@ -171,6 +175,10 @@ tests:
           - { labels: '{service_name="web"}', value: 1 }
       - expr: count by (service_name) (ALERTS{alertname="RollcallCheckDown", alertstate="firing"})
         eval_time: 3m
+        exp_samples:
+          - { labels: '{service_name="web"}', value: 1 }
+      - expr: count by (service_name) (ALERTS{alertname="RollcallCheckDown", alertstate="firing"})
+        eval_time: 3m15s
         exp_samples: []
       - expr: count by (target) (ALERTS{alertname="RollcallTargetDown", alertstate="firing"})
         eval_time: 2m45s
@@ -276,6 +284,10 @@ tests:
           - { labels: '{service_name="web"}', value: 1 }
       - expr: count by (service_name) (ALERTS{alertname="RollcallCheckDown", alertstate="firing"})
         eval_time: 4m
+        exp_samples:
+          - { labels: '{service_name="web"}', value: 1 }
+      - expr: count by (service_name) (ALERTS{alertname="RollcallCheckDown", alertstate="firing"})
+        eval_time: 4m15s
         exp_samples: []
       - expr: count by (target) (ALERTS{alertname="RollcallTargetDown", alertstate="firing"})
         eval_time: 3m45s
@@ -283,6 +295,35 @@ tests:
           - { labels: '{target="web-1"}', value: 1 }
       - expr: count by (target) (ALERTS{alertname="RollcallTargetDown", alertstate="firing"})
         eval_time: 4m
+        exp_samples: []
+
+  - name: the failing targets are replaced at minute 3, and no ticket outlasts the page that mutes it
+    interval: 1m
+    input_series:
+      - series: rollcall_targets{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", state="critical"}
+        values: 2x2 0x3
+      - series: rollcall_targets{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", state="passing"}
+        values: 0x2 2x3
+      - series: rollcall_target_healthy{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="old-1"}
+        values: 0x2 stale
+      - series: rollcall_target_healthy{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="old-2"}
+        values: 0x2 stale
+      - series: rollcall_target_healthy{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="new-1"}
+        values: _x3 1x3
+      - series: rollcall_target_healthy{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="new-2"}
+        values: _x3 1x3
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing", check="http"})
+        eval_time: 2m45s
+        exp_samples:
+          - { labels: '{alertname="RollcallCheckDown"}', value: 1 }
+          - { labels: '{alertname="RollcallTargetDown"}', value: 2 }
+      - expr: count by (alertname) (ALERTS{alertstate="firing", check="http"})
+        eval_time: 3m
+        exp_samples:
+          - { labels: '{alertname="RollcallCheckDown"}', value: 1 }
+      - expr: count by (alertname) (ALERTS{alertstate="firing", check="http"})
+        eval_time: 3m15s
         exp_samples: []
 
   - name: the timeouts of an outage, which ends at minute 8, raise no ticket after it

@@ -111,3 +111,32 @@ tests:
         eval_time: 8m
         exp_samples:
           - { labels: '{service_name="web"}', value: 2 }
+
+  - name: the page keeps its cause in the evaluation after the recovery
+    interval: 1m
+    input_series:
+      - series: rollcall_targets{job="rollcall", instance="a:8500", check="http", service_name="redis", protocol="http", state="critical"}
+        values: 1x2 0x2
+      - series: rollcall_targets{job="rollcall", instance="a:8500", check="http", service_name="redis", protocol="http", state="passing"}
+        values: 0x2 1x2
+      - series: rollcall_target_healthy{job="rollcall", instance="a:8500", check="http", service_name="redis", protocol="http", target="redis-1"}
+        values: 0x2 1x2
+      - series: rollcall_service_failing_timestamp_seconds{job="rollcall", instance="a:8500", service_name="redis", cause="redis went down", link="https://rollcall.example/ui/service?name=redis"}
+        values: 1795183203x2 stale
+    alert_rule_test:
+      - alertname: RollcallCheckDown
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels:
+              severity: critical
+              job: rollcall
+              check: http
+              service_name: redis
+              protocol: http
+            exp_annotations:
+              summary: Fewer than half of the targets of a check are healthy.
+              description: 100% of the targets of http check http of service redis are healthy.
+              cause: redis went down
+              since: "2026-11-20T14:00:03Z"
+              link: https://rollcall.example/ui/service?name=redis
+              runbook_url: docs/runbooks/RollcallCheckDown.md
