@@ -373,7 +373,13 @@ class Lab:
             self.ask(self.ports["d1"], "PUT", path)
 
     def remove(self, service):
-        self.services["d1"] = {k: it for k, it in self.services["d1"].items() if k != service}
+        self.reload({k: it for k, it in self.services["d1"].items() if k != service})
+
+    def replace(self, service, *instances):
+        self.reload(self.services["d1"] | {service: instances})
+
+    def reload(self, services):
+        self.services["d1"] = services
         self.configure("d1")
         self.ask(self.ports["d1"], "POST", "/-/reload")
 

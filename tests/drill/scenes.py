@@ -14,7 +14,8 @@ from lab import DIRECT, RULES, WEB, Lab, Setup, step
 told, calm, sees = step(Lab.told), step(Lab.calm), step(Lab.sees)
 silence_until, silence_for = step(Lab.silence_until), step(Lab.silence_for)
 fail, mend, fail_probes = step(Lab.fail), step(Lab.mend), step(Lab.fail_probes)
-maintenance, remove, servfail = step(Lab.maintenance), step(Lab.remove), step(Lab.servfail)
+maintenance, servfail = step(Lab.maintenance), step(Lab.servfail)
+remove, replace = step(Lab.remove), step(Lab.replace)
 restart, stop, start_etcd = step(Lab.restart), step(Lab.stop), step(Lab.start_etcd)
 fill_etcd, free_etcd, route = step(Lab.fill_etcd), step(Lab.free_etcd), step(Lab.route)
 refuse, was_refused = step(Lab.refuse), step(Lab.was_refused)
@@ -126,6 +127,18 @@ SCENES = [
         "check-removed-in-an-outage",
         [fail(*WEB), told(PAGE), remove("web"), told(PAGE_ENDS), calm()],
         Setup({"d1": {"web": WEB, "db": ["db-1"]}}),
+    ),
+    Scene(
+        "recovery-by-new-instances",
+        [
+            fail(*WEB),
+            told(PAGE),
+            replace("web", "new-1", "new-2", "new-3"),
+            told(PAGE_ENDS),
+            LONG_ENOUGH,
+            calm(),
+        ],
+        modes=(RULES,),
     ),
     # Restarts in an outage
     Scene(
