@@ -88,6 +88,7 @@ impl Rig {
                     tokio::time::sleep(Duration::from_millis(5)).await;
                 }
             });
+            shared.replica.activity.wait_idle();
         }
     }
 
@@ -98,13 +99,12 @@ impl Rig {
 
     /// Keeps paused time from advancing while a request waits for etcd, which takes real time.
     pub(super) fn holding_time(&self, router: Router) -> Router {
-        if self.shared.is_none() {
-            return router;
-        }
+        let Some(shared) = &self.shared else { return router };
+        let activity = shared.replica.activity.clone();
         let blocked = self.view.metrics.blocking_queries.clone();
         let open = Arc::new(AtomicUsize::new(0));
         router.layer(from_fn(move |request: Request<Body>, next: Next| {
-            let (blocked, open) = (blocked.clone(), Arc::clone(&open));
+            let (blocked, open, activity) = (blocked.clone(), Arc::clone(&open), activity.clone());
             async move {
                 let (_request, is_done) = Open::new(&open);
                 let (before, may_block) = (blocked.get(), request.method() == Method::GET);
@@ -119,7 +119,9 @@ impl Rig {
                         }
                     });
                 }
-                next.run(request).await
+                let response = next.run(request).await;
+                activity.wait_idle();
+                response
             }
         }))
     }

@@ -1,7 +1,8 @@
 //! A mirror of a real etcd for unit tests.
 
 use std::{
-    sync::{Arc, mpsc},
+    future::poll_fn,
+    sync::{Arc, Mutex, mpsc},
     time::Duration,
 };
 
@@ -22,7 +23,20 @@ pub(crate) struct Replica {
     pub(crate) store: Arc<Store>,
     pub(crate) client: Client,
     pub(crate) stop: CancellationToken,
+    pub(crate) activity: Activity,
     runtime: Option<Runtime>,
+}
+
+/// Locked while the mirror's task is running.
+#[derive(Debug, Default, Clone)]
+pub(crate) struct Activity(Arc<Mutex<()>>);
+
+impl Activity {
+    /// Blocks until the listeners of all applied writes are woken. A write returns a moment before
+    /// that, in which paused time would advance to their deadlines.
+    pub(crate) fn wait_idle(&self) {
+        drop(self.0.lock().unwrap());
+    }
 }
 
 impl Replica {
@@ -38,8 +52,13 @@ impl Replica {
         let runtime = Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
         let (client, stop) = (testing::client(etcd), CancellationToken::new());
         let (store, follower) = super::open(client.clone(), prefix);
-        runtime.spawn(follower.run(stop.clone()));
-        Self { store, client, stop, runtime: Some(runtime) }
+        let activity = Activity::default();
+        let (running, mut following) = (activity.clone(), Box::pin(follower.run(stop.clone())));
+        runtime.spawn(poll_fn(move |context| {
+            let _running = running.0.lock().unwrap();
+            following.as_mut().poll(context)
+        }));
+        Self { store, client, stop, activity, runtime: Some(runtime) }
     }
 
     pub(crate) fn wait_fresh(&self) {
