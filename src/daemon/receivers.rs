@@ -267,6 +267,7 @@ impl Receivers {
             observed: Arc::clone(&self.observed),
             incidents: self.incidents.clone(),
             resend_interval: config.resend_interval.get(),
+            lease: self.elections.as_ref().map_or(Duration::ZERO, |(_, lease)| *lease),
             folder: self.data_dir.clone(),
             metrics: self.outbound.metrics.clone(),
         }

@@ -302,6 +302,21 @@ impl CheckTable {
         self.outbox.leave(commands);
     }
 
+    /// Like [`CheckTable::put`], for shared checks. Nobody sees a new one before it is marked as such,
+    /// and so nobody takes its remembered status for this daemon's finding.
+    pub(crate) fn put_shared(&self, registration: Registration) {
+        let id = registration.instance.id.clone();
+        let mut remembered = self.remembered.lock();
+        let mut state = self.state.write();
+        let commands = state.put(registration, Source::Api, &mut remembered);
+        let checks = state.instances.get(id.as_str()).into_iter().flat_map(InstanceChecks::checks);
+        for check in checks.filter(|check| !check.slot.is_shared()) {
+            check.slot.agree_as(check.slot.status(), true);
+        }
+        self.recent.begin_afresh(&commands);
+        self.outbox.leave(commands);
+    }
+
     /// Like [`CheckTable::put`], for one check of an instance that is registered.
     pub(crate) fn put_check(&self, instance: &InstanceId, check_spec: CheckSpec) {
         let mut remembered = self.remembered.lock();

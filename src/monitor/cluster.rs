@@ -1,8 +1,12 @@
 //! What a daemon knows of the checks that it shares with others, beyond those in its check table.
 
-use std::{collections::BTreeSet, fmt::Debug};
+use std::{collections::BTreeSet, fmt::Debug, time::Duration};
 
-use crate::model::{CheckId, InstanceId, ServiceName, Status};
+use crate::model::{CheckId, InstanceId, ServiceName, Status, clock::Timestamp};
+
+/// How long a daemon has to confirm the status of a shared check. Without a result by then, the status
+/// counts as it is, since an alert must not end for lack of results.
+pub(crate) const CONFIRMATION: Duration = Duration::from_secs(60);
 
 /// A shared check according to the catalog.
 #[derive(Debug, Clone)]
@@ -12,6 +16,8 @@ pub(crate) struct SharedCheck {
     pub(crate) check: Option<CheckId>,
     /// What the daemons agree on, unless the instance is in maintenance.
     pub(crate) status: Status,
+    /// When the status of its row last changed.
+    pub(crate) since: Timestamp,
 }
 
 /// The shared checks of a cluster. A daemon that is alone has none.

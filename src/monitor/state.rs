@@ -93,6 +93,8 @@ struct Rare {
     lifetimes: Lifetimes,
     /// Whether the last warning or failure said only that a valid certificate will expire.
     is_forecast: bool,
+    /// Whether [`State::agreed`] comes from another daemon, and no result here has confirmed it yet.
+    is_inherited: bool,
 }
 
 thread_local! {
@@ -279,6 +281,7 @@ impl CheckState {
             lifetimes: Lifetimes::default(),
             is_forecast: from.last_outcome.and_then(Outcome::reason) == Some(Reason::TlsExpired)
                 && from.chain_expiry > from.last_started,
+            is_inherited: false,
         });
     }
 
@@ -406,8 +409,22 @@ impl CheckState {
     }
 
     /// Makes this a shared check, whose status is the one given here whatever its own results are.
+    /// It `is_inherited` while only another daemon has seen that.
+    pub(crate) fn agree_as(&self, status: Status, is_inherited: bool) {
+        let state = &mut *self.state();
+        state.agreed = Some(status);
+        state.set_rare(Rare { is_inherited, ..state.rare() });
+    }
+
+    #[cfg(test)]
     pub(crate) fn agree(&self, status: Status) {
-        self.state().agreed = Some(status);
+        self.agree_as(status, false);
+    }
+
+    /// [`Self::read_numbers`], and whether the status is inherited, at the same moment.
+    pub(crate) fn read_with_inheritance(&self) -> (Stats, bool) {
+        let state = self.state();
+        (state.numbers(), state.rare().is_inherited)
     }
 
     pub(crate) fn is_shared(&self) -> bool {

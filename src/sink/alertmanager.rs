@@ -2,9 +2,9 @@
 //!
 //! Alerts follow from the present statuses (`rules`), not from the events, which only say where to
 //! look. So a missed event, a deregistration and a restart need no cases of their own. `incident` adds
-//! their cause, and withholds those that are muted or belong to another outage. `ledger` knows which
-//! alerts fire and which have ended; `peer` delivers them to one Alertmanager, and `receipts` tells
-//! Prometheus of that.
+//! their cause, and withholds those that are muted or belong to another outage; `doubts` those that
+//! another daemon may have ended. `ledger` knows which alerts fire and which have ended; `peer` delivers
+//! them to one Alertmanager, and `receipts` tells Prometheus of that.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -23,6 +23,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 mod alert;
+mod doubts;
 mod findings;
 mod incident;
 mod ledger;
@@ -31,11 +32,14 @@ mod receipts;
 mod rules;
 mod template;
 #[cfg(test)]
+pub(crate) mod testing;
+#[cfg(test)]
 mod tests;
 
 pub(crate) use self::rules::{Place, Rules};
 use self::{
-    alert::{Alert, Labels, label},
+    alert::{Alert, Labels, Timing, label},
+    doubts::Doubts,
     incident::Context,
     ledger::Ledger,
     peer::Peer,
@@ -65,6 +69,9 @@ const REVIEW_EVERY: Duration = Duration::from_secs(1);
 /// that a large service with a stream of transitions can take.
 const REST: u32 = 9;
 
+/// The longest such wait. An evaluation may only seem long, because the process was stopped in it.
+const MAX_REST: Duration = Duration::from_secs(10);
+
 /// The file of firing alerts within the data directory, so that they can be resolved after a restart.
 const FILE: &str = "alerts.json";
 
@@ -78,6 +85,8 @@ pub(crate) struct Alerter {
     pub(crate) observed: Arc<Observed>,
     pub(crate) incidents: Incidents,
     pub(crate) resend_interval: Duration,
+    /// After how long a failed daemon of the cluster loses its checks.
+    pub(crate) lease: Duration,
     /// The data directory.
     pub(crate) folder: PathBuf,
     pub(crate) metrics: Metrics,
@@ -138,14 +147,9 @@ impl Alerter {
         events: Subscription,
         stop: CancellationToken,
     ) {
-        let valid_for = self.resend_interval * 4;
-        let opening = |client| Peer::open(client, valid_for, &self.folder, &self.metrics);
+        let opening = |client| Peer::open(client, self.timing(), &self.folder, &self.metrics);
         let peers = join_all(clients.into_iter().map(opening)).await;
-        let send = |alerts: &[Arc<Alert>]| {
-            for peer in &peers {
-                peer.delivery.extend(alerts.iter().cloned());
-            }
-        };
+        let send = |alerts: &[Arc<Alert>]| self.send(&peers, alerts);
         let mut receipts = Receipts::default();
         let report = |ledger: &Ledger| self.report(ledger, &peers, &mut receipts);
         let closed = CancellationToken::new();
@@ -153,7 +157,7 @@ impl Alerter {
             Box::pin(self.evaluate(events, send, report, &stop)).await;
             closed.cancel();
         };
-        let contacting = join_all(peers.iter().map(|peer| peer.contact(self.resend_interval)));
+        let contacting = join_all(peers.iter().map(Peer::contact));
         let delivering = join_all(peers.iter().map(|peer| peer.delivery.run(peer, &closed)));
         tokio::join!(evaluating, delivering, closed.run_until_cancelled(contacting));
         // After a reload, the rules must not stand down for alerts that nobody repeats.
@@ -162,6 +166,21 @@ impl Alerter {
         {
             gauges.reset();
         }
+    }
+
+    /// Puts alerts into the outboxes. It is called in every round, also without any.
+    fn send(&self, peers: &[Peer], alerts: &[Arc<Alert>]) {
+        let may_be_cut_off = self.observed.snapshot().is_catalog_stale;
+        for peer in peers {
+            peer.delivery.extend(alerts.iter().cloned());
+            if may_be_cut_off {
+                peer.drop_waiting_repetitions();
+            }
+        }
+    }
+
+    const fn timing(&self) -> Timing {
+        Timing { resend_interval: self.resend_interval, lease: self.lease }
     }
 
     /// Sets the gauges of what fires and what has been delivered, and returns the latter.
@@ -200,12 +219,16 @@ impl Alerter {
         // waits for a probe: it may have recovered, and would be a new page.
         send(&ledger.held(self.resend_interval * 2, clock::now()));
         let mut triggers = Triggers::new(events, &self.incidents, self.resend_interval);
-        let (mut is_saved, mut withheld) = (true, BTreeSet::new());
+        let (mut is_saved, mut withheld, mut doubts) = (true, BTreeSet::new(), Doubts::default());
         loop {
             let Due { mut services, recovered, is_resend, is_review, is_last } =
                 self.next_due(&mut triggers, stop).await;
             let started = Instant::now();
+            if doubts.raise(&self.observed, is_resend) {
+                services.extend(ledger.services());
+            }
             if is_review {
+                services.extend(doubts.settle(&self.observed.check_table).await);
                 services.extend(self.to_review(&ledger, &mut reviewed));
                 services.extend(withheld.iter().cloned());
             }
@@ -213,7 +236,8 @@ impl Alerter {
                 let all = self.observed.check_table.services();
                 services.extend(all.into_iter().chain(ledger.services()));
             }
-            let news = self.update(&mut ledger, services, &recovered, &mut withheld).await;
+            let news =
+                self.update(&mut ledger, services, (&recovered, &doubts), &mut withheld).await;
             is_saved &= news.is_empty();
             send(&news);
             if is_resend {
@@ -225,7 +249,8 @@ impl Alerter {
                 let delivered = report(&ledger);
                 is_saved &= !ledger.set_delivered(delivered, clock::now());
             }
-            let rest = started.elapsed() * REST;
+            let rest = MAX_REST.min(started.elapsed() * REST);
+            doubts.stall.expect(started + rest + REVIEW_EVERY);
             if !is_saved && (is_review || is_last) {
                 is_saved = self.save(&ledger).await;
             }
@@ -312,33 +337,40 @@ impl Alerter {
         &self,
         ledger: &mut Ledger,
         services: BTreeSet<ServiceName>,
-        recovered: &Recovered,
+        (recovered, doubts): (&Recovered, &Doubts),
         withheld: &mut BTreeSet<ServiceName>,
     ) -> Vec<Arc<Alert>> {
         let mut changed = Vec::new();
         for service in services {
-            let snapshot = self.observed.snapshot();
+            let mut snapshot = self.observed.snapshot();
+            snapshot.is_catalog_stale |= doubts.stall.is_recent();
             let instances = self.observed.check_table.service(service.as_str());
             let shared = self.observed.cluster.as_ref().map(|cluster| cluster.of_service(&service));
             let (shared, now) = (shared.unwrap_or_default(), clock::now());
-            let seen = Service { instances: &instances, shared: &shared, snapshot: &snapshot };
+            let seen =
+                Service { instances: &instances, shared: &shared, snapshot: &snapshot, doubts };
             let was_withheld = withheld.remove(&service);
-            let mut take = |mut findings| {
-                let (service, instances, incidents) = (&service, &instances, &self.incidents);
-                let pages = self.rules.check_down;
-                if (Context { service, instances, incidents, ledger, pages, was_withheld, now })
-                    .apply(&mut findings)
-                {
+            let mut take = |recovered: &[CheckKey]| {
+                let mut findings = self.rules.evaluate(seen, recovered, now);
+                let context = Context {
+                    service: &service,
+                    instances: &instances,
+                    incidents: &self.incidents,
+                    ledger,
+                    pages: self.rules.check_down,
+                    was_withheld,
+                    is_for_ends: !recovered.is_empty(),
+                    now,
+                };
+                if context.apply(&mut findings) {
                     withheld.insert(service.clone());
                 }
-                ledger.update(service, findings, snapshot.is_complete, now)
+                ledger.update(&service, findings, snapshot.is_complete, now)
             };
             // A check that recovers as soon as it has arrived has alerts that only its former owner
             // has sent. They must be known here to be ended.
-            let inherited = recovered.get(&service);
-            let inherited = inherited.map(|keys| self.rules.evaluate(seen, keys, now));
-            let earlier = inherited.map(&mut take).unwrap_or_default();
-            let news = take(self.rules.evaluate(seen, &[], now));
+            let earlier = recovered.get(&service).map(|keys| take(keys)).unwrap_or_default();
+            let news = take(&[]);
             let latest: BTreeSet<_> = news.iter().map(|alert| Arc::clone(&alert.labels)).collect();
             changed.extend(earlier.into_iter().filter(|alert| !latest.contains(&alert.labels)));
             changed.extend(news);

@@ -164,6 +164,13 @@ impl<N: Notification> Delivery<N> {
         self.to_send.notify_one();
     }
 
+    /// See [`Outbox::withdraw_repetitions`].
+    pub(super) fn withdraw_repetitions(&self, is_meant: impl Fn(&N) -> bool) {
+        let mut outbox = self.outbox();
+        outbox.withdraw_repetitions(is_meant);
+        set_count(&self.metrics.queue_length, outbox.len());
+    }
+
     /// See [`Outbox::assume`].
     pub(super) fn assume(&self, notification: &Arc<N>) {
         self.outbox().assume(notification);

@@ -1,8 +1,8 @@
 //! The present state of the checks, as far as receivers are to be told of it.
 //!
-//! That is the observed status, with two exceptions. A failure from before a restart is not news
-//! until a probe confirms it. And a check that stays unknown or stale has no event, so a survey of all
-//! checks finds it.
+//! That is the observed status, with two exceptions. A failure from before a restart, or a status from
+//! a shared check's former owner, is not news until a probe confirms it. And a check that stays unknown
+//! or stale has no event, so a survey of all checks finds it.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -35,6 +35,9 @@ const SURVEY_EVERY: Duration = Duration::from_secs(5);
 
 /// A survey uses at most one part in this many of a CPU.
 const SHARE: u32 = 100;
+
+/// The longest pause within a survey. A slice only seems to take long if the process was stopped in it.
+const MAX_PAUSE: Duration = Duration::from_secs(5);
 
 /// The checks that are not simply passing, and whether they have long been without a result.
 pub(super) type Survey = BTreeMap<CheckKey, (ServiceName, bool)>;
@@ -74,6 +77,8 @@ pub(super) enum Evidence {
     Awaited,
     /// There has been none for too long.
     Overdue,
+    /// The check is shared, and another daemon may have seen and told of a later status.
+    Unconfirmed,
 }
 
 impl Observed {
@@ -124,7 +129,7 @@ impl Observed {
                         survey.insert(check.key(), (check.service.clone(), is_overdue));
                     }
                 }
-                sleep(began.elapsed() * SHARE).await;
+                sleep(MAX_PAUSE.min(began.elapsed() * SHARE)).await;
                 began = Instant::now();
             }
             if **self.survey.borrow() != survey {
@@ -168,7 +173,7 @@ fn lacks_result(stats: &Stats) -> bool {
 
 impl Snapshot {
     pub(super) fn condition(&self, check: &Check) -> Condition {
-        let results = check.slot.read_numbers();
+        let (results, is_inherited) = check.slot.read_with_inheritance();
         // The status of a shared check is the cluster's, and has not waited for this daemon.
         let is_new = self.is_starting && !check.slot.is_shared();
         let is_restored = is_new && results.probes == results.inconclusive;
@@ -181,6 +186,9 @@ impl Snapshot {
         let evidence = match status {
             _ if lacks_result(&results) && is_overdue() => Evidence::Overdue,
             Status::Unknown => Evidence::Awaited,
+            Status::Passing | Status::Warning | Status::Critical if is_inherited => {
+                Evidence::Unconfirmed
+            }
             Status::Passing | Status::Warning if results.stale || is_restored => Evidence::Awaited,
             Status::Passing | Status::Warning | Status::Critical | Status::Maintenance => {
                 Evidence::Current

@@ -109,6 +109,7 @@ impl ClusterChecks for Catalog {
             instance: id.parse().unwrap(),
             check: "tcp".parse().ok(),
             status: *status,
+            since: clock::now(),
         };
         self.statuses.lock().unwrap().iter().map(shared).collect()
     }

@@ -135,43 +135,7 @@ impl SharedChecks {
 
 impl ClusterChecks for SharedChecks {
     fn of_service(&self, service: &ServiceName) -> Vec<SharedCheck> {
-        let tables = self.catalog.read();
-        let shown = |row: CheckRef<'_>| {
-            tables
-                .node(&row.node)
-                .filter(|node| subject::is_shared_node(node) && subject::has_probe(row))?;
-            let subject = Subject::new(&row.node, row.service())?;
-            let is_out = subject.maintenance(&tables).is_some();
-            Some(SharedCheck {
-                instance: subject.id,
-                check: row.run.clone().try_into().ok(),
-                status: if is_out { Status::Maintenance } else { subject::observed(&tables, row) },
-            })
-        };
-        if service.as_str() == rows::NODE_INSTANCE {
-            return tables
-                .nodes()
-                .flat_map(|node| tables.node_checks(&node.name))
-                .filter_map(shown)
-                .collect();
-        }
-        let instances = tables.checked_service(service.as_str());
-        let instances = instances.filter(|instance| instance.row.name == service.as_str());
-        let of_another_daemon = |row: CheckRef<'_>| {
-            // A daemon that has stopped says nothing about its instances: their last statuses count.
-            let is_in_service = tables.check_ref(&row.node, NODE_MAINTENANCE).is_none()
-                && tables
-                    .check_ref(&row.node, &format!("{SERVICE_MAINTENANCE}{}", row.service()))
-                    .is_none();
-            let is_probed = row.origin.is_local() && row.node != self.context.name && is_in_service;
-            Some(SharedCheck {
-                instance: Subject::new(&row.node, row.service()).filter(|_| is_probed)?.id,
-                check: Some(row.run.clone().try_into().ok()?),
-                status: subject::observed(&tables, row),
-            })
-        };
-        let rows = instances.flat_map(crate::store::Checked::checks);
-        rows.filter_map(|row| shown(row).or_else(|| of_another_daemon(row))).collect()
+        checks_of_service(&self.catalog.read(), &self.context.name, service)
     }
 
     fn is_stale(&self) -> bool {
@@ -185,4 +149,50 @@ impl ClusterChecks for SharedChecks {
     fn take_changed(&self) -> BTreeSet<ServiceName> {
         mem::take(&mut *self.changed.lock())
     }
+}
+
+/// [`ClusterChecks::of_service`] at the daemon with this name.
+pub(super) fn checks_of_service(
+    tables: &Tables,
+    daemon: &str,
+    service: &ServiceName,
+) -> Vec<SharedCheck> {
+    let shown = |row: CheckRef<'_>| {
+        tables
+            .node(&row.node)
+            .filter(|node| subject::is_shared_node(node) && subject::has_probe(row))?;
+        let subject = Subject::new(&row.node, row.service())?;
+        let is_out = subject.maintenance(tables).is_some();
+        Some(SharedCheck {
+            instance: subject.id,
+            check: row.run.clone().try_into().ok(),
+            status: if is_out { Status::Maintenance } else { subject::observed(tables, row) },
+            since: row.since(),
+        })
+    };
+    if service.as_str() == rows::NODE_INSTANCE {
+        return tables
+            .nodes()
+            .flat_map(|node| tables.node_checks(&node.name))
+            .filter_map(shown)
+            .collect();
+    }
+    let instances = tables.checked_service(service.as_str());
+    let instances = instances.filter(|instance| instance.row.name == service.as_str());
+    let of_another_daemon = |row: CheckRef<'_>| {
+        // A daemon that has stopped says nothing about its instances: their last statuses count.
+        let is_in_service = tables.check_ref(&row.node, NODE_MAINTENANCE).is_none()
+            && tables
+                .check_ref(&row.node, &format!("{SERVICE_MAINTENANCE}{}", row.service()))
+                .is_none();
+        let is_probed = row.origin.is_local() && row.node != daemon && is_in_service;
+        Some(SharedCheck {
+            instance: Subject::new(&row.node, row.service()).filter(|_| is_probed)?.id,
+            check: Some(row.run.clone().try_into().ok()?),
+            status: subject::observed(tables, row),
+            since: row.since(),
+        })
+    };
+    let rows = instances.flat_map(crate::store::Checked::checks);
+    rows.filter_map(|row| shown(row).or_else(|| of_another_daemon(row))).collect()
 }

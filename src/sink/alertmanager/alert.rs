@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     model::clock::{self, Timestamp},
+    monitor::cluster::CONFIRMATION,
     sink::delivery::Notification,
 };
 
@@ -58,6 +59,13 @@ pub(super) struct Postable<'a> {
     generator_url: Option<&'a str>,
 }
 
+/// The settings that decide for how long an alert is valid.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Timing {
+    pub(super) resend_interval: Duration,
+    pub(super) lease: Duration,
+}
+
 /// The value of a label; empty if there is none.
 pub(super) fn label<'a>(labels: &'a Labels, name: &str) -> &'a str {
     labels.get(name).map_or("", String::as_str)
@@ -77,6 +85,13 @@ impl Alert {
 
     pub(super) fn ended(&self, at: Timestamp) -> Arc<Self> {
         Arc::new(Self { ended_ms: Some(at.millis()), ..self.clone() })
+    }
+
+    /// For how long Alertmanager is to believe it. One about a shared check must last until a new
+    /// owner has confirmed it, also if the former one was about to repeat it.
+    pub(super) fn valid_for(&self, Timing { resend_interval, lease }: Timing) -> Duration {
+        let takeover = if self.is_shared { lease + CONFIRMATION * 2 } else { Duration::ZERO };
+        resend_interval + takeover.max(resend_interval * 3)
     }
 
     /// The alert as it is posted to an Alertmanager whose clock is `skew_ms` ahead. If it fires, that

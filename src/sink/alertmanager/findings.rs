@@ -1,12 +1,12 @@
 //! What the rules say about a service, and what other daemons have found about it.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use arcstr::ArcStr;
 
-use super::alert::{Alert, CHECK_DOWN, Labels};
+use super::alert::{Alert, CERTIFICATE, CHECK_DOWN, Labels, label};
 use crate::{
-    model::{CheckId, Status},
+    model::Status,
     monitor::{checks::InstanceView, cluster::SharedCheck},
 };
 
@@ -16,8 +16,10 @@ pub(super) struct Findings {
     pub(super) firing: Vec<Alert>,
     /// Alerts that stay as they are, because their targets have no status yet.
     pub(super) undecided: BTreeSet<Labels>,
-    /// Those of them that rest only on a catalog that is out of date.
+    /// Alerts of any kind that are not sent from now on, since another daemon may have ended them.
     pub(super) unverified: BTreeSet<Labels>,
+    /// Undecided alerts that are sent again, since a present result of this daemon supports them.
+    pub(super) verified: BTreeSet<Labels>,
     /// Pages whose condition is over, although some of their targets are still critical.
     pub(super) recovering: BTreeSet<Labels>,
     /// Whether the service has any instance.
@@ -28,15 +30,24 @@ pub(super) struct Findings {
 /// The shared checks of a service that other daemons probe.
 #[derive(Debug, Default)]
 pub(super) struct Elsewhere {
-    targets: HashSet<ArcStr>,
-    /// The targets and checks that are critical; without a check, those that have no status.
-    unhealthy: HashSet<(ArcStr, ArcStr)>,
+    /// By target.
+    checks: HashMap<ArcStr, Vec<SharedCheck>>,
     /// Whether all this may be out of date.
     pub(super) is_stale: bool,
     /// By the id of the check.
     pub(super) counts: BTreeMap<ArcStr, Count>,
     /// Those without a status, whose id is not known either.
     pub(super) unknown: usize,
+}
+
+/// What has become of the failure of a target that has moved.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Outcome {
+    Over,
+    /// The catalog's status is older than the alert. The new owner may be about to find the failure.
+    NotStored,
+    /// As far as is known.
+    GoesOn,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -54,15 +65,9 @@ impl Elsewhere {
             return found;
         }
         let here: HashSet<_> = here.iter().map(|view| &view.instance.id).collect();
-        for SharedCheck { instance, check, status } in shared {
-            if here.contains(instance) {
-                continue;
-            }
-            found.targets.insert(instance.shared());
-            if matches!(status, Status::Critical | Status::Unknown) {
-                let check = check.as_ref().map(CheckId::shared).unwrap_or_default();
-                found.unhealthy.insert((instance.shared(), check));
-            }
+        for one in shared.iter().filter(|it| !here.contains(&it.instance)) {
+            let SharedCheck { instance, check, status, .. } = one;
+            found.checks.entry(instance.shared()).or_default().push(one.clone());
             match check.as_ref().map(|check| found.counts.entry(check.shared()).or_default()) {
                 _ if *status == Status::Maintenance => {}
                 Some(count) if *status == Status::Critical => count.critical += 1,
@@ -75,14 +80,29 @@ impl Elsewhere {
 
     /// Whether an alert is about a target that has moved. Its new owner repeats it.
     pub(super) fn owns(&self, labels: &Labels) -> bool {
-        labels.get("target").is_some_and(|target| self.targets.contains(target.as_str()))
+        labels.get("target").is_some_and(|target| self.checks.contains_key(target.as_str()))
     }
 
-    /// Whether the catalog shows that the alert about such a target is over.
-    pub(super) fn has_recovered(&self, labels: &Labels) -> bool {
-        let label = |name: &str| ArcStr::from(labels.get(name).map_or("", String::as_str));
-        let is_unhealthy = |check| self.unhealthy.contains(&(label("target"), check));
-        !(self.is_stale || is_unhealthy(label("check")) || is_unhealthy(ArcStr::new()))
+    /// What the catalog says about an alert whose target has moved.
+    pub(super) fn outcome(&self, alert: &Alert) -> Outcome {
+        let [name, target, id] =
+            ["alertname", "target", "check"].map(|it| label(&alert.labels, it));
+        // A check has no id until it has a status.
+        let is_meant = |it: &&SharedCheck| it.check.as_ref().is_none_or(|it| it.as_str() == id);
+        let of_check = |check: &SharedCheck| match check.status {
+            Status::Critical | Status::Unknown => Outcome::GoesOn,
+            Status::Warning if name == CERTIFICATE => Outcome::GoesOn,
+            Status::Passing | Status::Warning if check.since.millis() < alert.since_ms => {
+                Outcome::NotStored
+            }
+            Status::Passing | Status::Warning | Status::Maintenance => Outcome::Over,
+        };
+        let checks = self.checks.get(target).into_iter().flatten().filter(is_meant);
+        if self.is_stale {
+            Outcome::GoesOn
+        } else {
+            checks.map(of_check).max().unwrap_or(Outcome::Over)
+        }
     }
 
     /// Whether an alert about a whole check, all of whose targets have moved, may still be true.

@@ -38,6 +38,8 @@ pub(super) struct Context<'a> {
     /// Whether this daemon sends pages, and not only warnings.
     pub(super) pages: bool,
     pub(super) was_withheld: bool,
+    /// Whether the findings take recovered checks as critical, only so that their alerts can be ended.
+    pub(super) is_for_ends: bool,
     pub(super) now: Timestamp,
 }
 
@@ -56,9 +58,13 @@ impl Context<'_> {
         };
         let before = findings.firing.len();
         if withholds {
-            findings
-                .firing
-                .retain(|it| !is_of_outage(it) || self.ledger.knows(self.service, &it.labels));
+            // No sample is going to show a failure that is over, and these alerts are never sent.
+            let is_over = self.is_for_ends && standing.is_none();
+            findings.firing.retain(|it| {
+                !is_of_outage(it)
+                    || self.ledger.knows(self.service, &it.labels)
+                    || (is_over && findings.unverified.contains(&it.labels))
+            });
         }
         if self.was_withheld {
             for alert in findings.firing.iter_mut().filter(|alert| is_of_outage(alert)) {

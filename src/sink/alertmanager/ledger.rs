@@ -13,11 +13,14 @@ use tracing::warn;
 
 use super::{
     alert::{Alert, CHECK_DOWN, DAEMON, Labels, TARGET_DOWN, label},
-    findings::Findings,
+    findings::{Elsewhere, Findings, Outcome},
 };
-use crate::model::{
-    ServiceName,
-    clock::{self, Timestamp},
+use crate::{
+    model::{
+        ServiceName,
+        clock::{self, Timestamp},
+    },
+    monitor::cluster::CONFIRMATION,
 };
 
 /// For how long the end of an alert is repeated, for an Alertmanager that restarts before it has
@@ -35,18 +38,22 @@ const SETTLING: Duration = Duration::from_secs(3);
 /// one by one, and without the page that mutes it, the last would get a ticket.
 const RECOVERY: Duration = Duration::from_secs(90);
 
+/// Alerts whose targets another daemon probes, with since when.
+type Moved = BTreeMap<Labels, (Arc<Alert>, Timestamp)>;
+
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
     /// Alerts whose targets another daemon probes since then. They are not repeated, but ended: that
     /// daemon may never have sent them, or have ended them before this one sent them last.
-    moved: BTreeMap<ServiceName, BTreeMap<Labels, (Arc<Alert>, Timestamp)>>,
+    moved: BTreeMap<ServiceName, Moved>,
     firing: BTreeMap<ServiceName, BTreeMap<Labels, Arc<Alert>>>,
     resolved: BTreeMap<Labels, Arc<Alert>>,
     /// Those from the file that no probe has confirmed yet.
     restored: BTreeSet<Labels>,
     /// Those that an Alertmanager holds, with when that was last known.
     delivered: BTreeMap<Labels, Timestamp>,
-    /// Those that are neither repeated nor ended: they expire unless somebody who knows sends them.
+    /// Those that are not sent while they fire: they expire unless somebody who knows sends them. Among
+    /// them are those of a check's former owner, which must be known here to be ended.
     suspended: BTreeSet<Labels>,
     /// The pages that wait for their last targets, with since when.
     recovering: BTreeMap<ServiceName, BTreeMap<Labels, Timestamp>>,
@@ -168,63 +175,54 @@ impl Ledger {
         is_complete: bool,
         now: Timestamp,
     ) -> Vec<Arc<Alert>> {
-        let Findings { firing, undecided, unverified, recovering, exists, elsewhere } = findings;
+        let Findings { firing, undecided, unverified, verified, recovering, exists, elsewhere } =
+            findings;
         let recovering = self.follow_recovery(service, recovering, now);
         let mut before = self.firing.remove(service).unwrap_or_default();
         let mut moved = self.moved.remove(service).unwrap_or_default();
         let (mut after, mut changed) = (BTreeMap::new(), Vec::new());
         for alert in firing {
             moved.remove(&alert.labels);
-            let known = before.remove(&alert.labels);
-            // With another `daemon`, Alertmanager would take it for a new alert.
-            let (since_ms, daemon) = known.as_deref().map_or_else(
-                || (alert.since_ms, alert.daemon.clone()),
-                |known| (known.since_ms, known.daemon.clone()),
-            );
-            let alert = Arc::new(Alert { daemon, since_ms, ..alert });
-            // Not `||`: it must leave both sets.
-            let was_withheld =
-                self.restored.remove(&alert.labels) | self.suspended.remove(&alert.labels);
-            if was_withheld || known.is_none_or(|known| alert.explains_more(&known)) {
-                changed.push(Arc::clone(&alert));
-                self.resolved.remove(&alert.labels);
-            }
+            let (known, is_unverified) =
+                (before.remove(&alert.labels), unverified.contains(&alert.labels));
+            let (alert, is_news) = self.fire(alert, known.as_deref(), is_unverified);
+            changed.extend(is_news.then(|| Arc::clone(&alert)));
             after.insert(Arc::clone(&alert.labels), alert);
         }
+        for (labels, alert) in
+            before.extract_if(.., |labels, it| it.is_shared && elsewhere.owns(labels))
+        {
+            self.suspended.remove(&labels);
+            moved.insert(labels, (alert, now));
+        }
+        changed.extend(end_moved(&mut moved, &elsewhere, &undecided, now));
+        let not_stored =
+            moved.values().filter(|(alert, _)| elsewhere.outcome(alert) == Outcome::NotStored);
+        let not_stored: BTreeSet<_> =
+            not_stored.map(|(alert, _)| label(&alert.labels, "check")).collect();
         for (labels, alert) in before {
+            // The catalog counts these targets as healthy, so it says nothing about their page.
+            let is_awaited = label(&labels, "alertname") == CHECK_DOWN
+                && not_stored.contains(label(&labels, "check"));
+            let is_kept = elsewhere.keeps(&labels);
             let is_open = undecided.contains(&labels)
                 || recovering.contains(&labels)
-                || elsewhere.keeps(&labels);
+                || is_kept
+                || is_awaited;
             if is_open || !(exists || is_complete) {
-                if unverified.contains(&labels) || (elsewhere.is_stale && elsewhere.keeps(&labels))
+                if verified.contains(&labels) {
+                    changed.extend(self.suspended.remove(&labels).then(|| Arc::clone(&alert)));
+                } else if unverified.contains(&labels)
+                    || is_awaited
+                    || (is_kept && elsewhere.is_stale)
                 {
                     self.suspended.insert(Arc::clone(&labels));
                 }
                 after.insert(labels, alert);
-                continue;
-            }
-            self.restored.remove(&labels);
-            self.suspended.remove(&labels);
-            if alert.is_shared && elsewhere.owns(&labels) {
-                moved.insert(labels, (alert, now));
-                continue;
-            }
-            let alert = alert.ended(now);
-            changed.push(Arc::clone(&alert));
-            // Repeated later, the end could undo the next alert, which another daemon has sent.
-            if alert.daemon.is_some() && !alert.is_shared {
-                self.repeat_end(alert);
+            } else {
+                changed.push(self.end(&alert, now));
             }
         }
-        moved.retain(|labels, (alert, at)| {
-            let is_over = if elsewhere.owns(labels) {
-                now.since(*at) >= SETTLING && elsewhere.has_recovered(labels)
-            } else {
-                !(undecided.contains(labels) || elsewhere.is_stale)
-            };
-            changed.extend(is_over.then(|| alert.ended(now)));
-            !is_over
-        });
         if !moved.is_empty() {
             self.moved.insert(service.clone(), moved);
         }
@@ -232,6 +230,43 @@ impl Ledger {
             self.firing.insert(service.clone(), after);
         }
         changed
+    }
+
+    /// Continues the `known` alert, if there is one. Returns it, and whether it is to be sent now.
+    fn fire(
+        &mut self,
+        alert: Alert,
+        known: Option<&Alert>,
+        is_unverified: bool,
+    ) -> (Arc<Alert>, bool) {
+        // With another `daemon`, Alertmanager would take it for a new alert.
+        let Alert { since_ms, daemon, .. } = known.unwrap_or(&alert);
+        let (since_ms, daemon) = (*since_ms, daemon.clone());
+        let alert = Arc::new(Alert { daemon, since_ms, ..alert });
+        if is_unverified {
+            self.suspended.insert(Arc::clone(&alert.labels));
+            return (alert, false);
+        }
+        // Not `||`: it must leave both sets.
+        let was_withheld =
+            self.restored.remove(&alert.labels) | self.suspended.remove(&alert.labels);
+        let is_news = was_withheld || known.is_none_or(|known| alert.explains_more(known));
+        if is_news {
+            self.resolved.remove(&alert.labels);
+        }
+        (alert, is_news)
+    }
+
+    /// Returns the end of an alert.
+    fn end(&mut self, alert: &Alert, now: Timestamp) -> Arc<Alert> {
+        self.restored.remove(&alert.labels);
+        self.suspended.remove(&alert.labels);
+        let alert = alert.ended(now);
+        // Repeated later, the end could undo the next alert, which another daemon has sent.
+        if alert.daemon.is_some() && !alert.is_shared {
+            self.repeat_end(Arc::clone(&alert));
+        }
+        alert
     }
 
     /// Keeps an end to be repeated. If there are too many, the oldest ends of warnings go first.
@@ -274,6 +309,27 @@ impl Ledger {
         let firing = self.firing().filter(|alert| !self.suspended.contains(&alert.labels));
         firing.chain(self.resolved.values()).cloned().collect()
     }
+}
+
+/// Removes the alerts that are over, and returns their ends. A target that is back here has ended its
+/// alert unless that is `undecided`.
+fn end_moved(
+    moved: &mut Moved,
+    elsewhere: &Elsewhere,
+    undecided: &BTreeSet<Labels>,
+    now: Timestamp,
+) -> Vec<Arc<Alert>> {
+    let over = moved.extract_if(.., |labels, (alert, at)| {
+        if !elsewhere.owns(labels) {
+            return !(undecided.contains(labels) || elsewhere.is_stale);
+        }
+        match elsewhere.outcome(alert) {
+            Outcome::Over => now.since(*at) >= SETTLING,
+            Outcome::NotStored => now.since(*at) >= CONFIRMATION,
+            Outcome::GoesOn => false,
+        }
+    });
+    over.map(|(_, (alert, _))| alert.ended(now)).collect()
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use std::{
 use tokio::time::sleep;
 use tracing::warn;
 
-use super::alert::Alert;
+use super::alert::{Alert, Timing};
 use crate::{
     model::clock::{self, Timestamp},
     outbound::http::{Client, Error, date},
@@ -20,11 +20,14 @@ use crate::{
     sink::delivery::{self, Delivery, Receiver},
 };
 
+/// How soon an Alertmanager that has failed is contacted again.
+const RETRY: Duration = Duration::from_secs(10);
+
 #[derive(Debug)]
 pub(super) struct Peer {
     client: Client,
     pub(super) delivery: Delivery<Alert>,
-    valid_for: Duration,
+    timing: Timing,
     is_accepting: AtomicBool,
     /// By how many milliseconds its clock is ahead. It judges `endsAt` by that clock.
     skew_ms: AtomicI64,
@@ -33,7 +36,7 @@ pub(super) struct Peer {
 impl Peer {
     pub(super) async fn open(
         client: Client,
-        valid_for: Duration,
+        timing: Timing,
         folder: &Path,
         metrics: &Metrics,
     ) -> Self {
@@ -42,7 +45,7 @@ impl Peer {
         let file = delivery::path(folder, "alertmanager", &url, 0);
         let delivery =
             Delivery::open(client.name(), file, metrics.notifications(client.name())).await;
-        Self { client, delivery, valid_for, is_accepting: false.into(), skew_ms: 0.into() }
+        Self { client, delivery, timing, is_accepting: false.into(), skew_ms: 0.into() }
     }
 
     /// Whether it has accepted the last request.
@@ -50,9 +53,17 @@ impl Peer {
         self.is_accepting.load(Relaxed)
     }
 
+    /// Drops the repetitions of alerts about shared checks, unless it takes them at once. For a daemon
+    /// that may be cut off: when they arrived, the new owner might have ended the alerts.
+    pub(super) fn drop_waiting_repetitions(&self) {
+        if !self.is_accepting() {
+            self.delivery.withdraw_repetitions(|alert| alert.is_shared);
+        }
+    }
+
     /// Posts an empty list now and then, so that a wrong URL, password or clock shows before the
     /// first outage does.
-    pub(super) async fn contact(&self, every: Duration) {
+    pub(super) async fn contact(&self) {
         let mut is_failing = false;
         loop {
             let result = self.send(&[]).await;
@@ -63,7 +74,8 @@ impl Peer {
                 }
             }
             is_failing = result.is_err();
-            sleep(every).await;
+            let longest = if is_failing { RETRY } else { Duration::MAX };
+            sleep(self.timing.resend_interval.min(longest)).await;
         }
     }
 
@@ -72,7 +84,7 @@ impl Peer {
         self.client.ready().await;
         let (sent, used) = (clock::now(), self.skew_ms.load(Relaxed));
         let alerts: Vec<_> =
-            batch.iter().map(|it| it.postable(sent, self.valid_for, used)).collect();
+            batch.iter().map(|it| it.postable(sent, it.valid_for(self.timing), used)).collect();
         let body = serde_json::to_vec(&alerts).expect("maps of strings are JSON");
         let answer = self.client.post_json(body).await?;
         let Some(date) = date(answer.headers()) else { return Ok(false) };

@@ -17,7 +17,7 @@ use crate::{
     sink::{
         AlertingConfig,
         delivery::Notification as _,
-        testing::{Catalog, FAILS, World},
+        testing::{Catalog, FAILS, Fake, World},
     },
     source::{SourceId, testing::discovered},
 };
@@ -38,7 +38,11 @@ fn evaluate(
     shared: &[SharedCheck],
     now: clock::Timestamp,
 ) -> Findings {
-    rules.evaluate(Service { instances, shared, snapshot: &Snapshot::default() }, &[], now)
+    rules.evaluate(
+        Service { instances, shared, snapshot: &Snapshot::default(), doubts: &Doubts::default() },
+        &[],
+        now,
+    )
 }
 
 impl Rig {
@@ -55,6 +59,7 @@ impl Rig {
             observed: Arc::clone(&world.observed),
             incidents: Incidents::default(),
             resend_interval: Duration::from_secs(60),
+            lease: Duration::ZERO,
             folder: folder.to_owned(),
             metrics: world.metrics.clone(),
         };
@@ -272,6 +277,8 @@ async fn the_heir_of_a_check_ends_alerts_that_it_has_never_sent() {
     let rig = Rig::new(folder.path(), &["a"]);
     let check = rig.world.check("a");
     check.slot.agree(Status::Passing);
+    // With this, alerts wait for an incident, and that of this outage has ended already.
+    rig.alerter.incidents.mutes.set(vec![crate::monitor::mutes::Selector::default()]);
     rig.run(async {
         assert_eq!(rig.sent_within(2_000).await, "");
         let observation = Observation::new(clock::now(), Duration::ZERO, Outcome::Success).into();
@@ -312,6 +319,39 @@ fn a_former_owner_ends_its_alert_when_a_current_catalog_shows_the_recovery() {
     assert_eq!(step(20, &[], Status::Passing, true), (vec![], 0));
     assert_eq!(step(30, &[], Status::Passing, false), (vec![true], 0));
     assert_eq!(step(40, &[], Status::Passing, false), (vec![], 0));
+}
+
+#[test]
+fn a_former_owner_leaves_the_new_one_time_to_find_a_failure_that_was_never_stored() {
+    let (rig, at) = (Rig::new("".as_ref(), &["a"]), clock::Timestamp::from_seconds);
+    let check = rig.world.check("a");
+    check.slot.agree(Status::Critical);
+    let (rules, mut ledger) = (Rules::new(&AlertingConfig::default(), ALONE), Ledger::default());
+    let mut shared = Catalog::of(&[("a", Status::Passing)]).of_service(&check.service);
+    shared[0].since = at(0);
+    let mut ends = |second, here: &[InstanceView]| {
+        let findings = evaluate(&rules, here, &shared, at(second));
+        let news = ledger.update(&check.service, findings, true, at(second));
+        news.iter().map(|alert| alert.is_end()).collect::<Vec<_>>()
+    };
+    assert_eq!(ends(100, &rig.instances()), [false, false]);
+    assert_eq!([110, 169].map(|second| ends(second, &[]).len()), [0, 0]);
+    assert_eq!(ends(170, &[]), [true, true]);
+}
+
+#[test]
+fn an_alert_about_a_shared_check_outlasts_a_takeover_whatever_the_settings() {
+    let rig = Rig::new("".as_ref(), &["a"]);
+    rig.observe("a", FAILS);
+    let own = evaluate(&rig.alerter.rules, &rig.instances(), &[], clock::now()).firing.remove(0);
+    let shared = Alert { is_shared: true, ..own.clone() };
+    for (resend_interval, lease, expected) in
+        [(60, 5, [240, 240]), (5, 5, [20, 130]), (60, 300, [240, 480])]
+    {
+        let [resend_interval, lease] = [resend_interval, lease].map(Duration::from_secs);
+        let seconds = |alert: &Alert| alert.valid_for(Timing { resend_interval, lease }).as_secs();
+        assert_eq!([&own, &shared].map(seconds), expected);
+    }
 }
 
 #[tokio::test]
@@ -469,6 +509,43 @@ async fn only_an_alert_that_fires_by_the_receivers_clock_counts_as_delivered() {
     }
 }
 
+/// A daemon that reaches neither etcd nor Alertmanager, and has alerts about a shared and an own check.
+#[tokio::test]
+async fn a_repetition_does_not_wait_for_the_end_of_a_partition() {
+    let (folder, catalog) = (tempfile::tempdir().unwrap(), Catalog::of(&[]));
+    let world = World::new(&["shared", "own", "new"], Some(&catalog));
+    let Rig { alerter, world, .. } = Rig::of(folder.path(), world);
+    let alert = |id| {
+        world.observe(id, FAILS);
+        let view = world.observed.check_table.instance(id).unwrap();
+        let alert = evaluate(&alerter.rules, &[view], &[], clock::now()).firing.remove(0);
+        Arc::new(Alert { is_shared: id != "own", ..alert })
+    };
+    let client = Client::for_notifications(
+        AlertingConfig::default().destination("http://127.0.0.1:1").unwrap(),
+        &crate::outbound::Outbound::direct(&world.metrics),
+    );
+    let peer = Peer::open(client, alerter.timing(), folder.path(), &world.metrics).await;
+    let [shared, own, new] = ["shared", "own", "new"].map(alert);
+    let (before, closed) = (Fake::new(|_: &[Arc<Alert>]| 200), CancellationToken::new());
+    peer.delivery.extend([&shared, &own].map(Arc::clone));
+    closed.cancel();
+    peer.delivery.run(&before, &closed).await;
+
+    let waiting = |alerts: [&Arc<Alert>; 3]| {
+        alerter.send(std::slice::from_ref(&peer), &alerts.map(Arc::clone));
+        alerts.map(|alert| peer.delivery.outbox().is_waiting(&alert.subject()))
+    };
+    assert_eq!(
+        waiting([&shared, &own, &new]),
+        [true, true, true],
+        "etcd says that it is the owner"
+    );
+    *catalog.is_stale.lock().unwrap() = true;
+    assert_eq!(waiting([&shared, &own, &new]), [false, true, true]);
+    assert_eq!(waiting([&shared.ended(clock::now()), &own, &new]), [true, true, true]);
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_page_waits_ninety_seconds_at_most_for_its_last_target() {
     let (folder, _clock) = (tempfile::tempdir().unwrap(), clock::played::begin(clock::now()));
@@ -529,6 +606,22 @@ fn a_valid_certificate_warns_and_then_pages_but_its_check_is_not_down() {
         firing(145),
         ["RollcallCertificateExpiry critical", "RollcallCertificateExpiry warning"]
     );
+
+    // Its alert goes on when the check moves to another daemon, until the catalog shows the renewal.
+    let (check, mut ledger) = (rig.world.check("a"), Ledger::default());
+    check.slot.agree(Status::Warning);
+    let mut ends = |hours: u32, here: &[InstanceView], status| {
+        let mut shared = Catalog::of(&[("a", status)]).of_service(&check.service);
+        shared[0].since = start.after(hours * HOUR);
+        let findings = evaluate(&rig.alerter.rules, here, &shared, shared[0].since);
+        let news = ledger.update(&check.service, findings, true, shared[0].since);
+        news.iter().map(|alert| alert.is_end()).collect::<Vec<_>>()
+    };
+    assert_eq!(ends(1, &rig.instances(), Status::Warning), [false]);
+    assert_eq!([2, 3].map(|hours| ends(hours, &[], Status::Warning).len()), [0, 0]);
+    assert_eq!(ends(4, &[], Status::Passing), [true]);
+
+    check.slot.agree(Status::Passing);
     rig.observe("a", Outcome::Success);
     assert!(firing(145).is_empty());
 }

@@ -168,6 +168,26 @@ impl<N: Notification> Outbox<N> {
         self.place(&subject, None);
     }
 
+    /// Removes some of the notifications that wait to continue a subject which the receiver has
+    /// accepted. Those that begin or end one stay.
+    pub(in crate::sink) fn withdraw_repetitions(&mut self, is_meant: impl Fn(&N) -> bool) {
+        let mut emptied = Vec::new();
+        for (subject, queue) in &mut self.queues {
+            let is_repetition =
+                |it: &Entry<N>| !it.notification.is_end() && is_meant(&it.notification);
+            if queue.accepted_at.is_some()
+                && !queue.waiting.is_empty()
+                && queue.waiting.iter().all(is_repetition)
+            {
+                self.waiting -= queue.waiting.drain(..).count();
+                emptied.push(subject.clone());
+            }
+        }
+        for subject in emptied {
+            self.place(&subject, None);
+        }
+    }
+
     /// What the receiver will have been told last about a subject; `None` if that was an end.
     pub(in crate::sink) fn latest(&self, subject: &N::Subject) -> Option<&Arc<N>> {
         let queue = self.queues.get(subject)?;

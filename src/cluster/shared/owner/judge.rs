@@ -2,6 +2,9 @@
 //!
 //! That verdict is the status in metrics, alerts and on the page. Without etcd there are no votes, and
 //! the owner decides alone once it has reason to think that its network works.
+//!
+//! A verdict that comes from the catalog is *inherited* until results here have led to one. It may be
+//! out of date, since the former owner may have seen and told of a change that it could not store.
 
 use std::{collections::BTreeMap, mem, sync::Arc, time::Duration};
 
@@ -22,7 +25,7 @@ use crate::{
         quorum::{self, Agreement, Vote},
     },
     model::{Cause, Observation, Outcome, Reason, Status, Transition, clock},
-    monitor::{checks::Check, state::Stats},
+    monitor::{checks::Check, cluster::CONFIRMATION, state::Stats},
     runtime::metrics::set_count,
     store::{CheckRef, Tables},
 };
@@ -45,6 +48,8 @@ pub(super) struct Case {
     pub(super) call: Option<Box<Call>>,
     /// The number of its results that are older than the agreed verdict, or about another target.
     outdated_results: u64,
+    /// Since when the agreed verdict is inherited.
+    inherited: Option<Instant>,
     /// Whether nothing is to do until its own verdict changes.
     is_calm: bool,
     pub(super) duty: Duty,
@@ -93,7 +98,12 @@ const fn results(stats: &Stats) -> u64 {
 
 impl Case {
     /// Continues from the row of the check.
-    pub(super) fn new(check: Arc<Check>, row: Option<CheckRef<'_>>, is_out: bool) -> Self {
+    pub(super) fn new(
+        check: Arc<Check>,
+        row: Option<CheckRef<'_>>,
+        is_out: bool,
+        now: Instant,
+    ) -> Self {
         let stored = row.map_or(Verdict::Unknown, subject::agreed);
         let duty = if is_out {
             Duty::Maintenance
@@ -103,9 +113,32 @@ impl Case {
             Duty::InService
         };
         let agreement = Agreement::new(stored);
-        let case = Self { check, agreement, call: None, outdated_results: 0, is_calm: false, duty };
-        case.check.slot.agree(case.status());
+        let inherited = (stored != Verdict::Unknown).then_some(now);
+        let case = Self {
+            check,
+            agreement,
+            call: None,
+            outdated_results: 0,
+            inherited,
+            is_calm: false,
+            duty,
+        };
+        case.show();
         case
+    }
+
+    /// Has the check table show the status.
+    fn show(&self) {
+        self.check.slot.agree_as(self.status(), self.inherited.is_some());
+    }
+
+    /// Ends the inheritance if results here have led to a `verdict`, or have had their time. Returns
+    /// whether it has.
+    fn confirm(&mut self, verdict: Option<Verdict>, stats: &Stats, now: Instant) -> bool {
+        // A failing verdict outlives the first successes of a recovery, which do not confirm it.
+        let is_recovering = stats.last_outcome == Some(Outcome::Success);
+        let is_decided = verdict.is_some_and(|it| it == Verdict::Passing || !is_recovering);
+        self.inherited.take_if(|since| is_decided || now - *since >= CONFIRMATION).is_some()
     }
 
     fn status(&self) -> Status {
@@ -131,7 +164,7 @@ impl Case {
         if reason.is_none() {
             (self.call, self.outdated_results) = (None, results(&self.check.slot.read_numbers()));
         }
-        self.check.slot.agree(self.status());
+        self.show();
         self.check.slot.changed(at);
         let reason = reason.cloned().unwrap_or_else(|| "maintenance ended".into());
         let (service, key) = (self.check.service.clone(), self.check.key());
@@ -273,7 +306,9 @@ impl Owner {
         let before = case.status();
         let has_claim = board.slot(subject.slot).holder(&self.context.name) == Holder::This;
         if case.agreement.follow(row.map_or(Verdict::Unknown, subject::agreed), has_claim) {
-            case.outdated_results = results(&stats);
+            (case.outdated_results, case.inherited) = (results(&stats), Some(self.now));
+            let is_failing = case.agreement.agreed != Verdict::Passing;
+            self.rechecks.extend(is_failing.then(|| case.check.key()));
         }
         let own = case.own_vote(&stats);
         self.call(case, own, &stats, subject.slot);
@@ -291,10 +326,15 @@ impl Owner {
             case.duty = Duty::InService;
         }
         let (shown, now) = (case.status(), clock::now());
-        case.check.slot.agree(shown);
+        let is_confirmed = case.confirm(verdict, &stats, self.now);
+        case.show();
         if shown != before {
             case.check.slot.changed(now);
+        }
+        if shown != before || is_confirmed {
             self.context.check_table.touch();
+        }
+        if shown != before || (is_confirmed && shown != Status::Passing) {
             self.requests.push(Request::Touch(case.check.service.shared()));
         }
         let is_overdue =
@@ -310,6 +350,7 @@ impl Owner {
             });
         case.is_calm = !needs_write
             && case.call.is_none()
+            && case.inherited.is_none()
             && own != Vote::Pending
             && case.duty != Duty::Returning;
         needs_write && case.is_writable()

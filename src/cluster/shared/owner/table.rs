@@ -17,7 +17,7 @@ use crate::{
         CheckKey,
         clock::{self, Timestamp},
     },
-    monitor::checks::{CheckSpec, Registration, Source, checkpoint},
+    monitor::checks::{CheckSpec, Registration, checkpoint},
     store::{
         CheckRef, Deltas, Tables,
         row::{Check, Row},
@@ -244,7 +244,7 @@ impl Owner {
             }
         }
         self.requests.push(Request::Touch(registration.instance.service.shared()));
-        self.context.check_table.put(registration, Source::Api);
+        self.context.check_table.put_shared(registration);
         let checks = self.context.check_table.instance(subject.id.as_str()).map(|view| view.checks);
         let is_out = self.context.check_table.maintenance(&subject.id).is_some();
         let cases = checks.unwrap_or_default().into_iter().map(|check| {
@@ -255,7 +255,7 @@ impl Owner {
                 return former.swap_remove(at).continued_by(check);
             }
             let row = subject.status_row(tables, &check.public_id());
-            Case::new(check, row, is_out)
+            Case::new(check, row, is_out, self.now)
         });
         let mut cases: Vec<_> = cases.collect();
         cases.shrink_to_fit();
@@ -263,7 +263,8 @@ impl Owner {
     }
 
     /// Lets a check that is new here continue from its row and from what its former owner has handed
-    /// over. That tells when its next result is due; without it, the check is probed at once.
+    /// over. That tells when its next result is due. Without it, the check is probed at once, and also
+    /// if it fails: its alerts wait for that probe.
     fn adopt(&mut self, subject: &Subject, check: &CheckSpec, tables: &Tables) {
         let key = CheckKey { instance: subject.id.clone(), check: check.definition.id.clone() };
         let row = check.consul_id.as_ref().and_then(|id| subject.status_row(tables, id));
@@ -287,7 +288,10 @@ impl Owner {
         if judged.is_some() || schedule.initial_delay.is_zero() {
             let longest = schedule.interval.mul_f64((1.0 + 2.0 * schedule.jitter).clamp(1.0, 2.0));
             let left = |(_, last)| (longest + GRACE).saturating_sub(clock::now().since(last));
-            self.expected.insert((self.now + streak.map_or(Duration::ZERO, left), key));
+            let threshold = check.definition.thresholds.failures_before_critical();
+            let is_failing = matches!(verdict, Verdict::Warning | Verdict::Critical);
+            let calm = streak.filter(|(streak, _)| !is_failing && streak.failures() < threshold);
+            self.expected.insert((self.now + calm.map_or(Duration::ZERO, left), key));
         }
     }
 

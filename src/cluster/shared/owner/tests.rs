@@ -5,6 +5,7 @@ use super::*;
 
 mod daemon;
 mod etcd;
+mod takeover;
 mod world;
 
 use world::{Tally, World};

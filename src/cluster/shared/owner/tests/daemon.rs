@@ -24,7 +24,7 @@ use crate::{
     model::{self, Observation, Reason, clock},
     monitor::{
         Monitor,
-        checks::{CheckTable, CommandSenders, checkpoint::Checkpoint},
+        checks::{Check, CheckTable, CommandSenders, Intake, checkpoint::Checkpoint},
         events::Log,
     },
     outbound::etcd::{Listing, Update, op},
@@ -41,7 +41,10 @@ pub(super) struct Daemon {
     owner: Owner,
     monitor: Monitor,
     pub(super) board: Board,
-    mirror: Store,
+    pub(super) events: Log,
+    /// What its scheduler would be told.
+    pub(super) commands: Intake,
+    pub(super) mirror: Arc<Store>,
     deltas: Subscription,
     /// How many writes the mirror has.
     mirrored: usize,
@@ -56,18 +59,20 @@ pub(super) struct Daemon {
 
 impl Daemon {
     pub(super) fn start(name: &str, configured: &Arc<Configured>, first_round: u64) -> Self {
-        let commands = CommandSenders::probed(mpsc::channel(1).0);
+        let (commands, intake) = mpsc::channel(1024);
+        let commands = CommandSenders::probed(commands);
         let check_table = Arc::new(CheckTable::new(Checkpoint::default(), commands));
-        let (events, metrics, now) = (Log::new(1), metrics::Daemon::new(), Instant::now());
+        let (events, metrics, now) = (Log::new(64), metrics::Daemon::new(), Instant::now());
         let monitor = Monitor::new(Arc::clone(&check_table), events.clone(), metrics.clone());
         let store = Arc::new(Store::in_memory());
-        let local = LocalNode { node: name.into(), store, check_table, metrics, events };
+        let local =
+            LocalNode { node: name.into(), store, check_table, metrics, events: events.clone() };
         let context = Arc::new(Context::new(&Config::default().into(), &local, &Setup::default()));
         // What is published is what the daemons agree on.
         let off = guard::Config { enabled: false, ..Default::default() };
         context.holds.configure(off, damping::Config { suppress: u32::MAX, ..Default::default() });
         let (mut owner, mirror) =
-            (Owner::new(Arc::clone(&context), now, first_round), etcd::catalog());
+            (Owner::new(Arc::clone(&context), now, first_round), Arc::new(etcd::catalog()));
         owner.claimable = SLOTS;
         owner.handle(now, Event::Configured(Arc::clone(configured)));
         owner.handle(now, Event::Listed(&mirror.read()));
@@ -75,6 +80,8 @@ impl Daemon {
             context,
             owner,
             monitor,
+            events,
+            commands: Intake::new(intake),
             board: Board::default(),
             deltas: mirror.subscribe_now(),
             mirror,
@@ -134,7 +141,11 @@ impl Daemon {
 
     /// Probes all its checks once. `is_up` says what it finds of an instance.
     pub(super) fn probe(&mut self, is_up: impl Fn(&str) -> bool) {
-        for check in self.context.check_table.checks() {
+        self.probe_some(self.context.check_table.checks(), is_up);
+    }
+
+    pub(super) fn probe_some(&mut self, checks: Vec<Arc<Check>>, is_up: impl Fn(&str) -> bool) {
+        for check in checks {
             let (_, instance) = check.instance.as_str().split_once('/').unwrap();
             let refused = model::Outcome::Failure(Reason::ConnectionRefused);
             let outcome = if is_up(instance) { model::Outcome::Success } else { refused };
