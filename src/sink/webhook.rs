@@ -44,6 +44,12 @@ const REVIEW_EVERY: Duration = Duration::from_secs(1);
 /// That takes at most one part in this many of the time.
 const REVIEW_SHARE: u32 = 10;
 
+/// The longest time between two reviews. One in which the process was stopped must not put off the next.
+const REVIEW_AT_LATEST: Duration = Duration::from_secs(30);
+
+/// An event of a shared check that is this old may have been overtaken by one of its next owner.
+const DELAYED: Duration = Duration::from_secs(3);
+
 /// For how long after lost events a difference of a shared check is taken for one of them.
 const AFTER_LOSS: Duration = Duration::from_secs(30);
 
@@ -146,7 +152,7 @@ impl Poster {
                 self.review(&mut review, &snapshot);
                 survey = snapshot.survey;
             }
-            due = began + REVIEW_EVERY.max(began.elapsed() * REVIEW_SHARE);
+            due = began + (began.elapsed() * REVIEW_SHARE).clamp(REVIEW_EVERY, REVIEW_AT_LATEST);
         }
     }
 
@@ -156,7 +162,7 @@ impl Poster {
             (review.lost_events, review.is_open) = (Some(Instant::now()), true);
             return;
         };
-        let Transition { service, key, from, to, cause, .. } = &event.transition;
+        let Transition { service, key, from, to, at, cause } = &event.transition;
         if !matches!(cause, Cause::Probe { .. } | Cause::Operator { .. }) {
             return;
         }
@@ -175,6 +181,10 @@ impl Poster {
             Some(check) => check.slot.is_shared(),
             None => self.observed.cluster.is_some() && key.instance.as_str().contains('/'),
         };
+        if is_shared && clock::now().since(*at) > DELAYED {
+            review.late.insert(subject.clone());
+            review.is_open = true;
+        }
         // Other daemons may have posted about a shared check since this one did.
         if is_shared || posted.as_ref().is_none_or(|posted| posted.to != to.as_str()) {
             let mut body = (self.encode)(&event);
@@ -303,7 +313,10 @@ impl Poster {
             || (is_here && review.lost_events.is_some())
             || [known, status.as_str()].contains(&Status::Unknown.as_str());
         if is_ours {
-            return (!is_same).then(|| status.as_str());
+            let is_unconfirmed =
+                matches!(found, Found::Here(_, Condition { evidence: Evidence::Unconfirmed, .. }));
+            review.is_open |= is_unconfirmed || review.late.contains(subject);
+            return (!is_same && !is_unconfirmed).then(|| status.as_str());
         }
         if is_waiting {
             review.is_open = true;

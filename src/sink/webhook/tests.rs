@@ -226,3 +226,36 @@ async fn a_late_post_about_a_check_that_has_moved_is_not_the_last_word() {
     })
     .await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_post_of_an_owner_that_was_paused_after_its_commit_is_not_the_last_word() {
+    let (folder, _clock) = (tempfile::tempdir().unwrap(), clock::played::begin(clock::now()));
+    let catalog = Catalog::of(&[("a", Status::Passing)]);
+    let rig = Rig::new(folder.path(), World::new(&["a"], Some(&catalog)), &[]).await;
+    rig.world.observed.complete();
+    rig.run(async {
+        rig.told(100.5).await;
+        rig.commit("a", Status::Passing, Status::Critical);
+        clock::played::jump(30_000);
+        assert_eq!(rig.told(0.4).await, ["a passing>critical operator"]);
+        rig.world.remove("a");
+        assert_eq!(rig.told(20.0).await, ["a critical>passing catalog"]);
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_inherited_status_is_not_posted_until_it_is_confirmed() {
+    let (folder, catalog) = (tempfile::tempdir().unwrap(), Catalog::of(&[]));
+    let rig = Rig::new(folder.path(), World::new(&["a"], Some(&catalog)), &[]).await;
+    rig.run(async {
+        rig.commit("a", Status::Maintenance, Status::Unknown);
+        assert_eq!(rig.told(1.0).await, ["a maintenance>unknown operator"]);
+        rig.world.check("a").slot.agree_as(Status::Critical, true);
+        assert_eq!(rig.told(100.0).await, NOTHING);
+        rig.world.observe("a", FAILS);
+        rig.world.check("a").slot.agree(Status::Critical);
+        assert_eq!(rig.told(3.0).await, ["a unknown>critical connection_refused"]);
+    })
+    .await;
+}
