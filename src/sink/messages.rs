@@ -7,7 +7,7 @@
 use std::{path::Path, sync::Arc, time::Duration};
 
 use http::Response;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 mod format;
@@ -30,6 +30,7 @@ use self::{message::Event, plan::Plan};
 use super::{
     Hook,
     delivery::{self, Delivery, Receiver},
+    stall::{self, Stall},
 };
 use crate::{
     model::clock,
@@ -81,16 +82,23 @@ impl Announcer {
             let told = outbox.subjects().filter_map(|key| outbox.latest(key)).cloned();
             Plan::new(told, clock::now().millis())
         };
-        let mut changes = self.incidents.changes();
+        let (mut changes, mut stall) = (self.incidents.changes(), Stall::default());
         loop {
+            // Meanwhile another daemon may have become the leader, and told of the incidents' ends.
+            if self.standby.is_some() && stall.notice() {
+                sleep(stall::CATCH_UP).await;
+            }
             let present = Arc::clone(&changes.borrow_and_update());
             let due = plan.next(&present, &self.audience, clock::now().millis());
             match &mut self.standby {
-                Some(standby) => standby.pass_on(due, delivery),
+                Some(standby) => standby.pass_on(due, &present, delivery),
                 None => delivery.extend(due),
             }
             let is_idle =
                 !present.history.is_active() && self.standby.as_ref().is_none_or(Standby::is_idle);
+            if !is_idle {
+                stall.expect(Instant::now() + TICK);
+            }
             tokio::select! {
                 Ok(()) = changes.changed() => {}
                 () = sleep(TICK), if !is_idle => {}

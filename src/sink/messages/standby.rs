@@ -1,12 +1,22 @@
 //! Lets one daemon of a cluster send a receiver's messages, and the others stand in for it.
+//!
+//! Nobody knows what a former leader has delivered, so its successor repeats the latest messages: those
+//! that are still true.
 
-use std::{collections::VecDeque, sync::Arc, time::Duration};
+use std::{
+    collections::{HashMap, HashSet, VecDeque},
+    sync::Arc,
+    time::Duration,
+};
 
 use tokio::time::Instant;
 
 use super::message::Message;
 use crate::{
-    monitor::election::{Candidacy, Elections},
+    monitor::{
+        election::{Candidacy, Elections},
+        incidents::Present,
+    },
     sink::delivery::Delivery,
 };
 
@@ -15,6 +25,15 @@ const STANDBY: Duration = Duration::from_secs(60);
 
 /// After how long a leader that cannot deliver makes room for another.
 const STUCK: Duration = Duration::from_secs(30);
+
+/// How long a new leader waits before it repeats what the former one has probably sent.
+const TAKEOVER: Duration = Duration::from_secs(10);
+
+/// How much longer than its lease a failed leader may have been silent when another takes over.
+const SLACK: Duration = Duration::from_secs(5);
+
+/// Messages that are left to the leader, with since when.
+type Kept = VecDeque<(Instant, Arc<Message>)>;
 
 /// This daemon's part in the election for one receiver.
 #[derive(Debug)]
@@ -26,14 +45,27 @@ pub(crate) struct Standby {
     candidacy: Option<Box<dyn Candidacy>>,
     /// Since when its outbox has not been empty.
     busy_since: Option<Instant>,
-    /// What is left to the leader, with since when.
-    kept: VecDeque<(Instant, Arc<Message>)>,
+    /// Since when it sends, as the leader or because it has made room.
+    sends_since: Option<Instant>,
+    kept: Kept,
+    /// The keys of messages that it has sent without etcd. They may have arrived after the leader's
+    /// last one, so this daemon ends them too.
+    sent_alone: HashSet<String>,
 }
 
 impl Standby {
     pub(crate) fn new(elections: Arc<dyn Elections>, name: String, lease: Duration) -> Self {
         let candidacy = Some(elections.campaign(&name));
-        Self { elections, name, lease, candidacy, busy_since: None, kept: VecDeque::new() }
+        Self {
+            elections,
+            name,
+            lease,
+            candidacy,
+            busy_since: None,
+            sends_since: None,
+            kept: Kept::new(),
+            sent_alone: HashSet::new(),
+        }
     }
 
     /// Whether [`Self::pass_on`] has nothing to do without new messages.
@@ -42,19 +74,101 @@ impl Standby {
     }
 
     /// Gives the outbox the messages that are this daemon's to send. Call it every second or so.
-    pub(super) fn pass_on(&mut self, due: Vec<Arc<Message>>, delivery: &Delivery<Message>) {
-        self.kept.extend(due.into_iter().map(|message| (Instant::now(), message)));
+    pub(super) fn pass_on(
+        &mut self,
+        due: Vec<Arc<Message>>,
+        present: &Present,
+        delivery: &Delivery<Message>,
+    ) {
+        let now = Instant::now();
+        self.kept.extend(due.into_iter().map(|message| (now, message)));
         // The others may be unable to deliver too, so one that has made room keeps everything.
         let sends = self.candidacy.as_ref().is_none_or(|candidacy| candidacy.leads());
-        for (since, message) in std::mem::take(&mut self.kept) {
-            if sends || message.memory.is_alone || delivery.outbox().is_waiting(&message.key) {
-                delivery.extend([message]);
-            } else if since.elapsed() < self.lease + STANDBY {
-                self.kept.push_back((since, message));
-            } else {
-                delivery.assume(&message);
+        self.sends_since = sends.then(|| self.sends_since.unwrap_or(now));
+        let is_taking_over = self.sends_since.is_some_and(|since| now - since < TAKEOVER);
+        let kept = std::mem::take(&mut self.kept);
+        let to_send = self.to_send(&kept, present, delivery);
+        for (index, (since, message)) in kept.iter().enumerate() {
+            match to_send.get(message.key.as_str()) {
+                Some(first) if index < *first => {}
+                Some(_) => delivery.extend([self.as_sent(*since, message)]),
+                None if now - *since < self.lease + STANDBY || is_taking_over => {
+                    self.kept.push_back((*since, Arc::clone(message)));
+                }
+                None => delivery.assume(message),
             }
         }
+        self.note_sent_alone(present, delivery);
+        self.follow_delivery(delivery);
+    }
+
+    /// The keys whose messages are to be sent now, each with the index of the first that is not outdated.
+    fn to_send<'a>(
+        &self,
+        kept: &'a Kept,
+        present: &Present,
+        delivery: &Delivery<Message>,
+    ) -> HashMap<&'a str, usize> {
+        // The index of the latest message, and of the first that matters. The receiver may have had an
+        // end, so nothing before it is sent, nor the end itself if a relapse has followed.
+        let mut by_key = HashMap::<&str, (usize, usize)>::new();
+        for (index, (_, message)) in kept.iter().enumerate() {
+            let (latest, first) = by_key.entry(&message.key).or_insert((index, index));
+            if message.event.is_last() || kept[*latest].1.event.is_last() {
+                *first = index;
+            }
+            *latest = index;
+        }
+        let due = by_key.into_iter().filter(|(key, (latest, _))| {
+            let (since, message) = &kept[*latest];
+            message.memory.is_alone
+                || delivery.outbox().is_waiting(&message.key)
+                || (message.event.is_last() && self.sent_alone.contains(*key))
+                || self.is_due(*since, message, present)
+        });
+        due.map(|(key, (_, first))| (key, first)).collect()
+    }
+
+    /// Whether a leader sends a message that has been kept `since` then.
+    fn is_due(&self, since: Instant, message: &Message, present: &Present) -> bool {
+        let Some(leads_since) = self.sends_since else { return false };
+        if since >= leads_since {
+            return true;
+        }
+        // The daemon that has failed was probably an owner of checks too. Until their new owners have
+        // probed, the incidents rest on its verdicts.
+        let is_confirmed = leads_since.elapsed() >= TAKEOVER && !present.is_stale;
+        let is_over = || {
+            let mut all = present.history.incidents();
+            all.any(|incident| incident.ended.is_some() && incident.is_known_as(&message.incident))
+        };
+        (is_confirmed || !self.was_probably_sent(since)) && (message.event.is_last() || !is_over())
+    }
+
+    /// Whether the former leader was still there when a message fell due.
+    fn was_probably_sent(&self, since: Instant) -> bool {
+        self.sends_since.is_some_and(|leads_since| leads_since > since + self.lease + SLACK)
+    }
+
+    /// A repetition does not ring again: for that, the pager's incident would be resolved first.
+    fn as_sent(&self, since: Instant, message: &Arc<Message>) -> Arc<Message> {
+        let mut message = Arc::clone(message);
+        if message.memory.rings_again && self.was_probably_sent(since) {
+            Arc::make_mut(&mut message).memory.rings_again = false;
+        }
+        message
+    }
+
+    fn note_sent_alone(&mut self, present: &Present, delivery: &Delivery<Message>) {
+        let outbox = delivery.outbox();
+        if present.is_stale {
+            self.sent_alone.extend(outbox.subjects().filter(|key| outbox.is_waiting(key)).cloned());
+        }
+        self.sent_alone.retain(|key| outbox.latest(key).is_some());
+    }
+
+    /// Makes room for another leader while this one cannot deliver.
+    fn follow_delivery(&mut self, delivery: &Delivery<Message>) {
         let is_busy = delivery.outbox().len() > 0;
         self.busy_since = is_busy.then(|| self.busy_since.unwrap_or_else(Instant::now));
         if self.busy_since.is_some_and(|since| since.elapsed() >= STUCK) {

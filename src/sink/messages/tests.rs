@@ -15,6 +15,8 @@ use crate::{
     sink::{WebhookConfig, testing::Fake},
 };
 
+mod takeover;
+
 /// A world, and a receiver that follows it.
 struct Rig {
     world: World,
