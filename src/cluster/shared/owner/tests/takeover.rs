@@ -49,13 +49,16 @@ const FAULT: u32 = 42;
 enum Fault {
     Cut,
     Pause,
+    /// The pause begins while its alerts are being evaluated.
+    PauseAtWork,
     Kill,
     Restart,
     /// A daemon joins that gets the target.
     Join,
 }
 
-const FAULTS: [Fault; 5] = [Fault::Cut, Fault::Pause, Fault::Kill, Fault::Restart, Fault::Join];
+const FAULTS: [Fault; 6] =
+    [Fault::Cut, Fault::Pause, Fault::PauseAtWork, Fault::Kill, Fault::Restart, Fault::Join];
 
 /// The times are in seconds since the start.
 #[derive(Debug, Clone)]
@@ -176,10 +179,12 @@ impl Scene {
         for name in ["a", "b", "c"] {
             scene.start(name);
         }
+        // Alerts are evaluated at every full second.
+        let delay = if script.fault == Fault::Pause { TICKS_A_SECOND / 2 } else { 0 };
         for tick in 0..script.end * TICKS_A_SECOND {
             if tick == INTERVAL * TICKS_A_SECOND {
                 scene.victim = scene.owner();
-            } else if tick == FAULT * TICKS_A_SECOND {
+            } else if tick == FAULT * TICKS_A_SECOND + delay {
                 scene.strike();
             } else if tick == (FAULT + INTERVAL - 1) * TICKS_A_SECOND {
                 assert_ne!(scene.owner(), scene.victim, "{script:?}");
@@ -231,7 +236,7 @@ impl Scene {
                 victim.daemon.cut_until = until;
             }
             // It wakes a moment before it hears from etcd.
-            Fault::Pause => {
+            Fault::Pause | Fault::PauseAtWork => {
                 (victim.paused_until, victim.daemon.cut_until) = (until, until + TICK * 2);
             }
             Fault::Kill => drop(self.processes.remove(&self.victim)),
