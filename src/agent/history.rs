@@ -3,18 +3,13 @@
 //! They are stored as notes, in a ring of the same size as the event log's. Notes have no index, so
 //! writing them wakes nobody.
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
-use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use crate::{
-    model::{
-        Answer, Cause, CheckKey, Observation, Outcome, Phase, Phases, Publication, Reason,
-        Registered, Serving, Status, Transition, clock::Timestamp,
-    },
-    monitor::events::{self, Event},
+    monitor::events::{self, Event, Stored},
     runtime::tasks::Progress,
     store::{Key, Store, WriteError, row::Note},
 };
@@ -146,169 +141,5 @@ impl History {
                 Ok(())
             })
             .await
-    }
-}
-
-/// A transition as stored.
-#[derive(Debug, Serialize, Deserialize)]
-struct Stored {
-    sequence: u64,
-    service: String,
-    instance: String,
-    check: String,
-    from: String,
-    to: String,
-    at: i64,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    operator: Option<String>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    probe: Option<Probe>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    registered: Option<(String, String)>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    published: Option<(String, String)>,
-}
-
-#[derive(Debug, Serialize, Deserialize)]
-struct Probe {
-    consecutive: u32,
-    started: i64,
-    nanos: u64,
-    outcome: String,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    reason: Option<String>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    http: Option<u16>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    grpc: Option<String>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    peer: Option<SocketAddr>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    detail: Option<Box<str>>,
-    #[serde(default)]
-    phases: Vec<u64>,
-}
-
-impl Stored {
-    fn of(event: &Event) -> Self {
-        let transition = &event.transition;
-        let (mut operator, mut probe, mut registered, mut published) = (None, None, None, None);
-        match &transition.cause {
-            Cause::Probe { observation, consecutive } => {
-                probe = Some(Probe::of(observation, *consecutive));
-            }
-            Cause::Operator { reason } => operator = Some(reason.to_string()),
-            Cause::Registration { what, detail } => {
-                registered = Some((what.to_string(), detail.to_string()));
-            }
-            Cause::Publication { what, detail } => {
-                published = Some((what.to_string(), detail.to_string()));
-            }
-        }
-        Self {
-            sequence: event.sequence,
-            service: transition.service.to_string(),
-            instance: transition.key.instance.to_string(),
-            check: transition.key.check.to_string(),
-            from: transition.from.to_string(),
-            to: transition.to.to_string(),
-            at: transition.at.millis(),
-            operator,
-            probe,
-            registered,
-            published,
-        }
-    }
-
-    /// Decodes the event; `None` if this version does not understand it.
-    fn read(self) -> Option<Event> {
-        let status = |word: &str| Status::ALL.iter().copied().find(|s| s.as_str() == word);
-        let registered = |word: &str| Registered::ALL.iter().copied().find(|r| r.as_str() == word);
-        let published = |word: &str| Publication::ALL.iter().copied().find(|p| p.as_str() == word);
-        let cause = match (self.probe, self.registered, self.published) {
-            (Some(probe), ..) => probe.read()?,
-            (None, Some((what, detail)), _) => {
-                Cause::Registration { what: registered(&what)?, detail: detail.into() }
-            }
-            (None, None, Some((what, detail))) => {
-                Cause::Publication { what: published(&what)?, detail: detail.into() }
-            }
-            (None, None, None) => {
-                Cause::Operator { reason: self.operator.unwrap_or_default().into() }
-            }
-        };
-        let transition = Transition {
-            service: self.service.parse().ok()?,
-            key: CheckKey {
-                instance: self.instance.parse().ok()?,
-                check: self.check.parse().ok()?,
-            },
-            from: status(&self.from)?,
-            to: status(&self.to)?,
-            at: Timestamp::from_millis(self.at),
-            cause,
-        };
-        Some(Event { sequence: self.sequence, transition })
-    }
-}
-
-impl Probe {
-    fn of(observation: &Observation, consecutive: u32) -> Self {
-        let (outcome, reason) = match observation.outcome {
-            Outcome::Success => ("success", None),
-            Outcome::Warning(reason) => ("warning", Some(reason)),
-            Outcome::Failure(reason) => ("failure", Some(reason)),
-            Outcome::Inconclusive(reason) => ("inconclusive", Some(reason)),
-        };
-        let (http, grpc) = match observation.answer {
-            Answer::None => (None, None),
-            Answer::Http(code) => (Some(code), None),
-            Answer::Grpc(serving) => (None, Some(serving.to_string())),
-        };
-        let nanos = |time: Duration| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
-        Self {
-            consecutive,
-            started: observation.started.millis(),
-            nanos: nanos(observation.duration),
-            outcome: outcome.to_owned(),
-            reason: reason.map(|reason| reason.to_string()),
-            http,
-            grpc,
-            peer: observation.peer,
-            detail: observation.detail.clone(),
-            phases: Phase::ALL.iter().map(|p| nanos(observation.phases.get(*p))).collect(),
-        }
-    }
-
-    fn read(self) -> Option<Cause> {
-        let reason = || {
-            let word = self.reason.as_deref()?;
-            Reason::ALL.iter().copied().find(|reason| reason.as_str() == word)
-        };
-        let serving = |word: &str| Serving::ALL.iter().copied().find(|s| s.as_str() == word);
-        let mut phases = Phases::default();
-        for (phase, nanos) in Phase::ALL.iter().zip(&self.phases) {
-            phases.add(*phase, Duration::from_nanos(*nanos));
-        }
-        let outcome = match &*self.outcome {
-            "success" => Outcome::Success,
-            "warning" => Outcome::Warning(reason()?),
-            "inconclusive" => Outcome::Inconclusive(reason()?),
-            _ => Outcome::Failure(reason()?),
-        };
-        let (started, took) =
-            (Timestamp::from_millis(self.started), Duration::from_nanos(self.nanos));
-        let observation = Observation {
-            phases,
-            answer: match (self.http, self.grpc.as_deref()) {
-                (Some(code), _) => Answer::Http(code),
-                (None, Some(word)) => serving(word).map_or(Answer::None, Answer::Grpc),
-                (None, None) => Answer::None,
-            },
-            peer: self.peer,
-            detail: self.detail.clone(),
-            ..Observation::new(started, took, outcome)
-        };
-        Some(Cause::Probe { observation: Box::new(observation), consecutive: self.consecutive })
     }
 }

@@ -7,6 +7,9 @@ use std::{collections::VecDeque, sync::Arc};
 
 use tokio::sync::broadcast;
 
+mod stored;
+
+pub(crate) use self::stored::Stored;
 use crate::model::{CheckKey, Transition, sync::Mutex};
 
 /// How many events a subscriber may lag behind before it misses some.
