@@ -38,6 +38,7 @@ pub mod events;
 pub(crate) mod incidents;
 pub(crate) mod latency;
 pub(crate) mod mutes;
+pub(crate) mod posts;
 pub mod recording;
 pub mod state;
 

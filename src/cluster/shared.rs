@@ -5,12 +5,13 @@
 //! table like any others, and writes their transitions to the catalog, fenced by its claim. Before one
 //! turns critical it calls for votes, which a [`voter`] in other daemons gives. Claims, calls and votes
 //! are keys in etcd: [`board`] reads them, [`announcer`] writes the last two. The owner does no I/O;
-//! [`driver`] does it on its behalf. An [`election`] uses keys of the same kind.
+//! [`driver`] does it on its behalf. An [`election`] uses keys of the same kind. Transitions stay in etcd as
+//! [`unposted`] until the webhooks have got them.
 
 use std::{collections::BTreeSet, io, path::PathBuf, sync::Arc};
 
 use arcstr::ArcStr;
-use tokio::sync::watch;
+use tokio::{sync::watch, time::sleep};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
@@ -24,6 +25,7 @@ mod owner;
 mod population;
 mod slots;
 mod subject;
+mod unposted;
 mod view;
 mod voter;
 
@@ -33,6 +35,7 @@ use self::{
     driver::Driver,
     last_share::LastShare,
     subject::Configured,
+    unposted::Unposted,
     voter::Voter,
 };
 pub(crate) use self::{population::Catalog, view::Ownership};
@@ -45,7 +48,10 @@ use crate::{
     },
     judge::self_health::SelfHealth,
     model::{CheckKey, ServiceName, pattern, sync::Mutex},
-    monitor::checks::{Check, CheckTable, DirtySet, Registration},
+    monitor::{
+        checks::{Check, CheckTable, DirtySet, Registration},
+        posts::Posts,
+    },
     outbound::etcd,
     probe::Prober,
     runtime::{metrics::shared::SharedMetrics, tasks::Tasks},
@@ -95,6 +101,7 @@ pub(crate) struct SharedChecks {
     dirty: DirtySet,
     /// Services whose alerts may have changed without an event.
     changed: Mutex<BTreeSet<ServiceName>>,
+    posts: Arc<Posts>,
 }
 
 impl SharedChecks {
@@ -110,6 +117,7 @@ impl SharedChecks {
             configured: watch::Sender::default(),
             dirty: DirtySet::default(),
             changed: Mutex::default(),
+            posts: Arc::default(),
         }
     }
 
@@ -126,8 +134,11 @@ impl SharedChecks {
         tasks.spawn_thread("voter", move || async move {
             end.run_until_cancelled(Box::pin(voter.run(prober))).await;
         })?;
-        let driver =
-            Driver::new(Arc::clone(self), cluster.members.clone(), agent.local.clone(), planner);
+        let (members, local) = (cluster.members.clone(), agent.local.clone());
+        let (unposted, keeping) =
+            Unposted::new(Arc::clone(self), members.clone(), local.events.clone());
+        tasks.spawn_until(stop, "unposted transitions", keeping);
+        let driver = Driver::new(Arc::clone(self), members, local, planner, unposted);
         let file = LastShare { path: share_file, prefix: cluster.config.prefix() };
         tasks.spawn_until(stop, "shared checks", driver.run(Arc::clone(&agent.reconciler), file));
         tasks.spawn_until(stop, "claims and votes", Arc::clone(self).keep_board(cluster.clone()));
@@ -143,6 +154,18 @@ impl SharedChecks {
     /// Whether etcd refuses writes for lack of space.
     fn is_etcd_full(&self) -> bool {
         *self.client.is_full().borrow()
+    }
+
+    /// Whether a write whose answer was lost has put this value. Waits until etcd and the mirror can tell.
+    async fn has_value(&self, key: &str, value: &[u8]) -> bool {
+        loop {
+            if let Ok((found, _)) = self.client.get(key).await
+                && self.catalog.catch_up().await.is_ok()
+            {
+                return found.is_some_and(|kv| kv.value == value);
+            }
+            sleep(owner::write::RETRY).await;
+        }
     }
 
     /// Never returns.

@@ -1,7 +1,8 @@
 //! What a daemon knows of the checks that it shares with others, beyond those in its check table.
 
-use std::{collections::BTreeSet, fmt::Debug, time::Duration};
+use std::{collections::BTreeSet, fmt::Debug, sync::Arc, time::Duration};
 
+use super::posts::Posts;
 use crate::model::{CheckId, InstanceId, ServiceName, Status, clock::Timestamp};
 
 /// How long a daemon has to confirm the status of a shared check. Without a result by then, the status
@@ -34,4 +35,7 @@ pub(crate) trait ClusterChecks: Debug + Send + Sync {
 
     /// The services of which one has changed, come or gone since the last call, perhaps without an event.
     fn take_changed(&self) -> BTreeSet<ServiceName>;
+
+    /// The posts to webhooks that the cluster keeps until they are made.
+    fn posts(&self) -> Arc<Posts>;
 }

@@ -17,6 +17,7 @@ use crate::{
         checks::{Check, CheckTable, CommandSenders, Source, checkpoint::Checkpoint},
         cluster::{ClusterChecks, SharedCheck},
         events::Log,
+        posts::Posts,
     },
     outbound::http::Error,
     runtime::metrics::{Daemon, outbound::Outbound},
@@ -91,6 +92,7 @@ impl World {
 pub(super) struct Catalog {
     pub(super) statuses: Mutex<Vec<(&'static str, Status)>>,
     pub(super) is_stale: Mutex<bool>,
+    pub(super) posts: Arc<Posts>,
 }
 
 impl Catalog {
@@ -124,6 +126,10 @@ impl ClusterChecks for Catalog {
 
     fn take_changed(&self) -> std::collections::BTreeSet<ServiceName> {
         ["web.shop".parse().unwrap()].into()
+    }
+
+    fn posts(&self) -> Arc<Posts> {
+        Arc::clone(&self.posts)
     }
 }
 

@@ -3,6 +3,8 @@
 //! An event is posted as it comes. Besides, what the receiver was told last is compared with the
 //! present state, and any difference is posted too. That covers all that has no event: a removed
 //! check, a stale one, events that came too fast, and whatever happened around a restart.
+//!
+//! A committed transition of a shared check has the same `sequence` whichever daemon posts it.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -33,6 +35,7 @@ use crate::{
     monitor::{
         checks::Check,
         events::{Event, Missed, Subscription},
+        posts::{Inbox, Origin, Post, Posts},
     },
     outbound::http::{Client, Error},
     runtime::metrics::outbound::Outbound as Metrics,
@@ -63,6 +66,7 @@ pub(crate) struct Poster {
     /// Patterns of the only services whose changes are posted; all if there are none.
     services: Vec<String>,
     encode: Encode,
+    posts: Arc<Posts>,
     delivery: Delivery<Change>,
 }
 
@@ -101,7 +105,8 @@ impl Poster {
     ) -> Self {
         let file = delivery::path(folder, "webhook", &hook.outbox_name(), nth);
         let delivery = Delivery::open(name, file, metrics.notifications(name)).await;
-        Self { observed, services: hook.config.services.clone(), encode, delivery }
+        let posts = observed.cluster.as_ref().map(|cluster| cluster.posts()).unwrap_or_default();
+        Self { observed, services: hook.config.services.clone(), encode, posts, delivery }
     }
 
     pub(crate) async fn run(self, client: Client, events: Subscription, stop: CancellationToken) {
@@ -124,20 +129,22 @@ impl Poster {
 
     async fn follow(&self, mut events: Subscription, stop: &CancellationToken) {
         let mut review = Review { is_open: true, ..Review::default() };
-        {
+        let mut inbox = {
             let outbox = self.delivery.outbox();
             review.late.extend(outbox.subjects().filter(|it| outbox.is_waiting(it)).cloned());
-        }
+            self.posts.subscribe(outbox.serial())
+        };
         let mut changes = self.observed.check_table.changes();
         let (mut due, mut survey) = (Instant::now() + REVIEW_EVERY, Arc::default());
         loop {
             tokio::select! {
-                Some(event) = events.next() => self.take(event, &mut review),
+                Some(event) = events.next() => self.take(event, &mut inbox, &mut review),
+                Some(post) = inbox.adopted() => self.take_post(post, &mut review),
                 () = sleep_until(due) => {}
                 () = stop.cancelled() => {}
             }
             while let Some(event) = events.try_next() {
-                self.take(event, &mut review);
+                self.take(event, &mut inbox, &mut review);
             }
             if stop.is_cancelled() {
                 return;
@@ -157,34 +164,23 @@ impl Poster {
     }
 
     /// Posts a change of the observed status, unless the receiver knows it.
-    fn take(&self, event: Result<Arc<Event>, Missed>, review: &mut Review) {
+    fn take(&self, event: Result<Arc<Event>, Missed>, inbox: &mut Inbox, review: &mut Review) {
         let Ok(event) = event else {
             (review.lost_events, review.is_open) = (Some(Instant::now()), true);
             return;
         };
-        let Transition { service, key, from, to, at, cause } = &event.transition;
-        if !matches!(cause, Cause::Probe { .. } | Cause::Operator { .. }) {
-            return;
+        if let Some(post) = inbox.post_of(&event.transition) {
+            return self.take_post(post, review);
         }
-        let subject = Subject::new(service, key);
-        let posted = self.delivery.outbox().latest(&subject).cloned();
-        // What has been announced is followed to its end, also if the filter has changed.
-        if posted.is_none()
-            && (!self.wants(service) || (*from, *to) == (Status::Unknown, Status::Passing))
-        {
-            return;
-        }
-        review.differences.remove(&subject);
-        review.late.remove(&subject);
+        let Transition { key, from, to, .. } = &event.transition;
         // A shared check that has left since is one whose id names a node.
         let is_shared = match self.observed.check_table.check(key) {
             Some(check) => check.slot.is_shared(),
             None => self.observed.cluster.is_some() && key.instance.as_str().contains('/'),
         };
-        if is_shared && clock::now().since(*at) > DELAYED {
-            review.late.insert(subject.clone());
-            review.is_open = true;
-        }
+        let is_late = is_shared && is_delayed(&event);
+        let Some(subject) = self.admit(&event.transition, is_late, review) else { return };
+        let posted = self.delivery.outbox().latest(&subject).cloned();
         // Other daemons may have posted about a shared check since this one did.
         if is_shared || posted.as_ref().is_none_or(|posted| posted.to != to.as_str()) {
             let mut body = (self.encode)(&event);
@@ -196,15 +192,62 @@ impl Poster {
         }
     }
 
+    fn take_post(&self, Post { event, origin, pending }: Post, review: &mut Review) {
+        let is_late = match origin {
+            Origin::Own => is_delayed(&event),
+            Origin::Adopted => true,
+            Origin::Ceded => return,
+        };
+        let Some(subject) = self.admit(&event.transition, is_late, review) else { return };
+        let mut body = (self.encode)(&event);
+        body["sequence"] = event.sequence.into();
+        self.delivery.outbox().skip_to(event.sequence.saturating_sub(1));
+        let change = Change::known(subject, event.transition.to.as_str().into(), true);
+        let change = Change { body: body.to_string(), _pending: Some(pending), ..change };
+        self.delivery.extend([Arc::new(change)]);
+    }
+
+    /// The subject of a transition, if the receiver is to hear of it. One that `is_late` may have been
+    /// overtaken by a post of another daemon.
+    fn admit(
+        &self,
+        transition: &Transition,
+        is_late: bool,
+        review: &mut Review,
+    ) -> Option<Subject> {
+        let Transition { service, key, from, to, cause, .. } = transition;
+        if !matches!(cause, Cause::Probe { .. } | Cause::Operator { .. }) {
+            return None;
+        }
+        let subject = Subject::new(service, key);
+        // What has been announced is followed to its end, also if the filter has changed.
+        if self.delivery.outbox().latest(&subject).is_none()
+            && (!self.wants(service) || (*from, *to) == (Status::Unknown, Status::Passing))
+        {
+            return None;
+        }
+        review.differences.remove(&subject);
+        if is_late {
+            review.late.insert(subject.clone());
+            review.is_open = true;
+        } else {
+            review.late.remove(&subject);
+        }
+        Some(subject)
+    }
+
     fn wants(&self, service: &ServiceName) -> bool {
         self.services.is_empty() || pattern::any_matches(&self.services, service.as_str())
     }
 
     fn post(&self, subject: Subject, mut body: Value, is_shared: bool) {
         // Receivers tell repetitions by it, so a change that has no event needs one of its own.
-        body["sequence"] = (self.delivery.outbox().serial() + 1).into();
-        let to = body["to"].as_str().unwrap_or_default().into();
-        self.delivery.extend([Arc::new(Change { subject, to, is_shared, body: body.to_string() })]);
+        let sequence = self.posts.number_after(self.delivery.outbox().serial());
+        self.delivery.outbox().skip_to(sequence - 1);
+        body["sequence"] = sequence.into();
+        let change =
+            Change::known(subject, body["to"].as_str().unwrap_or_default().into(), is_shared);
+        self.delivery.extend([Arc::new(Change { body: body.to_string(), ..change })]);
     }
 
     /// Compares all that the receiver knows, or should know, with the present state.
@@ -323,9 +366,7 @@ impl Poster {
         } else if !(is_same && is_here) {
             // Whoever has the check when it is removed has to say so.
             let to = if is_here { status } else { Status::Passing }.as_str().into();
-            let change =
-                Change { subject: subject.clone(), to, is_shared: true, body: String::new() };
-            self.delivery.assume(&Arc::new(change));
+            self.delivery.assume(&Arc::new(Change::known(subject.clone(), to, true)));
         }
         None
     }
@@ -368,6 +409,10 @@ impl Poster {
         }
         body
     }
+}
+
+fn is_delayed(event: &Event) -> bool {
+    clock::now().since(event.transition.at) > DELAYED
 }
 
 impl Receiver<Change> for Client {

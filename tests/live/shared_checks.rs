@@ -1,6 +1,7 @@
 //! Three real daemons share checks through a real etcd.
 
 mod maintenance;
+mod posts;
 mod restart;
 mod rig;
 

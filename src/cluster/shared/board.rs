@@ -36,6 +36,11 @@ impl Keys {
         format!("{}receipts/{daemon}", self.0)
     }
 
+    /// Has the transitions of the write with this receipt, until they have been posted.
+    pub(super) fn unposted(&self, receipt: &str) -> String {
+        format!("{}unposted/{receipt}", self.0)
+    }
+
     /// Put by every write that takes an instance out of service.
     pub(super) fn guard(&self) -> String {
         format!("{}guard", self.0)
@@ -66,7 +71,7 @@ pub(super) fn encode(value: &impl Serialize) -> Vec<u8> {
 }
 
 /// A value that cannot be read counts as an empty one: its key is taken nevertheless.
-fn decode<T: DeserializeOwned + Default>(kv: &pb::KeyValue) -> T {
+pub(super) fn decode<T: DeserializeOwned + Default>(kv: &pb::KeyValue) -> T {
     serde_json::from_slice(&kv.value).unwrap_or_default()
 }
 
@@ -215,6 +220,11 @@ impl Board {
     /// Whether every attempt to list has failed, and there has been one.
     pub(super) const fn is_unreachable(&self) -> bool {
         !self.is_listed && self.version > 0
+    }
+
+    /// Whether the lease has ended with which a daemon wrote something at this revision.
+    pub(super) fn has_ended(&self, lease: i64, revision: i64) -> bool {
+        self.revision >= revision && self.daemons.values().all(|daemon| daemon.lease != lease)
     }
 
     pub(super) fn zone(&self, daemon: &str) -> ArcStr {

@@ -8,7 +8,7 @@ use futures_util::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::Fu
 use tokio::{
     sync::watch,
     task::yield_now,
-    time::{Instant, sleep, sleep_until},
+    time::{Instant, sleep_until},
 };
 use tracing::{debug, info};
 
@@ -17,9 +17,10 @@ use super::{
     last_share::LastShare,
     owner::{
         Event, Owner, Request,
-        write::{Batch, Outcome, RETRY},
+        write::{Batch, Outcome},
     },
     slots::Slot,
+    unposted::{Entry, Unposted},
 };
 use crate::{
     agent::{LocalNode, Reconciler, upkeep::maintenance::Planner},
@@ -48,6 +49,7 @@ pub(super) struct Driver {
     local: LocalNode,
     /// Has the windows of maintenance.
     planner: Arc<Planner>,
+    unposted: Unposted,
     /// Keeps a planned stop waiting until the slots have been handed over.
     stop_guard: Option<StopGuard>,
     in_flight: FuturesUnordered<BoxFuture<'static, Event<'static>>>,
@@ -61,6 +63,7 @@ impl Driver {
         members: Membership,
         local: LocalNode,
         planner: Arc<Planner>,
+        unposted: Unposted,
     ) -> Self {
         // Other daemons and earlier processes have other rounds; all fit a JSON number.
         let first_round = rand::random_range(0..1 << 52);
@@ -72,6 +75,7 @@ impl Driver {
             members,
             local,
             planner,
+            unposted,
             stop_guard,
             in_flight: FuturesUnordered::new(),
             share: watch::Sender::default(),
@@ -181,7 +185,7 @@ impl Driver {
             Request::Announce(key, value) => self.shared.announcer.set(key, value),
             Request::Claims(request) => self.in_flight.push(claim(shared(), request).boxed()),
             Request::Write(batch, fence) => {
-                self.in_flight.push(write(shared(), batch, fence).boxed());
+                self.in_flight.push(write(shared(), self.unposted.clone(), batch, fence).boxed());
             }
             Request::Report(transition) => self.report(transition),
             Request::Touch(service) => self.shared.touch(&service),
@@ -207,10 +211,17 @@ async fn claim(shared: Arc<SharedChecks>, request: pb::TxnRequest) -> Event<'sta
     Event::Claimed(response.filter(|it| it.succeeded).map(|it| it.revision()))
 }
 
-async fn write(shared: Arc<SharedChecks>, batch: Batch, mut fence: Fence) -> Event<'static> {
+async fn write(
+    shared: Arc<SharedChecks>,
+    unposted: Unposted,
+    batch: Batch,
+    mut fence: Fence,
+) -> Event<'static> {
     let key = shared.context.keys.receipt(&shared.context.name);
     let receipt = uuid::Uuid::new_v4().to_string();
     fence.ops.push(op::put(key.as_str(), receipt.as_str()));
+    let entry = unposted.prepare(&receipt, batch.transitions());
+    fence.ops.extend(entry.as_ref().map(Entry::put));
     let outcome = match shared.catalog.transact_fenced(&fence, |tx| batch.apply(tx)).await {
         Ok(Fenced::Held { .. }) => Outcome::Committed,
         Ok(Fenced::Lost) => Outcome::Overtaken,
@@ -218,18 +229,10 @@ async fn write(shared: Arc<SharedChecks>, batch: Batch, mut fence: Fence) -> Eve
     };
     // Its transitions are this daemon's to report, even if the slots have moved by then.
     let is_unsure = matches!(&outcome, Outcome::Failed(error) if matches!(error.failure(), Some(Failure::Unknown(_))));
-    let is_applied = is_unsure && has_receipt(&shared, &key, &receipt).await;
-    Event::Written(batch, if is_applied { Outcome::Committed } else { outcome })
-}
-
-/// Whether the write with this receipt has been applied. Waits until etcd and the mirror can tell.
-async fn has_receipt(shared: &SharedChecks, key: &str, receipt: &str) -> bool {
-    loop {
-        if let Ok((found, _)) = shared.client.get(key).await
-            && shared.catalog.catch_up().await.is_ok()
-        {
-            return found.is_some_and(|kv| kv.value == receipt.as_bytes());
-        }
-        sleep(RETRY).await;
+    let is_applied = is_unsure && shared.has_value(&key, receipt.as_bytes()).await;
+    let outcome = if is_applied { Outcome::Committed } else { outcome };
+    if let (Some(entry), Outcome::Committed) = (entry, &outcome) {
+        unposted.committed(entry, is_unsure).await;
     }
+    Event::Written(batch, outcome)
 }

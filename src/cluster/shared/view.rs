@@ -1,6 +1,6 @@
 //! What any daemon can tell about shared checks, whoever owns them.
 
-use std::{collections::BTreeSet, mem};
+use std::{collections::BTreeSet, mem, sync::Arc};
 
 use arcstr::ArcStr;
 
@@ -17,6 +17,7 @@ use crate::{
     monitor::{
         checks::{self, Registration},
         cluster::{ClusterChecks, SharedCheck},
+        posts::Posts,
     },
     store::{CheckRef, Tables, row::Check},
 };
@@ -148,6 +149,10 @@ impl ClusterChecks for SharedChecks {
 
     fn take_changed(&self) -> BTreeSet<ServiceName> {
         mem::take(&mut *self.changed.lock())
+    }
+
+    fn posts(&self) -> Arc<Posts> {
+        Arc::clone(&self.posts)
     }
 }
 

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     model::{CheckKey, ServiceName, Status},
+    monitor::posts::Pending,
     sink::delivery::Notification,
 };
 
@@ -32,6 +33,9 @@ pub(super) struct Change {
     /// The JSON to post; empty once that is done.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(super) body: String,
+    /// Keeps the transition in etcd while it waits here.
+    #[serde(skip)]
+    pub(super) _pending: Option<Pending>,
 }
 
 impl Subject {
@@ -47,6 +51,13 @@ impl Subject {
     pub(super) fn parse(&self) -> Option<(ServiceName, CheckKey)> {
         let (instance, check) = (self.instance.parse().ok()?, self.check.parse().ok()?);
         Some((self.service.parse().ok()?, CheckKey { instance, check }))
+    }
+}
+
+impl Change {
+    /// One that the receiver has got.
+    pub(super) const fn known(subject: Subject, to: ArcStr, is_shared: bool) -> Self {
+        Self { subject, to, is_shared, body: String::new(), _pending: None }
     }
 }
 
@@ -78,8 +89,7 @@ impl Notification for Change {
     }
 
     fn summary(self: &Arc<Self>) -> Arc<Self> {
-        let (subject, to) = (self.subject.clone(), self.to.clone());
-        Arc::new(Self { subject, to, is_shared: self.is_shared, body: String::new() })
+        Arc::new(Self::known(self.subject.clone(), self.to.clone(), self.is_shared))
     }
 }
 

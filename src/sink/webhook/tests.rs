@@ -75,6 +75,30 @@ impl Rig {
         let (service, key, at) = (check.service.clone(), check.key(), clock::now());
         self.world.events.push(Transition { service, key, from, to, at, cause });
     }
+
+    /// Offers the failure of `a` as the cluster does, and reports it unless it is another daemon's.
+    fn offer(&self, sequence: u64, origin: Origin) -> CancellationToken {
+        let transition = Transition {
+            service: "web.shop".parse().unwrap(),
+            key: CheckKey { instance: "a".parse().unwrap(), check: "tcp".parse().unwrap() },
+            from: Status::Passing,
+            to: Status::Critical,
+            at: clock::now(),
+            cause: Cause::Operator { reason: "".into() },
+        };
+        let event = Event { sequence, transition: transition.clone() };
+        let posted = self.poster.posts.offer(vec![event], origin);
+        if origin != Origin::Adopted {
+            self.world.events.push(transition);
+        }
+        posted
+    }
+
+    /// What arrives within so many seconds, as `instance to sequence`.
+    async fn numbered(&self, seconds: f64) -> Vec<String> {
+        let line = |it: Value| format!("{} {} {}", it["instance"], it["to"], it["sequence"]);
+        self.bodies(seconds).await.into_iter().map(|it| line(it).replace('"', "")).collect()
+    }
 }
 
 const NOTHING: [&str; 0] = [];
@@ -258,4 +282,50 @@ async fn an_inherited_status_is_not_posted_until_it_is_confirmed() {
         assert_eq!(rig.told(3.0).await, ["a unknown>critical connection_refused"]);
     })
     .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_transition_stays_in_etcd_until_it_is_posted_with_its_reserved_number() {
+    let (folder, catalog) = (tempfile::tempdir().unwrap(), Catalog::of(&[("a", Status::Critical)]));
+    let rig = Rig::new(folder.path(), World::new(&["b", "c"], Some(&catalog)), &[]).await;
+    assert!(!catalog.posts.has_webhooks());
+    rig.run(async {
+        rig.told(0.1).await;
+        assert!(catalog.posts.has_webhooks());
+        let reserved = catalog.posts.reserve(6);
+        rig.world.observe("b", FAILS);
+        assert_eq!(rig.numbered(1.0).await, ["b critical 8"]);
+
+        rig.status.store(0, Relaxed);
+        let posted = rig.offer(reserved, Origin::Own);
+        rig.told(5.0).await;
+        assert!(!posted.is_cancelled());
+        rig.status.store(200, Relaxed);
+        rig.world.observe("c", FAILS);
+        assert_eq!(rig.numbered(20.0).await, ["a critical 7", "c critical 10"]);
+        assert!(posted.is_cancelled());
+        assert_eq!(catalog.posts.reserve(3), 11);
+    })
+    .await;
+    assert!(!catalog.posts.has_webhooks());
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_post_of_a_lost_daemon_is_made_by_its_successor_alone_and_is_not_the_last_word() {
+    for (origin, in_catalog, expected) in [
+        (Origin::Adopted, Status::Critical, &["a critical 70"][..]),
+        (Origin::Adopted, Status::Passing, &["a critical 70", "a passing 71"]),
+        (Origin::Ceded, Status::Critical, &[]),
+    ] {
+        let (folder, catalog) = (tempfile::tempdir().unwrap(), Catalog::of(&[("a", in_catalog)]));
+        let rig = Rig::new(folder.path(), World::new(&[], Some(&catalog)), &[]).await;
+        rig.world.observed.complete();
+        rig.run(async {
+            rig.told(100.5).await;
+            let posted = rig.offer(70, origin);
+            assert_eq!(rig.numbered(100.0).await, expected, "{origin:?}");
+            assert!(posted.is_cancelled());
+        })
+        .await;
+    }
 }

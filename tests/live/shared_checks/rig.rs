@@ -173,11 +173,16 @@ webhooks: [{{ url: 'http://127.0.0.1:{hook}/changes' }}]
         });
     }
 
-    /// What the webhook has got, as `instance to`.
+    /// What the webhook has got.
+    pub(super) fn posts(&self) -> Vec<Value> {
+        self.sink.posts("changes")
+    }
+
+    /// The same as `instance to`.
     pub(super) fn changes(&self) -> Vec<String> {
         let line =
             |it: &Value| format!("{} {}", short(&it["instance"]), it["to"].as_str().unwrap());
-        self.sink.posts("changes").iter().map(line).collect()
+        self.posts().iter().map(line).collect()
     }
 
     /// The notifications that an Alertmanager would make of what it has got: `+target` or `-target`.

@@ -117,6 +117,10 @@ impl Batch {
         fence
     }
 
+    pub(in crate::cluster::shared) fn transitions(&self) -> impl Iterator<Item = &Transition> {
+        self.updates.iter().filter_map(|update| update.transition.as_ref())
+    }
+
     pub(in crate::cluster::shared) fn apply(&self, tx: &mut Tx<'_>) -> Result<(), Outcome> {
         let is_as_seen = |edit: &Edit| tx.row(&edit.key).map(|row| row.stamp().modify) == edit.seen;
         if !self.edits.iter().all(is_as_seen) {

@@ -112,6 +112,10 @@ struct View {
 }
 
 impl ClusterChecks for View {
+    fn posts(&self) -> Arc<crate::monitor::posts::Posts> {
+        Arc::default()
+    }
+
     fn of_service(&self, service: &ServiceName) -> Vec<SharedCheck> {
         checks_of_service(&self.mirror.read(), "", service)
     }
