@@ -28,6 +28,7 @@ mod findings;
 mod incident;
 mod ledger;
 mod peer;
+mod reachability;
 mod receipts;
 mod rules;
 mod template;
@@ -173,9 +174,7 @@ impl Alerter {
         let may_be_cut_off = self.observed.snapshot().is_catalog_stale;
         for peer in peers {
             peer.delivery.extend(alerts.iter().cloned());
-            if may_be_cut_off {
-                peer.drop_waiting_repetitions();
-            }
+            peer.follow_etcd(may_be_cut_off);
         }
     }
 

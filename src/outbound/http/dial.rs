@@ -4,7 +4,7 @@
 use std::{
     io,
     pin::Pin,
-    task::{Context, Poll},
+    task::{Context, Poll, ready},
     time::Duration,
 };
 
@@ -15,23 +15,37 @@ use hyper_util::{
     client::legacy::connect::{Connected, Connection, HttpConnector, proxy::Tunnel},
     rt::TokioIo,
 };
-use tokio::{net::TcpStream, time::timeout};
+use tokio::{
+    net::TcpStream,
+    time::{Instant, timeout},
+};
 use tower::ServiceExt as _;
 
 use super::{Destination, Proxy, TIMEOUT};
 use crate::model::error::with_causes;
 
+/// A connection that is closed this long after a request, without an answer, has been given up.
+const GIVEN_UP: Duration = Duration::from_secs(1);
+
 /// A connection that tells the client whether its requests are for a proxy to forward.
+///
+/// It is reset if a request is given up. After an orderly close the kernel would go on sending the
+/// request, which could arrive minutes later, at the end of a partition.
 #[derive(Debug)]
 pub(super) struct Stream {
     io: TokioIo<TcpStream>,
     is_forwarded: bool,
+    /// With HTTP/2, much that is written needs no answer.
+    is_http2: bool,
+    /// When the first bytes were written that nothing has been read after.
+    unanswered: Option<Instant>,
 }
 
 pub(super) async fn dial(to: &Destination, is_http2: bool) -> io::Result<Stream> {
+    let stream = |io, is_forwarded| Stream { io, is_forwarded, is_http2, unanswered: None };
     let Some(proxy) = &to.proxy else {
         let io = tcp().oneshot(to.uri()).await.map_err(io::Error::other)?;
-        return Ok(Stream { io, is_forwarded: false });
+        return Ok(stream(io, false));
     };
     let is_forwarded = to.forwarder().is_some() && !is_http2;
     let opening = async {
@@ -44,7 +58,7 @@ pub(super) async fn dial(to: &Destination, is_http2: bool) -> io::Result<Stream>
     let limit = to.timeout.min(TIMEOUT) * 4 / 5;
     let late = |_| Err(format!("no answer within {limit:?}"));
     match timeout(limit, opening).await.unwrap_or_else(late) {
-        Ok(io) => Ok(Stream { io, is_forwarded }),
+        Ok(io) => Ok(stream(io, is_forwarded)),
         Err(why) => Err(io::Error::other(proxy.failure(&why))),
     }
 }
@@ -69,6 +83,14 @@ async fn tunnel(proxy: &Proxy, address: &str) -> Result<TokioIo<TcpStream>, Stri
     opening.await.map_err(|error| with_causes(&error))
 }
 
+impl Drop for Stream {
+    fn drop(&mut self) {
+        if !self.is_http2 && self.unanswered.is_some_and(|since| since.elapsed() >= GIVEN_UP) {
+            drop(self.io.inner().set_zero_linger());
+        }
+    }
+}
+
 impl Connection for Stream {
     fn connected(&self) -> Connected {
         self.io.connected().proxy(self.is_forwarded)
@@ -81,7 +103,9 @@ impl Read for Stream {
         cx: &mut Context<'_>,
         buffer: ReadBufCursor<'_>,
     ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.io).poll_read(cx, buffer)
+        let result = ready!(Pin::new(&mut self.io).poll_read(cx, buffer));
+        self.unanswered = None;
+        Poll::Ready(result)
     }
 }
 
@@ -91,6 +115,7 @@ impl Write for Stream {
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
+        self.unanswered.get_or_insert_with(Instant::now);
         Pin::new(&mut self.io).poll_write(cx, bytes)
     }
 
@@ -99,6 +124,7 @@ impl Write for Stream {
         cx: &mut Context<'_>,
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
+        self.unanswered.get_or_insert_with(Instant::now);
         Pin::new(&mut self.io).poll_write_vectored(cx, slices)
     }
 

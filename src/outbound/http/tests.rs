@@ -220,3 +220,29 @@ async fn a_silent_proxy_is_named() {
         assert!(text.contains("no answer within") && error.is_outage(), "{text}");
     }
 }
+
+#[tokio::test]
+async fn a_request_that_is_given_up_is_not_left_to_the_kernel() {
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let destination = Destination::new(&url, None, &tls::Spec::default()).unwrap();
+    for is_answered in [true, false] {
+        let stream = dial::dial(&destination, false).await.unwrap();
+        let mut client = hyper_util::rt::TokioIo::new(stream);
+        let mut server = listener.accept().await.unwrap().0;
+        client.write_u8(1).await.unwrap();
+        server.read_u8().await.unwrap();
+        if is_answered {
+            server.write_u8(2).await.unwrap();
+            client.read_u8().await.unwrap();
+        }
+        tokio::time::pause();
+        tokio::time::advance(TIMEOUT).await;
+        tokio::time::resume();
+        drop(client);
+        let end = server.read(&mut [0]).await.map_err(|error| error.kind());
+        assert_eq!(end, if is_answered { Ok(0) } else { Err(std::io::ErrorKind::ConnectionReset) });
+    }
+}

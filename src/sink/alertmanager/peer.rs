@@ -9,15 +9,18 @@ use std::{
     time::Duration,
 };
 
-use tokio::time::sleep;
+use tokio::{sync::Notify, time::timeout};
 use tracing::warn;
 
-use super::alert::{Alert, Timing};
+use super::{
+    alert::{Alert, Timing},
+    reachability::Reachability,
+};
 use crate::{
     model::clock::{self, Timestamp},
     outbound::http::{Client, Error, date},
     runtime::metrics::outbound::Outbound as Metrics,
-    sink::delivery::{self, Delivery, Receiver},
+    sink::delivery::{self, Delivery, Notification as _, Receiver},
 };
 
 /// How soon an Alertmanager that has failed is contacted again.
@@ -29,6 +32,12 @@ pub(super) struct Peer {
     pub(super) delivery: Delivery<Alert>,
     timing: Timing,
     is_accepting: AtomicBool,
+    reachability: Reachability,
+    may_be_cut_off: AtomicBool,
+    /// Has it contacted at once.
+    cut_off: Notify,
+    /// Ends a request that repeats an alert about a shared check.
+    withdrawn: Notify,
     /// By how many milliseconds its clock is ahead. It judges `endsAt` by that clock.
     skew_ms: AtomicI64,
 }
@@ -45,7 +54,17 @@ impl Peer {
         let file = delivery::path(folder, "alertmanager", &url, 0);
         let delivery =
             Delivery::open(client.name(), file, metrics.notifications(client.name())).await;
-        Self { client, delivery, timing, is_accepting: false.into(), skew_ms: 0.into() }
+        Self {
+            client,
+            delivery,
+            timing,
+            is_accepting: false.into(),
+            reachability: Reachability::new(),
+            may_be_cut_off: false.into(),
+            cut_off: Notify::new(),
+            withdrawn: Notify::new(),
+            skew_ms: 0.into(),
+        }
     }
 
     /// Whether it has accepted the last request.
@@ -53,16 +72,33 @@ impl Peer {
         self.is_accepting.load(Relaxed)
     }
 
-    /// Drops the repetitions of alerts about shared checks, unless it takes them at once. For a daemon
-    /// that may be cut off: when they arrived, the new owner might have ended the alerts.
-    pub(super) fn drop_waiting_repetitions(&self) {
-        if !self.is_accepting() {
+    /// While this daemon `may_be_cut_off`, drops the repetitions of alerts about shared checks that would
+    /// not arrive at once, whether they wait or are under way. Call it after adding alerts.
+    pub(super) fn follow_etcd(&self, may_be_cut_off: bool) {
+        let was_cut_off = self.may_be_cut_off.swap(may_be_cut_off, Relaxed);
+        if may_be_cut_off && !was_cut_off {
+            self.cut_off.notify_waiters();
+        }
+        if may_be_cut_off && !self.reachability.is_reachable() {
             self.delivery.withdraw_repetitions(|alert| alert.is_shared);
+            self.withdrawn.notify_waiters();
+        }
+    }
+
+    /// Returns when a batch has to be given up.
+    async fn withdrawal(&self, batch: &[Arc<Alert>]) {
+        loop {
+            self.withdrawn.notified().await;
+            let outbox = self.delivery.outbox();
+            let mut firing = batch.iter().filter(|alert| alert.is_shared && !alert.is_end());
+            if firing.any(|alert| outbox.has_accepted(&alert.subject())) {
+                return;
+            }
         }
     }
 
     /// Posts an empty list now and then, so that a wrong URL, password or clock shows before the
-    /// first outage does.
+    /// first outage does, and a partition before the next repetition.
     pub(super) async fn contact(&self) {
         let mut is_failing = false;
         loop {
@@ -75,7 +111,7 @@ impl Peer {
             }
             is_failing = result.is_err();
             let longest = if is_failing { RETRY } else { Duration::MAX };
-            sleep(self.timing.resend_interval.min(longest)).await;
+            _ = timeout(self.timing.resend_interval.min(longest), self.cut_off.notified()).await;
         }
     }
 
@@ -86,7 +122,7 @@ impl Peer {
         let alerts: Vec<_> =
             batch.iter().map(|it| it.postable(sent, it.valid_for(self.timing), used)).collect();
         let body = serde_json::to_vec(&alerts).expect("maps of strings are JSON");
-        let answer = self.client.post_json(body).await?;
+        let answer = self.reachability.observe(self.client.post_json(body)).await?;
         let Some(date) = date(answer.headers()) else { return Ok(false) };
         let found = skew(used, (sent, clock::now()), date);
         if self.skew_ms.swap(found, Relaxed) != found && found != 0 {
@@ -99,13 +135,21 @@ impl Peer {
 
 impl Receiver<Alert> for Peer {
     async fn send(&self, batch: &[Arc<Alert>]) -> Result<(), Error> {
-        let mut result = self.post(batch).await;
-        // The alerts had the wrong times for its clock, so they are sent again with the right ones.
-        if result == Ok(true) && !batch.is_empty() {
-            result = self.post(batch).await;
-        }
+        let posting = async {
+            // The alerts had the wrong times for its clock, so they are sent again with the right ones.
+            if self.post(batch).await? && !batch.is_empty() {
+                self.post(batch).await?;
+            }
+            Ok(())
+        };
+        let result = tokio::select! {
+            biased;
+            // As if nothing had been sent, so that the other alerts of the batch go on at once.
+            () = self.withdrawal(batch) => Err(Error::Connect("given up while etcd is away".into())),
+            result = posting => result,
+        };
         self.is_accepting.store(result.is_ok(), Relaxed);
-        result.map(drop)
+        result
     }
 }
 

@@ -16,7 +16,7 @@ use crate::{
     },
     sink::{
         AlertingConfig,
-        delivery::Notification as _,
+        delivery::{Notification as _, Receiver as _},
         testing::{Catalog, FAILS, Fake, World},
     },
     source::{SourceId, testing::discovered},
@@ -509,41 +509,93 @@ async fn only_an_alert_that_fires_by_the_receivers_clock_counts_as_delivered() {
     }
 }
 
-/// A daemon that reaches neither etcd nor Alertmanager, and has alerts about a shared and an own check.
-#[tokio::test]
-async fn a_repetition_does_not_wait_for_the_end_of_a_partition() {
-    let (folder, catalog) = (tempfile::tempdir().unwrap(), Catalog::of(&[]));
-    let world = World::new(&["shared", "own", "new"], Some(&catalog));
-    let Rig { alerter, world, .. } = Rig::of(folder.path(), world);
-    let alert = |id| {
-        world.observe(id, FAILS);
-        let view = world.observed.check_table.instance(id).unwrap();
-        let alert = evaluate(&alerter.rules, &[view], &[], clock::now()).firing.remove(0);
-        Arc::new(Alert { is_shared: id != "own", ..alert })
-    };
-    let client = Client::for_notifications(
-        AlertingConfig::default().destination("http://127.0.0.1:1").unwrap(),
-        &crate::outbound::Outbound::direct(&world.metrics),
-    );
-    let peer = Peer::open(client, alerter.timing(), folder.path(), &world.metrics).await;
-    let [shared, own, new] = ["shared", "own", "new"].map(alert);
-    let (before, closed) = (Fake::new(|_: &[Arc<Alert>]| 200), CancellationToken::new());
-    peer.delivery.extend([&shared, &own].map(Arc::clone));
-    closed.cancel();
-    peer.delivery.run(&before, &closed).await;
+/// A daemon whose requests to Alertmanager hang, after it has sent alerts about a shared and an own check.
+struct Partition {
+    alerter: Alerter,
+    catalog: Arc<Catalog>,
+    peer: Peer,
+    /// The two, and one about a shared check that has not been sent.
+    alerts: [Arc<Alert>; 3],
+    _unanswered: (std::net::TcpListener, tempfile::TempDir),
+}
 
-    let waiting = |alerts: [&Arc<Alert>; 3]| {
-        alerter.send(std::slice::from_ref(&peer), &alerts.map(Arc::clone));
-        alerts.map(|alert| peer.delivery.outbox().is_waiting(&alert.subject()))
-    };
-    assert_eq!(
-        waiting([&shared, &own, &new]),
-        [true, true, true],
-        "etcd says that it is the owner"
-    );
-    *catalog.is_stale.lock().unwrap() = true;
-    assert_eq!(waiting([&shared, &own, &new]), [false, true, true]);
-    assert_eq!(waiting([&shared.ended(clock::now()), &own, &new]), [true, true, true]);
+impl Partition {
+    async fn new() -> Self {
+        let (folder, catalog) = (tempfile::tempdir().unwrap(), Catalog::of(&[]));
+        let world = World::new(&["shared", "own", "new"], Some(&catalog));
+        let Rig { alerter, world, .. } = Rig::of(folder.path(), world);
+        let alerts = ["shared", "own", "new"].map(|id| {
+            world.observe(id, FAILS);
+            let view = world.observed.check_table.instance(id).unwrap();
+            let alert = evaluate(&alerter.rules, &[view], &[], clock::now()).firing.remove(0);
+            Arc::new(Alert { is_shared: id != "own", ..alert })
+        });
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let client = Client::for_notifications(
+            AlertingConfig::default().destination(&url).unwrap(),
+            &crate::outbound::Outbound::direct(&world.metrics),
+        );
+        let peer = Peer::open(client, alerter.timing(), folder.path(), &world.metrics).await;
+        let (before, closed) = (Fake::new(|_: &[Arc<Alert>]| 200), CancellationToken::new());
+        peer.delivery.extend(alerts[..2].iter().cloned());
+        closed.cancel();
+        peer.delivery.run(&before, &closed).await;
+        Self { alerter, catalog, peer, alerts, _unanswered: (listener, folder) }
+    }
+
+    fn lose_etcd(&self) {
+        *self.catalog.is_stale.lock().unwrap() = true;
+    }
+
+    /// A round of evaluation. Returns which of the alerts wait after it.
+    fn send(&self, alerts: &[Arc<Alert>]) -> [bool; 3] {
+        self.alerter.send(std::slice::from_ref(&self.peer), alerts);
+        self.alerts.each_ref().map(|it| self.peer.delivery.outbox().is_waiting(&it.subject()))
+    }
+
+    /// Rounds without alerts, one in each of so many seconds.
+    async fn rounds(&self, seconds: u32) {
+        for _ in 0..seconds {
+            sleep(Duration::from_millis(1001)).await;
+            self.send(&[]);
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_repetition_does_not_wait_for_the_end_of_a_partition() {
+    let partition = Partition::new().await;
+    let [shared, own, new] = partition.alerts.clone();
+    partition.lose_etcd();
+    assert_eq!(partition.send(&partition.alerts), [true; 3], "Alertmanager may be there");
+
+    *partition.catalog.is_stale.lock().unwrap() = false;
+    tokio::select! {
+        () = partition.peer.contact() => unreachable!(),
+        () = partition.rounds(2) => {}
+    }
+    assert_eq!(partition.send(&partition.alerts), [true; 3], "etcd says that it is the owner");
+    partition.lose_etcd();
+    assert_eq!(partition.send(&partition.alerts), [false, true, true]);
+    assert_eq!(partition.send(&[shared.ended(clock::now()), own, new]), [true; 3]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_repetition_that_is_under_way_is_given_up_and_only_without_etcd() {
+    for (alert, loses_etcd, is_given_up) in
+        [(0, true, true), (0, false, false), (1, true, false), (2, true, false)]
+    {
+        let partition = Partition::new().await;
+        if loses_etcd {
+            partition.lose_etcd();
+        }
+        let has_ended = tokio::select! {
+            result = partition.peer.send(&partition.alerts[alert..=alert]) => result.is_err(),
+            () = partition.rounds(3) => false,
+        };
+        assert_eq!(has_ended, is_given_up, "alert {alert}, etcd lost: {loses_etcd}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

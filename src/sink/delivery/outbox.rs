@@ -199,6 +199,11 @@ impl<N: Notification> Outbox<N> {
         self.queues.get(subject).is_some_and(|queue| !queue.waiting.is_empty())
     }
 
+    /// Whether the receiver has accepted the beginning of a subject, and not yet its end.
+    pub(in crate::sink) fn has_accepted(&self, subject: &N::Subject) -> bool {
+        self.queues.get(subject).is_some_and(|queue| queue.accepted_at.is_some())
+    }
+
     /// The subjects that have not ended, or whose end still waits.
     pub(in crate::sink) fn subjects(&self) -> impl Iterator<Item = &N::Subject> {
         self.queues.keys()
