@@ -1,6 +1,8 @@
 //! Elections among the daemons of a cluster, for work that only one of them should do.
 
-use std::fmt::Debug;
+use std::{fmt::Debug, sync::Arc};
+
+use serde_json::Value;
 
 /// Where a daemon campaigns. One that is alone needs no election.
 pub(crate) trait Elections: Debug + Send + Sync {
@@ -15,4 +17,10 @@ pub(crate) trait Candidacy: Debug + Send + Sync {
     /// A daemon that has been unable to tell for some seconds leads, since work that is done twice is
     /// better than none.
     fn leads(&self) -> bool;
+
+    /// Sets the JSON object that the other candidates get while this one leads.
+    fn proclaim(&self, value: Value);
+
+    /// What the leader proclaims; `None` if that is this daemon, or none is known.
+    fn proclamation(&self) -> Option<Arc<Value>>;
 }

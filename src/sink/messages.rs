@@ -10,6 +10,7 @@ use http::Response;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
+mod aliases;
 mod format;
 mod message;
 mod plan;
@@ -82,6 +83,9 @@ impl Announcer {
             let told = outbox.subjects().filter_map(|key| outbox.latest(key)).cloned();
             Plan::new(told, clock::now().millis())
         };
+        if let Some(standby) = &mut self.standby {
+            standby.resume(delivery);
+        }
         let (mut changes, mut stall) = (self.incidents.changes(), Stall::default());
         loop {
             // Meanwhile another daemon may have become the leader, and told of the incidents' ends.

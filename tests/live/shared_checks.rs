@@ -1,6 +1,7 @@
 //! Three real daemons share checks through a real etcd.
 
 mod maintenance;
+mod pager;
 mod posts;
 mod restart;
 mod rig;

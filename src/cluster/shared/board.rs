@@ -2,7 +2,10 @@
 //!
 //! One watch delivers them all, so whoever sees a claim has also seen the daemons that it was made for.
 
-use std::collections::{BTreeMap, HashMap};
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
+};
 
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -146,9 +149,10 @@ pub(super) struct Ballot {
 }
 
 /// A daemon in an election.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug)]
 pub(super) struct Candidate {
     pub(super) lease: i64,
+    pub(super) proclamation: Arc<serde_json::Value>,
     /// The revision at which it became one.
     since: i64,
 }
@@ -232,11 +236,11 @@ impl Board {
     }
 
     /// The oldest candidate in an election.
-    pub(super) fn leader(&self, election: &str) -> Option<Candidate> {
+    pub(super) fn leader(&self, election: &str) -> Option<&Candidate> {
         let prefix = ArcStr::from(format!("{election}/"));
         let all = self.candidates.range(prefix.clone()..);
         let all = all.take_while(|(key, _)| key.starts_with(prefix.as_str()));
-        all.map(|(_, candidate)| *candidate).min_by_key(|candidate| candidate.since)
+        all.map(|(_, candidate)| candidate).min_by_key(|candidate| candidate.since)
     }
 
     /// Applies what the watch has delivered. Returns whether anybody has to look.
@@ -285,8 +289,8 @@ impl Board {
             return Some(());
         }
         if kind == "candidates" {
-            let candidate = Candidate { lease, since: kv.create_revision };
-            put(&mut self.candidates, rest, exists.then_some(candidate));
+            let new = || Candidate { lease, proclamation: decode(kv), since: kv.create_revision };
+            put(&mut self.candidates, rest, exists.then(new));
             return Some(());
         }
         let (slot, daemon) = rest.split_once('/').unwrap_or((rest, ""));

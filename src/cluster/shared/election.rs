@@ -1,13 +1,16 @@
 //! Elections on etcd: a candidate is a key with its daemon's lease, and the oldest key leads.
 //!
 //! The keys are on the board and written by the announcer, so an election needs no request at rest.
+//! A key's value is what its candidate proclaims.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    sync::Arc,
     time::Duration,
 };
 
 use arcstr::ArcStr;
+use serde_json::{Map, Value};
 use tokio::{sync::watch, time::Instant};
 
 use super::{SharedChecks, board::encode};
@@ -42,6 +45,9 @@ struct Campaign {
     is_elected: bool,
     /// Since when it is not known who leads.
     in_doubt: Option<Instant>,
+    /// What the oldest candidacy proclaims, and what another daemon does that leads.
+    own: Map<String, Value>,
+    leaders: Option<Arc<Value>>,
 }
 
 #[derive(Debug)]
@@ -70,6 +76,21 @@ impl Candidacy for Ticket {
             let is_alone = campaign.in_doubt.is_some_and(|since| since.elapsed() > PATIENCE);
             campaign.tickets.first() == Some(&self.number) && (campaign.is_elected || is_alone)
         })
+    }
+
+    fn proclaim(&self, value: Value) {
+        let Value::Object(value) = value else { return };
+        self.campaigns.send_if_modified(|state| match state.by_name.get_mut(&self.name) {
+            Some(it) if it.tickets.first() == Some(&self.number) && it.own != value => {
+                it.own = value;
+                true
+            }
+            Some(_) | None => false,
+        });
+    }
+
+    fn proclamation(&self) -> Option<Arc<Value>> {
+        self.campaigns.borrow().by_name.get(&self.name)?.leaders.clone()
     }
 }
 
@@ -117,9 +138,11 @@ impl SharedChecks {
             own.filter_map(|(key, _)| Some(key.split_once('/')?.0)).collect();
         state.by_name.retain(|name, campaign| {
             let is_wanted = !campaign.tickets.is_empty();
-            self.announcer.set(key(name), is_wanted.then(|| encode(&serde_json::Map::new())));
+            self.announcer.set(key(name), is_wanted.then(|| encode(&campaign.own)));
             let leader = board.leader(name);
             campaign.is_elected = leader.is_some_and(|leader| Some(leader.lease) == lease);
+            let other = leader.filter(|_| board.is_current && !campaign.is_elected);
+            campaign.leaders = other.map(|leader| Arc::clone(&leader.proclamation));
             let is_known = is_linked && leader.is_some();
             campaign.in_doubt = (!is_known).then(|| campaign.in_doubt.unwrap_or(now));
             is_wanted

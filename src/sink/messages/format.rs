@@ -224,7 +224,7 @@ fn ntfy(message: &Message, topic: &str) -> Value {
 
 /// Version 2 of the Events API.
 fn pager_duty(message: &Message, routing_key: &str) -> Value {
-    let key = format!("rollcall-{}", message.key);
+    let key = format!("rollcall-{}", message.receivers_key());
     if message.event.is_last() {
         return json!({ "routing_key": routing_key, "dedup_key": key, "event_action": "resolve" });
     }

@@ -94,6 +94,9 @@ pub(super) struct Memory {
     pub(super) is_alone: bool,
     /// Whether it is about a further outage, long after the last message.
     pub(super) rings_again: bool,
+    /// The key under which another daemon has told of its incident.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) alias: Option<String>,
 }
 
 impl Event {
@@ -152,6 +155,11 @@ impl Message {
                 ..Memory::default()
             },
         }
+    }
+
+    /// The key under which the receiver knows its incident.
+    pub(super) fn receivers_key(&self) -> &str {
+        self.memory.alias.as_deref().unwrap_or(&self.key)
     }
 
     /// The last message about an incident that has merged into another, or is no longer known.

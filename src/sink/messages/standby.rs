@@ -9,9 +9,14 @@ use std::{
     time::Duration,
 };
 
+use serde::Deserialize as _;
+use serde_json::json;
 use tokio::time::Instant;
 
-use super::message::Message;
+use super::{
+    aliases::{Aliases, OpenKeys},
+    message::Message,
+};
 use crate::{
     monitor::{
         election::{Candidacy, Elections},
@@ -51,6 +56,7 @@ pub(crate) struct Standby {
     /// The keys of messages that it has sent without etcd. They may have arrived after the leader's
     /// last one, so this daemon ends them too.
     sent_alone: HashSet<String>,
+    aliases: Aliases,
 }
 
 impl Standby {
@@ -65,6 +71,15 @@ impl Standby {
             sends_since: None,
             kept: Kept::new(),
             sent_alone: HashSet::new(),
+            aliases: Aliases::default(),
+        }
+    }
+
+    /// Continues with the keys that the outbox has.
+    pub(super) fn resume(&mut self, delivery: &Delivery<Message>) {
+        let outbox = delivery.outbox();
+        for message in outbox.subjects().filter_map(|key| outbox.latest(key)) {
+            self.aliases.note(message, outbox.is_waiting(&message.key));
         }
     }
 
@@ -81,7 +96,11 @@ impl Standby {
         delivery: &Delivery<Message>,
     ) {
         let now = Instant::now();
-        self.kept.extend(due.into_iter().map(|message| (now, message)));
+        for message in due {
+            self.aliases.note(&message, false);
+            self.kept.push_back((now, message));
+        }
+        self.aliases.follow(self.leaders_keys());
         // The others may be unable to deliver too, so one that has made room keeps everything.
         let sends = self.candidacy.as_ref().is_none_or(|candidacy| candidacy.leads());
         self.sends_since = sends.then(|| self.sends_since.unwrap_or(now));
@@ -91,15 +110,29 @@ impl Standby {
         for (index, (since, message)) in kept.iter().enumerate() {
             match to_send.get(message.key.as_str()) {
                 Some(first) if index < *first => {}
-                Some(_) => delivery.extend([self.as_sent(*since, message)]),
+                Some(_) => delivery.extend([self.prepare(*since, message)]),
                 None if now - *since < self.lease + STANDBY || is_taking_over => {
                     self.kept.push_back((*since, Arc::clone(message)));
                 }
-                None => delivery.assume(message),
+                None => delivery.assume(&self.aliases.apply(message, false)),
             }
         }
+        // By then an end is no longer kept, and a failed leader no longer proclaims its key.
+        self.aliases.forget(self.lease + STANDBY * 2);
+        self.proclaim(sends);
         self.note_sent_alone(present, delivery);
         self.follow_delivery(delivery);
+    }
+
+    fn leaders_keys(&self) -> Option<OpenKeys> {
+        OpenKeys::deserialize(&*self.candidacy.as_ref()?.proclamation()?).ok()
+    }
+
+    fn proclaim(&self, leads: bool) {
+        let keys = if leads { self.aliases.open_keys() } else { OpenKeys::default() };
+        if let Some(candidacy) = &self.candidacy {
+            candidacy.proclaim(json!(keys));
+        }
     }
 
     /// The keys whose messages are to be sent now, each with the index of the first that is not outdated.
@@ -151,8 +184,8 @@ impl Standby {
     }
 
     /// A repetition does not ring again: for that, the pager's incident would be resolved first.
-    fn as_sent(&self, since: Instant, message: &Arc<Message>) -> Arc<Message> {
-        let mut message = Arc::clone(message);
+    fn prepare(&mut self, since: Instant, message: &Arc<Message>) -> Arc<Message> {
+        let mut message = self.aliases.apply(message, true);
         if message.memory.rings_again && self.was_probably_sent(since) {
             Arc::make_mut(&mut message).memory.rings_again = false;
         }

@@ -18,9 +18,9 @@ pub(crate) struct Template {
 
 /// The variables of a template.
 #[derive(Debug, Serialize)]
-struct Variables<'a> {
+struct Variables {
     #[serde(flatten)]
-    message: &'a Message,
+    message: Message,
     text: String,
 }
 
@@ -63,8 +63,9 @@ impl Template {
     }
 }
 
-impl<'a> Variables<'a> {
-    fn of(message: &'a Message) -> Self {
-        Self { message, text: message.text(PLAIN) }
+impl Variables {
+    fn of(message: &Message) -> Self {
+        let key = message.receivers_key().to_owned();
+        Self { message: Message { key, ..message.clone() }, text: message.text(PLAIN) }
     }
 }

@@ -1,6 +1,9 @@
 //! Which messages a receiver gets, and what is in them.
 
-use std::sync::atomic::{AtomicBool, AtomicU16, Ordering::Relaxed};
+use std::sync::{
+    Mutex,
+    atomic::{AtomicBool, AtomicU16, Ordering::Relaxed},
+};
 
 use serde_json::{Value, json};
 
@@ -311,7 +314,13 @@ fn muted_services_are_no_part_of_the_message_about_another() {
 
 /// An election whose result the test sets.
 #[derive(Debug, Clone, Default)]
-struct Seat(Arc<AtomicBool>);
+struct Seat(Arc<AtomicBool>, Arc<Mutex<Proclaimed>>);
+
+#[derive(Debug, Default)]
+struct Proclaimed {
+    own: Value,
+    leaders: Option<Arc<Value>>,
+}
 
 impl Elections for Seat {
     fn campaign(&self, _: &str) -> Box<dyn Candidacy> {
@@ -322,6 +331,14 @@ impl Elections for Seat {
 impl Candidacy for Seat {
     fn leads(&self) -> bool {
         self.0.load(Relaxed)
+    }
+
+    fn proclaim(&self, value: Value) {
+        self.1.lock().unwrap().own = value;
+    }
+
+    fn proclamation(&self) -> Option<Arc<Value>> {
+        self.1.lock().unwrap().leaders.clone().filter(|_| !self.leads())
     }
 }
 

@@ -49,6 +49,8 @@ pub(super) struct Rig {
     /// The services of each daemon by the port of its path, and further settings.
     settings: fn(u16) -> String,
     pub(super) quorum: &'static str,
+    /// Further settings of the webhook.
+    pub(super) format: String,
     pub(super) paths: [u16; 3],
     world: Arc<Mutex<World>>,
     sink: Sink,
@@ -66,6 +68,7 @@ impl Rig {
             etcd,
             settings,
             quorum: "{}",
+            format: String::new(),
             paths: [0, 1, 2].map(|path| serve(path, Arc::clone(&world))),
             world,
             sink: Sink::start(hook),
@@ -80,7 +83,7 @@ impl Rig {
 
     /// Starts the daemon `d{n}` in the zone `z{n}`.
     pub(super) fn start(&mut self, n: usize) {
-        let Self { endpoint, quorum, hook, .. } = &*self;
+        let Self { endpoint, quorum, hook, format, .. } = &*self;
         let config = format!(
             "{QUIET}{UNTHROTTLED}node_name: d{n}
 cluster:
@@ -91,7 +94,7 @@ cluster:
   shared_services: [web]
 damping: {{ enabled: false }}
 alertmanagers: ['http://127.0.0.1:{hook}']
-webhooks: [{{ url: 'http://127.0.0.1:{hook}/changes' }}]
+webhooks: [{{ url: 'http://127.0.0.1:{hook}/changes', {format} }}]
 {}",
             (self.settings)(self.paths[n])
         );

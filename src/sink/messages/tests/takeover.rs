@@ -4,7 +4,7 @@ use std::pin::Pin;
 
 use tokio::time::timeout;
 
-use super::*;
+use super::{super::view::Trouble, *};
 
 /// A daemon at which `web` has just gone down, and whose lease is five seconds.
 struct Member<'a> {
@@ -17,25 +17,58 @@ struct Member<'a> {
 }
 
 impl Member<'_> {
-    /// The messages within so many seconds.
+    /// The events within so many seconds.
     async fn within(&mut self, seconds: u32) -> Vec<Event> {
+        self.messages(seconds).await.iter().map(|message| message.event).collect()
+    }
+
+    /// What PagerDuty gets within so many seconds, such as `trigger web KEY`. This daemon's keys are `own`.
+    async fn pages(&mut self, seconds: u32) -> Vec<String> {
+        let line = |message: &Arc<Message>| {
+            let body = Format::PagerDuty { routing_key: String::new() }.render(message);
+            let body: Value = serde_json::from_str(&body).unwrap();
+            let [action, key] = ["event_action", "dedup_key"].map(|it| body[it].as_str().unwrap());
+            let key = key.replace("rollcall-", "").replace(&message.key, "own");
+            format!("{action} {} {key}", message.memory.lead)
+        };
+        self.messages(seconds).await.iter().map(line).collect()
+    }
+
+    async fn messages(&mut self, seconds: u32) -> Vec<Arc<Message>> {
         for _ in 0..seconds {
             self.incidents
                 .publish(Present { is_stale: self.is_stale, ..present(self.world.wait(1)) });
             timeout(Duration::from_secs(1), &mut self.tasks).await.unwrap_err();
         }
-        let accepted = std::mem::take(&mut *self.chat.accepted.lock().unwrap());
-        accepted.iter().map(|message| message.event).collect()
+        std::mem::take(&mut *self.chat.accepted.lock().unwrap())
     }
 
     fn leads(&self, leads: bool) {
         self.seat.0.store(leads, Relaxed);
     }
+
+    /// Has the leader proclaim that the key `first` is open, for these services.
+    fn hears(&self, services: &[&str]) {
+        let troubles: Vec<_> = services.iter().map(|name| Trouble::of(name, false)).collect();
+        let open = json!({ "v": 1, "open": { "first": troubles } });
+        self.seat.1.lock().unwrap().leaders = Some(Arc::new(open));
+    }
+
+    fn proclaimed_keys(&self) -> Vec<String> {
+        let proclaimed = self.seat.1.lock().unwrap();
+        proclaimed.own["open"].as_object().into_iter().flat_map(|it| it.keys().cloned()).collect()
+    }
 }
 
 async fn play(script: impl AsyncFnOnce(&mut Member<'_>)) {
-    let (mut world, folder) = (World::of(&["web-1"]), tempfile::tempdir().unwrap());
-    let _clock = clock::played::begin(clock::Timestamp::from_millis(world.fail("web").now));
+    let mut world = World::of(&["web-1", "db-1"]);
+    world.fail("web");
+    play_in(tempfile::tempdir().unwrap().path(), world, script).await;
+}
+
+/// Returns the world as it is when the daemon has stopped.
+async fn play_in(folder: &Path, world: World, script: impl AsyncFnOnce(&mut Member<'_>)) -> World {
+    let _clock = clock::played::begin(clock::Timestamp::from_millis(world.now));
     let (seat, incidents) = (Seat::default(), Incidents::default());
     let standby = Standby::new(Arc::new(seat.clone()), String::new(), Duration::from_secs(5));
     let mut announcer = Announcer {
@@ -44,13 +77,18 @@ async fn play(script: impl AsyncFnOnce(&mut Member<'_>)) {
         standby: Some(standby),
     };
     let metrics = Metrics::register(&Daemon::new()).notifications("chat");
-    let delivery = Delivery::open("chat", folder.path().join("outbox"), metrics).await;
+    let delivery = Delivery::open("chat", folder.join("outbox"), metrics).await;
     let chat: Chat = Fake::new(Box::new(|_: &[Arc<Message>]| 200_u16) as _);
     let stop = CancellationToken::new();
     let tasks = Box::pin(async {
-        tokio::join!(announcer.follow(&delivery), delivery.run(&chat, &stop));
+        let following = stop.run_until_cancelled(announcer.follow(&delivery));
+        tokio::join!(following, delivery.run(&chat, &stop));
     });
-    script(&mut Member { world, is_stale: false, seat, incidents, chat: &chat, tasks }).await;
+    let mut member = Member { world, is_stale: false, seat, incidents, chat: &chat, tasks };
+    script(&mut member).await;
+    stop.cancel();
+    member.tasks.await;
+    member.world
 }
 
 #[tokio::test(start_paused = true)]
@@ -129,4 +167,95 @@ async fn a_leader_that_wakes_from_a_pause_does_not_tell_what_it_knew_before() {
         assert_eq!(member.within(100).await, []);
     })
     .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_leader_goes_on_under_the_key_of_the_former_one() {
+    for (takeover, repeated) in [(6, &["trigger web first"][..]), (200, &[])] {
+        play(async |member| {
+            member.hears(&["web"]);
+            member.within(takeover).await;
+            assert_eq!(member.proclaimed_keys(), [""; 0]);
+            member.leads(true);
+            assert_eq!(member.pages(100).await, repeated);
+            assert_eq!(member.proclaimed_keys(), ["first"]);
+            member.world.heal("web");
+            assert_eq!(member.pages(20).await, ["resolve web first"]);
+            assert_eq!(member.proclaimed_keys(), [""; 0]);
+        })
+        .await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_key_of_the_leader_stands_for_one_incident_about_the_same_service() {
+    for (services, expected) in [
+        (&["mail"][..], ["trigger web own", "trigger db own"]),
+        (&["db"], ["trigger web own", "trigger db first"]),
+        (&["db", "web"], ["trigger web first", "trigger db own"]),
+    ] {
+        play(async |member| {
+            member.hears(services);
+            member.within(2).await;
+            member.world.fail("db");
+            member.within(2).await;
+            member.leads(true);
+            assert_eq!(member.pages(20).await, expected);
+        })
+        .await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_keys_of_a_former_leader_count_only_for_a_while() {
+    for (seconds, expected) in [(15, "trigger db first"), (40, "trigger db own")] {
+        play(async |member| {
+            member.hears(&["db"]);
+            member.within(2).await;
+            member.leads(true);
+            member.within(seconds).await;
+            member.world.fail("db");
+            assert_eq!(member.pages(20).await, [expected]);
+        })
+        .await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_daemon_ends_the_key_that_it_has_sent_whatever_another_proclaims() {
+    play(async |member| {
+        member.leads(true);
+        assert_eq!(member.pages(5).await, ["trigger web own"]);
+        member.leads(false);
+        member.hears(&["web"]);
+        member.within(5).await;
+        member.leads(true);
+        member.world.heal("web");
+        assert_eq!(member.pages(20).await, ["resolve web own"]);
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_key_of_a_former_leader_survives_a_restart() {
+    let (folder, mut world) = (tempfile::tempdir().unwrap(), World::of(&["web-1"]));
+    world.fail("web");
+    let world = play_in(folder.path(), world, async |member| {
+        member.hears(&["web"]);
+        member.within(100).await;
+    });
+    play_in(folder.path(), world.await, async |member| {
+        member.leads(true);
+        assert_eq!(member.pages(20).await, [""; 0]);
+        member.world.heal("web");
+        assert_eq!(member.pages(20).await, ["resolve web first"]);
+    })
+    .await;
+}
+
+#[test]
+fn a_template_gets_the_key_that_the_receiver_knows() {
+    let [mut message, _] = Message::samples("n1", None);
+    message.memory.alias = Some("first".to_owned());
+    assert_eq!(Template::new("{{ key }}".to_owned(), false).unwrap().render(&message), "first");
 }
