@@ -4,12 +4,20 @@
 //! at another moment may see another. With a key of its own, a new leader would page again and never
 //! resolve the first page. So the leader proclaims its open keys, and the others take them as aliases.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, HashSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use super::{message::Message, view::Trouble};
+use super::{
+    message::{Event, Message},
+    view::Trouble,
+};
+use crate::judge::incident::History;
 
 /// Most troubles by which an incident is recognised.
 const MAX_TROUBLES: usize = 16;
@@ -42,6 +50,8 @@ struct Alias {
     /// Whether this daemon sends under it, and so has to end it.
     is_fixed: bool,
     ended: Option<Instant>,
+    /// Whether it has ended by becoming a part of another incident.
+    is_merged: bool,
 }
 
 impl Aliases {
@@ -52,7 +62,9 @@ impl Aliases {
             troubles: Vec::new(),
             is_fixed: false,
             ended: None,
+            is_merged: false,
         });
+        alias.is_merged = message.event == Event::Merged;
         if message.event.is_last() {
             alias.ended = Some(Instant::now());
             return;
@@ -62,24 +74,43 @@ impl Aliases {
         alias.troubles = message.memory.troubles.iter().take(MAX_TROUBLES).copied().collect();
     }
 
-    /// Takes over the keys of the leader, if that is another daemon. No key stands for two incidents,
-    /// since the end of one would resolve the other.
-    pub(super) fn follow(&mut self, leaders: Option<OpenKeys>) {
+    /// Takes over the keys of the leader, if that is another daemon.
+    pub(super) fn follow(&mut self, leaders: Option<OpenKeys>, history: &History) {
         let before = self.heard.take().filter(|(_, at)| at.elapsed() < HEARD);
-        self.heard = leaders.map(|keys| (keys, Instant::now())).or(before);
-        let Some((OpenKeys { open }, _)) = &self.heard else { return };
-        let mut free: BTreeMap<_, _> = open.iter().collect();
-        for alias in self.all.values() {
-            free.remove(&alias.key);
-        }
-        let is_unmatched =
-            |it: &&mut Alias| !it.is_fixed && it.ended.is_none() && !open.contains_key(&it.key);
-        for alias in self.all.values_mut().filter(is_unmatched) {
-            let is_same =
-                |troubles: &[Trouble]| troubles.iter().any(|it| alias.troubles.contains(it));
-            if let Some((key, _)) = free.extract_if(.., |_, troubles| is_same(troubles)).next() {
-                alias.key.clone_from(key);
+        let Some((keys, at)) = leaders.map(|keys| (keys, Instant::now())).or(before) else {
+            return;
+        };
+        let unmatched = self.all.iter().filter(|(_, alias)| {
+            !alias.is_fixed && alias.ended.is_none() && !keys.open.contains_key(&alias.key)
+        });
+        for own in unmatched.map(|(own, _)| own.clone()).collect::<Vec<_>>() {
+            if let Some(key) = self.find(&own, &keys, history) {
+                self.assign(&own, key);
             }
+        }
+        self.heard = Some((keys, at));
+    }
+
+    /// The leader's key for an incident. No key stands for two, since the end of one would resolve the
+    /// other. But of incidents that merge, the leader may have kept another than this daemon.
+    fn find<'a>(&self, own: &str, keys: &'a OpenKeys, history: &History) -> Option<&'a str> {
+        let holders = self.all.values().filter(|alias| alias.is_fixed || !alias.is_merged);
+        let taken: HashSet<_> = holders.map(|alias| &alias.key).collect();
+        let mut free = keys.open.iter().filter(|(key, _)| !taken.contains(key)).peekable();
+        free.peek()?;
+        let incident = history.incidents().find(|incident| incident.is_known_as(own))?;
+        let failing = incident.services.iter().filter(|(_, member)| member.ended.is_none());
+        let failing: HashSet<_> = failing.map(|(name, _)| Trouble::of(name, false)).collect();
+        let (key, _) = free.find(|(_, troubles)| troubles.iter().any(|it| failing.contains(it)))?;
+        Some(key)
+    }
+
+    /// Gives an incident a key. One that has merged into it and had that key gets its former one.
+    fn assign(&mut self, own: &str, key: &str) {
+        let Some(alias) = self.all.get_mut(own) else { return };
+        let former = std::mem::replace(&mut alias.key, key.to_owned());
+        for merged in self.all.values_mut().filter(|alias| alias.is_merged && alias.key == key) {
+            merged.key.clone_from(&former);
         }
     }
 

@@ -100,7 +100,7 @@ impl Standby {
             self.aliases.note(&message, false);
             self.kept.push_back((now, message));
         }
-        self.aliases.follow(self.leaders_keys());
+        self.aliases.follow(self.leaders_keys(), &present.history);
         // The others may be unable to deliver too, so one that has made room keeps everything.
         let sends = self.candidacy.as_ref().is_none_or(|candidacy| candidacy.leads());
         self.sends_since = sends.then(|| self.sends_since.unwrap_or(now));

@@ -207,6 +207,26 @@ async fn a_key_of_the_leader_stands_for_one_incident_about_the_same_service() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn of_incidents_that_merge_a_new_leader_keeps_the_one_that_the_former_has_kept() {
+    play(async |member| {
+        member.hears(&["db"]);
+        member.within(2).await;
+        member.world.fail("db");
+        member.within(2).await;
+        member.world.each("web", |_, instance| instance.depends_on = Some("db".to_owned()));
+        member.within(2).await;
+        member.leads(true);
+        let pages = member.pages(20).await;
+        assert!(pages.len() == 2 && pages[0] == "trigger web first", "{pages:?}");
+        assert!(pages[1].starts_with("resolve db") && !pages[1].ends_with("first"), "{pages:?}");
+        member.within(100).await;
+        member.world.heal("web db");
+        assert_eq!(member.pages(20).await, ["resolve db first"]);
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_keys_of_a_former_leader_count_only_for_a_while() {
     for (seconds, expected) in [(15, "trigger db first"), (40, "trigger db own")] {
         play(async |member| {
