@@ -3,6 +3,7 @@
 //! An incident is named after the first failure that a daemon sees, and one that joins later or samples
 //! at another moment may see another. With a key of its own, a new leader would page again and never
 //! resolve the first page. So the leader proclaims its open keys, and the others take them as aliases.
+//! A key that matches no incident of the new leader is an *orphan*, and is ended when its services recover.
 
 use std::{
     collections::{BTreeMap, HashSet},
@@ -17,21 +18,19 @@ use super::{
     message::{Event, Message},
     view::Trouble,
 };
-use crate::judge::incident::History;
+use crate::judge::incident::{History, Incident};
 
-/// Most troubles by which an incident is recognised.
-const MAX_TROUBLES: usize = 16;
-
-/// For how long the keys of a former leader count: a first message may still be waiting to settle.
-const HEARD: Duration = Duration::from_secs(30);
+/// For how long the keys of a former leader can become aliases: a first message may still be waiting
+/// to settle. Orphans are ended only after that.
+const MATCHING: Duration = Duration::from_secs(30);
 
 /// What a leader proclaims. It is stored in etcd: a new field needs a default.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct OpenKeys {
-    /// The keys that the receiver takes to be open, each with what it is about.
+    /// The keys that the receiver takes to be open, each with its [`Message::fallback_end`].
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    open: BTreeMap<String, Vec<Trouble>>,
+    open: BTreeMap<String, Arc<Message>>,
 }
 
 #[derive(Debug, Default)]
@@ -39,79 +38,109 @@ pub(super) struct Aliases {
     /// By this daemon's own key.
     all: BTreeMap<String, Alias>,
     /// What another daemon has last proclaimed, and when it was last seen to lead.
-    heard: Option<(OpenKeys, Instant)>,
+    leaders: OpenKeys,
+    heard: Option<Instant>,
 }
 
 #[derive(Debug)]
 struct Alias {
     /// The key for the receiver.
     key: String,
-    troubles: Vec<Trouble>,
-    /// Whether this daemon sends under it, and so has to end it.
+    /// The last message, and when it fell due.
+    last: Arc<Message>,
+    since: Instant,
+    /// Whether this daemon sends under the key, and so has to end it.
     is_fixed: bool,
-    ended: Option<Instant>,
-    /// Whether it has ended by becoming a part of another incident.
-    is_merged: bool,
+}
+
+impl Alias {
+    fn is_open(&self) -> bool {
+        !self.last.event.is_last()
+    }
+
+    fn is_merged(&self) -> bool {
+        self.last.event == Event::Merged
+    }
 }
 
 impl Aliases {
     /// Takes note of a message of this daemon. It `is_sent` if it is in the outbox already.
-    pub(super) fn note(&mut self, message: &Message, is_sent: bool) {
-        let alias = self.all.entry(message.key.clone()).or_insert_with(|| Alias {
-            key: message.receivers_key().to_owned(),
-            troubles: Vec::new(),
-            is_fixed: false,
-            ended: None,
-            is_merged: false,
-        });
-        alias.is_merged = message.event == Event::Merged;
-        if message.event.is_last() {
-            alias.ended = Some(Instant::now());
-            return;
-        }
-        let is_relapse = alias.ended.take().is_some();
-        alias.is_fixed = (alias.is_fixed && !is_relapse) || is_sent || message.memory.is_alone;
-        alias.troubles = message.memory.troubles.iter().take(MAX_TROUBLES).copied().collect();
+    pub(super) fn note(&mut self, message: &Arc<Message>, is_sent: bool) {
+        let before = self.all.remove(&message.key);
+        // The leader may tell of a relapse under another key.
+        let stays_fixed = before.as_ref().is_some_and(|it| it.is_fixed && it.is_open());
+        let alias = Alias {
+            key: before.map_or_else(|| message.receivers_key().to_owned(), |it| it.key),
+            last: Arc::clone(message),
+            since: Instant::now(),
+            is_fixed: stays_fixed || is_sent || message.memory.is_alone,
+        };
+        self.all.insert(message.key.clone(), alias);
     }
 
     /// Takes over the keys of the leader, if that is another daemon.
     pub(super) fn follow(&mut self, leaders: Option<OpenKeys>, history: &History) {
-        let before = self.heard.take().filter(|(_, at)| at.elapsed() < HEARD);
-        let Some((keys, at)) = leaders.map(|keys| (keys, Instant::now())).or(before) else {
+        if let Some(leaders) = leaders {
+            (self.leaders, self.heard) = (leaders, Some(Instant::now()));
+        }
+        if !self.is_matching() {
             return;
-        };
+        }
         let unmatched = self.all.iter().filter(|(_, alias)| {
-            !alias.is_fixed && alias.ended.is_none() && !keys.open.contains_key(&alias.key)
+            !alias.is_fixed && alias.is_open() && !self.leaders.open.contains_key(&alias.key)
         });
         for own in unmatched.map(|(own, _)| own.clone()).collect::<Vec<_>>() {
-            if let Some(key) = self.find(&own, &keys, history) {
-                self.assign(&own, key);
+            if let Some(key) = self.find(&own, history) {
+                self.assign(&own, &key);
             }
         }
-        self.heard = Some((keys, at));
+    }
+
+    fn is_matching(&self) -> bool {
+        self.heard.is_some_and(|at| at.elapsed() < MATCHING)
     }
 
     /// The leader's key for an incident. No key stands for two, since the end of one would resolve the
     /// other. But of incidents that merge, the leader may have kept another than this daemon.
-    fn find<'a>(&self, own: &str, keys: &'a OpenKeys, history: &History) -> Option<&'a str> {
-        let holders = self.all.values().filter(|alias| alias.is_fixed || !alias.is_merged);
-        let taken: HashSet<_> = holders.map(|alias| &alias.key).collect();
-        let mut free = keys.open.iter().filter(|(key, _)| !taken.contains(key)).peekable();
+    fn find(&self, own: &str, history: &History) -> Option<String> {
+        let mut free = self.not_held(|alias| alias.is_fixed || !alias.is_merged()).peekable();
         free.peek()?;
-        let incident = history.incidents().find(|incident| incident.is_known_as(own))?;
-        let failing = incident.services.iter().filter(|(_, member)| member.ended.is_none());
-        let failing: HashSet<_> = failing.map(|(name, _)| Trouble::of(name, false)).collect();
-        let (key, _) = free.find(|(_, troubles)| troubles.iter().any(|it| failing.contains(it)))?;
-        Some(key)
+        let failing = failing(history.incidents().filter(|incident| incident.is_known_as(own)));
+        free.find(|(_, end)| is_about(end, &failing)).map(|(key, _)| key.clone())
     }
 
     /// Gives an incident a key. One that has merged into it and had that key gets its former one.
     fn assign(&mut self, own: &str, key: &str) {
         let Some(alias) = self.all.get_mut(own) else { return };
         let former = std::mem::replace(&mut alias.key, key.to_owned());
-        for merged in self.all.values_mut().filter(|alias| alias.is_merged && alias.key == key) {
+        for merged in self.all.values_mut().filter(|alias| alias.is_merged() && alias.key == key) {
             merged.key.clone_from(&former);
         }
+    }
+
+    /// The leader's keys, without those of the aliases that `hold` theirs.
+    fn not_held(&self, hold: fn(&Alias) -> bool) -> impl Iterator<Item = (&String, &Arc<Message>)> {
+        let held: HashSet<_> = self.all.values().filter(|it| hold(it)).map(|it| &it.key).collect();
+        self.leaders.open.iter().filter(move |(key, _)| !held.contains(key))
+    }
+
+    fn orphans(&self) -> impl Iterator<Item = (&String, &Arc<Message>)> {
+        self.not_held(|alias| alias.is_fixed || alias.is_open())
+    }
+
+    pub(super) fn has_orphans(&self) -> bool {
+        self.orphans().next().is_some()
+    }
+
+    /// The ends of the orphans whose services no longer fail. They count as sent from here on.
+    pub(super) fn end_orphans(&mut self, history: &History) -> Vec<Arc<Message>> {
+        if self.is_matching() || !self.has_orphans() {
+            return Vec::new();
+        }
+        let failing = failing(history.incidents());
+        let over = self.orphans().filter(|(_, end)| !is_about(end, &failing));
+        let over: Vec<_> = over.map(|(key, _)| key.clone()).collect();
+        over.iter().filter_map(|key| self.leaders.open.remove(key)).collect()
     }
 
     /// The message with the key for the receiver. That key stays once a message `is_sent`.
@@ -122,17 +151,34 @@ impl Aliases {
             if alias.key != message.receivers_key() {
                 Arc::make_mut(&mut message).memory.alias = Some(alias.key.clone());
             }
+            if is_sent {
+                self.leaders.open.remove(&alias.key);
+            }
         }
         message
     }
 
     /// Forgets the incidents that have ended longer ago than this.
     pub(super) fn forget(&mut self, age: Duration) {
-        self.all.retain(|_, alias| alias.ended.is_none_or(|ended| ended.elapsed() < age));
+        self.all.retain(|_, alias| alias.is_open() || alias.since.elapsed() < age);
     }
 
+    /// What this daemon proclaims while it leads.
     pub(super) fn open_keys(&self) -> OpenKeys {
-        let open = self.all.values().filter(|alias| alias.ended.is_none());
-        OpenKeys { open: open.map(|alias| (alias.key.clone(), alias.troubles.clone())).collect() }
+        let own = self.all.values().filter(|alias| alias.is_open());
+        let own = own.map(|it| (it.key.clone(), Arc::new(it.last.fallback_end(&it.key))));
+        let orphans = self.orphans().map(|(key, end)| (key.clone(), Arc::clone(end)));
+        OpenKeys { open: own.chain(orphans).collect() }
     }
+}
+
+/// The services that fail in these incidents.
+fn failing<'a>(incidents: impl Iterator<Item = &'a Incident>) -> HashSet<Trouble> {
+    let members = incidents.flat_map(|incident| &incident.services);
+    let ongoing = members.filter(|(_, member)| member.ended.is_none());
+    ongoing.map(|(name, _)| Trouble::of(name, false)).collect()
+}
+
+fn is_about(message: &Message, failing: &HashSet<Trouble>) -> bool {
+    message.memory.troubles.iter().any(|trouble| failing.contains(trouble))
 }

@@ -22,6 +22,9 @@ use crate::{
 const MAX_SERVICES: usize = 10;
 const MAX_NAMED: usize = 3;
 
+/// Most troubles by which another daemon recognises an incident.
+const MAX_TROUBLES: usize = 16;
+
 /// Most characters of a name in a title.
 const MAX_NAME: usize = 64;
 
@@ -168,6 +171,19 @@ impl Message {
             if event == Event::Merged { "Part of another incident" } else { "No longer followed" };
         let title = inert(&format!("{how}: {}", headline(&self.services, true)));
         Self { event, title, cause: Vec::new(), ..self.clone() }
+    }
+
+    /// A short end under `key`, for a daemon that takes over and does not know the incident.
+    pub(super) fn fallback_end(&self, key: &str) -> Self {
+        let mut end = Self { key: key.to_owned(), ..self.closed(Event::Ended) };
+        end.more_services += end.services.len().saturating_sub(1);
+        end.services.truncate(1);
+        for service in &mut end.services {
+            (service.instances, service.detail) = Default::default();
+        }
+        end.memory.troubles.truncate(MAX_TROUBLES);
+        (end.memory.alias, end.memory.rings_again) = (None, false);
+        end
     }
 
     /// The first and the last message about an outage that did not happen.

@@ -85,7 +85,7 @@ impl Standby {
 
     /// Whether [`Self::pass_on`] has nothing to do without new messages.
     pub(super) fn is_idle(&self) -> bool {
-        self.kept.is_empty() && self.busy_since.is_none()
+        self.kept.is_empty() && self.busy_since.is_none() && !self.aliases.has_orphans()
     }
 
     /// Gives the outbox the messages that are this daemon's to send. Call it every second or so.
@@ -116,6 +116,9 @@ impl Standby {
                 }
                 None => delivery.assume(&self.aliases.apply(message, false)),
             }
+        }
+        if sends && !present.is_stale && !present.is_starting {
+            delivery.extend(self.aliases.end_orphans(&present.history));
         }
         // By then an end is no longer kept, and a failed leader no longer proclaims its key.
         self.aliases.forget(self.lease + STANDBY * 2);

@@ -28,7 +28,8 @@ impl Member<'_> {
             let body = Format::PagerDuty { routing_key: String::new() }.render(message);
             let body: Value = serde_json::from_str(&body).unwrap();
             let [action, key] = ["event_action", "dedup_key"].map(|it| body[it].as_str().unwrap());
-            let key = key.replace("rollcall-", "").replace(&message.key, "own");
+            let key = key.trim_start_matches("rollcall-");
+            let key = if key == message.key && key != "first" { "own" } else { key };
             format!("{action} {} {key}", message.memory.lead)
         };
         self.messages(seconds).await.iter().map(line).collect()
@@ -49,8 +50,10 @@ impl Member<'_> {
 
     /// Has the leader proclaim that the key `first` is open, for these services.
     fn hears(&self, services: &[&str]) {
-        let troubles: Vec<_> = services.iter().map(|name| Trouble::of(name, false)).collect();
-        let open = json!({ "v": 1, "open": { "first": troubles } });
+        let [mut message, _] = Message::samples("former", None);
+        message.memory.lead = services[0].into();
+        message.memory.troubles = services.iter().map(|name| Trouble::of(name, false)).collect();
+        let open = json!({ "v": 1, "open": { "first": message.fallback_end("first") } });
         self.seat.1.lock().unwrap().leaders = Some(Arc::new(open));
     }
 
@@ -180,7 +183,7 @@ async fn a_new_leader_goes_on_under_the_key_of_the_former_one() {
             assert_eq!(member.pages(100).await, repeated);
             assert_eq!(member.proclaimed_keys(), ["first"]);
             member.world.heal("web");
-            assert_eq!(member.pages(20).await, ["resolve web first"]);
+            assert_eq!(member.pages(300).await, ["resolve web first"]);
             assert_eq!(member.proclaimed_keys(), [""; 0]);
         })
         .await;
@@ -227,22 +230,42 @@ async fn of_incidents_that_merge_a_new_leader_keeps_the_one_that_the_former_has_
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_keys_of_a_former_leader_count_only_for_a_while() {
-    for (seconds, expected) in [(15, "trigger db first"), (40, "trigger db own")] {
+async fn a_key_that_matches_no_incident_is_ended_once_its_services_pass() {
+    for (seconds, expected) in [(15, &["trigger db first"][..]), (40, &["trigger db own"])] {
         play(async |member| {
             member.hears(&["db"]);
             member.within(2).await;
             member.leads(true);
-            member.within(seconds).await;
+            let has_ended = member.pages(seconds).await.contains(&"resolve db first".to_owned());
+            assert_eq!(has_ended, seconds == 40);
             member.world.fail("db");
-            assert_eq!(member.pages(20).await, [expected]);
+            assert_eq!(member.pages(100).await, expected);
         })
         .await;
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_daemon_ends_the_key_that_it_has_sent_whatever_another_proclaims() {
+async fn a_key_for_a_part_of_an_incident_stays_open_while_that_part_fails() {
+    play(async |member| {
+        member.world.each("db", |_, instance| instance.depends_on = Some("web".to_owned()));
+        member.world.fail("db");
+        member.leads(true);
+        assert_eq!(member.pages(5).await, ["trigger web own"]);
+        member.leads(false);
+        member.hears(&["db"]);
+        member.within(2).await;
+        member.leads(true);
+        assert_eq!(member.pages(300).await, [""; 0]);
+        assert_eq!(member.proclaimed_keys().len(), 2);
+        member.world.heal("web db");
+        assert_eq!(member.pages(300).await, ["resolve db first", "resolve web own"]);
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn if_two_leaders_have_sent_under_their_own_keys_both_are_ended() {
     play(async |member| {
         member.leads(true);
         assert_eq!(member.pages(5).await, ["trigger web own"]);
@@ -251,7 +274,7 @@ async fn a_daemon_ends_the_key_that_it_has_sent_whatever_another_proclaims() {
         member.within(5).await;
         member.leads(true);
         member.world.heal("web");
-        assert_eq!(member.pages(20).await, ["resolve web own"]);
+        assert_eq!(member.pages(100).await, ["resolve web own", "resolve web first"]);
     })
     .await;
 }
