@@ -118,9 +118,12 @@ impl Aliases {
         }
     }
 
-    /// The leader's keys, without those of the aliases that `hold` theirs.
-    fn not_held(&self, hold: fn(&Alias) -> bool) -> impl Iterator<Item = (&String, &Arc<Message>)> {
-        let held: HashSet<_> = self.all.values().filter(|it| hold(it)).map(|it| &it.key).collect();
+    /// The leader's keys, without those of the aliases that `count`.
+    fn not_held(
+        &self,
+        count: fn(&Alias) -> bool,
+    ) -> impl Iterator<Item = (&String, &Arc<Message>)> {
+        let held: HashSet<_> = self.all.values().filter(|it| count(it)).map(|it| &it.key).collect();
         self.leaders.open.iter().filter(move |(key, _)| !held.contains(key))
     }
 

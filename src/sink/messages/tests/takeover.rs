@@ -22,7 +22,7 @@ impl Member<'_> {
         self.messages(seconds).await.iter().map(|message| message.event).collect()
     }
 
-    /// What PagerDuty gets within so many seconds, such as `trigger web KEY`. This daemon's keys are `own`.
+    /// What a pager gets within so many seconds, such as `trigger web KEY`. This daemon's keys are `own`.
     async fn pages(&mut self, seconds: u32) -> Vec<String> {
         let line = |message: &Arc<Message>| {
             let body = Format::PagerDuty { routing_key: String::new() }.render(message);
