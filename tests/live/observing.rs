@@ -136,6 +136,8 @@ pub(crate) fn every_query_has_data(stage: &mut Stage) {
     assert!(!queries.is_empty());
     let outdated = outdated(&queries);
     assert!(outdated.is_empty(), "nothing to excuse any more: {outdated:?}");
+    // Commits show only between two scrapes, and all so far may have come before the first.
+    assert!(stage.daemon.client(&["kv", "put", "scraped", "yes"]).status.success());
     // What needs two scrapes, or an alert, has it after some seconds.
     wait_for("every query has data", SOON, || {
         let problems: Vec<String> =
