@@ -213,6 +213,7 @@ stage_compat() {
     export ROLLCALL_BIN=$binary
     step isolated tests/compat/check-fixture.py
     step isolated tests/compat/check-later-fixture.py
+    step isolated tests/compat/check-0.2-fixture.py
     step isolated tests/compat/surface.py --check
     step tests/compat/rust-shapes.py --check
 }
