@@ -36,6 +36,7 @@ mod places;
 mod reflection;
 mod reload;
 mod request;
+mod revisions;
 mod route;
 mod router;
 pub mod serve;

@@ -33,9 +33,8 @@ use tokio::{sync::watch, time::Instant};
 use tower::Service as _;
 
 use super::{
-    auth::{self, Caller, Denied},
+    auth::{self, Caller, Denied, gate::Gate},
     error::{ApiError, ApiResult},
-    native,
     owner::token,
     params::Params,
 };
@@ -234,12 +233,12 @@ impl ReplayCache {
 /// where it begins: as a part of others it would be copied from one to the next.
 pub(super) fn idempotent<'a>(
     answers: &'a Arc<Answers>,
+    gate: &Gate,
     registrations: &[&str],
     request: Request,
     route: Route,
 ) -> BoxFuture<'a, Response> {
-    let may_write = [Method::PUT, Method::POST, Method::DELETE].contains(request.method());
-    if !may_write || native::changes_nothing(request.uri().path()) {
+    if !gate.may_write(&request) {
         return run(route, request).boxed();
     }
     match name(&request) {
@@ -262,7 +261,7 @@ fn run(mut route: Route, request: Request) -> impl Future<Output = Response> + S
 
 /// Runs a request that may change something, within the permissions of its caller.
 fn write(route: Route, request: Request) -> impl Future<Output = Response> + Send {
-    auth::confined(Caller::of(request.extensions()), run(route, request))
+    auth::gate::confined(Caller::of(request.extensions()), run(route, request))
 }
 
 fn is_registration(request: &Request, registrations: &[&str]) -> bool {

@@ -2,6 +2,7 @@
 
 use std::{convert::Infallible, time::Duration};
 
+use arcstr::ArcStr;
 use axum::extract::FromRequestParts;
 
 use http::request::Parts;
@@ -76,8 +77,17 @@ impl Params {
         }
     }
 
+    /// The reason for maintenance; `None` if maintenance is to end.
+    pub(super) fn maintenance_reason(&self, default: &str) -> ApiResult<Option<ArcStr>> {
+        /// Longer ones are cut, since the reason appears in every view.
+        const MAX_CHARS: usize = 512;
+        let given = self.get("reason").unwrap_or_default();
+        let given: String = given.chars().filter(|c| !c.is_control()).take(MAX_CHARS).collect();
+        Ok(self.enable()?.then(|| if given.is_empty() { default.into() } else { given.into() }))
+    }
+
     /// The value of `?enable=`, which is required.
-    pub(super) fn enable(&self) -> ApiResult<bool> {
+    fn enable(&self) -> ApiResult<bool> {
         match self.get("enable") {
             None | Some("") => Err(ApiError::bad("Missing value for enable")),
             Some(text) => truth(text)

@@ -53,6 +53,7 @@ pub(in crate::api) struct Rule {
     scope: Scope,
     resources: &'static [Resource],
     pub(super) is_logged: bool,
+    pub(super) changes_nothing: bool,
 }
 
 /// On what the permission is needed.
@@ -72,12 +73,18 @@ enum Scope {
 
 impl Rule {
     const fn new(level: Level, scope: Scope, resources: &'static [Resource]) -> Self {
-        Self { level, scope, resources, is_logged: false }
+        Self { level, scope, resources, is_logged: false, changes_nothing: false }
     }
 
     /// The same rule, with a line in the log for every request that meets it.
     pub(in crate::api) const fn logged(self) -> Self {
         Self { is_logged: true, ..self }
+    }
+
+    /// The same rule for a request that changes nothing, whatever its method. Such a request may wait for
+    /// long, and ends with its client or its token, whereas a write is always finished.
+    pub(in crate::api) const fn changing_nothing(self) -> Self {
+        Self { changes_nothing: true, ..self }
     }
 
     /// Whether a caller meets the rule. `node` is the name of our own node.

@@ -2,8 +2,6 @@
 
 use http::Method;
 
-use crate::api::heartbeat;
-
 /// What a request counts as.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::api) enum Kind {
@@ -29,8 +27,8 @@ impl Kind {
             | "/v1/agent/check/warn/{id}"
             | "/v1/agent/check/fail/{id}"
             | "/v1/agent/check/update/{id}"
-            | heartbeat::SUCCESS
-            | heartbeat::RESULT
+            | "/heartbeat/{name}/{token}"
+            | "/heartbeat/{name}/{token}/{result}"
             | "/v1/session/renew/{id}" => Self::Heartbeat,
             _ if method.is_safe() => Self::Read,
             _ => Self::Write,

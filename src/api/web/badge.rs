@@ -9,7 +9,7 @@ use axum::{
 };
 use http::header;
 
-use super::{Directory, chart::Bar, filter::Filter, format, page::Problem, xml};
+use super::{chart::Bar, directory::Directory, filter::Filter, format, page::Problem, xml};
 use crate::{
     api::{state::App, view::DaemonView},
     model::{ServiceName, clock},

@@ -8,7 +8,7 @@ use askama::Template;
 use axum::response::Response;
 
 use super::{
-    Directory,
+    directory::Directory,
     filter::{Choice, Filter, Pager},
     format::{self, Moment},
     page::{self, Frame},

@@ -4,8 +4,9 @@ use askama::Template;
 use axum::response::Response;
 
 use super::{
-    Directory, action,
+    action,
     chart::{self, Plot, Step},
+    directory::Directory,
     evidence::{self, Transition},
     filter::Filter,
     format::{self, Moment},

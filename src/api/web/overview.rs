@@ -7,8 +7,8 @@ use axum::response::Response;
 use tokio::time::Instant;
 
 use super::{
-    Directory,
     chart::Bar,
+    directory::Directory,
     filter::{Choice, Filter, Pager},
     format::{self, BY_URGENCY},
     incident::row::IncidentRow,

@@ -4,8 +4,9 @@ use askama::Template;
 use axum::response::Response;
 
 use super::{
-    Directory, action, badge,
+    action, badge,
     chart::Bar,
+    directory::Directory,
     evidence::Transition,
     filter::{Choice, Filter, Pager},
     format,

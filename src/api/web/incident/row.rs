@@ -7,7 +7,7 @@ use url::form_urlencoded;
 
 use crate::{
     api::web::{
-        Directory,
+        directory::Directory,
         format::{self, Moment},
         row::InstanceRow,
     },
