@@ -17,12 +17,16 @@ use crate::{
 };
 
 pub(crate) mod board;
-mod file;
 pub(super) mod history;
 mod logo;
 pub(super) mod messages;
 
 use logo::Logo;
+
+#[derive(serde::Serialize, Deserialize)]
+struct Saved<T> {
+    content: T,
+}
 
 const MAX_GROUPS: usize = 100;
 

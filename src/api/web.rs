@@ -27,7 +27,7 @@ mod asset;
 pub(super) mod badge;
 mod catalog;
 mod chart;
-mod directory;
+pub(super) mod directory;
 mod evidence;
 pub(super) mod filter;
 mod format;

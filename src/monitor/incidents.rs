@@ -13,7 +13,6 @@
 
 use std::{
     collections::BTreeSet,
-    panic::resume_unwind,
     path::Path,
     sync::{
         Arc,
@@ -22,15 +21,14 @@ use std::{
     time::Duration,
 };
 
+use serde::{Deserialize, Serialize};
 use tokio::{
     sync::{Notify, watch},
-    task::spawn_blocking,
     time::{Instant, sleep, timeout},
 };
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-mod file;
 mod local;
 pub(crate) mod population;
 pub(crate) mod suspects;
@@ -43,7 +41,11 @@ use crate::{
     judge::incident::{History, Standings, dependencies::Problem},
     model::clock,
     monitor::mutes::Mutes,
-    runtime::metrics::{incidents::IncidentMetrics, set_count},
+    runtime::{
+        files::StateFile,
+        metrics::{incidents::IncidentMetrics, set_count},
+        tasks::blocking,
+    },
 };
 
 /// How often the population is asked whether it has changed.
@@ -61,11 +63,17 @@ pub(crate) const MAX_PAUSE: Duration = Duration::from_secs(10);
 /// How long sources, clients and probes have after a start to say what there is.
 const STARTUP: Duration = Duration::from_secs(60);
 
-/// The shortest time between two writes of the file.
-const SAVE_PAUSE: Duration = Duration::from_secs(5);
-
 /// Most problems of dependencies that are shown.
 const MAX_PROBLEMS: usize = 1000;
+
+#[derive(Serialize, Deserialize)]
+struct Saved<H> {
+    history: H,
+}
+
+fn file(directory: &Path) -> StateFile {
+    StateFile::new(directory.join("incidents.json"), 1)
+}
 
 /// The incidents at one moment.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -130,35 +138,16 @@ impl Incidents {
 
     /// Continues from the incidents in a data directory.
     pub(crate) async fn load(&self, directory: &Path) {
-        let directory = directory.to_owned();
-        let history = Arc::new(blocking(move || file::load(&directory)).await);
+        let file = file(directory);
+        let saved = blocking(move || file.load(|Saved { history }| Ok(history))).await;
+        let history = Arc::new(saved.unwrap_or_default());
         self.publish(Present { history, is_starting: true, ..Present::default() });
     }
 
     /// Writes every change to a data directory, until `stop`.
     pub(crate) async fn save(&self, directory: &Path, stop: &CancellationToken) {
-        let mut changes = self.changes();
-        let (mut saved, mut has_failed) = (Arc::clone(&changes.borrow().history), false);
-        loop {
-            let is_last = stop.is_cancelled();
-            let history = Arc::clone(&changes.borrow_and_update().history);
-            if !Arc::ptr_eq(&history, &saved) {
-                let (copy, directory) = (Arc::clone(&history), directory.to_owned());
-                let result = blocking(move || file::save(&copy, &directory)).await;
-                match &result {
-                    Ok(()) => saved = history,
-                    Err(_) if has_failed => {}
-                    Err(error) => warn!(%error, file = file::NAME, "Cannot save the incidents"),
-                }
-                has_failed = result.is_err();
-                stop.run_until_cancelled(sleep(SAVE_PAUSE)).await;
-            } else if !is_last {
-                stop.run_until_cancelled(changes.changed()).await;
-            }
-            if is_last {
-                return;
-            }
-        }
+        let save = |file: &StateFile, history: &History| file.save(Saved { history });
+        file(directory).save_changes(self.changes(), stop, |it| &it.history, save).await;
     }
 
     /// Samples a population again and again. Never returns.
@@ -230,8 +219,4 @@ impl Incidents {
             differs
         });
     }
-}
-
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    spawn_blocking(work).await.unwrap_or_else(|panicked| resume_unwind(panicked.into_panic()))
 }

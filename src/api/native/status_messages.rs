@@ -17,7 +17,6 @@ use crate::{
         route::{Routes, put_or_post},
         status_page::{
             StatusPage,
-            board::blocking,
             messages::{self, Edit, Error, List},
         },
     },
@@ -26,6 +25,7 @@ use crate::{
         ServiceName,
         clock::{self, Timestamp},
     },
+    runtime::tasks::blocking,
 };
 
 pub(crate) const PATH: &str = "/v1/rollcall/status-page/messages";

@@ -3,22 +3,21 @@
 //! Instances in maintenance do not count towards `degraded_percent`. An outage of mere warnings
 //! reveals nothing.
 
-use std::{mem, panic::resume_unwind, path::PathBuf, sync::Arc, time::Duration};
+use std::{mem, path::PathBuf, sync::Arc, time::Duration};
 
-use tokio::{task::spawn_blocking, time::sleep};
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
-use tracing::warn;
 
-use super::{StatusPage, file, history::History, messages::Messages};
+use super::{Saved, StatusPage, history::History, messages::Messages};
 use crate::{
     api::view::DaemonView,
     judge::incident::Millis,
     model::{ServiceName, clock, sync::Mutex},
     monitor::availability::{Condition, Impaired},
+    runtime::{files::StateFile, tasks::blocking},
 };
 
 const HISTORY: &str = "status-history.json";
-const MESSAGES: &str = "status-messages.json";
 
 /// How often the task looks for a new sample, and for changes to save.
 const TICK: Duration = Duration::from_secs(1);
@@ -95,10 +94,12 @@ pub(crate) async fn open(
     directory: PathBuf,
     stop: CancellationToken,
 ) -> impl Future<Output = ()> {
-    let (board, path) = (Arc::clone(&view.status_board), directory.join(HISTORY));
+    let (board, file) =
+        (Arc::clone(&view.status_board), StateFile::new(directory.join(HISTORY), 1));
+    let from = file.clone();
     blocking(move || {
-        board.messages.load(directory.join(MESSAGES));
-        let history = file::load(&directory.join(HISTORY));
+        board.messages.load(&directory);
+        let history = from.load(|Saved { content }| Ok(content)).unwrap_or_default();
         board.state.lock().present = Arc::new(Present { history, ..Present::default() });
     })
     .await;
@@ -109,31 +110,19 @@ pub(crate) async fn open(
                 view.status_board.present(&view);
             }
         };
-        tokio::join!(stop.run_until_cancelled(following), save(&view.status_board, path, &stop));
+        tokio::join!(stop.run_until_cancelled(following), save(&view.status_board, file, &stop));
     }
 }
 
-async fn save(board: &Board, path: PathBuf, stop: &CancellationToken) {
-    let mut has_failed = false;
+async fn save(board: &Board, file: StateFile, stop: &CancellationToken) {
     loop {
         let is_last = stop.run_until_cancelled(sleep(SAVE_EVERY)).await.is_none();
         if let Some(present) = board.take_unsaved() {
-            let path = path.clone();
-            let saved = blocking(move || file::save(&path, &present.history)).await;
-            if let (Err(error), false) = (&saved, has_failed) {
-                warn!(%error, file = HISTORY, "Cannot save the history of the status page");
-            }
-            has_failed = saved.is_err();
-            board.state.lock().is_unsaved |= has_failed;
+            let is_saved = file.store(move |to| to.save(Saved { content: &present.history })).await;
+            board.state.lock().is_unsaved |= !is_saved;
         }
         if is_last {
             return;
         }
     }
-}
-
-pub(in crate::api) async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> T + Send + 'static,
-) -> T {
-    spawn_blocking(work).await.unwrap_or_else(|panicked| resume_unwind(panicked.into_panic()))
 }

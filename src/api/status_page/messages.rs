@@ -2,13 +2,13 @@
 //!
 //! Messages have a file of their own. Among the keys, whoever may write keys could address the public.
 
-use std::{io, path::PathBuf, sync::Arc};
+use std::{io, path::Path, sync::Arc};
 
 use arc_swap::ArcSwap;
 use serde::{Deserialize, Serialize};
 
-use super::file;
-use crate::{judge::incident::Millis, model::sync::Mutex};
+use super::Saved;
+use crate::{judge::incident::Millis, model::sync::Mutex, runtime::files::StateFile};
 
 /// Most messages that are kept, and most of them that have not ended.
 const MAX_KEPT: usize = 200;
@@ -227,14 +227,15 @@ pub(in crate::api) struct Messages {
     list: ArcSwap<List>,
     /// Locked for the whole of a change. `None` if another program serves the API without a data
     /// directory.
-    path: Mutex<Option<PathBuf>>,
+    file: Mutex<Option<StateFile>>,
 }
 
 impl Messages {
-    /// Continues from this file. Blocks.
-    pub(super) fn load(&self, path: PathBuf) {
-        self.list.store(Arc::new(file::load(&path)));
-        *self.path.lock() = Some(path);
+    /// Continues from a data directory. Blocks.
+    pub(super) fn load(&self, directory: &Path) {
+        let file = StateFile::new(directory.join("status-messages.json"), 1);
+        self.list.store(file.load(|Saved { content }| Ok(content)).unwrap_or_default());
+        *self.file.lock() = Some(file);
     }
 
     pub(in crate::api) fn list(&self) -> Arc<List> {
@@ -246,11 +247,11 @@ impl Messages {
         &self,
         change: impl FnOnce(&mut List) -> Result<T, Error>,
     ) -> Result<T, Error> {
-        let path = self.path.lock();
+        let file = self.file.lock();
         let mut list = List::clone(&self.list());
         let result = change(&mut list)?;
-        if let Some(path) = &*path {
-            file::save(path, &list).map_err(Error::Write)?;
+        if let Some(file) = &*file {
+            file.save(Saved { content: &list }).map_err(Error::Write)?;
         }
         self.list.store(Arc::new(list));
         Ok(result)

@@ -1,18 +1,18 @@
 //! The task that samples the conditions of all services and saves their availability.
 
-use std::{panic::resume_unwind, path::PathBuf, sync::Arc, time::Duration};
+use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use tokio::{
-    task::{spawn_blocking, yield_now},
+    task::yield_now,
     time::{Instant, sleep},
 };
 use tokio_util::sync::CancellationToken;
-use tracing::warn;
 
 use super::{Condition, Counts, file};
 use crate::{
     model::{ServiceName, clock},
     monitor::checks::{CheckTable, NODE_INSTANCE},
+    runtime::tasks::blocking,
 };
 
 /// How often the running time is counted, and a changed check table is sampled.
@@ -29,29 +29,11 @@ const SAVE_EVERY: Duration = Duration::from_secs(60);
 
 /// Continues the availability that is saved in a data directory, until `stop`.
 pub(crate) async fn run(check_table: Arc<CheckTable>, directory: PathBuf, stop: CancellationToken) {
-    let from = directory.clone();
-    let ledger = blocking(move || file::load(&from)).await;
+    let (file, table) = (file::at(&directory), Arc::clone(&check_table));
+    let ledger = blocking(move || file::load(&file::at(&directory))).await;
     *check_table.availability().ledger() = ledger;
-    let saving = async {
-        let mut has_failed = false;
-        loop {
-            let is_last = stop.run_until_cancelled(sleep(SAVE_EVERY)).await.is_none();
-            let (table, to) = (Arc::clone(&check_table), directory.clone());
-            let saved = blocking(move || file::save(table.availability(), &to)).await;
-            if let (Err(error), false) = (&saved, has_failed) {
-                warn!(%error, file = file::NAME, "Cannot save the availability of services");
-            }
-            has_failed = saved.is_err();
-            if is_last {
-                return;
-            }
-        }
-    };
+    let saving = file.save_every(SAVE_EVERY, &stop, move |to| file::save(table.availability(), to));
     tokio::join!(stop.run_until_cancelled(keep_sampling(&check_table)), saving);
-}
-
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    spawn_blocking(work).await.unwrap_or_else(|panicked| resume_unwind(panicked.into_panic()))
 }
 
 async fn keep_sampling(check_table: &CheckTable) {

@@ -46,8 +46,8 @@ impl Rig {
 
     fn restart_after(&mut self, seconds: i64) {
         let folder = tempfile::tempdir().unwrap();
-        file::save(&self.availability, folder.path()).unwrap();
-        self.availability = Availability(Mutex::new(file::load(folder.path())));
+        file::save(&self.availability, &file::at(folder.path())).unwrap();
+        self.availability = Availability(Mutex::new(file::load(&file::at(folder.path()))));
         self.now += seconds;
     }
 
@@ -166,8 +166,8 @@ fn the_first_format_is_read() {
     let folder = tempfile::tempdir().unwrap();
     let text = r#"{"version":1,"uptime":100,"hours":[[498648,0]],
         "services":{"web":{"up":true,"points":[[0,0,0],[30,0,30]]}}}"#;
-    fs::write(folder.path().join(file::NAME), text).unwrap();
-    let availability = Availability(Mutex::new(file::load(folder.path())));
+    fs::write(file::at(folder.path()).path, text).unwrap();
+    let availability = Availability(Mutex::new(file::load(&file::at(folder.path()))));
     assert_eq!(Rig { availability, now: MIDNIGHT + 100 }.totals(Window::Day), (70, 30));
 }
 
@@ -189,8 +189,8 @@ fn a_file_that_cannot_be_used_is_set_aside() {
         with("[[101,0,0]]"),
     ] {
         let folder = tempfile::tempdir().unwrap();
-        fs::write(folder.path().join(file::NAME), &text).unwrap();
-        assert!(file::load(folder.path()).services.is_empty(), "{text}");
+        fs::write(file::at(folder.path()).path, &text).unwrap();
+        assert!(file::load(&file::at(folder.path())).services.is_empty(), "{text}");
         let aside = fs::read_dir(folder.path()).unwrap().next().unwrap().unwrap().path();
         assert!(aside.to_str().unwrap().contains("availability.json.damaged-"), "{text}");
         assert_eq!(fs::read_to_string(aside).unwrap(), text);

@@ -85,6 +85,12 @@ impl Subject for Single {
     }
 }
 
+async fn loaded(directory: &Path) -> Arc<History> {
+    let restarted = Incidents::default();
+    restarted.load(directory).await;
+    Arc::clone(&restarted.present().history)
+}
+
 #[tokio::test(start_paused = true)]
 async fn changes_are_told_and_saved_and_a_stale_population_is_still_followed() {
     let (folder, stop) = (tempfile::tempdir().unwrap(), CancellationToken::new());
@@ -96,13 +102,13 @@ async fn changes_are_told_and_saved_and_a_stale_population_is_still_followed() {
         sleep(Duration::from_secs(100) + TICK / 2).await;
         assert_eq!(single.looks.load(SeqCst), 4, "at rest");
         assert_eq!(**changes.borrow_and_update(), Present::default());
-        assert!(!folder.path().join(file::NAME).exists());
+        assert!(!file(folder.path()).path.exists());
         single.set(true);
         sleep(TICK * 2).await;
         assert!(changes.has_changed().unwrap() && changes.borrow_and_update().history.is_active());
         sleep(Duration::from_secs(100)).await;
         assert!(!changes.has_changed().unwrap(), "an outage that goes on is no change");
-        assert_eq!(file::load(folder.path()), *incidents.present().history);
+        assert_eq!(*loaded(folder.path()).await, *incidents.present().history);
         single.is_stale.store(true, SeqCst);
         single.set(false);
         sleep(TICK * 5).await;
@@ -116,9 +122,7 @@ async fn changes_are_told_and_saved_and_a_stale_population_is_still_followed() {
     };
     let following = stop.run_until_cancelled(incidents.follow(population, &metrics));
     tokio::join!(incidents.save(folder.path(), &stop), following, script);
-    let restarted = Incidents::default();
-    restarted.load(folder.path()).await;
-    assert_eq!(restarted.present().history, incidents.present().history);
+    assert_eq!(loaded(folder.path()).await, incidents.present().history);
     assert_eq!((metrics.opened.get(), metrics.open.get()), (1, 1));
 }
 
@@ -139,12 +143,12 @@ fn an_incident_goes_on_while_the_source_of_its_service_cannot_be_read() {
     assert_eq!(open(), 0);
 }
 
-#[test]
-fn a_file_that_cannot_be_used_is_set_aside() {
+#[tokio::test]
+async fn a_file_that_cannot_be_used_is_set_aside() {
     for text in ["{\"version\": 1, \"history\": {\"act", "{\"version\": 2}", ""] {
         let folder = tempfile::tempdir().unwrap();
-        fs::write(folder.path().join(file::NAME), text).unwrap();
-        assert_eq!(file::load(folder.path()), History::default());
+        fs::write(file(folder.path()).path, text).unwrap();
+        assert_eq!(*loaded(folder.path()).await, History::default());
         let aside = fs::read_dir(folder.path()).unwrap().next().unwrap().unwrap().path();
         assert!(aside.to_string_lossy().contains("incidents.json.damaged-"), "{aside:?}");
         assert_eq!(fs::read_to_string(aside).unwrap(), text);

@@ -129,16 +129,16 @@ fn the_file_reads_back_as_it_was_and_a_damaged_one_is_set_aside() {
             before.taps().rings.get_mut(&name).unwrap().push(entry);
         }
     }
-    file::save(&before, folder.path()).unwrap();
+    file::save(&before, &file::at(folder.path())).unwrap();
     let (after, _) = recorder(100);
-    file::load(&after, folder.path());
+    file::load(&after, &file::at(folder.path()));
     assert_eq!(after.entries(&name), before.entries(&name));
     assert_eq!(after.entries(&name).unwrap().len(), 16);
 
-    let path = folder.path().join(file::NAME);
+    let path = file::at(folder.path()).path;
     std::fs::write(&path, "{\"version\": 1, \"serv").unwrap();
     let (empty, _) = recorder(100);
-    file::load(&empty, folder.path());
+    file::load(&empty, &file::at(folder.path()));
     assert_eq!(empty.entries(&name), Some(Vec::new()));
     assert!(!path.exists() && folder.path().read_dir().unwrap().count() == 1);
 }
