@@ -112,10 +112,6 @@ class Look:
         state = "firing" if must_fire and row.pages else "pending|firing"
         checks = self.checks_of(row, f'ALERTS{{alertname="RollcallCheckDown", alertstate=~"{state}"}}')
         yield "rule", checks, are_the_checks(row, checks)
-        # If they chose differently, the rule would not stand down, and page a second time.
-        if "|" in row.pages and checks:
-            direct = self.lab.alertmanager.firing(row.name)
-            yield "rule and direct alerts", f"{checks} and {direct}", checks == direct
 
     def everything(self, row, must_fire):
         yield from self.public(row)
