@@ -35,6 +35,7 @@ pub(crate) mod incident;
 pub mod policy;
 pub(crate) mod quorum;
 pub mod self_health;
+pub(crate) mod service;
 #[cfg(test)]
 mod tests;
 

@@ -368,7 +368,8 @@ fn known(tables: &Tables, check: CheckRef<'_>) -> Option<Known> {
     let is_outdated =
         mark.is_some_and(|mark| notes::streak(&mark.text, Verdict::Unknown).is_some());
     let verdict = rows::verdict(check).filter(|_| !is_outdated);
-    let verdict = verdict.map(|it| if check.remarks().forecast { Verdict::Warning } else { it });
+    let is_withheld = |it| it == Verdict::Passing && check.remarks().forecast;
+    let verdict = verdict.map(|it| if is_withheld(it) { Verdict::Warning } else { it });
     let streak = mark.and_then(|mark| notes::streak(&mark.text, verdict.unwrap_or_default()));
     if verdict.is_none() && streak.is_none() {
         return None;

@@ -40,6 +40,7 @@ mod prose;
 mod row;
 pub(super) mod service;
 mod status;
+mod tally;
 mod xml;
 
 /// The longest wait for a change. Latencies and ages change without one.

@@ -90,7 +90,7 @@ impl From<View> for DaemonView {
             tracer: view.tracer,
             started: view.started,
             incidents: Incidents::default(),
-            status_board: Arc::default(),
+            services: Arc::default(),
             listeners: None,
             datacenters: Arc::default(),
             cluster: None,

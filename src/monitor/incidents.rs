@@ -1,8 +1,7 @@
-//! The incidents of a daemon, and the task that keeps them up to date and on disk.
+//! The incidents of a daemon, in memory and on disk.
 //!
-//! They are derived by `judge::incident` from samples of a [`Population`]; probes know nothing of
-//! them. Whoever tells people of incidents reads [`Incidents::present`], and waits on
-//! [`Incidents::changes`].
+//! They are derived by `judge::incident` from the samples that `services` takes. Whoever tells people of
+//! incidents reads [`Incidents::present`], and waits on [`Incidents::changes`].
 //!
 //! Each failing service has a `Standing` there. Direct alerts, messages and, by way of metrics, the
 //! rules all take from it the cause and whether the alert is withheld.
@@ -12,7 +11,6 @@
 //! count as recovered.
 
 use std::{
-    collections::BTreeSet,
     path::Path,
     sync::{
         Arc,
@@ -22,23 +20,14 @@ use std::{
 };
 
 use serde::{Deserialize, Serialize};
-use tokio::{
-    sync::{Notify, watch},
-    time::{Instant, sleep, timeout},
-};
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-mod local;
-pub(crate) mod population;
 pub(crate) mod suspects;
-#[cfg(test)]
-mod tests;
 
-pub(crate) use self::local::{Held, Local};
-use self::population::Population;
 use crate::{
-    judge::incident::{History, Standings, dependencies::Problem},
+    judge::incident::{History, Sample, Standings, dependencies::Problem},
     model::clock,
     monitor::mutes::Mutes,
     runtime::{
@@ -48,20 +37,10 @@ use crate::{
     },
 };
 
-/// How often the population is asked whether it has changed.
-const TICK: Duration = Duration::from_secs(1);
-
-/// How often one that has not is sampled, with and without incidents: these also change with time.
+/// How often services are sampled without a change, with and without incidents. Incidents also change with
+/// time, and results grow stale.
 const WHILE_ACTIVE: Duration = Duration::from_secs(3);
 const AT_REST: Duration = Duration::from_secs(30);
-
-/// The pause after a sample is this many times its duration, but one stall must not cause a long one.
-const SHARE: u32 = 20;
-const MIN_PAUSE: Duration = Duration::from_millis(250);
-pub(crate) const MAX_PAUSE: Duration = Duration::from_secs(10);
-
-/// How long sources, clients and probes have after a start to say what there is.
-const STARTUP: Duration = Duration::from_secs(60);
 
 /// Most problems of dependencies that are shown.
 const MAX_PROBLEMS: usize = 1000;
@@ -89,7 +68,7 @@ pub(crate) struct Present {
 
 impl Present {
     /// For how long it can be relied on if no status changes.
-    fn patience(&self) -> Duration {
+    pub(super) fn valid_for(&self) -> Duration {
         // A probe that passes again is no change, but is what these wait for.
         if self.standings.values().any(|it| it.is_unsettled || !it.suspects.is_empty()) {
             Duration::ZERO
@@ -108,7 +87,6 @@ pub(crate) struct Incidents {
     pub(crate) mutes: Mutes,
     /// Whether there are services that this daemon cannot see, so that an unknown name is no problem.
     is_partial: bool,
-    woken: Arc<Notify>,
     is_followed: Arc<AtomicBool>,
 }
 
@@ -122,9 +100,8 @@ impl Incidents {
         self.is_followed.load(Relaxed)
     }
 
-    /// Says that a status has changed, so that the next sample does not wait for a tick.
-    pub(crate) fn wake(&self) {
-        self.woken.notify_one();
+    pub(super) fn set_followed(&self) {
+        self.is_followed.store(true, Relaxed);
     }
 
     pub(crate) fn present(&self) -> Arc<Present> {
@@ -150,47 +127,16 @@ impl Incidents {
         file(directory).save_changes(self.changes(), stop, |it| &it.history, save).await;
     }
 
-    /// Samples a population again and again. Never returns.
-    pub(crate) async fn follow(&self, population: Arc<dyn Population>, metrics: &IncidentMetrics) {
-        let (mut first, mut logged, mut took_before) = (None, BTreeSet::new(), Duration::ZERO);
-        self.is_followed.store(true, Relaxed);
-        loop {
-            let began = Instant::now();
-            let is_starting = first.get_or_insert(began).elapsed() < STARTUP;
-            let (own, population_now, metrics) =
-                (self.clone(), Arc::clone(&population), metrics.clone());
-            blocking(move || own.update(&*population_now, is_starting, &metrics)).await;
-            let present = self.present();
-            if !is_starting {
-                for problem in present.problems.iter().filter(|it| !logged.contains(*it)) {
-                    warn!(%problem, "A dependency is ignored");
-                }
-                logged = present.problems.iter().cloned().collect();
-            }
-            let patience = present.patience();
-            // One slow sample says more about the machine than about the population.
-            let took = std::mem::replace(&mut took_before, began.elapsed()).min(began.elapsed());
-            sleep((took * SHARE).clamp(MIN_PAUSE, MAX_PAUSE)).await;
-            while !population.has_changed()
-                && population.is_stale() == present.is_stale
-                && began.elapsed() < patience
-            {
-                drop(timeout(TICK, self.woken.notified()).await);
-            }
-        }
-    }
-
-    /// Takes one sample and applies it. It blocks for as long as that takes.
-    pub(crate) fn update(
+    /// Applies a sample. Blocks.
+    pub(super) fn update(
         &self,
-        population: &dyn Population,
+        sample: Sample,
         is_starting: bool,
+        is_stale: bool,
         metrics: &IncidentMetrics,
     ) {
-        let before = Arc::clone(&self.present().history);
-        let mut history = History::clone(&before);
-        let is_stale = population.is_stale();
-        let sample = population::sample(population, &self.mutes);
+        let last = self.present();
+        let mut history = History::clone(&last.history);
         let findings = history.observe(sample, clock::now().millis(), is_starting);
         let mut problems = findings.problems;
         problems.retain(|it| !(self.is_partial && matches!(it, Problem::Unknown(_))));
@@ -200,7 +146,15 @@ impl Incidents {
         set_count(&metrics.cycles, cycles);
         set_count(&metrics.unknown, problems.len() - cycles);
         problems.truncate(MAX_PROBLEMS);
-        let history = if history == *before { before } else { Arc::new(history) };
+        // Just after a start, a dependency may only not be listed yet.
+        let is_new = |it: &&Problem| last.is_starting || !last.problems.contains(it);
+        if !is_starting && (last.is_starting || problems != last.problems) {
+            for problem in problems.iter().filter(is_new) {
+                warn!(%problem, "A dependency is ignored");
+            }
+        }
+        let history =
+            if history == *last.history { Arc::clone(&last.history) } else { history.into() };
         self.publish(Present {
             history,
             standings: findings.standings.into(),

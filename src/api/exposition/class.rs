@@ -4,9 +4,11 @@ use std::{borrow::Borrow, collections::HashMap, sync::Arc, time::Duration};
 
 use super::Out;
 use crate::{
+    judge::service::State,
     model::{CheckId, Reason, ServiceName, Serving, Status},
     monitor::{
-        checks::{Check, Class, discovered},
+        checks::{Check, Class, NODE_INSTANCE, discovered},
+        services::Sampled,
         state::{DURATION_BUCKETS, Times},
     },
     probe::ProbeType,
@@ -173,6 +175,20 @@ pub(super) fn targets(out: &mut Out, row: &Row) {
         out.sample(row, ("state", status.as_str()), Value::Count(count));
     }
     out.sample(row, ("state", STALE), Value::Count(row.stale));
+}
+
+/// Writes the counts of the last row's service, unless the row before has the same. The checks of nodes
+/// are judged one by one, so they have none.
+pub(super) fn instances(out: &mut Out, rows: &[Row], services: &Sampled) {
+    let mut names = rows.iter().rev().map(|row| row.example.service.as_str());
+    let name = names.next().filter(|name| *name != NODE_INSTANCE && names.next() != Some(name));
+    let Some((name, service)) = name.and_then(|name| services.get_key_value(name)) else { return };
+    for state in State::ALL.into_iter().filter(|state| service.counts[*state] > 0) {
+        let mut labels = String::new();
+        push_label(&mut labels, "service_name", name);
+        push_label(&mut labels, "state", state.as_str());
+        out.plain(&labels, Value::Count(service.counts[state].into()));
+    }
 }
 
 pub(super) fn interval(out: &mut Out, row: &Row) {

@@ -7,12 +7,13 @@ use url::form_urlencoded;
 use super::{
     format::{self, BY_URGENCY},
     page::Problem,
+    tally::Tally,
 };
 use crate::{
     api::params::Params,
     model::Status,
     monitor::{
-        availability::{Counts, Window},
+        availability::Window,
         checks::{Instance, discovered},
     },
 };
@@ -140,7 +141,7 @@ impl Filter {
     }
 
     /// For each status, its number of instances and a link that turns its filter on or off.
-    pub(super) fn statuses(&self, counts: &Counts) -> Vec<(Choice, usize)> {
+    pub(super) fn statuses(&self, counts: &Tally) -> Vec<(Choice, usize)> {
         let choice = |status: Status| {
             let is_current = self.status == Some(status);
             let href = self.with("status", if is_current { "" } else { status.as_str() });

@@ -53,7 +53,7 @@ impl Frame {
             version: build::VERSION,
             sequence: view.events.last(),
             incidents: mark(&view.incidents.present()),
-            has_status_page: view.reload.status_page.load().is_enabled(),
+            has_status_page: view.services.status_page.page().config.is_enabled(),
             is_in_cluster: view.cluster.is_some(),
         };
         Self { daemon: Some(daemon), ..Self::public(format!("{title} · rollcall")) }

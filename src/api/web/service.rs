@@ -14,6 +14,7 @@ use super::{
     latency::Chart,
     page::{self, Frame, Problem},
     row::InstanceRow,
+    tally::Tally,
 };
 use crate::{
     api::{native::Event, view::DaemonView},
@@ -21,10 +22,7 @@ use crate::{
         ServiceName, Status,
         clock::{self, Timestamp},
     },
-    monitor::{
-        availability::{Counts, Window},
-        events::LOOK_BACK,
-    },
+    monitor::{availability::Window, events::LOOK_BACK},
 };
 
 /// How many transitions are shown.
@@ -63,7 +61,7 @@ pub(in crate::api) async fn show(
 fn render(directory: &Directory, name: &ServiceName, filter: &Filter) -> Response {
     let view = directory.view();
     let frame = Frame { notice: action::notice(filter), ..Frame::new(view, name.as_str()) };
-    let (mut counts, mut admitted) = (Counts::default(), Vec::new());
+    let (mut counts, mut admitted) = (Tally::default(), Vec::new());
     let now = clock::now();
     directory.each_instance_of(name, |found| {
         // Otherwise a new service would have no latency for a minute.
@@ -84,7 +82,7 @@ fn render(directory: &Directory, name: &ServiceName, filter: &Filter) -> Respons
         frame,
         filter,
         name,
-        condition: counts.condition().as_str(),
+        condition: counts.condition(view, name).as_str(),
         summary: format!("{passing} of {} passing", format::many(counts.total(), "instance")),
         incidents: IncidentRow::all(directory, &present, open, now),
         ended_incidents: ended.len(),

@@ -10,8 +10,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     Description, Incident, Member,
-    sample::{Counts, Failing, KEYS},
+    sample::{Failing, KEYS},
 };
+use crate::judge::service::Counts;
 use crate::model::Reason;
 
 /// Most statements of a cause.
@@ -82,7 +83,7 @@ impl Member {
         if failing.count < old.failing || (failing.count == old.failing && failing.is_undescribed) {
             return;
         }
-        let total = failing.count + counts.passing + counts.unknown;
+        let total = counts.in_service();
         let mut facts = components(service, failing);
         facts.extend(attributes(service, failing));
         facts.push(failure(service, failing, total));

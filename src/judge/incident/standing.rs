@@ -9,6 +9,7 @@ use super::{
     cause::Fact,
     sample::{Failing, PLACES},
 };
+use crate::judge::service::Counts;
 
 /// For how long after a service has failed its dependencies may turn out to be the cause.
 const DEPENDENCY_WAIT: Millis = 20_000;
@@ -30,9 +31,7 @@ pub(crate) type Standings = BTreeMap<ArcStr, Standing>;
 pub(crate) struct Standing {
     pub(crate) incident: String,
     pub(crate) since: Millis,
-    pub(crate) failing: usize,
-    /// Without the instances in maintenance.
-    pub(crate) total: usize,
+    pub(crate) counts: Counts,
     pub(crate) cause: String,
     /// The cause without what targets have written about their components.
     pub(crate) gist: String,
@@ -48,13 +47,6 @@ pub(crate) struct Standing {
     pub(crate) endangered: Vec<ArcStr>,
     /// Whether these, or instances of the same service or place, have yet to show whether they fail too.
     pub(crate) is_unsettled: bool,
-}
-
-impl Standing {
-    /// Whether more than half of its instances fail.
-    pub(crate) const fn is_major(&self) -> bool {
-        self.failing * 2 > self.total
-    }
 }
 
 pub(super) fn all(
@@ -78,16 +70,14 @@ pub(super) fn all(
 
             let counts = sample.counts_of(name);
             let is_recent = is_within(member, EVIDENCE_WAIT, now);
-            let exposed = passing.get(name).filter(|_| is_recent && counts.passing == 0);
+            let exposed = passing.get(name).filter(|_| is_recent && counts.serving() == 0);
             let exposed = exposed.into_iter().flatten().copied();
-            let unprobed =
-                exposed.filter(|it| sample.counts_of(it).last_passed < Some(failing.latest));
+            let unprobed = exposed.filter(|it| sample.last_pass_of(it) < Some(failing.latest));
             let endangered: Vec<_> = unprobed.take(MAX_ENDANGERED).cloned().collect();
             let standing = Standing {
                 incident: incident.id.clone(),
                 since: member.since,
-                failing: failing.count,
-                total: failing.count + counts.passing + counts.unknown,
+                counts,
                 cause: joined(|fact| &fact.text),
                 gist: joined(Fact::gist),
                 follows: root_of(incident, sample, name, &mut roots).cloned(),
@@ -96,7 +86,7 @@ pub(super) fn all(
                 suspects: suspects(sample, name, member, now),
                 is_unsettled: is_recent
                     && (awaits_place
-                        || counts.unknown > 0
+                        || counts.without_result() > 0
                         || !endangered.is_empty()
                         || has_unprobed_peers(sample, failing)),
                 endangered,
@@ -110,7 +100,8 @@ pub(super) fn all(
 /// For each failing service, those that depend on it and have an instance that passes.
 fn passing_dependents(sample: &Sample) -> HashMap<&ArcStr, Vec<&ArcStr>> {
     let mut all = HashMap::<_, Vec<_>>::new();
-    for (service, own) in sample.declared.iter().filter(|(it, _)| sample.counts_of(it).passing > 0)
+    for (service, own) in
+        sample.declared.iter().filter(|(it, _)| sample.counts_of(it).serving() > 0)
     {
         for dependency in own.iter().filter(|it| sample.failing.contains_key(*it)) {
             all.entry(dependency).or_default().push(service);
@@ -158,7 +149,8 @@ fn suspects(sample: &Sample, name: &str, member: &Member, now: Millis) -> Vec<Ar
         && is_within(member, DEPENDENCY_WAIT, now);
     let is_suspect = |dependency: &&ArcStr| {
         let counts = sample.counts_of(dependency);
-        counts.passing + counts.unknown > 0 && counts.last_passed < Some(member.since)
+        counts.in_service() > counts.failing()
+            && sample.last_pass_of(dependency) < Some(member.since)
     };
     let declared = sample.declared.get(name).filter(|_| is_open);
     declared.into_iter().flatten().filter(is_suspect).cloned().collect()

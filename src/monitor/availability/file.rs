@@ -56,7 +56,7 @@ pub(super) fn load(file: &StateFile) -> Ledger {
         let uptime = Uptime::restore(uptime, hours)
             .filter(|_| services.values().all(|history| history.changed() <= uptime))
             .ok_or_else(|| io::Error::other(DISORDER))?;
-        Ok(Ledger { uptime, services, ..Ledger::default() })
+        Ok(Ledger { uptime, services })
     };
     file.load(restore).unwrap_or_default()
 }

@@ -47,7 +47,8 @@ impl Rig {
     fn restart_after(&mut self, seconds: i64) {
         let folder = tempfile::tempdir().unwrap();
         file::save(&self.availability, &file::at(folder.path())).unwrap();
-        self.availability = Availability(Mutex::new(file::load(&file::at(folder.path()))));
+        self.availability =
+            Availability(Arc::new(Mutex::new(file::load(&file::at(folder.path())))));
         self.now += seconds;
     }
 
@@ -59,26 +60,6 @@ impl Rig {
 
     fn points(&self) -> usize {
         self.availability.ledger().services[&web()].points().count()
-    }
-}
-
-#[test]
-fn a_service_is_up_while_one_instance_is_usable() {
-    use Status::{Critical, Passing, Warning};
-    for (statuses, condition) in [
-        (&[Passing, Status::Maintenance, Status::Unknown][..], Up),
-        (&[Passing, Critical], Degraded),
-        (&[Warning], Degraded),
-        (&[Critical, Status::Maintenance, Status::Unknown], Down),
-        (&[Status::Maintenance], Maintenance),
-        (&[Status::Maintenance, Status::Unknown], Unknown),
-        (&[], Unknown),
-    ] {
-        let mut counts = Counts::default();
-        for status in statuses {
-            counts.add(*status);
-        }
-        assert_eq!(counts.condition(), condition, "{statuses:?}");
     }
 }
 
@@ -126,7 +107,7 @@ fn a_service_that_comes_back_has_its_history_until_that_is_too_old() {
     let mut rig = Rig::new();
     rig.run(Up, 50);
     rig.run(None, 70);
-    assert_eq!((rig.availability.condition(&web()), rig.availability.services("")), (None, vec![]));
+    assert_eq!(rig.availability.services(""), []);
     rig.run(Down, 20);
     assert_eq!(rig.totals(Window::Day), (50, 20));
     assert_eq!(rig.availability.services("w"), [web()]);
@@ -167,7 +148,7 @@ fn the_first_format_is_read() {
     let text = r#"{"version":1,"uptime":100,"hours":[[498648,0]],
         "services":{"web":{"up":true,"points":[[0,0,0],[30,0,30]]}}}"#;
     fs::write(file::at(folder.path()).path, text).unwrap();
-    let availability = Availability(Mutex::new(file::load(&file::at(folder.path()))));
+    let availability = Availability(Arc::new(Mutex::new(file::load(&file::at(folder.path())))));
     assert_eq!(Rig { availability, now: MIDNIGHT + 100 }.totals(Window::Day), (70, 30));
 }
 

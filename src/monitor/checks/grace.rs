@@ -6,7 +6,10 @@
 use std::collections::BTreeMap;
 
 use super::Check;
-use crate::model::{CheckId, CheckKey, InstanceId, Observation, Outcome, Reason, sync::Mutex};
+use crate::{
+    judge::service::State,
+    model::{CheckId, CheckKey, InstanceId, Observation, Outcome, Reason, sync::Mutex},
+};
 
 /// Why failures of a check that has never succeeded do not count.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -102,6 +105,12 @@ impl Graces {
             .get(&check.instance)
             .is_some_and(|of| of.contains_key(&check.definition.id));
         is_granted && !has_succeeded(check)
+    }
+
+    /// What a check contributes to the verdict on its service, with its grace.
+    pub(crate) fn contribution(&self, check: &Check, forecasts: bool) -> State {
+        let own = check.slot.contribution(forecasts);
+        if own == State::Inconclusive && self.has(check) { State::Starting } else { own }
     }
 
     /// The checks that have a grace.

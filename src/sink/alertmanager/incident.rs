@@ -11,15 +11,12 @@ use super::{
 use crate::{
     judge::incident::dependencies,
     model::{ServiceName, clock::Timestamp},
-    monitor::{
-        checks::InstanceView,
-        incidents::{self, Incidents},
-    },
+    monitor::{checks::InstanceView, incidents::Incidents, services},
     sink::messages::whole_seconds,
 };
 
 /// For how long alerts that an incident could withhold wait for it to open.
-const SAMPLE_WAIT: Duration = incidents::MAX_PAUSE.saturating_add(Duration::from_secs(2));
+const SAMPLE_WAIT: Duration = services::MAX_PAUSE.saturating_add(Duration::from_secs(2));
 
 /// For how long others wait for their cause. Alertmanager does not notify again for an annotation.
 const CAUSE_WAIT: Duration = Duration::from_secs(5);

@@ -156,6 +156,13 @@ impl Ledger {
             || self.moved.get(service).is_some_and(|alerts| alerts.contains_key(labels))
     }
 
+    /// The checks that the pages of a service name.
+    pub(super) fn paged_checks(&self, service: &ServiceName) -> Vec<String> {
+        let all = self.firing.get(service).into_iter().flat_map(BTreeMap::keys);
+        let pages = all.filter(|labels| label(labels, "alertname") == CHECK_DOWN);
+        pages.map(|labels| label(labels, "check").to_owned()).collect()
+    }
+
     /// Whether targets of a service are reported down, but none of its checks.
     pub(super) fn only_warns_of(&self, service: &str) -> bool {
         let Some(alerts) = service.parse::<ServiceName>().ok().and_then(|it| self.firing.get(&it))

@@ -11,7 +11,7 @@ use crate::{
     judge::incident::Standing,
     model::{Certificate, Observation, Outcome, Reason},
     monitor::{
-        checks::InstanceView,
+        checks::{InstanceView, grace::Graces},
         cluster::{ClusterChecks as _, SharedCheck},
     },
     sink::{
@@ -21,6 +21,8 @@ use crate::{
     },
     source::{SourceId, testing::discovered},
 };
+
+mod verdict;
 
 const ALONE: Place<'static> =
     Place { node_name: "n1", sees_all: true, is_in_cluster: false, exempt: "peers" };
@@ -39,7 +41,14 @@ fn evaluate(
     now: clock::Timestamp,
 ) -> Findings {
     rules.evaluate(
-        Service { instances, shared, snapshot: &Snapshot::default(), doubts: &Doubts::default() },
+        Service {
+            instances,
+            shared,
+            snapshot: &Snapshot::default(),
+            doubts: &Doubts::default(),
+            graces: &Graces::default(),
+            paged: &[],
+        },
         &[],
         now,
     )

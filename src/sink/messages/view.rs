@@ -35,13 +35,13 @@ pub(super) struct View<'a> {
     pub(super) now: Millis,
 }
 
-/// That a service fails, or that most of it does. It is a hash, since a message may keep thousands.
+/// That a service fails, or that it pages. It is a hash, since a message may keep thousands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(super) struct Trouble(u64);
 
 impl Trouble {
-    pub(super) fn of(service: &str, is_major: bool) -> Self {
-        Self(hash::check(service, if is_major { "major" } else { "" }))
+    pub(super) fn of(service: &str, pages: bool) -> Self {
+        Self(hash::check(service, if pages { "major" } else { "" }))
     }
 }
 
@@ -94,9 +94,9 @@ impl View<'_> {
         standings.all(|it| !it.is_unsettled && it.suspects.is_empty())
     }
 
-    /// Whether no service is known to be mostly down, and none may be.
+    /// Whether no service pages, and none may.
     pub(super) fn is_minor(&self) -> bool {
-        self.ongoing().all(|(_, _, standing)| standing.is_some_and(|it| !it.is_major()))
+        self.ongoing().all(|(_, _, standing)| standing.is_some_and(|it| !it.counts.pages()))
     }
 
     /// Those of the services that follow no dependency, each with whether it is a reason for a message.
@@ -128,8 +128,8 @@ impl View<'_> {
         !(standing.is_muted || standing.is_unconfirmed || is_in_grace)
     }
 
-    const fn severity(&self, standing: &Standing) -> Severity {
-        if standing.is_major() && !self.audience.is_partial {
+    fn severity(&self, standing: &Standing) -> Severity {
+        if standing.counts.pages() && !self.audience.is_partial {
             Severity::Critical
         } else {
             Severity::Warning

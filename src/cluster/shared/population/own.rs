@@ -11,11 +11,14 @@ use tokio::time::Instant;
 use super::location;
 use crate::{
     cluster::shared::{SharedChecks, subject},
-    judge::incident::{Millis, sample::Failure},
-    model::{Status, compact::Pairs},
+    judge::{
+        incident::{Millis, sample::Failure},
+        service::State,
+    },
+    model::compact::Pairs,
     monitor::{
         checks::{InstanceRef, NODE_INSTANCE},
-        incidents::{Held, population::Subject},
+        services::{Held, population::Subject},
     },
     store::{Tables, folded, row::Service},
 };
@@ -66,7 +69,7 @@ pub(super) struct Pass<'a> {
     shared: &'a SharedChecks,
     overlay: &'a mut Overlay,
     /// What the check table has given, and no row has been compared with yet.
-    shown: HashMap<String, Status>,
+    shown: HashMap<String, State>,
     differing: HashSet<String>,
 }
 
@@ -78,16 +81,16 @@ impl<'a> Pass<'a> {
         look: &mut dyn FnMut(&dyn Subject),
     ) -> Self {
         let (mut visit, mut shown) = (shared.context.check_table.visit(), HashMap::new());
-        let mut has_more = overlay.is_anywhere();
+        let (mut has_more, is_blank) = (overlay.is_anywhere(), shared.catalog.is_blank());
         while has_more {
             // The mirror is always locked before the check table.
             let tables = shared.catalog.read();
             has_more = visit.advance(|instance| {
-                let own = Own::new(instance, &shared.context.name, &tables);
+                let own = Own::new(instance, &shared.context.name, &tables, is_blank);
                 if let Some(own) = own.filter(|own| overlay.covers(&own.id)) {
                     look(&own);
-                    let status = own.status();
-                    shown.insert(own.id, status);
+                    let state = own.state(true);
+                    shown.insert(own.id, state);
                 }
             });
         }
@@ -103,7 +106,7 @@ impl<'a> Pass<'a> {
         let shown = self.shown.remove(&id);
         let is_own = row.origin.is_local() && row.node == self.shared.context.name;
         let is_replaced = shown.is_some() || (is_own && self.overlay.covers(&id));
-        if is_replaced && shown != Some(listed.status()) {
+        if is_replaced && shown != Some(listed.state(true)) {
             self.differing.insert(id);
         }
         is_replaced
@@ -130,10 +133,16 @@ struct Own<'a> {
     /// Its id on that node.
     instance: &'a str,
     tables: &'a Tables,
+    is_catalog_blank: bool,
 }
 
 impl<'a> Own<'a> {
-    fn new(held: InstanceRef<'a>, daemon: &ArcStr, tables: &'a Tables) -> Option<Self> {
+    fn new(
+        held: InstanceRef<'a>,
+        daemon: &ArcStr,
+        tables: &'a Tables,
+        is_catalog_blank: bool,
+    ) -> Option<Self> {
         if held.service().as_str() == NODE_INSTANCE {
             return None;
         }
@@ -145,7 +154,14 @@ impl<'a> Own<'a> {
         } else {
             (daemon.clone(), id)
         };
-        Some(Self { held: Held(held), id: name(&node, instance), node, instance, tables })
+        Some(Self {
+            held: Held(held),
+            id: name(&node, instance),
+            node,
+            instance,
+            tables,
+            is_catalog_blank,
+        })
     }
 }
 
@@ -162,8 +178,12 @@ impl Subject for Own<'_> {
         self.held.tags()
     }
 
-    fn status(&self) -> Status {
-        self.held.status()
+    fn state(&self, forecasts: bool) -> State {
+        self.held.state(forecasts)
+    }
+
+    fn is_out_of_sight(&self) -> bool {
+        self.is_catalog_blank
     }
 
     fn location(&self) -> (Option<ArcStr>, Option<ArcStr>) {

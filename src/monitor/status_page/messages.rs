@@ -38,7 +38,7 @@ pub(crate) enum Kind {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::api) enum Phase {
+pub(crate) enum Phase {
     Planned,
     Open,
     Ended,
@@ -47,42 +47,42 @@ pub(in crate::api) enum Phase {
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(in crate::api) struct Message {
-    pub(in crate::api) id: u64,
-    pub(in crate::api) kind: Kind,
-    pub(in crate::api) title: String,
-    pub(in crate::api) services: Vec<String>,
-    pub(in crate::api) created: Millis,
-    pub(in crate::api) changed: Millis,
-    pub(in crate::api) start: Millis,
-    pub(in crate::api) end: Option<Millis>,
+pub(crate) struct Message {
+    pub(crate) id: u64,
+    pub(crate) kind: Kind,
+    pub(crate) title: String,
+    pub(crate) services: Vec<String>,
+    pub(crate) created: Millis,
+    pub(crate) changed: Millis,
+    pub(crate) start: Millis,
+    pub(crate) end: Option<Millis>,
     /// Oldest first.
-    pub(in crate::api) updates: Vec<Update>,
+    pub(crate) updates: Vec<Update>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(in crate::api) struct Update {
-    pub(in crate::api) at: Millis,
-    pub(in crate::api) text: String,
+pub(crate) struct Update {
+    pub(crate) at: Millis,
+    pub(crate) text: String,
 }
 
 /// What is to be different in a message.
 #[derive(Debug, Default)]
-pub(in crate::api) struct Edit {
-    pub(in crate::api) kind: Option<Kind>,
-    pub(in crate::api) title: Option<String>,
+pub(crate) struct Edit {
+    pub(crate) kind: Option<Kind>,
+    pub(crate) title: Option<String>,
     /// Is added to those before.
-    pub(in crate::api) text: Option<String>,
-    pub(in crate::api) services: Option<Vec<String>>,
-    pub(in crate::api) start: Option<Millis>,
-    pub(in crate::api) end: Option<Millis>,
+    pub(crate) text: Option<String>,
+    pub(crate) services: Option<Vec<String>>,
+    pub(crate) start: Option<Millis>,
+    pub(crate) end: Option<Millis>,
     /// Whether it ends now, unless it has.
-    pub(in crate::api) resolves: bool,
+    pub(crate) resolves: bool,
 }
 
 /// Why nothing was changed.
 #[derive(Debug, thiserror::Error)]
-pub(in crate::api) enum Error {
+pub(crate) enum Error {
     #[error("{0}")]
     Invalid(String),
     #[error("no such message")]
@@ -110,7 +110,7 @@ impl Kind {
 }
 
 impl Phase {
-    pub(in crate::api) const fn as_str(self) -> &'static str {
+    pub(crate) const fn as_str(self) -> &'static str {
         match self {
             Self::Planned => "planned",
             Self::Open => "open",
@@ -119,13 +119,13 @@ impl Phase {
         }
     }
 
-    pub(in crate::api) const fn is_over(self) -> bool {
+    pub(crate) const fn is_over(self) -> bool {
         matches!(self, Self::Ended | Self::Cancelled)
     }
 }
 
 impl Message {
-    pub(in crate::api) fn phase(&self, now: Millis) -> Phase {
+    pub(crate) fn phase(&self, now: Millis) -> Phase {
         match self.end {
             Some(end) if end < self.start => Phase::Cancelled,
             Some(end) if end <= now => Phase::Ended,
@@ -176,15 +176,15 @@ impl Message {
 
 /// All messages.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(in crate::api) struct List {
+pub(crate) struct List {
     /// No id is used twice.
     last_id: u64,
     /// Oldest first.
-    pub(in crate::api) messages: Vec<Arc<Message>>,
+    pub(crate) messages: Vec<Arc<Message>>,
 }
 
 impl List {
-    pub(in crate::api) fn post(&mut self, now: Millis, edit: Edit) -> Result<Arc<Message>, Error> {
+    pub(crate) fn post(&mut self, now: Millis, edit: Edit) -> Result<Arc<Message>, Error> {
         self.last_id += 1;
         let id = self.last_id;
         self.messages.push(Message { id, created: now, start: now, ..Message::default() }.into());
@@ -197,12 +197,7 @@ impl List {
         Ok(message)
     }
 
-    pub(in crate::api) fn edit(
-        &mut self,
-        now: Millis,
-        id: u64,
-        edit: Edit,
-    ) -> Result<Arc<Message>, Error> {
+    pub(crate) fn edit(&mut self, now: Millis, id: u64, edit: Edit) -> Result<Arc<Message>, Error> {
         let at = self.position(id)?;
         Arc::make_mut(&mut self.messages[at]).apply(now, edit)?;
         if !self.messages[at].phase(now).is_over() {
@@ -212,7 +207,7 @@ impl List {
         Ok(Arc::clone(&self.messages[at]))
     }
 
-    pub(in crate::api) fn remove(&mut self, id: u64) -> Result<Arc<Message>, Error> {
+    pub(crate) fn remove(&mut self, id: u64) -> Result<Arc<Message>, Error> {
         Ok(self.messages.remove(self.position(id)?))
     }
 
@@ -223,7 +218,7 @@ impl List {
 
 /// The messages and their file.
 #[derive(Debug, Default)]
-pub(in crate::api) struct Messages {
+pub(crate) struct Messages {
     list: ArcSwap<List>,
     /// Locked for the whole of a change. `None` if another program serves the API without a data
     /// directory.
@@ -238,12 +233,12 @@ impl Messages {
         *self.file.lock() = Some(file);
     }
 
-    pub(in crate::api) fn list(&self) -> Arc<List> {
+    pub(crate) fn list(&self) -> Arc<List> {
         self.list.load_full()
     }
 
     /// Changes a copy of the list, which takes its place once it is on disk. Blocks.
-    pub(in crate::api) fn change<T>(
+    pub(crate) fn change<T>(
         &self,
         change: impl FnOnce(&mut List) -> Result<T, Error>,
     ) -> Result<T, Error> {
