@@ -38,7 +38,7 @@ mod reload;
 mod request;
 mod revisions;
 mod route;
-mod router;
+pub(crate) mod router;
 pub mod serve;
 mod socket;
 mod state;

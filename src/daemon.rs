@@ -43,7 +43,7 @@ mod systemd;
 
 use self::core::{Core, Receivers};
 use crate::{
-    api::{self, Binding, Readiness, tls::Port},
+    api::{self, Binding, Readiness, router, tls::Port},
     daemon::config::Settings,
     monitor::{
         checks::checkpoint::{self, Checkpoint, Saver},
@@ -233,13 +233,13 @@ impl Daemon {
         let end = || stops.listening.clone();
         let tls = listeners::Tls::start(&config, &core.metrics, &end(), &mut tasks)?;
         let (http, grpc) = (tls.on(Port::Http, http), tls.on(Port::Grpc, grpc));
-        tasks.spawn("http", api::serve::http_on(http, view.clone(), limits.clone(), end()));
+        let serve =
+            |on, router| api::serve::http_on(on, router, view.clone(), limits.clone(), end());
+        tasks.spawn("http", serve(http, router::router));
         let open = metrics.map(|socket| tls.on(Port::Metrics, socket));
-        let serving = open.map(|it| api::serve::metrics(it, view.clone(), limits.clone(), end()));
-        tasks.spawn_some("metrics", serving);
+        tasks.spawn_some("metrics", open.map(|it| serve(it, router::monitoring_router)));
         let open = for_jobs.map(|socket| tls.on(Port::Http, socket));
-        let serve = |it| api::serve::heartbeats(it, view.clone(), limits.clone(), end());
-        tasks.spawn_some("reports", open.map(serve));
+        tasks.spawn_some("reports", open.map(|it| serve(it, router::heartbeat_router)));
         dns::start(dns, &config, &core, &mut tasks, &end());
         tasks.spawn("sessions", sessions.run(end()));
         let saver = Saver::new(&config.data_dir, &core.check_table, &core.metrics);

@@ -44,7 +44,6 @@ use super::{
     grpc,
     limits::Limits,
     peer::Peer,
-    router,
     socket::Socket,
     tls::{Acceptor, ClientNames},
     view::DaemonView,
@@ -87,37 +86,16 @@ pub(crate) struct Listener {
     pub(crate) tls: Option<Acceptor>,
 }
 
-/// Serves the HTTP API and `/metrics` until `stop`, and then until the last request is answered.
+/// Serves a router of [`super::router`] until `stop`, and then until the last request is answered.
 pub(crate) async fn http_on(
     listener: Listener,
+    router: fn(DaemonView, &Limits, CancellationToken) -> Router,
     view: DaemonView,
     limits: Limits,
     stop: CancellationToken,
 ) {
     let room = ConnectionLimit::new(&limits, &view.metrics, listener.too_many());
-    http1(listener, room, router::router(view, &limits, stop.clone()), stop).await;
-}
-
-/// Like [`http_on`], but serves only `/metrics`, `/-/healthy`, `/-/ready` and the status page.
-pub(crate) async fn metrics(
-    listener: Listener,
-    view: DaemonView,
-    limits: Limits,
-    stop: CancellationToken,
-) {
-    let room = ConnectionLimit::new(&limits, &view.metrics, listener.too_many());
-    http1(listener, room, router::monitoring_router(view, &limits, stop.clone()), stop).await;
-}
-
-/// Like [`http_on`], but takes only the reports of scheduled jobs.
-pub(crate) async fn heartbeats(
-    listener: Listener,
-    view: DaemonView,
-    limits: Limits,
-    stop: CancellationToken,
-) {
-    let room = ConnectionLimit::new(&limits, &view.metrics, listener.too_many());
-    http1(listener, room, router::heartbeat_router(view, &limits, stop.clone()), stop).await;
+    http1(listener, room, router(view, &limits, stop.clone()), stop).await;
 }
 
 /// Like [`http_on`], for a server that is not the daemon, with the default limits.

@@ -7,39 +7,30 @@ use std::ops::{Add, Index};
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::Status;
+use crate::model::{Status, closed_set};
 
-/// What a check or an instance contributes to the verdict. An instance has the last of its checks' states.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
-pub(crate) enum State {
-    #[default]
-    Passing,
-    Warning,
-    /// Its first verdict is on its way. Failures show sooner than successes, so it may well serve.
-    Pending,
-    /// A pod that is starting, or has never been reached. That is no news, but it is not known to serve.
-    Starting,
-    /// It served, and results have stopped. That is more often the daemon's fault than its own.
-    Stale,
-    /// Its probes have never said anything. It must not keep an outage from paging for ever.
-    Inconclusive,
-    /// One of its checks is critical, or a check of its node: clients are not given it either way.
-    Critical,
-    Maintenance,
+closed_set! {
+    /// What a check or an instance contributes to the verdict. An instance has the last of its checks' states.
+    #[derive(Default)]
+    pub(crate) State {
+        #[default]
+        Passing = "passing",
+        Warning = "warning",
+        /// Its first verdict is on its way. Failures show sooner than successes, so it may well serve.
+        Pending = "pending",
+        /// A pod that is starting, or has never been reached. That is no news, but it is not known to serve.
+        Starting = "starting",
+        /// It served, and results have stopped. That is more often the daemon's fault than its own.
+        Stale = "stale",
+        /// Its probes have never said anything. It must not keep an outage from paging for ever.
+        Inconclusive = "inconclusive",
+        /// One of its checks is critical, or a check of its node: clients are not given it either way.
+        Critical = "critical",
+        Maintenance = "maintenance",
+    }
 }
 
 impl State {
-    pub(crate) const ALL: [Self; 8] = [
-        Self::Passing,
-        Self::Warning,
-        Self::Pending,
-        Self::Starting,
-        Self::Stale,
-        Self::Inconclusive,
-        Self::Critical,
-        Self::Maintenance,
-    ];
-
     /// That of a check, which `is_silent` if it has long been without a result. A critical one stays so,
     /// because no outage may end for lack of results.
     pub(crate) const fn of(status: Status, is_silent: bool) -> Self {
@@ -57,44 +48,23 @@ impl State {
     pub(crate) const fn serves(self) -> bool {
         matches!(self, Self::Passing | Self::Warning)
     }
-
-    pub(crate) const fn as_str(self) -> &'static str {
-        match self {
-            Self::Passing => "passing",
-            Self::Warning => "warning",
-            Self::Pending => "pending",
-            Self::Starting => "starting",
-            Self::Stale => "stale",
-            Self::Inconclusive => "inconclusive",
-            Self::Critical => "critical",
-            Self::Maintenance => "maintenance",
-        }
-    }
 }
 
-/// A service as a whole, most urgent first. The status page's history stores these names.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum Condition {
-    Down,
-    Degraded,
-    #[default]
-    Unknown,
-    Maintenance,
-    Up,
+closed_set! {
+    /// A service as a whole, most urgent first. The status page's history stores these names.
+    #[derive(Default, Serialize, Deserialize)]
+    #[serde(rename_all = "lowercase")]
+    pub(crate) Condition {
+        Down = "down",
+        Degraded = "degraded",
+        #[default]
+        Unknown = "unknown",
+        Maintenance = "maintenance",
+        Up = "up",
+    }
 }
 
 impl Condition {
-    pub(crate) const fn as_str(self) -> &'static str {
-        match self {
-            Self::Down => "down",
-            Self::Degraded => "degraded",
-            Self::Unknown => "unknown",
-            Self::Maintenance => "maintenance",
-            Self::Up => "up",
-        }
-    }
-
     /// `None` if time in this condition counts neither as up nor as down.
     pub(crate) const fn is_available(self) -> Option<bool> {
         match self {
@@ -124,7 +94,7 @@ impl Verdict {
 
 /// Numbers of instances by their state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) struct Counts([u32; State::ALL.len()]);
+pub(crate) struct Counts([u32; State::COUNT]);
 
 impl Counts {
     /// Of `total` instances, those that are not `failing` pass.
@@ -227,7 +197,7 @@ mod tests {
     fn counts(states: &str) -> Counts {
         let mut counts = Counts::default();
         for word in states.split_whitespace() {
-            counts.count(State::ALL.into_iter().find(|it| it.as_str() == word).unwrap());
+            counts.count(State::ALL.iter().copied().find(|it| it.as_str() == word).unwrap());
         }
         counts
     }

@@ -159,12 +159,12 @@ impl Caller {
         if self.may(level, resource, name) {
             return Ok(());
         }
-        let what = format!("{}: {:?}", resource.key(), cut(name));
+        let what = format!("{}: {:?}", resource.as_str(), cut(name));
         if self.reads(resource, name) {
             return Err(self.lacks(level, &what));
         }
         let message =
-            self.lacks(level, &format!("{} for this request", resource.key())).to_string();
+            self.lacks(level, &format!("{} for this request", resource.as_str())).to_string();
         Err(Denied(Arc::new(Reason { message, logged: self.lacks(level, &what).to_string() })))
     }
 
@@ -178,7 +178,7 @@ impl Caller {
         if self.may_all(level, resource, prefix) {
             return Ok(());
         }
-        Err(self.lacks(level, &format!("all {}: {:?}", resource.key(), cut(prefix) + "*")))
+        Err(self.lacks(level, &format!("all {}: {:?}", resource.as_str(), cut(prefix) + "*")))
     }
 
     /// The refusal for want of a permission.

@@ -19,7 +19,7 @@ use super::{
 /// Anybody, from anywhere, whatever token they send.
 pub(in crate::api) const PUBLIC: Rule = Rule::new(Read, Scope::Public, &[]);
 /// Anybody whose role allows anything.
-pub(in crate::api) const ANY_ROLE: Rule = Rule::new(Read, Scope::Any, &Resource::ALL);
+pub(in crate::api) const ANY_ROLE: Rule = Rule::new(Read, Scope::Any, Resource::ALL);
 
 pub(in crate::api) const READ_SERVICES: Rule = Rule::new(Read, Scope::Any, &[Services]);
 pub(in crate::api) const WRITE_SERVICES: Rule = Rule::new(Write, Scope::Any, &[Services]);
@@ -44,7 +44,7 @@ pub(in crate::api) const READ_METRICS: Rule = Rule::new(Read, Scope::Any, &[Metr
 pub(in crate::api) const READ_OPERATOR: Rule = Rule::new(Read, Scope::Any, &[Operator]);
 pub(in crate::api) const OPERATE: Rule = Rule::new(Write, Scope::Any, &[Operator]).logged();
 /// What bypasses all other rules, such as a backup.
-pub(in crate::api) const ADMIN: Rule = Rule::new(Write, Scope::All, &Resource::ALL).logged();
+pub(in crate::api) const ADMIN: Rule = Rule::new(Write, Scope::All, Resource::ALL).logged();
 
 /// What a route requires of its callers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -100,7 +100,7 @@ impl Rule {
         if is_met {
             return Ok(());
         }
-        let keys: Vec<_> = self.resources.iter().map(|resource| resource.key()).collect();
+        let keys: Vec<_> = self.resources.iter().map(|resource| resource.as_str()).collect();
         let all = if self.scope == Scope::All { "all " } else { "" };
         Err(caller.lacks(level, &format!("{all}{}", keys.join(joint))))
     }

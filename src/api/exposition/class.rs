@@ -183,7 +183,7 @@ pub(super) fn instances(out: &mut Out, rows: &[Row], services: &Sampled) {
     let mut names = rows.iter().rev().map(|row| row.example.service.as_str());
     let name = names.next().filter(|name| *name != NODE_INSTANCE && names.next() != Some(name));
     let Some((name, service)) = name.and_then(|name| services.get_key_value(name)) else { return };
-    for state in State::ALL.into_iter().filter(|state| service.counts[*state] > 0) {
+    for state in State::ALL.iter().copied().filter(|state| service.counts[*state] > 0) {
         let mut labels = String::new();
         push_label(&mut labels, "service_name", name);
         push_label(&mut labels, "state", state.as_str());

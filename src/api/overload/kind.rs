@@ -1,23 +1,22 @@
 //! The kinds of request that are limited apart from each other.
 
+use crate::model::closed_set;
 use http::Method;
 
-/// What a request counts as.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::api) enum Kind {
-    Read,
-    Write,
-    /// Keeps a TTL check or a session alive.
-    Heartbeat,
-    /// Asks for the daemon's own health.
-    Health,
-    Scrape,
+closed_set! {
+    /// What a request counts as.
+    pub(in crate::api) Kind {
+        Read = "reads",
+        Write = "writes",
+        /// Keeps a TTL check or a session alive.
+        Heartbeat = "heartbeats",
+        /// Asks for the daemon's own health.
+        Health = "health",
+        Scrape = "scrapes",
+    }
 }
 
 impl Kind {
-    pub(super) const ALL: [Self; 5] =
-        [Self::Read, Self::Write, Self::Heartbeat, Self::Health, Self::Scrape];
-
     /// The kind of an HTTP request, by its route as named in metrics.
     pub(super) fn of(handler: &str, method: &Method) -> Self {
         match handler {
@@ -32,17 +31,6 @@ impl Kind {
             | "/v1/session/renew/{id}" => Self::Heartbeat,
             _ if method.is_safe() => Self::Read,
             _ => Self::Write,
-        }
-    }
-
-    /// Its key in the configuration, and its label in metrics.
-    pub(super) const fn as_str(self) -> &'static str {
-        match self {
-            Self::Read => "reads",
-            Self::Write => "writes",
-            Self::Heartbeat => "heartbeats",
-            Self::Health => "health",
-            Self::Scrape => "scrapes",
         }
     }
 }

@@ -13,7 +13,7 @@ use super::{
     sample::{Failing, KEYS},
 };
 use crate::judge::service::Counts;
-use crate::model::Reason;
+use crate::model::{Reason, closed_set};
 
 /// Most statements of a cause.
 const MAX_EVIDENCE: usize = 10;
@@ -21,33 +21,22 @@ const MAX_EVIDENCE: usize = 10;
 /// Most components of a service, and most dependents, that are named.
 const MAX_NAMED: usize = 3;
 
-/// What a statement is about.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum Kind {
-    /// A host, node or zone where several services fail and nothing passes.
-    Place,
-    /// Many services that have failed together.
-    Widespread,
-    Dependency,
-    /// A component that targets report as failing.
-    Component,
-    /// What the failing instances of a service have and the passing ones lack.
-    Attribute,
-    /// How many instances fail, and for what reason.
-    Failure,
-}
-
-impl Kind {
-    pub(crate) const fn as_str(self) -> &'static str {
-        match self {
-            Self::Place => "place",
-            Self::Widespread => "widespread",
-            Self::Dependency => "dependency",
-            Self::Component => "component",
-            Self::Attribute => "attribute",
-            Self::Failure => "failure",
-        }
+closed_set! {
+    /// What a statement is about.
+    #[derive(Serialize, Deserialize)]
+    #[serde(rename_all = "snake_case")]
+    pub(crate) Kind {
+        /// A host, node or zone where several services fail and nothing passes.
+        Place = "place",
+        /// Many services that have failed together.
+        Widespread = "widespread",
+        Dependency = "dependency",
+        /// A component that targets report as failing.
+        Component = "component",
+        /// What the failing instances of a service have and the passing ones lack.
+        Attribute = "attribute",
+        /// How many instances fail, and for what reason.
+        Failure = "failure",
     }
 }
 

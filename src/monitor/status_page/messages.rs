@@ -8,7 +8,9 @@ use arc_swap::ArcSwap;
 use serde::{Deserialize, Serialize};
 
 use super::Saved;
-use crate::{judge::incident::Millis, model::sync::Mutex, runtime::files::StateFile};
+use crate::{
+    judge::incident::Millis, model::closed_set, model::sync::Mutex, runtime::files::StateFile,
+};
 
 /// Most messages that are kept, and most of them that have not ended.
 const MAX_KEPT: usize = 200;
@@ -25,25 +27,28 @@ const MAX_TEXT: usize = 2000;
 /// How far from now a start or an end may be set.
 const MAX_DAYS: i64 = 365;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, clap::ValueEnum)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum Kind {
-    /// A notice.
-    #[default]
-    Info,
-    /// Something does not work.
-    Incident,
-    /// Planned work. It needs an end.
-    Maintenance,
+closed_set! {
+    #[derive(Default, Serialize, Deserialize, clap::ValueEnum)]
+    #[serde(rename_all = "lowercase")]
+    pub(crate) Kind {
+        /// A notice.
+        #[default]
+        Info = "info",
+        /// Something does not work.
+        Incident = "incident",
+        /// Planned work. It needs an end.
+        Maintenance = "maintenance",
+    }
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Phase {
-    Planned,
-    Open,
-    Ended,
-    /// It was ended before its start.
-    Cancelled,
+closed_set! {
+    pub(crate) Phase {
+        Planned = "planned",
+        Open = "open",
+        Ended = "ended",
+        /// It was ended before its start.
+        Cancelled = "cancelled",
+    }
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -99,26 +104,7 @@ fn at_most(what: &str, count: usize, most: usize) -> Result<(), Error> {
     ensure(count <= most, format!("too many {what}: {count}; the limit is {most}"))
 }
 
-impl Kind {
-    pub(crate) const fn as_str(self) -> &'static str {
-        match self {
-            Self::Info => "info",
-            Self::Incident => "incident",
-            Self::Maintenance => "maintenance",
-        }
-    }
-}
-
 impl Phase {
-    pub(crate) const fn as_str(self) -> &'static str {
-        match self {
-            Self::Planned => "planned",
-            Self::Open => "open",
-            Self::Ended => "ended",
-            Self::Cancelled => "cancelled",
-        }
-    }
-
     pub(crate) const fn is_over(self) -> bool {
         matches!(self, Self::Ended | Self::Cancelled)
     }

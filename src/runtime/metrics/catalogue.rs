@@ -3,48 +3,30 @@
 //! `docs/metrics.md` is generated from it, and the exposition uses it. A test compares it with the
 //! metrics of a running daemon, and with those used by dashboards and alerts.
 
+use crate::model::closed_set;
 use std::fmt::Write as _;
 
-/// The type of a metric family.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
-    /// A value that only increases while the process runs.
-    Counter,
-    /// A value that can go up and down.
-    Gauge,
-    /// Observations counted in buckets.
-    Histogram,
-}
-
-impl Kind {
-    /// The name of the type in the exposition format.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Counter => "counter",
-            Self::Gauge => "gauge",
-            Self::Histogram => "histogram",
-        }
+closed_set! {
+    /// The type of a metric family.
+    pub Kind {
+        /// A value that only increases while the process runs.
+        Counter = "counter",
+        /// A value that can go up and down.
+        Gauge = "gauge",
+        /// Observations counted in buckets.
+        Histogram = "histogram",
     }
 }
 
-/// What the number of series depends on.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Class {
-    /// It is constant.
-    Process,
-    /// The number of check definitions.
-    Check,
-    /// The number of targets.
-    Target,
-}
-
-impl Class {
-    const fn as_str(self) -> &'static str {
-        match self {
-            Self::Process => "process",
-            Self::Check => "check",
-            Self::Target => "target",
-        }
+closed_set! {
+    /// What the number of series depends on.
+    pub Class {
+        /// It is constant.
+        Process = "process",
+        /// The number of check definitions.
+        Check = "check",
+        /// The number of targets.
+        Target = "target",
     }
 }
 
