@@ -258,6 +258,10 @@ impl Publisher {
             let machine = Machine::restore(stats.verdict, stats.streak, Maintenance::Off);
             if machine.awaits_results() && existing.judged && existing.status == Health::Critical {
                 tx.put(Check { judged: false, ..existing });
+            } else if self.local.check_table.graces().is_inconclusive(check)
+                && let Some(row) = output::with_silence(&existing, &stats, true)
+            {
+                tx.put(row);
             }
             return None;
         }

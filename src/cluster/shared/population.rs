@@ -36,7 +36,7 @@ use crate::{
     },
     model::{CheckKey, Outcome, Reason, Status, clock, compact::Pairs, sync::Mutex},
     monitor::{
-        checks::{Changes, discovered},
+        checks::Changes,
         cluster::ClusterChecks as _,
         services::population::{Population, Subject},
     },
@@ -216,13 +216,7 @@ impl Subject for Listed<'_> {
         let state = |(row, status): (CheckRef<'_>, Status)| {
             let remarks = row.remarks();
             let is_excused = remarks.forecast && !forecasts && status != Status::Unknown;
-            match State::of(if is_excused { Status::Passing } else { status }, remarks.stale) {
-                // Rows do not show a pod's grace, but no pod is without results for another reason.
-                State::Inconclusive if self.meta().get(discovered::NODE).is_some() => {
-                    State::Starting
-                }
-                state => state,
-            }
+            State::of(if is_excused { Status::Passing } else { status }, remarks.stale)
         };
         self.checks().chain(self.node_failures()).map(state).max().unwrap_or_default()
     }

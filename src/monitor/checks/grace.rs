@@ -113,6 +113,11 @@ impl Graces {
         if own == State::Inconclusive && self.has(check) { State::Starting } else { own }
     }
 
+    /// Whether the probes of a check have never said anything, and no grace explains that.
+    pub(crate) fn is_inconclusive(&self, check: &Check) -> bool {
+        self.contribution(check, true) == State::Inconclusive
+    }
+
     /// The checks that have a grace.
     pub(crate) fn keys(&self) -> Vec<CheckKey> {
         let mut keys = Vec::new();

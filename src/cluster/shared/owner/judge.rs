@@ -23,6 +23,7 @@ use crate::{
         Verdict,
         policy::Evidence,
         quorum::{self, Agreement, Vote},
+        service::State,
     },
     model::{Cause, Observation, Outcome, Reason, Status, Transition, clock},
     monitor::{checks::Check, cluster::CONFIRMATION, state::Stats},
@@ -52,6 +53,8 @@ pub(super) struct Case {
     inherited: Option<Instant>,
     /// Whether nothing is to do until its own verdict changes.
     is_calm: bool,
+    /// Whether neither the owner nor its voters have had a result for long; `None` until it has probed.
+    pub(super) is_silent: Option<bool>,
     pub(super) duty: Duty,
 }
 
@@ -121,6 +124,7 @@ impl Case {
             outdated_results: 0,
             inherited,
             is_calm: false,
+            is_silent: None,
             duty,
         };
         case.show();
@@ -348,12 +352,19 @@ impl Owner {
             || row.is_some_and(|row| {
                 row.remarks().held || (agreed != Verdict::Unknown && row.judged != case.is_judged())
             });
+        let is_old =
+            matches!(case.check.slot.contribution(true), State::Stale | State::Inconclusive);
+        case.is_silent =
+            (own != Vote::Pending).then_some(own == Vote::Abstain && verdict.is_none() && is_old);
+        let needs_remark =
+            row.zip(case.is_silent).is_some_and(|(row, it)| row.remarks().stale != it);
         case.is_calm = !needs_write
+            && !needs_remark
             && case.call.is_none()
             && case.inherited.is_none()
             && own != Vote::Pending
             && case.duty != Duty::Returning;
-        needs_write && case.is_writable()
+        needs_remark || (needs_write && case.is_writable())
     }
 
     /// Opens, updates or closes the call for votes.
