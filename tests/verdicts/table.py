@@ -21,6 +21,7 @@ def fails(failing, of):
 
 
 PASSES = Instance("passing")
+PASSES_ABC = Instance("passing", "abc")
 FAILS = fails("a", of="a")
 # It fails, but not yet often enough to be critical.
 WARNS = Instance("warning", failing="a")
@@ -72,8 +73,9 @@ TABLE = [
     # Uneven checks.
     Row("each-another-check", [fails(it, of="abc") for it in "abc"], "down", "critical", "a|b|c"),
     Row("extra-check", [PASSES, fails("b", of="ab"), PASSES, PASSES], "degraded", "warning"),
-    Row("worst-check", [fails(it, of="abc") for it in "abbc"], "down", "critical", "b"),
-    Row("two-checks", [fails(it, of="abc") for it in ("ab", "ab", "c")], "down", "critical", "a b"),
+    # An alert keeps the check under which it began, so these page only once the choice is clear.
+    Row("worst-check", [fails(it, of="abc") for it in "abb"] + [PASSES_ABC] * 2, "degraded", "critical", "b"),
+    Row("two-checks", [fails("ab", of="abc")] * 2 + [PASSES_ABC], "degraded", "critical", "a b"),
     # Instances that neither pass nor fail.
     Row("two-warn", [WARNS, FAILS, WARNS], "degraded", "warning"),
     Row("two-pending", [PENDING, FAILS, PENDING], "unknown", "warning"),
