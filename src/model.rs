@@ -167,6 +167,11 @@ macro_rules! closed_set {
                 }
             }
 
+            /// The variant with this name.
+            $vis fn named(name: &str) -> Option<Self> {
+                Self::ALL.iter().copied().find(|it| it.as_str() == name)
+            }
+
             /// The position in [`Self::ALL`].
             $vis const fn index(self) -> usize {
                 self as usize

@@ -19,11 +19,11 @@ mod registry;
 mod target;
 
 use self::{class::Row, failures::Failures, target::Targets};
+use super::view::DaemonView;
 use crate::{
     model::Status,
     monitor::{
         checks::{Check, CheckTable, Class, discovered},
-        incidents::Present,
         services::Sampled,
         state::{Lifetimes, Sample},
     },
@@ -176,9 +176,11 @@ impl Scrape {
     }
 
     /// The same scrape with the counts of services, the open incidents and the failing targets.
-    fn with_services(self, services: Arc<Sampled>, present: &Present) -> Self {
+    fn with_services(self, view: &DaemonView) -> Self {
         let targets = (self.per_target == PerTarget::Full).then_some(&self.targets);
-        Self { failures: Failures::new(targets, present), services, ..self }
+        let failures =
+            Failures::new(targets, &view.incidents.present(), view.reload.links.load_full());
+        Self { failures, services: view.services.sampled(), ..self }
     }
 
     /// The next chunk; `None` at the end.
@@ -247,7 +249,7 @@ impl Scrape {
             Section::Info(_) => self.out.info(self.targets.check(self.item), &self.info_labels),
             Section::Class(_, write) => write(&mut self.out, &self.rows[self.item]),
             Section::Service(_) => {
-                class::instances(&mut self.out, &self.rows[..=self.item], &self.services)
+                class::instances(&mut self.out, &self.rows[..=self.item], &self.services);
             }
             Section::Failures(_, lines) => {
                 let (labels, since) = &lines(&self.failures)[self.item];
@@ -280,6 +282,7 @@ impl Scrape {
             push_label(&mut target, "target", check.instance.as_str());
             writer.count(catalogue::TARGET_UNREACHABLE.name, &[&check.class.labels, &target], 1);
         }
+        self.failures.write_services(writer);
         writer.family(&catalogue::SERIES);
         for (family, series) in shown {
             let mut label = String::new();

@@ -12,7 +12,7 @@
 use std::{
     collections::{HashMap, VecDeque},
     hash::{BuildHasher as _, RandomState},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
@@ -38,7 +38,7 @@ use super::{
     owner::token,
     params::Params,
 };
-use crate::runtime::tasks;
+use crate::{model::sync::Mutex, runtime::tasks};
 
 /// How long a response is remembered.
 const LIFE: Duration = Duration::from_secs(300);
@@ -143,7 +143,7 @@ struct Running {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        let mut cache = self.answers.lock();
+        let mut cache = self.answers.cache.lock();
         // Another request may have taken over the name.
         if cache.entries.get(&self.name).is_some_and(|entry| entry.request == self.request) {
             match self.answer.take() {
@@ -177,7 +177,7 @@ impl Running {
 
 impl Answers {
     fn begin(self: &Arc<Self>, name: &Name, request: u64) -> Begun {
-        let mut cache = self.lock();
+        let mut cache = self.cache.lock();
         cache.forget_before(Instant::now());
         match cache.entries.get(name) {
             Some(entry) if entry.request != request && name.is_key => return Begun::Taken,
@@ -192,10 +192,6 @@ impl Answers {
         cache.entries.insert(name.clone(), Entry { request, state: Stage::Running(end) });
         let (answers, name) = (Arc::clone(self), name.clone());
         Begun::First(Running { answers, name, request, answer: None, _ended: ended })
-    }
-
-    fn lock(&self) -> MutexGuard<'_, ReplayCache> {
-        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -248,7 +244,7 @@ pub(super) fn idempotent<'a>(
         }
         Ok(Some(name)) => {
             // The id now stands for this write, so the same registration must run again.
-            answers.lock().forget(&name);
+            answers.cache.lock().forget(&name);
             tasks::finish(write(route, request)).boxed()
         }
         Err(api_error) => ready(api_error.into_response()).boxed(),
@@ -337,7 +333,7 @@ mod tests {
         assert!(matches!(answers.begin(&name("1"), 0), Begun::Again(_)));
         assert!(matches!(answers.begin(&name("running"), 0), Begun::Wait(_)));
         assert!(matches!(answers.begin(&name("0"), 0), Begun::First(_)));
-        let cache = answers.lock();
+        let cache = answers.cache.lock();
         assert_eq!((cache.order.len(), cache.bytes), (MAX_ANSWERS, MAX_ANSWERS));
     }
 
@@ -349,6 +345,6 @@ mod tests {
         }
         assert!(matches!(answers.begin(&name("b"), 0), Begun::Again(_)));
         assert!(matches!(answers.begin(&name("a"), 0), Begun::First(_)));
-        assert_eq!(answers.lock().bytes, MAX_BYTES);
+        assert_eq!(answers.cache.lock().bytes, MAX_BYTES);
     }
 }

@@ -6,6 +6,7 @@ use arc_swap::ArcSwap;
 use tokio::sync::{mpsc, oneshot};
 
 use super::blackbox::config::Config as Blackbox;
+use crate::sink::links::Links;
 
 /// The result of a reload, for people: what has changed, or what is wrong.
 pub type ReloadReport = Result<String, String>;
@@ -20,6 +21,7 @@ pub struct ReloadHandle {
     requests: mpsc::Sender<ReloadRequest>,
     /// The settings and modules of `/probe`, as of the last reload.
     pub(crate) blackbox: Arc<ArcSwap<Blackbox>>,
+    pub(crate) links: Arc<ArcSwap<Links>>,
 }
 
 /// The daemon's end of the reload channel.
@@ -38,7 +40,7 @@ pub struct ReloadRequest {
 pub fn reload_channel() -> (ReloadHandle, ReloadRequests) {
     let (sender, receiver) = mpsc::channel(RELOAD_DEPTH);
     (
-        ReloadHandle { requests: sender, blackbox: Arc::default() },
+        ReloadHandle { requests: sender, blackbox: Arc::default(), links: Arc::default() },
         ReloadRequests { requests: receiver },
     )
 }

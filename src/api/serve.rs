@@ -44,7 +44,7 @@ use super::{
     grpc,
     limits::Limits,
     peer::Peer,
-    socket::Socket,
+    socket::{Socket, is_one_clients},
     tls::{Acceptor, ClientNames},
     view::DaemonView,
 };
@@ -279,24 +279,13 @@ async fn accept(
             }
             Some((stream, Peer(client), (free, slot)))
         }
-        Err(error) if is_one_connections(&error) => None,
+        Err(error) if is_one_clients(&error) => None,
         Err(error) => {
             warn!(%error, "Cannot accept connections");
             sleep(ACCEPT_BACKOFF).await;
             None
         }
     }
-}
-
-/// Whether only the connection being accepted is lost, so that the next accept may well succeed.
-fn is_one_connections(error: &io::Error) -> bool {
-    matches!(
-        error.kind(),
-        io::ErrorKind::ConnectionAborted
-            | io::ErrorKind::ConnectionRefused
-            | io::ErrorKind::ConnectionReset
-            | io::ErrorKind::Interrupted
-    )
 }
 
 fn prepare(stream: &TcpStream) -> io::Result<()> {

@@ -11,6 +11,16 @@ use tokio::{
     net::TcpStream,
 };
 
+/// Whether an error of a listener is about one client only, so that the next may well be served.
+pub(super) fn is_one_clients(error: &io::Error) -> bool {
+    use io::ErrorKind::{ConnectionAborted, ConnectionRefused, ConnectionReset};
+    use io::ErrorKind::{HostUnreachable, Interrupted, NetworkUnreachable};
+    let of_connections = [ConnectionAborted, ConnectionRefused, ConnectionReset];
+    [of_connections, [HostUnreachable, NetworkUnreachable, Interrupted]]
+        .as_flattened()
+        .contains(&error.kind())
+}
+
 /// A TCP connection. hyper hands over all it writes as a list of buffers, which for most responses
 /// has a single one. The kernel takes that faster by itself.
 #[derive(Debug)]

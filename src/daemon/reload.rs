@@ -41,6 +41,7 @@ use crate::{
     monitor::checks::{Difference, Registration},
     monitor::services::Services,
     runtime::{log, metrics, tasks::Tasks},
+    sink::links::Links,
     source::sharding::{self, Sharding},
 };
 
@@ -73,6 +74,7 @@ pub struct Reloader {
     filters: watch::Sender<super::filters::Filters>,
     receivers: watch::Sender<Vec<Receiver>>,
     services: Arc<Services>,
+    links: Arc<ArcSwap<Links>>,
     blackbox: Arc<ArcSwap<crate::api::blackbox::Config>>,
 }
 
@@ -130,6 +132,7 @@ impl Reloader {
             unread_remote: None,
             sharded: None,
             services: Arc::default(),
+            links: Arc::default(),
             blackbox: Arc::default(),
             access: Access::default(),
             filters: watch::Sender::default(),
@@ -201,9 +204,14 @@ impl Reloader {
         services: &Arc<Services>,
         config: &Settings,
     ) {
-        self.blackbox = Arc::clone(&api.blackbox);
-        self.blackbox.store(Arc::new(config.blackbox.clone()));
+        (self.blackbox, self.links) = (Arc::clone(&api.blackbox), Arc::clone(&api.links));
         self.services = Arc::clone(services);
+        self.pass_on(config);
+    }
+
+    fn pass_on(&self, config: &Settings) {
+        self.blackbox.store(Arc::new(config.blackbox.clone()));
+        self.links.store(Arc::new(config.alerting.links()));
         self.services.configure(config.status_page.clone());
     }
 
@@ -391,7 +399,7 @@ impl Reloader {
         let registrations = self.own(&mut config);
         parts.reconciler().define(std::mem::take(&mut config.file_definitions));
         parts.agent.admission.allow_programs(config.checks.exec.allows_api());
-        self.blackbox.store(Arc::new(config.blackbox.clone()));
+        self.pass_on(&config);
         parts.agent.publisher.configure_holds(&config.guard, &config.damping);
         parts.agent.local.check_table.record(&config.recording);
         match receivers::of(&config) {
@@ -401,7 +409,6 @@ impl Reloader {
         }
         parts.tag_expiry.configure(config.tag_expiry.clone());
         parts.maintenance.configure(config.maintenance_windows.clone());
-        self.services.configure(config.status_page.clone());
         let unread = self.unread_remote.take_if(|_| self.inputs.remote.is_some());
         if unread.is_some() {
             parts.reconciler().spare_none();

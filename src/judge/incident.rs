@@ -26,7 +26,7 @@ pub(crate) use self::{
     cause::list,
     history::{History, RELAPSE},
     sample::Sample,
-    standing::{Standing, Standings},
+    standing::{FailingService, FailingServices},
 };
 use crate::model::closed_set;
 

@@ -1,9 +1,9 @@
 //! How a service is doing, from the numbers of its instances in each [`State`].
 //!
 //! Pages, badges, availability, incidents, messages and alerts all read this one [`Verdict`]. The shipped
-//! rule `RollcallCheckDown` repeats [`Counts::pages`] in PromQL, and `docs/concepts.md` has the table.
+//! rule `RollcallCheckDown` repeats [`Counts::pages`] for Prometheus, and `docs/concepts.md` has the table.
 
-use std::ops::{Add, Index};
+use std::ops::Add;
 
 use serde::{Deserialize, Serialize};
 
@@ -43,10 +43,6 @@ impl State {
             (Status::Critical, _) => Self::Critical,
             (Status::Maintenance, _) => Self::Maintenance,
         }
-    }
-
-    pub(crate) const fn serves(self) -> bool {
-        matches!(self, Self::Passing | Self::Warning)
     }
 }
 
@@ -146,7 +142,9 @@ impl Counts {
             (true, _) if bad == 0 => Condition::Up,
             (true, _) => Condition::Degraded,
             (false, true) => Condition::Down,
-            _ if self.in_service() == 0 && self[State::Maintenance] > 0 => Condition::Maintenance,
+            _ if self.in_service() == 0 && self.sum(&[State::Maintenance]) > 0 => {
+                Condition::Maintenance
+            }
             // Some may fail, but the public is not told of an outage that nobody is woken for.
             (false, false) => Condition::Unknown,
         };
@@ -163,16 +161,8 @@ impl Counts {
         if is_overstated { own } else { Verdict { condition, impaired, ..own } }
     }
 
-    fn sum(&self, states: &[State]) -> usize {
-        states.iter().map(|state| self[*state] as usize).sum()
-    }
-}
-
-impl Index<State> for Counts {
-    type Output = u32;
-
-    fn index(&self, state: State) -> &u32 {
-        &self.0[state as usize]
+    pub(crate) fn sum(&self, states: &[State]) -> usize {
+        states.iter().map(|state| self.0[*state as usize] as usize).sum()
     }
 }
 
@@ -197,7 +187,7 @@ mod tests {
     fn counts(states: &str) -> Counts {
         let mut counts = Counts::default();
         for word in states.split_whitespace() {
-            counts.count(State::ALL.iter().copied().find(|it| it.as_str() == word).unwrap());
+            counts.count(State::named(word).unwrap());
         }
         counts
     }

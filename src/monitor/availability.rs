@@ -5,12 +5,7 @@
 //!
 //! A history takes at most 1.2 KB, and outlives its service's last instance by 30 days.
 
-use std::{
-    collections::BTreeMap,
-    path::Path,
-    sync::{Arc, MutexGuard},
-    time::Duration,
-};
+use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -93,7 +88,7 @@ struct Ledger {
 impl Availability {
     /// Continues from the file in a data directory. Blocks.
     pub(super) fn load(&self, directory: &Path) {
-        *self.ledger() = file::load(&file::at(directory));
+        *self.0.lock() = file::load(&file::at(directory));
     }
 
     /// Counts the running time, and saves the file in a data directory, until `stop`.
@@ -111,7 +106,7 @@ impl Availability {
 
     /// Counts the time since the last call, in which all services stayed as they were.
     pub(crate) fn advance(&self, now: Timestamp) {
-        let Ledger { uptime, services, .. } = &mut *self.ledger();
+        let Ledger { uptime, services, .. } = &mut *self.0.lock();
         if uptime.advance(now) {
             let oldest = uptime.oldest();
             services.retain(|_, history| history.is_present || history.changed() > oldest);
@@ -123,7 +118,7 @@ impl Availability {
 
     /// Takes these as the conditions from now on, and all other services as absent.
     pub(crate) fn record(&self, now: Timestamp, conditions: Vec<(ServiceName, Condition)>) {
-        let Ledger { uptime, services, .. } = &mut *self.ledger();
+        let Ledger { uptime, services, .. } = &mut *self.0.lock();
         let (at, present) = (uptime.seconds(), conditions.len());
         let starts = Window::ALL.into_iter().flat_map(|window| window.starts(now));
         let mut edges: Vec<_> = starts.map(|hour| uptime.at(hour)).collect();
@@ -154,7 +149,7 @@ impl Availability {
     /// For how many seconds a service has ever been up or down. This clock stands while the daemon is
     /// away, and while the service is unknown.
     pub(super) fn observed(&self, service: &str) -> u32 {
-        let ledger = self.ledger();
+        let ledger = self.0.lock();
         let history = service.parse::<ServiceName>().ok().and_then(|it| ledger.services.get(&it));
         let totals = history.map(|it| it.at(ledger.uptime.seconds())).unwrap_or_default();
         totals.up.saturating_add(totals.down)
@@ -162,7 +157,7 @@ impl Availability {
 
     /// The services with this prefix that had an instance when they were last sampled, by name.
     pub(crate) fn services(&self, prefix: &str) -> Vec<ServiceName> {
-        let ledger = self.ledger();
+        let ledger = self.0.lock();
         let from = match prefix.parse::<ServiceName>() {
             Ok(first) => ledger.services.range(first..),
             Err(_) => ledger.services.range::<ServiceName, _>(..),
@@ -180,7 +175,7 @@ impl Availability {
         window: Window,
         now: Timestamp,
     ) -> Vec<Bucket> {
-        let ledger = self.ledger();
+        let ledger = self.0.lock();
         let (uptime, history) = (&ledger.uptime, ledger.services.get(service));
         let edge = |wall, at| (wall, history.map(|history| history.at(at)).unwrap_or_default());
         let starts = window.starts(now);
@@ -196,9 +191,5 @@ impl Availability {
                 Bucket { start, up, down, unknown: length.saturating_sub(up).saturating_sub(down) }
             })
             .collect()
-    }
-
-    fn ledger(&self) -> MutexGuard<'_, Ledger> {
-        self.0.lock()
     }
 }

@@ -3,21 +3,14 @@
 //! They are derived by `judge::incident` from the samples that `services` takes. Whoever tells people of
 //! incidents reads [`Incidents::present`], and waits on [`Incidents::changes`].
 //!
-//! Each failing service has a `Standing` there. Direct alerts, messages and, by way of metrics, the
+//! Each failing service has a `FailingService` there. Direct alerts, messages and, by way of metrics, the
 //! rules all take from it the cause and whether the alert is withheld.
 //!
 //! Outside a cluster, the checks of the node count as the service `_node`. Incidents are saved
 //! within 5 seconds of a change. For a minute after a start, a service without a status does not
 //! count as recovered.
 
-use std::{
-    path::Path,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
-    time::Duration,
-};
+use std::{path::Path, sync::Arc, time::Duration};
 
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
@@ -27,7 +20,7 @@ use tracing::warn;
 pub(crate) mod suspects;
 
 use crate::{
-    judge::incident::{History, Sample, Standings, dependencies::Problem},
+    judge::incident::{FailingServices, History, Sample, dependencies::Problem},
     model::clock,
     monitor::mutes::Mutes,
     runtime::{
@@ -56,21 +49,24 @@ fn file(directory: &Path) -> StateFile {
 
 /// The incidents at one moment.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Present {
+pub(crate) struct IncidentState {
     pub(crate) history: Arc<History>,
-    pub(crate) standings: Arc<Standings>,
+    pub(crate) standings: Arc<FailingServices>,
     pub(crate) problems: Vec<Problem>,
     /// Whether failures may be missing, because not everything has been listed and probed yet.
     pub(crate) is_starting: bool,
     /// Whether what other daemons have found may be missing, because the catalog is out of date.
     pub(crate) is_stale: bool,
+    /// Whether it comes from a sample, so that a new failure is going to show in a moment.
+    pub(crate) is_sampled: bool,
 }
 
-impl Present {
+impl IncidentState {
     /// For how long it can be relied on if no status changes.
     pub(super) fn valid_for(&self) -> Duration {
         // A probe that passes again is no change, but is what these wait for.
-        if self.standings.values().any(|it| it.is_unsettled || !it.suspects.is_empty()) {
+        if self.standings.values().any(|it| it.is_unsettled || !it.awaited_dependencies.is_empty())
+        {
             Duration::ZERO
         } else if self.history.is_active() {
             WHILE_ACTIVE
@@ -83,11 +79,10 @@ impl Present {
 /// A handle to the incidents. Clones share them.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Incidents {
-    present: watch::Sender<Arc<Present>>,
+    present: watch::Sender<Arc<IncidentState>>,
     pub(crate) mutes: Mutes,
     /// Whether there are services that this daemon cannot see, so that an unknown name is no problem.
     is_partial: bool,
-    is_followed: Arc<AtomicBool>,
 }
 
 impl Incidents {
@@ -95,21 +90,12 @@ impl Incidents {
         Self { mutes, is_partial, ..Self::default() }
     }
 
-    /// Whether a failure is going to show in a moment.
-    pub(crate) fn is_followed(&self) -> bool {
-        self.is_followed.load(Relaxed)
-    }
-
-    pub(super) fn set_followed(&self) {
-        self.is_followed.store(true, Relaxed);
-    }
-
-    pub(crate) fn present(&self) -> Arc<Present> {
+    pub(crate) fn present(&self) -> Arc<IncidentState> {
         Arc::clone(&self.present.borrow())
     }
 
     /// Tells whenever [`Self::present`] has changed. A slow reader skips states.
-    pub(crate) fn changes(&self) -> watch::Receiver<Arc<Present>> {
+    pub(crate) fn changes(&self) -> watch::Receiver<Arc<IncidentState>> {
         self.present.subscribe()
     }
 
@@ -118,7 +104,7 @@ impl Incidents {
         let file = file(directory);
         let saved = blocking(move || file.load(|Saved { history }| Ok(history))).await;
         let history = Arc::new(saved.unwrap_or_default());
-        self.publish(Present { history, is_starting: true, ..Present::default() });
+        self.publish(IncidentState { history, is_starting: true, ..IncidentState::default() });
     }
 
     /// Writes every change to a data directory, until `stop`.
@@ -155,16 +141,17 @@ impl Incidents {
         }
         let history =
             if history == *last.history { Arc::clone(&last.history) } else { history.into() };
-        self.publish(Present {
+        self.publish(IncidentState {
             history,
             standings: findings.standings.into(),
             problems,
             is_starting,
             is_stale,
+            is_sampled: true,
         });
     }
 
-    pub(crate) fn publish(&self, new: Present) {
+    pub(crate) fn publish(&self, new: IncidentState) {
         self.present.send_if_modified(|present| {
             let differs = **present != new;
             if differs {

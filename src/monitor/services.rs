@@ -120,7 +120,6 @@ impl Services {
         metrics: &IncidentMetrics,
     ) {
         let (started, mut took_before) = (Instant::now(), Duration::ZERO);
-        incidents.set_followed();
         loop {
             let (began, windows) = (Instant::now(), self.windows(incidents));
             let is_starting = started.elapsed() < STARTUP;

@@ -140,6 +140,15 @@ impl StateFile {
 /// The step at which replacing a file failed, and why.
 pub(crate) type Failure = (&'static str, io::Error);
 
+/// Reads a JSON file without a version, if there is one that can be used.
+pub(crate) async fn read<T: DeserializeOwned>(path: &Path) -> Option<T> {
+    let read = tokio::fs::read(path).await.and_then(|json| Ok(serde_json::from_slice(&json)?));
+    if let Some(error) = read.as_ref().err().filter(|it| it.kind() != io::ErrorKind::NotFound) {
+        warn!(path = %path.display(), %error, "Starting without a state file");
+    }
+    read.ok()
+}
+
 /// Replaces a file so that a crash leaves either the old contents or the new.
 pub(crate) async fn replace(path: PathBuf, contents: Vec<u8>) -> io::Result<()> {
     let write =

@@ -50,12 +50,12 @@ use self::{
 };
 use super::observed::{Observed, Snapshot};
 use crate::{
-    judge::incident::Standings,
+    judge::incident::FailingServices,
     model::{Cause, CheckKey, ServiceName, Status, Transition, clock},
     monitor::{
         checks::Changes,
         events::{Event, Missed, Subscription},
-        incidents::{Incidents, Present},
+        incidents::{IncidentState, Incidents},
     },
     outbound::http::Client,
     runtime::{
@@ -110,9 +110,9 @@ struct Triggers {
     events: Subscription,
     resend: Interval,
     review: Interval,
-    incidents: watch::Receiver<Arc<Present>>,
+    incidents: watch::Receiver<Arc<IncidentState>>,
     /// As they were at the last change.
-    standings: Arc<Standings>,
+    standings: Arc<FailingServices>,
 }
 
 impl Triggers {

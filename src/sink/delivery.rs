@@ -13,7 +13,7 @@ use std::{
     fmt::{Debug, Display},
     path::PathBuf,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, MutexGuard,
         atomic::{AtomicBool, Ordering::SeqCst},
     },
     time::Duration,
@@ -36,6 +36,7 @@ mod tests;
 use self::{file::Saved, outbox::Entry};
 pub(super) use self::{file::path, outbox::Outbox};
 use crate::{
+    model::sync::Mutex,
     outbound::http::Error,
     runtime::{
         files::StateFile,
@@ -182,7 +183,7 @@ impl<N: Notification> Delivery<N> {
     }
 
     pub(super) fn outbox(&self) -> MutexGuard<'_, Outbox<N>> {
-        self.outbox.lock().unwrap_or_else(PoisonError::into_inner)
+        self.outbox.lock()
     }
 
     /// Delivers until `closed`, and a moment longer. What is left then is on disk.

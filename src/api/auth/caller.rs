@@ -2,7 +2,6 @@
 
 use std::{
     convert::Infallible,
-    fmt,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering::Relaxed},
@@ -208,7 +207,8 @@ impl<S: Sync> FromRequestParts<S> for Caller {
 }
 
 /// Why a request is refused. It is displayed as the client is told.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, thiserror::Error)]
+#[error("{}", .0.message)]
 pub(in crate::api) struct Denied(Arc<Reason>);
 
 #[derive(Debug)]
@@ -235,11 +235,3 @@ impl Denied {
         &self.0.logged
     }
 }
-
-impl fmt::Display for Denied {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0.message)
-    }
-}
-
-impl std::error::Error for Denied {}

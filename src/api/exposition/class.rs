@@ -183,11 +183,12 @@ pub(super) fn instances(out: &mut Out, rows: &[Row], services: &Sampled) {
     let mut names = rows.iter().rev().map(|row| row.example.service.as_str());
     let name = names.next().filter(|name| *name != NODE_INSTANCE && names.next() != Some(name));
     let Some((name, service)) = name.and_then(|name| services.get_key_value(name)) else { return };
-    for state in State::ALL.iter().copied().filter(|state| service.counts[*state] > 0) {
+    let counted = State::ALL.iter().map(|state| (state, service.counts.sum(&[*state])));
+    for (state, count) in counted.filter(|(_, count)| *count > 0) {
         let mut labels = String::new();
         push_label(&mut labels, "service_name", name);
         push_label(&mut labels, "state", state.as_str());
-        out.plain(&labels, Value::Count(service.counts[state].into()));
+        out.plain(&labels, Value::Count(count as u64));
     }
 }
 

@@ -82,10 +82,14 @@ async fn only_a_muting_window_that_is_announced_is_maintenance_for_the_public() 
         tags: Vec::new(),
     };
     rig.view.incidents.mutes.set(vec![window("nightly", "db"), window("internal", "shop")]);
-    ["db-1", "shop-1", "shop-2", "shop-3"].into_iter().for_each(|id| rig.fail(id));
+    for id in ["db-1", "shop-1", "shop-2", "shop-3"] {
+        rig.fail(id);
+    }
     has(&rig.words().await, &["db maintenance", "shop down"]);
     rig.run_for(2).await;
-    ["db-1", "shop-1", "shop-2", "shop-3"].into_iter().for_each(|id| rig.pass(id));
+    for id in ["db-1", "shop-1", "shop-2", "shop-3"] {
+        rig.pass(id);
+    }
     rig.view.incidents.mutes.set(Vec::new());
     let words = rig.words().await;
     assert!(words.contains("shop was down for 2m") && !words.contains("db was"), "{words}");

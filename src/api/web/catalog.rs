@@ -93,7 +93,7 @@ fn render(directory: &Directory, filter: &Filter) -> Response {
                 view.shared.as_deref().and_then(|shared| shared.ownership(&check.row));
         }
     }
-    let passing = format::number(counts[Status::Passing]);
+    let passing = format::number(counts.of(Status::Passing));
     page::html(&CatalogPage {
         frame,
         filter,

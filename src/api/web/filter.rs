@@ -145,7 +145,7 @@ impl Filter {
         let choice = |status: Status| {
             let is_current = self.status == Some(status);
             let href = self.with("status", if is_current { "" } else { status.as_str() });
-            (Choice { label: status.as_str(), href, is_current }, counts[status])
+            (Choice { label: status.as_str(), href, is_current }, counts.of(status))
         };
         BY_URGENCY.map(choice).into()
     }

@@ -198,7 +198,11 @@ fn render(directory: &Directory, filter: &Filter) -> Result<Response, Problem> {
         name: name.clone(),
         href: format!("service{}", filter.with("name", name.as_str())),
         condition: counts.condition(view, name).as_str(),
-        counts: BY_URGENCY.into_iter().map(|of| (of, counts[of])).filter(|(_, n)| *n > 0).collect(),
+        counts: BY_URGENCY
+            .into_iter()
+            .map(|of| (of, counts.of(of)))
+            .filter(|(_, n)| *n > 0)
+            .collect(),
         bar: Bar::new(view, name, window, now),
     };
     let (first, more) = instances.split_at(instances.len().min(MAX_INSTANCES));
@@ -227,7 +231,9 @@ fn headline(view: &DaemonView, conditions: &[Condition], open: usize) -> Option<
     let is_calm = conditions.iter().all(|condition| *condition > Condition::Degraded);
     if view.cluster.is_some() && is_calm && open > 0 {
         let text = format!("{} in the cluster", format::many(open, "open incident"));
-        return Some(Headline { condition: Condition::Down.as_str(), text });
+        let failing = view.incidents.present();
+        let worst = failing.standings.values().map(|it| it.counts.verdict().condition).min();
+        return Some(Headline { condition: worst.unwrap_or_default().as_str(), text });
     }
     Headline::new(conditions)
 }

@@ -77,7 +77,7 @@ fn render(directory: &Directory, name: &ServiceName, filter: &Filter) -> Respons
     let incidents = directory.incidents(&present, Some(name.as_str()));
     let (open, ended) = incidents.split_at(incidents.partition_point(|it| it.ended.is_none()));
     let charts = |window| (Bar::new(view, name, window, now), Chart::new(view, name, window, now));
-    let passing = format::number(counts[Status::Passing]);
+    let passing = format::number(counts.of(Status::Passing));
     page::html(&ServicePage {
         frame,
         filter,

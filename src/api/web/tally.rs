@@ -1,7 +1,5 @@
 //! The numbers of instances on a page.
 
-use std::ops::Index;
-
 use crate::{
     api::view::DaemonView,
     judge::service::{Condition, Counts},
@@ -28,6 +26,10 @@ impl Tally {
         status
     }
 
+    pub(super) const fn of(&self, status: Status) -> usize {
+        self.by_status[status.index()]
+    }
+
     pub(super) fn total(&self) -> usize {
         self.by_status.iter().sum()
     }
@@ -37,13 +39,5 @@ impl Tally {
         let sampled = view.cluster.as_ref().map(|_| view.services.sampled());
         let whole = sampled.and_then(|all| Some(all.get(service.as_str())?.counts));
         whole.unwrap_or(self.counts).verdict().condition
-    }
-}
-
-impl Index<Status> for Tally {
-    type Output = usize;
-
-    fn index(&self, status: Status) -> &usize {
-        &self.by_status[status.index()]
     }
 }

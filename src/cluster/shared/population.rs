@@ -80,8 +80,7 @@ impl Catalog {
         let board = self.shared.board.borrow();
         let calls = Slot::all().flat_map(|slot| board.slot(slot).calls.values());
         let found = calls.flat_map(|calls| &calls.checks).filter_map(|call| {
-            let reason =
-                Reason::ALL.iter().copied().find(|it| it.as_str() == call.reason.as_str())?;
+            let reason = Reason::named(&call.reason)?;
             let key = (subject::Subject::new(&call.node, &call.instance)?, call.check.clone());
             (call.vote == judge::quorum::Vote::Critical).then_some((key, reason))
         });

@@ -49,7 +49,7 @@ pub(crate) struct Fact {
 
 impl Fact {
     /// The text up to what a target has written about a component, which may differ at every probe.
-    pub(super) fn gist(&self) -> &str {
+    pub(super) fn brief(&self) -> &str {
         self.text.split(" (").next().unwrap_or_default()
     }
 }
@@ -76,7 +76,7 @@ impl Member {
         let mut facts = components(service, failing);
         facts.extend(attributes(service, failing));
         facts.push(failure(service, failing, total));
-        let is_same = old.facts.iter().map(Fact::gist).eq(facts.iter().map(Fact::gist));
+        let is_same = old.facts.iter().map(Fact::brief).eq(facts.iter().map(Fact::brief));
         if !is_same || old.failing != failing.count || old.instances != failing.instances {
             let (instances, detail) = (failing.instances.clone(), failing.detail.clone());
             self.description =
@@ -181,12 +181,12 @@ impl Incident {
 
     /// The cause in one line: what explains most, and how the instances fail. It has nothing of what
     /// targets have written about their components.
-    pub(crate) fn gist(&self) -> String {
+    pub(crate) fn brief(&self) -> String {
         let cause = self.cause();
         let first = cause.first();
         let failure = cause.iter().find(|it| it.kind == Kind::Failure);
         let both = first.into_iter().chain(failure.filter(|it| Some(*it) != first));
-        both.map(Fact::gist).collect::<Vec<_>>().join(". ")
+        both.map(Fact::brief).collect::<Vec<_>>().join(". ")
     }
 
     pub(super) fn place(&self) -> Option<Fact> {

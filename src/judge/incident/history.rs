@@ -10,7 +10,7 @@ use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Entry, Incident, Millis, PlaceEvidence, Sample, Standings, Step,
+    Entry, FailingServices, Incident, Millis, PlaceEvidence, Sample, Step,
     dependencies::Problem,
     grouping::{self, Group, MAX_GRACE, Outage, Situation},
     standing,
@@ -60,7 +60,7 @@ pub(crate) struct Findings {
     /// How many incidents it has opened.
     pub(crate) opened: usize,
     pub(crate) problems: Vec<Problem>,
-    pub(crate) standings: Standings,
+    pub(crate) standings: FailingServices,
 }
 
 /// Where a service is before a sample is applied.

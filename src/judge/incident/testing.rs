@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{
-    History, Millis, Sample, Standings,
+    FailingServices, History, Millis, Sample,
     dependencies::Problem,
     sample::{Attributes, Failure},
 };
@@ -26,7 +26,7 @@ pub(crate) struct World {
     pub(crate) instances: BTreeMap<String, Instance>,
     pub(crate) history: History,
     pub(crate) problems: Vec<Problem>,
-    pub(crate) standings: Standings,
+    pub(crate) standings: FailingServices,
     pub(crate) now: Millis,
     pub(crate) probed: Option<Millis>,
     pub(crate) is_starting: bool,

@@ -46,7 +46,7 @@ pub(super) fn at(directory: &Path) -> StateFile {
 }
 
 pub(super) fn save(availability: &Availability, file: &StateFile) -> io::Result<()> {
-    let ledger = availability.ledger();
+    let ledger = availability.0.lock();
     let (uptime, hours) = (ledger.uptime.seconds(), ledger.uptime.hours().to_vec());
     file.save(Saved { uptime, hours, services: Services(ledger) })
 }

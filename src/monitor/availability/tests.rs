@@ -59,7 +59,7 @@ impl Rig {
     }
 
     fn points(&self) -> usize {
-        self.availability.ledger().services[&web()].points().count()
+        self.availability.0.lock().services[&web()].points().count()
     }
 }
 
@@ -113,7 +113,7 @@ fn a_service_that_comes_back_has_its_history_until_that_is_too_old() {
     assert_eq!(rig.availability.services("w"), [web()]);
     assert_eq!(rig.availability.services("a"), []);
     rig.run(None, 32 * 24 * HOUR);
-    assert!(rig.availability.ledger().services.is_empty());
+    assert!(rig.availability.0.lock().services.is_empty());
 }
 
 #[test]
@@ -124,7 +124,7 @@ fn of_absent_services_only_the_latest_are_kept() {
     rig.availability.record(rig.now(), names.collect());
     rig.now += 5;
     rig.run(None, 10);
-    let ledger = rig.availability.ledger();
+    let ledger = rig.availability.0.lock();
     assert_eq!((ledger.services.len(), ledger.services.contains_key(&web())), (MAX_ABSENT, false));
 }
 

@@ -31,17 +31,11 @@ impl<'a> InstanceRef<'a> {
     }
 
     pub(crate) fn service(self) -> &'a ServiceName {
-        let InstanceChecks::Unchecked(_, instance) = self.held else {
-            return &self.held.checks()[0].service;
-        };
-        &instance.service
+        self.held.service()
     }
 
     pub(crate) fn meta(self) -> &'a Pairs {
-        let InstanceChecks::Unchecked(_, instance) = self.held else {
-            return &self.held.checks()[0].meta;
-        };
-        &instance.meta
+        self.held.meta()
     }
 
     pub(crate) fn tags(self) -> &'a [ArcStr] {

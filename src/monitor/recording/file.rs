@@ -135,18 +135,17 @@ impl Service {
     fn into_entries(self) -> Option<Vec<Entry>> {
         let subjects = self.checks.into_iter().map(|check| check.into_subject().map(Arc::new));
         let subjects: Vec<_> = subjects.collect::<Option<_>>()?;
-        let reason = |word: String| Reason::ALL.iter().copied().find(|one| one.as_str() == word);
         let maintenance = |is_on| if is_on { Maintenance::On } else { Maintenance::Off };
         let entry = |Row(position, started, micros, input, before)| {
             let input = match input {
                 SavedInput::Ok => Input::Result(Outcome::Success),
-                SavedInput::Warning(word) => Input::Result(Outcome::Warning(reason(word)?)),
-                SavedInput::Failure(word) => Input::Result(Outcome::Failure(reason(word)?)),
+                SavedInput::Warning(word) => Input::Result(Outcome::Warning(Reason::named(&word)?)),
+                SavedInput::Failure(word) => Input::Result(Outcome::Failure(Reason::named(&word)?)),
                 SavedInput::Maintenance(is_on) => Input::Maintenance(maintenance(is_on)),
                 SavedInput::Reinstated => Input::Reinstated,
             };
             let SavedMachine(word, streak, gap, is_out) = before;
-            let verdict = *Verdict::ALL.iter().find(|verdict| verdict.as_str() == word)?;
+            let verdict = Verdict::named(&word)?;
             let streak = Streak::new(streak).with_gap(gap);
             Some(Entry {
                 subject: Arc::clone(subjects.get(position)?),

@@ -91,11 +91,9 @@ pub(super) fn sample(population: &dyn Population, windows: &Windows) -> (Sampled
             sample.declare(&name, list);
         }
         sample.count(&name, state);
-        let public = match state {
-            _ if is_in(&windows.announced) => State::Maintenance,
-            State::Warning | State::Critical => subject.state(false),
-            other => other,
-        };
+        let may_forecast = matches!(state, State::Warning | State::Critical);
+        let public = if may_forecast { subject.state(false) } else { state };
+        let public = if is_in(&windows.announced) { State::Maintenance } else { public };
         let service = services.entry(name).or_default();
         service.counts.count(state);
         service.public.count(public);
@@ -103,7 +101,7 @@ pub(super) fn sample(population: &dyn Population, windows: &Windows) -> (Sampled
     });
     if sample.has_failures() {
         population.each(&mut |subject| {
-            if subject.state(true).serves() {
+            if matches!(subject.state(true), State::Passing | State::Warning) {
                 let passed = subject.last_passed().unwrap_or(Millis::MIN);
                 sample.compare(&subject.service(), &attributes(subject), passed);
             }

@@ -13,7 +13,7 @@ use crate::{
     },
     model::compact::Pairs,
     monitor::{
-        incidents::Present,
+        incidents::IncidentState,
         mutes::{Mutes, Selector},
     },
     runtime::metrics::Daemon,
@@ -112,7 +112,10 @@ async fn changes_are_told_and_saved_and_a_stale_population_is_still_followed() {
         // Between two ticks, because a sample is taken by another thread.
         sleep(Duration::from_secs(100) + TICK / 2).await;
         assert_eq!(single.looks.load(SeqCst), 4, "at rest");
-        assert_eq!(**changes.borrow_and_update(), Present::default());
+        assert_eq!(
+            **changes.borrow_and_update(),
+            IncidentState { is_sampled: true, ..IncidentState::default() }
+        );
         assert!(!folder.path().join("incidents.json").exists());
         single.set(true);
         sleep(TICK * 2).await;

@@ -55,12 +55,9 @@ impl CheckState {
             matches!(state.outcome, Some(Outcome::Inconclusive(_)))
                 && state.rare().inconclusive >= Schedule::STALE_AFTER.get()
         };
-        let status = match state.shown() {
-            Status::Warning | Status::Critical if !forecasts && state.rare().is_forecast => {
-                Status::Passing
-            }
-            status => status,
-        };
+        let is_failing = matches!(state.shown(), Status::Warning | Status::Critical);
+        let is_excused = is_failing && !forecasts && state.rare().is_forecast;
+        let status = if is_excused { Status::Passing } else { state.shown() };
         service::State::of(status, state.stale || (status == Status::Unknown && is_fruitless()))
     }
 

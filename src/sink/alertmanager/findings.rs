@@ -4,12 +4,9 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use arcstr::ArcStr;
 
-use super::{
-    alert::{Alert, CERTIFICATE, CHECK_DOWN, Labels, label},
-    page::Tally,
-};
+use super::alert::{Alert, CERTIFICATE, CHECK_DOWN, Labels, label};
 use crate::{
-    judge::service::State,
+    judge::service::{Counts, State},
     model::Status,
     monitor::{checks::InstanceView, cluster::SharedCheck},
 };
@@ -38,11 +35,11 @@ pub(super) struct Elsewhere {
     checks: HashMap<ArcStr, Vec<SharedCheck>>,
     /// Whether all this may be out of date.
     pub(super) is_stale: bool,
-    pub(super) instances: Tally,
+    pub(super) instances: Counts,
     /// By the id of the check.
-    pub(super) targets: BTreeMap<ArcStr, Tally>,
+    pub(super) targets: BTreeMap<ArcStr, Counts>,
     /// The targets without a status, whose check is not known either.
-    pub(super) unassigned: Tally,
+    pub(super) unassigned: Counts,
     /// The checks that have no target here, and whose page may still be true.
     pub(super) kept: BTreeSet<ArcStr>,
 }
@@ -67,16 +64,14 @@ impl Elsewhere {
         let state = |it: &SharedCheck| State::of(it.status, it.is_silent);
         for one in shared.iter().filter(|it| !it.is_own && !here.contains(&it.instance)) {
             found.checks.entry(one.instance.shared()).or_default().push(one.clone());
-            match &one.check {
-                Some(check) => {
-                    found.targets.entry(check.shared()).or_default().count(state(one), false)
-                }
-                None if one.status == Status::Unknown => found.unassigned.count(state(one), false),
-                None => {}
+            if let Some(check) = &one.check {
+                found.targets.entry(check.shared()).or_default().count(state(one));
+            } else if one.status == Status::Unknown {
+                found.unassigned.count(state(one));
             }
         }
         for checks in found.checks.values() {
-            found.instances.count(checks.iter().map(state).max().unwrap_or_default(), false);
+            found.instances.count(checks.iter().map(state).max().unwrap_or_default());
         }
         found
     }

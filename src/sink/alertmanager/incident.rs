@@ -49,7 +49,9 @@ impl Context<'_> {
             // A dependency stands for it only with a page.
             Some(it) => {
                 let is_told = |root: &str| !(self.pages && self.ledger.only_warns_of(root));
-                it.is_muted || !it.suspects.is_empty() || it.follows.as_deref().is_some_and(is_told)
+                it.is_muted
+                    || !it.awaited_dependencies.is_empty()
+                    || it.follows.as_deref().is_some_and(is_told)
             }
             None => self.awaits_sample(findings),
         };
@@ -90,7 +92,7 @@ impl Context<'_> {
             || self.instances.iter().any(depends)
         {
             SAMPLE_WAIT
-        } else if self.incidents.is_followed() {
+        } else if self.incidents.present().is_sampled {
             CAUSE_WAIT
         } else {
             return false;

@@ -3,7 +3,7 @@
 //! The service's verdict decides. But a status may be missing, or in doubt, so the judge is also asked
 //! what it would say once that is known. A page begins and ends only if that cannot change the answer.
 
-use std::{cmp::Reverse, ops::Add};
+use std::cmp::Reverse;
 
 use crate::{
     judge::service::{Counts, State},
@@ -49,6 +49,11 @@ impl Tally {
         if is_unconfirmed { self.unconfirmed.count(state) } else { self.confirmed.count(state) }
     }
 
+    /// With the targets of other daemons, which the catalog confirms.
+    pub(super) fn with(self, others: Counts) -> Self {
+        Self { confirmed: self.confirmed + others, ..self }
+    }
+
     pub(super) fn counts(&self) -> Counts {
         self.confirmed + self.unconfirmed
     }
@@ -76,21 +81,6 @@ impl Tally {
             Stage::Over
         }
     }
-
-    fn is_pending(&self) -> bool {
-        self.confirmed[State::Pending] > 0
-    }
-}
-
-impl Add for Tally {
-    type Output = Self;
-
-    fn add(self, other: Self) -> Self {
-        Self {
-            confirmed: self.confirmed + other.confirmed,
-            unconfirmed: self.unconfirmed + other.unconfirmed,
-        }
-    }
 }
 
 /// The stage of the page under the name of each check. While the service pages, it is due for each check
@@ -108,7 +98,9 @@ pub(super) fn stages(service: &Tally, checks: &[Candidate]) -> Vec<Stage> {
     let stage = |(at, it): (usize, &Candidate)| match (whole, it.targets.stage()) {
         (Stage::Due, Stage::Due) => Stage::Due,
         (Stage::Due, _) if chosen == Some(at) => Stage::Due,
-        (Stage::Due, Stage::Over) if it.targets.is_pending() => Stage::Undecided,
+        (Stage::Due, Stage::Over) if it.targets.confirmed.sum(&[State::Pending]) > 0 => {
+            Stage::Undecided
+        }
         (Stage::Due, own) => own,
         (Stage::Recovering, Stage::Over) => Stage::Over,
         (whole, _) => whole,

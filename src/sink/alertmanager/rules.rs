@@ -97,10 +97,9 @@ impl<'a> Targets<'a> {
             Status::Unknown => {
                 self.unknown.push(check);
                 // A failure from before a restart is pending too, until it is probed.
-                match graces.contribution(check, true) {
-                    silent @ (State::Starting | State::Inconclusive) => silent,
-                    _ => State::of(status, evidence == Evidence::Overdue),
-                }
+                let own = graces.contribution(check, true);
+                let is_silent = matches!(own, State::Starting | State::Inconclusive);
+                if is_silent { own } else { State::of(status, evidence == Evidence::Overdue) }
             }
             // For a page, a warning or a stale success counts like any success.
             Status::Passing | Status::Warning => State::Passing,
@@ -139,7 +138,8 @@ impl Rules {
             elsewhere: Elsewhere::new(shared, instances, snapshot.is_catalog_stale),
             ..Findings::default()
         };
-        let (mut checks, mut whole) = (Checks::new(), findings.elsewhere.instances);
+        let (mut checks, mut whole) =
+            (Checks::new(), Tally::default().with(findings.elsewhere.instances));
         for view in instances.iter().filter(|it| it.instance.service.as_str() != self.exempt) {
             let unchecked =
                 if view.maintenance.is_some() { State::Maintenance } else { State::Passing };
@@ -213,6 +213,7 @@ impl Rules {
         findings: &mut Findings,
     ) {
         let (mut checks, others) = (checks, std::mem::take(&mut findings.elsewhere.targets));
+        let unassigned = findings.elsewhere.unassigned;
         for id in others.keys() {
             if !checks.keys().any(|(known, _)| known == &id.as_str()) {
                 checks.insert((id, ""), Targets::default());
@@ -222,9 +223,7 @@ impl Rules {
             let rows =
                 shared.iter().filter(|it| it.check.as_ref().is_some_and(|it| it.as_str() == *id));
             Candidate {
-                targets: here.tally
-                    + others.get(*id).copied().unwrap_or_default()
-                    + findings.elsewhere.unassigned,
+                targets: here.tally.with(others.get(*id).copied().unwrap_or_default() + unassigned),
                 is_eligible: !here.critical.is_empty() || !snapshot.is_catalog_stale,
                 is_kept: others.is_empty() && paged.iter().any(|it| it == id),
                 since: rows.filter(|it| it.status == Status::Critical).map(|it| it.since).min(),
@@ -243,7 +242,7 @@ impl Rules {
             if here.any.is_none() && stage >= Stage::Undecided {
                 findings.elsewhere.kept.insert((*id).into());
             }
-            self.judge_page(here, (stage, targets, whole), snapshot, now, findings);
+            self.judge_page(here, (stage, targets, whole), (snapshot, now), findings);
         }
     }
 
@@ -252,8 +251,7 @@ impl Rules {
         &self,
         here: &Targets<'_>,
         (stage, targets, whole): (Stage, &Tally, &Tally),
-        snapshot: &Snapshot,
-        now: Timestamp,
+        (snapshot, now): (&Snapshot, Timestamp),
         findings: &mut Findings,
     ) {
         let Targets { critical, has_evidence, is_shared, any, .. } = here;

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::{findings::Findings, *};
 use crate::{
-    judge::incident::Standing,
+    judge::incident::FailingService,
     model::{Certificate, Observation, Outcome, Reason},
     monitor::{
         checks::{InstanceView, grace::Graces},
@@ -703,9 +703,9 @@ async fn a_restart_repeats_at_once_only_what_alertmanager_still_holds() {
 }
 
 impl Rig {
-    fn stands(&self, standing: Standing) {
-        let standings = Standings::from([("web.shop".into(), standing)]).into();
-        self.alerter.incidents.publish(Present { standings, ..Present::default() });
+    fn stands(&self, standing: FailingService) {
+        let standings = FailingServices::from([("web.shop".into(), standing)]).into();
+        self.alerter.incidents.publish(IncidentState { standings, ..IncidentState::default() });
     }
 }
 
@@ -713,8 +713,11 @@ impl Rig {
 async fn a_page_is_sent_again_when_its_cause_changes_and_a_warning_when_it_gets_one() {
     let folder = tempfile::tempdir().unwrap();
     let rig = Rig::new(folder.path(), &["a"]);
-    let because =
-        |cause: &str| Standing { cause: cause.to_owned(), since: 1500, ..Standing::default() };
+    let because = |cause: &str| FailingService {
+        cause: cause.to_owned(),
+        since: 1500,
+        ..FailingService::default()
+    };
     rig.run(async {
         rig.observe("a", FAILS);
         assert_eq!(rig.sent_within(5).await, "+* +a");
@@ -732,9 +735,9 @@ async fn a_page_is_sent_again_when_its_cause_changes_and_a_warning_when_it_gets_
 #[tokio::test(start_paused = true)]
 async fn an_incident_keeps_alerts_from_beginning_and_ends_none() {
     let reasons = [
-        Standing { is_muted: true, ..Standing::default() },
-        Standing { follows: Some("redis".into()), ..Standing::default() },
-        Standing { suspects: vec!["redis".into()], ..Standing::default() },
+        FailingService { is_muted: true, ..FailingService::default() },
+        FailingService { follows: Some("redis".into()), ..FailingService::default() },
+        FailingService { awaited_dependencies: vec!["redis".into()], ..FailingService::default() },
     ];
     let _clock = clock::played::begin(clock::now());
     for reason in reasons {
@@ -745,7 +748,7 @@ async fn an_incident_keeps_alerts_from_beginning_and_ends_none() {
             rig.observe("a", FAILS);
             assert_eq!(rig.sent_within(70_000).await, "", "{reason:?}");
             let released = clock::now().millis();
-            rig.stands(Standing::default());
+            rig.stands(FailingService::default());
             sleep(Duration::from_millis(5)).await;
             assert!(rig.sent.borrow().iter().all(|alert| alert.since_ms >= released));
             assert_eq!(rig.sent_within(0).await, "+* +a");

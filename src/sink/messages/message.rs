@@ -7,10 +7,10 @@ use arcstr::ArcStr;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::view::{Trouble, View};
+use super::view::{FailureKey, View};
 use crate::judge::service::{Condition, Counts, Verdict};
 use crate::{
-    judge::incident::{Incident, Member, Millis, Standings, Step, list},
+    judge::incident::{FailingServices, Incident, Member, Millis, Step, list},
     model::{
         clock::{self, Timestamp},
         duration::Period,
@@ -93,7 +93,7 @@ pub(super) struct Memory {
     pub(super) at: Millis,
     /// The service that it names first.
     pub(super) lead: ArcStr,
-    pub(super) troubles: Vec<Trouble>,
+    pub(super) troubles: Vec<FailureKey>,
     pub(super) is_widespread: bool,
     /// Whether an end of the same incident has been told.
     pub(super) is_relapse: bool,
@@ -257,12 +257,12 @@ impl Service {
 }
 
 /// What messages call an incident, for those who show it elsewhere.
-pub(crate) fn title(incident: &Incident, standings: &Standings) -> String {
+pub(crate) fn title(incident: &Incident, standings: &FailingServices) -> String {
     headline(&services(incident, standings), incident.last_end().is_some())
 }
 
 /// The services that fail, or all once none does. Those that explain most come first.
-fn services(incident: &Incident, standings: &Standings) -> Vec<Service> {
+fn services(incident: &Incident, standings: &FailingServices) -> Vec<Service> {
     let is_over = incident.last_end().is_some();
     // A dependency that has recovered still says what its dependents suffer from.
     let members = incident.services.iter();

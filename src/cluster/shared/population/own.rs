@@ -81,12 +81,12 @@ impl<'a> Pass<'a> {
         look: &mut dyn FnMut(&dyn Subject),
     ) -> Self {
         let (mut visit, mut shown) = (shared.context.check_table.visit(), HashMap::new());
-        let (mut has_more, is_blank) = (overlay.is_anywhere(), shared.catalog.is_blank());
+        let mut has_more = overlay.is_anywhere();
         while has_more {
             // The mirror is always locked before the check table.
             let tables = shared.catalog.read();
             has_more = visit.advance(|instance| {
-                let own = Own::new(instance, &shared.context.name, &tables, is_blank);
+                let own = Own::new(instance, &shared.context.name, &tables);
                 if let Some(own) = own.filter(|own| overlay.covers(&own.id)) {
                     look(&own);
                     let state = own.state(true);
@@ -133,16 +133,10 @@ struct Own<'a> {
     /// Its id on that node.
     instance: &'a str,
     tables: &'a Tables,
-    is_catalog_blank: bool,
 }
 
 impl<'a> Own<'a> {
-    fn new(
-        held: InstanceRef<'a>,
-        daemon: &ArcStr,
-        tables: &'a Tables,
-        is_catalog_blank: bool,
-    ) -> Option<Self> {
+    fn new(held: InstanceRef<'a>, daemon: &ArcStr, tables: &'a Tables) -> Option<Self> {
         if held.service().as_str() == NODE_INSTANCE {
             return None;
         }
@@ -154,14 +148,7 @@ impl<'a> Own<'a> {
         } else {
             (daemon.clone(), id)
         };
-        Some(Self {
-            held: Held(held),
-            id: name(&node, instance),
-            node,
-            instance,
-            tables,
-            is_catalog_blank,
-        })
+        Some(Self { held: Held(held), id: name(&node, instance), node, instance, tables })
     }
 }
 
@@ -183,7 +170,8 @@ impl Subject for Own<'_> {
     }
 
     fn is_out_of_sight(&self) -> bool {
-        self.is_catalog_blank
+        // Then the daemon has started without etcd, and knows no other instances.
+        self.tables.node(&self.node).is_none()
     }
 
     fn location(&self) -> (Option<ArcStr>, Option<ArcStr>) {
