@@ -10,6 +10,9 @@ use http::request::Parts;
 use super::error::{ApiError, ApiResult};
 use crate::model::duration::Period;
 
+/// Most characters of a reason for maintenance. Longer ones are cut, since it appears in every view.
+const MAX_REASON: usize = 512;
+
 /// The decoded query parameters of a request, in order.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Params(Vec<(String, String)>);
@@ -79,10 +82,8 @@ impl Params {
 
     /// The reason for maintenance; `None` if maintenance is to end.
     pub(super) fn maintenance_reason(&self, default: &str) -> ApiResult<Option<ArcStr>> {
-        /// Longer ones are cut, since the reason appears in every view.
-        const MAX_CHARS: usize = 512;
         let given = self.get("reason").unwrap_or_default();
-        let given: String = given.chars().filter(|c| !c.is_control()).take(MAX_CHARS).collect();
+        let given: String = given.chars().filter(|c| !c.is_control()).take(MAX_REASON).collect();
         Ok(self.enable()?.then(|| if given.is_empty() { default.into() } else { given.into() }))
     }
 

@@ -7,8 +7,10 @@
 use std::time::Duration;
 
 use super::{CheckState, Rare, State, moment};
-use crate::judge::service;
-use crate::model::{Outcome, Schedule, Status, clock::Timestamp};
+use crate::{
+    judge::service,
+    model::{Outcome, Schedule, Status, clock::Timestamp},
+};
 
 /// The exported values of a target at one moment.
 #[derive(Debug, Clone, Copy)]

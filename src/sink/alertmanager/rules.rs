@@ -99,7 +99,7 @@ impl<'a> Targets<'a> {
                 // A failure from before a restart is pending too, until it is probed.
                 let own = graces.contribution(check, true);
                 let is_silent = matches!(own, State::Starting | State::Inconclusive);
-                if is_silent { own } else { State::of(status, evidence == Evidence::Overdue) }
+                if is_silent { own } else { State::Pending }
             }
             // For a page, a warning or a stale success counts like any success.
             Status::Passing | Status::Warning => State::Passing,

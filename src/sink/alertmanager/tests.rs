@@ -415,6 +415,8 @@ async fn a_check_that_stays_unknown_or_stale_alerts_and_hides_no_outage() {
     rig.observe("b", FAILS);
     rig.run(async {
         assert_eq!(rig.sent_within(59_000).await, "+b");
+        rig.observe("a", Outcome::Inconclusive(Reason::Dns));
+        rig.observe("a", Outcome::Inconclusive(Reason::Dns));
         assert!(rig.sent_within(7_000).await.starts_with("+* +?"), "all that is known is down");
         rig.observe("b", Outcome::Success);
         assert_eq!(rig.sent_within(1_100).await, "-* -b");

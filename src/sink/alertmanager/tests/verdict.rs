@@ -73,6 +73,18 @@ async fn after_a_restart_a_page_keeps_its_check_whichever_is_probed_first() {
     .await;
 }
 
+#[tokio::test(start_paused = true)]
+async fn instances_that_are_not_probed_yet_may_serve_however_long_that_takes() {
+    let folder = tempfile::tempdir().unwrap();
+    let rig = three(folder.path());
+    rig.run(async {
+        assert_eq!(rig.pages_after(&["1:a"], FAILS).await, "");
+        sleep(Duration::from_secs(600)).await;
+        assert_eq!(rig.pages_after(&[], FAILS).await, "");
+    })
+    .await;
+}
+
 #[test]
 fn daemons_choose_the_check_that_the_catalog_shows_to_have_failed_first() {
     let rig = Rig::new("".as_ref(), &[]);
