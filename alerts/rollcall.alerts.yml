@@ -184,8 +184,11 @@ groups:
       # 1 while the verdict of a service pages (docs/concepts.md#when-a-service-is-down), otherwise 0.
       # Each daemon of a cluster exports the counts of all, which multiplies both sides alike.
       #
-      # Absent while a daemon that checks the service exports no counts, as older releases do not.
+      # Absent while a daemon that checks the service exports no counts: it is older, or lacks etcd.
       # The rules then judge each check by the majority of its own targets.
+      #
+      # A daemon's instances fail with a check of its node, without a critical target of their own. The
+      # service _node pages for them, however many other nodes pass.
       - record: service:rollcall_paging:bool
         expr: |
           sum by (job, service_name) (
@@ -197,6 +200,11 @@ groups:
           ) > bool 0
           unless on (job, service_name)
           (rollcall_targets > 0 unless on (job, instance, service_name) rollcall_service_instances)
+          or
+          group by (job, service_name) (
+            rollcall_target_healthy{service_name="_node", target="_node"} == 0
+            and on (job, instance) rollcall_service_instances{state="critical"}
+          )
 
       # The services about which no outage alert begins: a window mutes them, or they fail with a
       # declared dependency. That must not be one that only warns, as it is to an agent that sees one
@@ -258,6 +266,9 @@ groups:
             0 * rollcall_service_instances
           ) > bool 0)
           * on (job, service_name) service:rollcall_paging:bool
+          or
+          1 * service:rollcall_paging:bool{service_name="_node"}
+          unless on (job, service_name) service:rollcall_withheld:group
 
       # The check under which a service pages if none is critical at most of its targets: the one
       # with the most critical targets. A pending alert keeps its place, because topk breaks ties

@@ -1438,3 +1438,24 @@ tests:
         exp_samples:
           - { labels: '{service_name="few", check="http"}', value: 1 }
           - { labels: '{service_name="old", check="disk"}', value: 1 }
+
+  - name: one node of three that fails a check pages for the instances on it
+    interval: 15s
+    input_series:
+      - series: rollcall_targets{job="rollcall", instance="a:8500", check="disk", service_name="_node", protocol="exec", state="critical"}
+        values: 1x40
+      - series: rollcall_targets{job="rollcall", instance="b:8500", check="disk", service_name="_node", protocol="exec", state="passing"}
+        values: 1x40
+      - series: rollcall_targets{job="rollcall", instance="c:8500", check="disk", service_name="_node", protocol="exec", state="passing"}
+        values: 1x40
+      - series: rollcall_target_healthy{job="rollcall", instance="a:8500", check="disk", service_name="_node", protocol="exec", target="_node"}
+        values: 0x40
+      - series: rollcall_targets{job="rollcall", instance="a:8500", check="tcp", service_name="db", protocol="tcp", state="passing"}
+        values: 1x40
+      - series: rollcall_service_instances{job="rollcall", instance="a:8500", service_name="db", state="critical"}
+        values: 1x40
+    promql_expr_test:
+      - expr: sum by (service_name, check) (count_over_time(ALERTS{alertname="RollcallCheckDown", alertstate="firing"}[1h]))
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{service_name="_node", check="disk"}', value: 37 }

@@ -2,6 +2,7 @@
 
 use std::{path::Path, sync::Arc};
 
+use futures_util::future::join3;
 use tokio_util::sync::CancellationToken;
 
 use super::core::Core;
@@ -40,17 +41,15 @@ pub(super) async fn start(
             }
         };
         let following = async {
-            if readiness.wait_for(|now| !is_early(now)).await.is_ok() {
-                let probing = suspects::probe(&incidents, &check_table);
-                tokio::join!(services.follow(population, &incidents, &metrics), waking, probing);
+            // Availability counts time only from the first sample on.
+            let is_ready = async { readiness.wait_for(|now| !is_early(now)).await.is_ok() };
+            if stop.run_until_cancelled(is_ready).await == Some(true) {
+                let sampling = services.follow(population, &incidents, &metrics);
+                let all = join3(sampling, waking, suspects::probe(&incidents, &check_table));
+                tokio::join!(biased; services.keep(&directory, &stop), stop.run_until_cancelled(all));
             }
         };
         // The savers are first, so that they know the state that was loaded.
-        tokio::join!(
-            biased;
-            incidents.save(&directory, &stop),
-            services.keep(&directory, &stop),
-            stop.run_until_cancelled(following),
-        );
+        tokio::join!(biased; incidents.save(&directory, &stop), following);
     });
 }

@@ -53,7 +53,7 @@ pub(crate) struct Service {
     /// For the public, a certificate that is still valid passes, and an announced window is maintenance.
     public: Counts,
     /// Whether the daemon has lost sight of some of them, or cannot know that it has all.
-    is_out_of_sight: bool,
+    pub(crate) is_out_of_sight: bool,
 }
 
 impl Service {
@@ -109,7 +109,8 @@ impl Services {
 
     /// Counts the running time, and saves the histories in a data directory, until `stop`.
     pub(crate) async fn keep(&self, directory: &Path, stop: &CancellationToken) {
-        tokio::join!(biased; self.status_page.save(directory, stop), self.availability.keep(directory, stop));
+        let saving = self.status_page.save(directory, stop);
+        tokio::join!(biased; saving, self.availability.keep(directory, stop));
     }
 
     /// Samples a population again and again. Never returns.
@@ -123,17 +124,15 @@ impl Services {
         loop {
             let (began, windows) = (Instant::now(), self.windows(incidents));
             let is_starting = started.elapsed() < STARTUP;
-            let parts =
-                (Arc::clone(self), Arc::clone(&population), incidents.clone(), metrics.clone());
-            blocking(move || parts.0.sample(&*parts.1, &parts.2, is_starting, &parts.3)).await;
+            let (own, all) = (Arc::clone(self), Arc::clone(&population));
+            let (found, metrics) = (incidents.clone(), metrics.clone());
+            blocking(move || own.sample(&*all, &found, is_starting, &metrics)).await;
             // One slow sample says more about the machine than about the population.
             let took = std::mem::replace(&mut took_before, began.elapsed()).min(began.elapsed());
             // The histories are written during the pause, so they delay no notification.
             let (own, now) = (Arc::clone(self), clock::now());
-            tokio::join!(
-                sleep((took * SHARE).clamp(MIN_PAUSE, MAX_PAUSE)),
-                blocking(move || own.record(now))
-            );
+            let pause = sleep((took * SHARE).clamp(MIN_PAUSE, MAX_PAUSE));
+            tokio::join!(pause, blocking(move || own.record(now)));
             let present = incidents.present();
             while !population.has_changed()
                 && population.is_stale() == present.is_stale

@@ -91,8 +91,7 @@ impl State {
     /// Writes every change of the history to a data directory, until `stop`.
     pub(super) async fn save(&self, directory: &Path, stop: &CancellationToken) {
         let save = |file: &StateFile, content: &OutageHistory| file.save(Saved { content });
-        history_file(directory)
-            .save_changes(self.page.subscribe(), stop, |it| &it.history, save)
-            .await;
+        let file = history_file(directory);
+        file.save_changes(self.page.subscribe(), stop, |it| &it.history, save).await;
     }
 }

@@ -247,7 +247,7 @@ def default_is_unchanged(full):
     found = Counter(name for name, labels in full.values if own in labels)
     several = {name: count for name, count in found.items() if count > 1}
     expect("the default series of a workload", several, SEVERAL)
-    expect("its metrics with one series", len(found) - len(several), 18)
+    expect("its metrics with one series", len(found) - len(several), 19)
 
 
 def failure_is_shown(full, compact):

@@ -177,12 +177,13 @@ pub(super) fn targets(out: &mut Out, row: &Row) {
     out.sample(row, ("state", STALE), Value::Count(row.stale));
 }
 
-/// Writes the counts of the last row's service, unless the row before has the same. The checks of nodes
-/// are judged one by one, so they have none.
+/// Writes the counts of the last row's service, unless the row before has the same. Without counts the
+/// rules go by each check's targets, which is right for nodes, and while the catalog is out of date.
 pub(super) fn instances(out: &mut Out, rows: &[Row], services: &Sampled) {
     let mut names = rows.iter().rev().map(|row| row.example.service.as_str());
     let name = names.next().filter(|name| *name != NODE_INSTANCE && names.next() != Some(name));
-    let Some((name, service)) = name.and_then(|name| services.get_key_value(name)) else { return };
+    let found = name.and_then(|name| services.get_key_value(name));
+    let Some((name, service)) = found.filter(|(_, it)| !it.is_out_of_sight) else { return };
     let counted = State::ALL.iter().map(|state| (state, service.counts.sum(&[*state])));
     for (state, count) in counted.filter(|(_, count)| *count > 0) {
         let mut labels = String::new();

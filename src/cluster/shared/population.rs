@@ -6,7 +6,7 @@
 //! - A daemon knows the reasons and times of probes only for its own instances, and the reasons for
 //!   shared checks. So a dependent gets the full 2 minutes to recover.
 //! - The checks of a node are no service. They count for each instance on it.
-//! - The instances of a failed daemon keep their last statuses.
+//! - The instances of a failed daemon keep their last statuses, but the public is not told that they serve.
 //! - An incident that opens while etcd is away goes on when it is back. A daemon that starts
 //!   without etcd knows only what it probes, and after a minute takes other services as removed.
 
@@ -206,7 +206,7 @@ impl Subject for Listed<'_> {
         self.instance.row.tags.iter().map(|tag| tag.as_str().into()).collect()
     }
 
-    fn state(&self, forecasts: bool) -> State {
+    fn state(&self, for_operators: bool) -> State {
         if self.tables.check_ref(&self.instance.row.node, NODE_MAINTENANCE).is_some()
             || self.instance.checks().any(subject::is_maintenance)
         {
@@ -214,10 +214,14 @@ impl Subject for Listed<'_> {
         }
         let state = |(row, status): (CheckRef<'_>, Status)| {
             let remarks = row.remarks();
-            let is_excused = remarks.forecast && !forecasts && status != Status::Unknown;
+            let is_excused = remarks.forecast && !for_operators && status != Status::Unknown;
             State::of(if is_excused { Status::Passing } else { status }, remarks.stale)
         };
-        self.checks().chain(self.node_failures()).map(state).max().unwrap_or_default()
+        let row = &self.instance.row;
+        let is_unseen =
+            !for_operators && row.origin.is_local() && subject::has_failed(self.tables, &row.node);
+        let least = if is_unseen { State::Pending } else { State::Passing };
+        self.checks().chain(self.node_failures()).map(state).fold(least, State::max)
     }
 
     fn is_out_of_sight(&self) -> bool {
@@ -244,10 +248,8 @@ impl Subject for Listed<'_> {
                 ..Failure::default()
             }
         };
-        critical
-            .map(failure)
-            .reduce(Failure::with)
-            .or_else(|| self.node_failures().next().map(failure))
+        let own = critical.map(failure).reduce(Failure::with);
+        own.or_else(|| self.node_failures().next().map(failure))
     }
 
     fn last_passed(&self) -> Option<Millis> {

@@ -6,7 +6,7 @@ use arcstr::ArcStr;
 
 use super::slots::Slot;
 use crate::{
-    agent::{Admission, FileDefinitions, SERVICE_MAINTENANCE, publish::holds::status, rows},
+    agent::{ALIVE, Admission, FileDefinitions, SERVICE_MAINTENANCE, publish::holds::status, rows},
     definition::{UniqueIds, external},
     judge::Verdict,
     model::{InstanceId, Status, hash},
@@ -14,7 +14,7 @@ use crate::{
     probe::{Endpoint, Host, Target},
     store::{
         CheckRef, Tables, folded,
-        row::{Node, Origin},
+        row::{Health, Node, Origin},
     },
 };
 
@@ -76,6 +76,11 @@ impl Subject {
     pub(super) fn status_row<'a>(&self, tables: &'a Tables, check: &str) -> Option<CheckRef<'a>> {
         self.row(tables, check).filter(|_| !tables.is_saved_copy())
     }
+}
+
+/// Whether the daemon on a node has failed, and so says nothing more about its instances.
+pub(super) fn has_failed(tables: &Tables, node: &str) -> bool {
+    tables.check_ref(node, ALIVE).is_some_and(|it| it.status == Health::Critical)
 }
 
 pub(super) fn is_external(node: &Node) -> bool {

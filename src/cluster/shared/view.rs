@@ -202,10 +202,12 @@ pub(super) fn checks_of_service(
             since: Timestamp::default(),
         };
         all.extend(instance.checks().filter(|row| row.origin.is_local()).filter_map(|row| {
+            let status = subject::observed(tables, row);
             Some(SharedCheck {
                 check: Some(row.run.clone().try_into().ok()?),
-                status: subject::observed(tables, row),
-                is_silent: row.remarks().stale,
+                status,
+                is_silent: row.remarks().stale
+                    || (status == Status::Critical && subject::has_failed(tables, node)),
                 since: row.since(),
                 ..unchecked.clone()
             })

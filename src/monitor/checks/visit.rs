@@ -69,9 +69,8 @@ impl<'a> InstanceRef<'a> {
 
     /// The checks of the node that it runs on, while one is critical.
     pub(crate) fn failing_node(self) -> Option<&'a [Arc<Check>]> {
-        self.failing_node
-            .filter(|node| node.id() != self.id() && self.is_on_node())
-            .map(InstanceChecks::checks)
+        let node = self.failing_node?;
+        (node.id() != self.id() && self.is_on_node()).then(|| node.checks())
     }
 
     fn is_on_node(self) -> bool {

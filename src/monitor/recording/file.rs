@@ -94,7 +94,7 @@ pub(crate) fn load(recorder: &Recorder, file: &StateFile) {
 }
 
 fn restore(recorder: &Recorder, Saved { mut services }: Saved) -> io::Result<()> {
-    let taps = &mut *recorder.taps();
+    let taps = &mut *recorder.0.lock();
     for name in services.keys().filter_map(|name| name.parse().ok()) {
         taps.admit(&name);
     }

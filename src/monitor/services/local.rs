@@ -79,8 +79,8 @@ impl Subject for Held<'_> {
         self.0.to_instance().tags.iter().map(|tag| tag.as_str().into()).collect()
     }
 
-    fn state(&self, forecasts: bool) -> State {
-        self.0.contribution(forecasts)
+    fn state(&self, for_operators: bool) -> State {
+        self.0.contribution(for_operators)
     }
 
     fn follows_node(&self) -> bool {

@@ -44,8 +44,8 @@ pub(crate) trait Subject {
 
     fn tags(&self) -> Vec<ArcStr>;
 
-    /// Without `forecasts`, a check that only says that a valid certificate will expire passes.
-    fn state(&self, forecasts: bool) -> State;
+    /// For the public, a certificate that is still valid passes, and an instance of a failed daemon does not.
+    fn state(&self, for_operators: bool) -> State;
 
     /// Whether it fails with the service `_node`, which then stands for it in notifications.
     fn follows_node(&self) -> bool {
@@ -91,9 +91,8 @@ pub(super) fn sample(population: &dyn Population, windows: &Windows) -> (Sampled
             sample.declare(&name, list);
         }
         sample.count(&name, state);
-        let may_forecast = matches!(state, State::Warning | State::Critical);
-        let public = if may_forecast { subject.state(false) } else { state };
-        let public = if is_in(&windows.announced) { State::Maintenance } else { public };
+        let public =
+            if is_in(&windows.announced) { State::Maintenance } else { subject.state(false) };
         let service = services.entry(name).or_default();
         service.counts.count(state);
         service.public.count(public);

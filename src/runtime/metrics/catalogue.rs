@@ -222,7 +222,7 @@ families! {
     TARGETS = "rollcall_targets" Gauge Check ["check", "service_name", "protocol", "state"]
         "Targets of a check, by observed status. Passing and warning ones whose last result is stale count as stale instead.";
     SERVICE_INSTANCES = "rollcall_service_instances" Gauge Check ["service_name", "state"]
-        "Instances of a service that this daemon checks, by [state](concepts.md#when-a-service-is-down); absent if there are none. In a cluster, each daemon counts those of all.";
+        "Instances of a service that this daemon checks, by [state](concepts.md#when-a-service-is-down); absent if there are none. In a cluster, each daemon counts those of all, and leaves the series out while it cannot.";
     CHECK_INTERVAL = "rollcall_check_interval_seconds" Gauge Check ["check", "service_name", "protocol"]
         "Configured interval.";
     CHECK_TIMEOUT = "rollcall_check_timeout_seconds" Gauge Check ["check", "service_name", "protocol"]

@@ -96,7 +96,6 @@ pub(super) fn stages(service: &Tally, checks: &[Candidate]) -> Vec<Stage> {
     let chosen =
         checks.iter().enumerate().max_by_key(rank).filter(|_| !has_majority).map(|it| it.0);
     let stage = |(at, it): (usize, &Candidate)| match (whole, it.targets.stage()) {
-        (Stage::Due, Stage::Due) => Stage::Due,
         (Stage::Due, _) if chosen == Some(at) => Stage::Due,
         (Stage::Due, Stage::Over) if it.targets.confirmed.sum(&[State::Pending]) > 0 => {
             Stage::Undecided

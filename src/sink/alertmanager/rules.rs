@@ -138,8 +138,8 @@ impl Rules {
             elsewhere: Elsewhere::new(shared, instances, snapshot.is_catalog_stale),
             ..Findings::default()
         };
-        let (mut checks, mut whole) =
-            (Checks::new(), Tally::default().with(findings.elsewhere.instances));
+        let mut whole = Tally::default().with(findings.elsewhere.instances);
+        let mut checks = Checks::new();
         for view in instances.iter().filter(|it| it.instance.service.as_str() != self.exempt) {
             let unchecked =
                 if view.maintenance.is_some() { State::Maintenance } else { State::Passing };
@@ -220,13 +220,16 @@ impl Rules {
             }
         }
         let candidate = |((id, _), here): (&(&str, _), &Targets<'_>)| {
-            let rows =
-                shared.iter().filter(|it| it.check.as_ref().is_some_and(|it| it.as_str() == *id));
+            let is_meant =
+                |it: &&SharedCheck| it.check.as_ref().is_some_and(|it| it.as_str() == *id);
+            let failing = shared.iter().filter(is_meant).filter(|it| it.status == Status::Critical);
+            let has_sender = failing.clone().any(|it| !it.is_own && !it.is_silent);
             Candidate {
                 targets: here.tally.with(others.get(*id).copied().unwrap_or_default() + unassigned),
-                is_eligible: !here.critical.is_empty() || !snapshot.is_catalog_stale,
+                is_eligible: !here.critical.is_empty()
+                    || (has_sender && !snapshot.is_catalog_stale),
                 is_kept: others.is_empty() && paged.iter().any(|it| it == id),
-                since: rows.filter(|it| it.status == Status::Critical).map(|it| it.since).min(),
+                since: failing.map(|it| it.since).min(),
             }
         };
         let candidates: Vec<_> = checks.iter().map(candidate).collect();
@@ -234,9 +237,8 @@ impl Rules {
         let is_of_nodes =
             instances.first().is_some_and(|it| it.instance.service.as_str() == NODE_INSTANCE);
         let stages = page::stages(whole, &candidates);
-        for ((((id, _), here), Candidate { targets, .. }), stage) in
-            checks.iter().zip(&candidates).zip(stages)
-        {
+        let rest = candidates.iter().map(|it| &it.targets).zip(stages);
+        for (((id, _), here), (targets, stage)) in checks.iter().zip(rest) {
             let (whole, stage) =
                 if is_of_nodes { (targets, targets.stage()) } else { (whole, stage) };
             if here.any.is_none() && stage >= Stage::Undecided {

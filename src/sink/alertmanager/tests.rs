@@ -417,7 +417,8 @@ async fn a_check_that_stays_unknown_or_stale_alerts_and_hides_no_outage() {
         assert_eq!(rig.sent_within(59_000).await, "+b");
         rig.observe("a", Outcome::Inconclusive(Reason::Dns));
         rig.observe("a", Outcome::Inconclusive(Reason::Dns));
-        assert!(rig.sent_within(7_000).await.starts_with("+* +?"), "all that is known is down");
+        let sent = rig.sent_within(7_000).await;
+        assert!(sent.starts_with("+*") && sent.contains("+?"), "all that is known is down: {sent}");
         rig.observe("b", Outcome::Success);
         assert_eq!(rig.sent_within(1_100).await, "-* -b");
         rig.observe("a", Outcome::Success);

@@ -8,9 +8,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::view::{FailureKey, View};
-use crate::judge::service::{Condition, Counts, Verdict};
 use crate::{
     judge::incident::{FailingServices, Incident, Member, Millis, Step, list},
+    judge::service::{Condition, Counts, Verdict},
     model::{
         clock::{self, Timestamp},
         duration::Period,

@@ -28,7 +28,7 @@ use crate::{
     model::{Cause, Observation, Outcome, Reason, Status, Transition, clock},
     monitor::{checks::Check, cluster::CONFIRMATION, state::Stats},
     runtime::metrics::set_count,
-    store::{CheckRef, Tables},
+    store::{CheckRef, Tables, row::Health},
 };
 
 /// How long, beyond the timeout of the check, the vote of a daemon that has its lease is waited for.
@@ -350,7 +350,12 @@ impl Owner {
         }
         let needs_write = !case.agreement.is_stored()
             || row.is_some_and(|row| {
-                row.remarks().held || (agreed != Verdict::Unknown && row.judged != case.is_judged())
+                // A certificate that was about to expire may have done so, without a new verdict.
+                let is_outdated = row.status != Health::Passing
+                    && row.remarks().forecast != case.check.slot.is_forecast();
+                row.remarks().held
+                    || (agreed != Verdict::Unknown
+                        && (is_outdated || row.judged != case.is_judged()))
             });
         let is_old =
             matches!(case.check.slot.contribution(true), State::Stale | State::Inconclusive);

@@ -165,8 +165,8 @@ impl Subject for Own<'_> {
         self.held.tags()
     }
 
-    fn state(&self, forecasts: bool) -> State {
-        self.held.state(forecasts)
+    fn state(&self, for_operators: bool) -> State {
+        self.held.state(for_operators)
     }
 
     fn is_out_of_sight(&self) -> bool {

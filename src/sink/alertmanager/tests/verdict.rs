@@ -86,7 +86,7 @@ async fn instances_that_are_not_probed_yet_may_serve_however_long_that_takes() {
 }
 
 #[test]
-fn daemons_choose_the_check_that_the_catalog_shows_to_have_failed_first() {
+fn daemons_choose_the_check_that_the_catalog_shows_to_have_failed_first_at_a_live_daemon() {
     let rig = Rig::new("".as_ref(), &[]);
     rig.world.register_with("1", &["a", "b"]);
     rig.pass_all();
@@ -100,11 +100,11 @@ fn daemons_choose_the_check_that_the_catalog_shows_to_have_failed_first() {
         since: clock::Timestamp::from_seconds(since),
     };
     let rules = Rules::new(&AlertingConfig::default(), ALONE);
-    for (own_since, pages) in [(1, 1), (3, 0)] {
+    for (own_since, has_failed, pages) in [(1, false, 1), (3, false, 0), (3, true, 1)] {
         let catalog = [
             row("n1/1", "a", Status::Critical, own_since),
             row("n2/2", "a", Status::Passing, 0),
-            row("n2/2", "b", Status::Critical, 2),
+            SharedCheck { is_silent: has_failed, ..row("n2/2", "b", Status::Critical, 2) },
         ];
         let firing = evaluate(&rules, &rig.instances(), &catalog, clock::now()).firing;
         assert_eq!(firing.iter().filter(|it| it.severity() == "critical").count(), pages);
