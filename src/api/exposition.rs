@@ -249,7 +249,7 @@ impl Scrape {
             Section::Info(_) => self.out.info(self.targets.check(self.item), &self.info_labels),
             Section::Class(_, write) => write(&mut self.out, &self.rows[self.item]),
             Section::Service(_) => {
-                class::instances(&mut self.out, &self.rows[..=self.item], &self.services);
+                class::instances(&mut self.out, &self.rows, self.item, &self.services);
             }
             Section::Failures(_, lines) => {
                 let (labels, since) = &lines(&self.failures)[self.item];

@@ -13,12 +13,10 @@ use tokio::{
 
 /// Whether an error of a listener is about one client only, so that the next may well be served.
 pub(super) fn is_one_clients(error: &io::Error) -> bool {
-    use io::ErrorKind::{ConnectionAborted, ConnectionRefused, ConnectionReset};
-    use io::ErrorKind::{HostUnreachable, Interrupted, NetworkUnreachable};
-    let of_connections = [ConnectionAborted, ConnectionRefused, ConnectionReset];
-    [of_connections, [HostUnreachable, NetworkUnreachable, Interrupted]]
-        .as_flattened()
-        .contains(&error.kind())
+    use io::ErrorKind as Kind;
+    let kind = error.kind();
+    matches!(kind, Kind::ConnectionAborted | Kind::ConnectionRefused | Kind::ConnectionReset)
+        || matches!(kind, Kind::HostUnreachable | Kind::NetworkUnreachable | Kind::Interrupted)
 }
 
 /// A TCP connection. hyper hands over all it writes as a list of buffers, which for most responses

@@ -58,11 +58,8 @@ pub(crate) struct Service {
 
 impl Service {
     pub(crate) fn public_verdict(&self) -> Verdict {
-        if self.is_out_of_sight {
-            Verdict::default()
-        } else {
-            self.counts.public_verdict(&self.public)
-        }
+        let Self { counts, public, is_out_of_sight } = self;
+        if *is_out_of_sight { Verdict::default() } else { counts.public_verdict(public) }
     }
 }
 

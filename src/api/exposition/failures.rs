@@ -75,10 +75,8 @@ impl Failures {
         let causes = own.iter().chain(&following).take(MAX_CAUSES).map(|(name, it)| {
             let cause = it.brief.chars().take(MAX_RULES_CAUSE).collect();
             let link = self.links.service(name).unwrap_or_default();
-            (
-                vec![name.to_string(), it.incident.clone(), cause, link],
-                it.since.unsigned_abs() / 1000,
-            )
+            let seconds = it.since.unsigned_abs() / 1000;
+            (vec![name.to_string(), it.incident.clone(), cause, link], seconds)
         });
         write(to, &catalogue::SERVICE_FAILING, causes);
         let pairs = following.iter().filter_map(|(name, it)| {

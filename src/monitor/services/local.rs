@@ -95,9 +95,7 @@ impl Subject for Held<'_> {
     }
 
     fn failure(&self) -> Option<Failure> {
-        let of = |checks: &[Arc<Check>]| {
-            checks.iter().filter_map(|it| failure(it)).reduce(Failure::with)
-        };
+        let of = |all: &[Arc<Check>]| all.iter().filter_map(|it| failure(it)).reduce(Failure::with);
         let found = of(self.0.checks()).or_else(|| of(self.0.failing_node()?))?;
         Some(Failure { instance: self.0.id().shared(), ..found })
     }

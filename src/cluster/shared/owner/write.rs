@@ -157,10 +157,8 @@ fn put(tables: &Tables, row: Row) -> Option<Edit> {
 /// The edit that makes a row say whether any daemon has results for its check.
 fn silence(case: &Case, Sources { tables, subject, .. }: Sources<'_>) -> Option<Edit> {
     let row = subject.status_row(tables, &case.check.public_id())?.unpack();
-    put(
-        tables,
-        output::with_silence(&row, &case.check.slot.read_numbers(), case.is_silent?)?.into(),
-    )
+    let new = output::with_silence(&row, &case.check.slot.read_numbers(), case.is_silent?)?;
+    put(tables, new.into())
 }
 
 fn delete(tables: &Tables, key: Key) -> Option<Edit> {
