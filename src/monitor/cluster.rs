@@ -17,7 +17,7 @@ pub(crate) struct SharedCheck {
     pub(crate) check: Option<CheckId>,
     /// What the daemons agree on, unless the instance is in maintenance.
     pub(crate) status: Status,
-    /// Whether it has long been without a result, or its failure is the last word of a failed daemon.
+    /// Whether it has long been without a result, or its failure is the last word of a daemon that is gone.
     pub(crate) is_silent: bool,
     /// Whether it is a check of this daemon's own instance, which the check table knows better.
     pub(crate) is_own: bool,

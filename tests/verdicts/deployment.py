@@ -179,9 +179,15 @@ class Deployment(Lab):
     def failing_targets(self, row):
         return [f"{name}/{check}" for name, _, it in self.instances(row) for check in it.failing]
 
+    def wait_until_listed(self, name, daemon):
+        """A shared instance passes at its owner before the other daemons have it in their catalogs."""
+        path = f"/v1/catalog/service/{name.partition('.')[0]}"
+        self.wait_for(f"{daemon} lists {name}", lambda: name in str(self.ask(self.ports[daemon], "GET", path)))
+
     def begin_outages(self):
         for name, home, instance in self.all_instances():
             if instance.state == "maintenance":
+                self.wait_until_listed(name, home)
                 self.ask(self.ports[home], "PUT", f"/v1/rollcall/maintenance/{name}?enable=true")
         paused = sum(it.state == "maintenance" for *_, it in self.all_instances())
         self.sees("maintenance", paused)

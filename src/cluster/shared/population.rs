@@ -218,9 +218,8 @@ impl Subject for Listed<'_> {
             State::of(if is_excused { Status::Passing } else { status }, remarks.stale)
         };
         let row = &self.instance.row;
-        let is_unseen =
-            !for_operators && row.origin.is_local() && subject::has_failed(self.tables, &row.node);
-        let least = if is_unseen { State::Pending } else { State::Passing };
+        let has_failed = || subject::failed_for(self.tables, &row.node).is_some();
+        let least = if !for_operators && has_failed() { State::Pending } else { State::Passing };
         self.checks().chain(self.node_failures()).map(state).fold(least, State::max)
     }
 

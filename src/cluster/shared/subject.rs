@@ -1,6 +1,6 @@
 //! Which instances of the catalog and of the configuration are shared, and what their checks mean.
 
-use std::{collections::HashMap, sync::Arc};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use arcstr::ArcStr;
 
@@ -9,7 +9,7 @@ use crate::{
     agent::{ALIVE, Admission, FileDefinitions, SERVICE_MAINTENANCE, publish::holds::status, rows},
     definition::{UniqueIds, external},
     judge::Verdict,
-    model::{InstanceId, Status, hash},
+    model::{InstanceId, Status, clock, hash},
     monitor::checks::{CheckSpec, Instance, Registration},
     probe::{Endpoint, Host, Target},
     store::{
@@ -78,9 +78,10 @@ impl Subject {
     }
 }
 
-/// Whether the daemon on a node has failed, and so says nothing more about its instances.
-pub(super) fn has_failed(tables: &Tables, node: &str) -> bool {
-    tables.check_ref(node, ALIVE).is_some_and(|it| it.status == Health::Critical)
+/// For how long the daemon on a node has been failed, and so has said nothing about its instances.
+pub(super) fn failed_for(tables: &Tables, node: &str) -> Option<Duration> {
+    let alive = tables.check_ref(node, ALIVE).filter(|it| it.status == Health::Critical)?;
+    Some(clock::now().since(alive.since()))
 }
 
 pub(super) fn is_external(node: &Node) -> bool {

@@ -1,6 +1,6 @@
 //! What any daemon can tell about shared checks, whoever owns them.
 
-use std::{collections::BTreeSet, mem, sync::Arc};
+use std::{collections::BTreeSet, mem, sync::Arc, time::Duration};
 
 use arcstr::ArcStr;
 
@@ -20,6 +20,9 @@ use crate::{
     },
     store::{CheckRef, Tables, row::Check},
 };
+
+/// For so long a failed daemon may only be restarting, and Alertmanager still has its page.
+const RESTART: Duration = Duration::from_secs(120);
 
 /// Who probes a shared check, and what they say.
 #[derive(Debug, Clone, Default)]
@@ -193,6 +196,7 @@ pub(super) fn checks_of_service(
         let is_in_service = tables.check_ref(node, NODE_MAINTENANCE).is_none()
             && !instance.checks().any(subject::is_maintenance);
         let Some(subject) = Subject::new(node, id).filter(|_| is_in_service) else { continue };
+        let is_gone = subject::failed_for(tables, node) > Some(RESTART);
         let unchecked = SharedCheck {
             instance: subject.id,
             check: None,
@@ -206,8 +210,7 @@ pub(super) fn checks_of_service(
             Some(SharedCheck {
                 check: Some(row.run.clone().try_into().ok()?),
                 status,
-                is_silent: row.remarks().stale
-                    || (status == Status::Critical && subject::has_failed(tables, node)),
+                is_silent: row.remarks().stale || (status == Status::Critical && is_gone),
                 since: row.since(),
                 ..unchecked.clone()
             })
