@@ -25,7 +25,7 @@ pub(super) mod browser;
 mod caller;
 mod config;
 mod dns;
-pub(super) mod gate;
+mod gate;
 mod identities;
 mod policy;
 mod role;
@@ -43,7 +43,11 @@ pub use self::{
     token::Digest,
 };
 pub(crate) use self::{caller::Caller, dns::Permitted, policy::validate_name};
-pub(super) use self::{caller::Denied, role::Resource};
+pub(super) use self::{
+    caller::Denied,
+    gate::{Gate, confined},
+    role::Resource,
+};
 
 use self::{audit::Audit, identities::Identities};
 

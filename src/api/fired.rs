@@ -1,12 +1,13 @@
 //! The latest of Consul's user events, kept in memory.
 
-use std::{collections::VecDeque, sync::Arc};
+use std::{
+    collections::VecDeque,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
 
 use serde::{Serialize, Serializer};
 use tokio::sync::watch;
 use uuid::Uuid;
-
-use crate::model::sync::Mutex;
 
 /// Number of events kept, as in Consul.
 const KEPT: usize = 256;
@@ -54,7 +55,7 @@ struct Ring {
 impl Fired {
     pub(super) fn push(&self, event: Event) {
         {
-            let mut ring = self.ring.lock();
+            let mut ring = self.lock();
             ring.clock += 1;
             let event = Event { ltime: ring.clock, ..event };
             ring.events.push_back(event.into());
@@ -67,8 +68,12 @@ impl Fired {
 
     /// The events with this name, or all events, oldest first.
     pub(super) fn list(&self, name: Option<&str>) -> Vec<Arc<Event>> {
-        let ring = self.ring.lock();
+        let ring = self.lock();
         let wanted = |event: &&Arc<Event>| name.is_none_or(|name| event.name == name);
         ring.events.iter().filter(wanted).cloned().collect()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Ring> {
+        self.ring.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

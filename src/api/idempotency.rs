@@ -12,7 +12,7 @@
 use std::{
     collections::{HashMap, VecDeque},
     hash::{BuildHasher as _, RandomState},
-    sync::Arc,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
@@ -33,12 +33,13 @@ use tokio::{sync::watch, time::Instant};
 use tower::Service as _;
 
 use super::{
-    auth::{self, Caller, Denied, gate::Gate},
+    auth::{self, Caller, Denied},
     error::{ApiError, ApiResult},
+    native,
     owner::token,
     params::Params,
 };
-use crate::{model::sync::Mutex, runtime::tasks};
+use crate::runtime::tasks;
 
 /// How long a response is remembered.
 const LIFE: Duration = Duration::from_secs(300);
@@ -143,7 +144,7 @@ struct Running {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        let mut cache = self.answers.cache.lock();
+        let mut cache = self.answers.lock();
         // Another request may have taken over the name.
         if cache.entries.get(&self.name).is_some_and(|entry| entry.request == self.request) {
             match self.answer.take() {
@@ -177,7 +178,7 @@ impl Running {
 
 impl Answers {
     fn begin(self: &Arc<Self>, name: &Name, request: u64) -> Begun {
-        let mut cache = self.cache.lock();
+        let mut cache = self.lock();
         cache.forget_before(Instant::now());
         match cache.entries.get(name) {
             Some(entry) if entry.request != request && name.is_key => return Begun::Taken,
@@ -192,6 +193,10 @@ impl Answers {
         cache.entries.insert(name.clone(), Entry { request, state: Stage::Running(end) });
         let (answers, name) = (Arc::clone(self), name.clone());
         Begun::First(Running { answers, name, request, answer: None, _ended: ended })
+    }
+
+    fn lock(&self) -> MutexGuard<'_, ReplayCache> {
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -229,12 +234,12 @@ impl ReplayCache {
 /// where it begins: as a part of others it would be copied from one to the next.
 pub(super) fn idempotent<'a>(
     answers: &'a Arc<Answers>,
-    gate: &Gate,
     registrations: &[&str],
     request: Request,
     route: Route,
 ) -> BoxFuture<'a, Response> {
-    if !gate.may_write(&request) {
+    let may_write = [Method::PUT, Method::POST, Method::DELETE].contains(request.method());
+    if !may_write || native::changes_nothing(request.uri().path()) {
         return run(route, request).boxed();
     }
     match name(&request) {
@@ -244,7 +249,7 @@ pub(super) fn idempotent<'a>(
         }
         Ok(Some(name)) => {
             // The id now stands for this write, so the same registration must run again.
-            answers.cache.lock().forget(&name);
+            answers.lock().forget(&name);
             tasks::finish(write(route, request)).boxed()
         }
         Err(api_error) => ready(api_error.into_response()).boxed(),
@@ -257,7 +262,7 @@ fn run(mut route: Route, request: Request) -> impl Future<Output = Response> + S
 
 /// Runs a request that may change something, within the permissions of its caller.
 fn write(route: Route, request: Request) -> impl Future<Output = Response> + Send {
-    auth::gate::confined(Caller::of(request.extensions()), run(route, request))
+    auth::confined(Caller::of(request.extensions()), run(route, request))
 }
 
 fn is_registration(request: &Request, registrations: &[&str]) -> bool {
@@ -333,7 +338,7 @@ mod tests {
         assert!(matches!(answers.begin(&name("1"), 0), Begun::Again(_)));
         assert!(matches!(answers.begin(&name("running"), 0), Begun::Wait(_)));
         assert!(matches!(answers.begin(&name("0"), 0), Begun::First(_)));
-        let cache = answers.cache.lock();
+        let cache = answers.lock();
         assert_eq!((cache.order.len(), cache.bytes), (MAX_ANSWERS, MAX_ANSWERS));
     }
 
@@ -345,6 +350,6 @@ mod tests {
         }
         assert!(matches!(answers.begin(&name("b"), 0), Begun::Again(_)));
         assert!(matches!(answers.begin(&name("a"), 0), Begun::First(_)));
-        assert_eq!(answers.cache.lock().bytes, MAX_BYTES);
+        assert_eq!(answers.lock().bytes, MAX_BYTES);
     }
 }

@@ -7,7 +7,7 @@
 use std::{
     collections::HashMap,
     net::IpAddr,
-    sync::{Arc, Weak},
+    sync::{Arc, Mutex, PoisonError, Weak},
     time::Duration,
 };
 
@@ -23,12 +23,9 @@ use tokio::{
 };
 
 use super::error::{ApiError, ApiResult};
-use crate::{
-    model::sync::Mutex,
-    store::{
-        PackedCheck,
-        row::{Coordinate, Map, Node, Pair, Service, Session},
-    },
+use crate::store::{
+    PackedCheck,
+    row::{Coordinate, Map, Node, Pair, Service, Session},
 };
 
 /// The size in bytes from which a response is large.
@@ -127,7 +124,7 @@ impl Offload {
     }
 
     fn share(&self, client: IpAddr) -> Arc<Semaphore> {
-        let mut shares = self.shares.lock();
+        let mut shares = self.shares.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(share) = shares.get(&client).and_then(Weak::upgrade) {
             return share;
         }
@@ -300,6 +297,6 @@ mod tests {
         drop(copy);
         assert!(offload.room(idle, LARGE).await.unwrap().is_some());
         assert!(offload.room(busy, ALL).await.unwrap().is_some());
-        assert!(offload.shares.lock().len() <= 2);
+        assert!(offload.shares.lock().unwrap().len() <= 2);
     }
 }

@@ -32,8 +32,7 @@ use crate::{
             Check, CheckSpec, CheckTable, Command, CommandSenders, Definition, Instance,
             Registration, checkpoint::Checkpoint,
         },
-        incidents::Incidents,
-        services::Local,
+        incidents::Local,
     },
     probe::{self, Probe},
     runtime::{log::Streams, tasks::Tasks},
@@ -243,19 +242,10 @@ impl Rig {
         self.settle();
     }
 
-    /// Derives the verdicts, the incidents and the status page from the statuses as they are.
-    fn sample(&self) {
-        self.sample_into(&self.view.incidents);
-    }
-
-    fn sample_without_incidents(&self) {
-        self.sample_into(&Incidents::default());
-    }
-
-    fn sample_into(&self, incidents: &Incidents) {
-        let DaemonView { services, check_table, metrics, .. } = &self.view;
-        services.sample(&Local::new(Arc::clone(check_table)), incidents, false, &metrics.incidents);
-        services.record(crate::model::clock::now());
+    /// Derives the incidents from the statuses as they are.
+    fn derive_incidents(&self) {
+        let population = Local::new(Arc::clone(&self.view.check_table));
+        self.view.incidents.update(&population, false, &self.view.metrics.incidents);
     }
 
     fn pass(&self, instance: &str) {

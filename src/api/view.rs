@@ -6,7 +6,10 @@ use arcstr::ArcStr;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::{auth::Access, listen::Listeners, on_demand::OnDemand, reload::ReloadHandle};
+use super::{
+    auth::Access, listen::Listeners, on_demand::OnDemand, reload::ReloadHandle,
+    status_page::board::Board,
+};
 use crate::{
     agent::{
         Agent,
@@ -17,7 +20,7 @@ use crate::{
     cluster::{Cluster, shared::SharedChecks},
     judge::self_health::SelfHealth,
     model::clock::Timestamp,
-    monitor::{checks::CheckTable, events, incidents::Incidents, services::Services},
+    monitor::{checks::CheckTable, events, incidents::Incidents},
     outbound::datacenters::Datacenters,
     runtime::{log::Streams, metrics},
     store::{Store, Tables, expiry::Renewer},
@@ -42,7 +45,7 @@ pub(crate) struct DaemonView {
     /// Recent transitions.
     pub(crate) events: events::Log,
     pub(crate) incidents: Incidents,
-    pub(crate) services: Arc<Services>,
+    pub(crate) status_board: Arc<Board>,
     /// Live streams of the daemon's own log.
     pub(crate) log: Streams,
     /// Metrics about the daemon itself.

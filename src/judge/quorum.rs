@@ -6,22 +6,19 @@
 use serde::{Deserialize, Serialize};
 
 use super::Verdict;
-use crate::model::closed_set;
 
-closed_set! {
-    /// What one daemon says about a check.
-    #[derive(Default, Serialize, Deserialize)]
-    #[serde(rename_all = "lowercase")]
-    pub(crate) Vote {
-        Passing = "passing",
-        Warning = "warning",
-        Critical = "critical",
-        /// Its probes say nothing about the target.
-        Abstain = "abstain",
-        /// It has not voted yet.
-        #[default]
-        Pending = "pending",
-    }
+/// What one daemon says about a check.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Vote {
+    Passing,
+    Warning,
+    Critical,
+    /// Its probes say nothing about the target.
+    Abstain,
+    /// It has not voted yet.
+    #[default]
+    Pending,
 }
 
 impl Vote {
@@ -31,6 +28,16 @@ impl Vote {
             Verdict::Passing => Self::Passing,
             Verdict::Warning => Self::Warning,
             Verdict::Critical => Self::Critical,
+        }
+    }
+
+    pub(crate) const fn as_str(self) -> &'static str {
+        match self {
+            Self::Passing => "passing",
+            Self::Warning => "warning",
+            Self::Critical => "critical",
+            Self::Abstain => "abstain",
+            Self::Pending => "pending",
         }
     }
 

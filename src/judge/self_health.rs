@@ -34,6 +34,7 @@ mod score;
 mod tests;
 
 use std::{
+    fmt,
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicU8, Ordering::Relaxed},

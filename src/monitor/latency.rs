@@ -8,6 +8,7 @@
 
 use std::{
     collections::BTreeMap,
+    panic::resume_unwind,
     path::PathBuf,
     sync::{
         Arc,
@@ -17,22 +18,20 @@ use std::{
 };
 
 use tokio::{
-    task::yield_now,
+    task::{spawn_blocking, yield_now},
     time::{Instant, sleep},
 };
 use tokio_util::sync::CancellationToken;
+use tracing::warn;
 
 use super::{
     availability::Window,
     checks::{CheckTable, InstanceRef},
 };
-use crate::{
-    model::{
-        ServiceName,
-        clock::{self, Timestamp},
-        sync::Mutex,
-    },
-    runtime::tasks::blocking,
+use crate::model::{
+    ServiceName,
+    clock::{self, Timestamp},
+    sync::Mutex,
 };
 
 mod file;
@@ -206,8 +205,8 @@ fn begin(buckets: &mut Vec<Bucket>, new: Bucket, window: Window, now: Timestamp)
 
 /// Continues the latencies that are saved in a data directory, until `stop`.
 pub(crate) async fn run(check_table: Arc<CheckTable>, directory: PathBuf, stop: CancellationToken) {
-    let (latencies, file) = (check_table.latencies(), file::at(&directory));
-    let saved = blocking(move || file::load(&file::at(&directory))).await;
+    let (latencies, from) = (check_table.latencies(), directory.clone());
+    let saved = blocking(move || file::load(&from)).await;
     latencies.0.lock().extend(saved);
     let mut saved_at = Instant::now();
     loop {
@@ -219,11 +218,17 @@ pub(crate) async fn run(check_table: Arc<CheckTable>, directory: PathBuf, stop: 
         latencies.forget(now);
         if is_last || saved_at.elapsed() >= SAVE_EVERY {
             saved_at = Instant::now();
-            let table = Arc::clone(&check_table);
-            file.store(move |to| file::save(table.latencies(), to)).await;
+            let (table, to) = (Arc::clone(&check_table), directory.clone());
+            if let Err(error) = blocking(move || file::save(table.latencies(), &to)).await {
+                warn!(%error, file = file::NAME, "Cannot save the latency of services");
+            }
         }
         if is_last {
             return;
         }
     }
+}
+
+async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    spawn_blocking(work).await.unwrap_or_else(|panicked| resume_unwind(panicked.into_panic()))
 }

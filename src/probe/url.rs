@@ -9,14 +9,13 @@ use super::{
     endpoint::{Endpoint, Host, HostError},
     http,
 };
-use crate::model::{closed_set, schema::try_from_string};
+use crate::model::schema::try_from_string;
 
-closed_set! {
-    /// Whether HTTP goes over TLS.
-    pub(super) Scheme {
-        Http = "http",
-        Https = "https",
-    }
+/// Whether HTTP goes over TLS.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Scheme {
+    Http,
+    Https,
 }
 
 /// An `http:` or `https:` URL without user name, password and fragment.
@@ -81,6 +80,13 @@ pub(super) fn parse(text: &str) -> Result<Url, UrlError> {
 }
 
 impl Scheme {
+    pub(super) fn as_str(self) -> &'static str {
+        match self {
+            Self::Http => "http",
+            Self::Https => "https",
+        }
+    }
+
     pub(super) fn default_port(self) -> u16 {
         match self {
             Self::Http => 80,

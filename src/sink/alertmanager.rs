@@ -27,7 +27,6 @@ mod doubts;
 mod findings;
 mod incident;
 mod ledger;
-mod page;
 mod peer;
 mod reachability;
 mod receipts;
@@ -50,12 +49,12 @@ use self::{
 };
 use super::observed::{Observed, Snapshot};
 use crate::{
-    judge::incident::FailingServices,
+    judge::incident::Standings,
     model::{Cause, CheckKey, ServiceName, Status, Transition, clock},
     monitor::{
         checks::Changes,
         events::{Event, Missed, Subscription},
-        incidents::{IncidentState, Incidents},
+        incidents::{Incidents, Present},
     },
     outbound::http::Client,
     runtime::{
@@ -110,9 +109,9 @@ struct Triggers {
     events: Subscription,
     resend: Interval,
     review: Interval,
-    incidents: watch::Receiver<Arc<IncidentState>>,
+    incidents: watch::Receiver<Arc<Present>>,
     /// As they were at the last change.
-    standings: Arc<FailingServices>,
+    standings: Arc<Standings>,
 }
 
 impl Triggers {
@@ -347,17 +346,14 @@ impl Alerter {
             let instances = self.observed.check_table.service(service.as_str());
             let shared = self.observed.cluster.as_ref().map(|cluster| cluster.of_service(&service));
             let (shared, now) = (shared.unwrap_or_default(), clock::now());
-            let (paged, graces) =
-                (ledger.paged_checks(&service), self.observed.check_table.graces());
-            let (instances, shared) = (&instances[..], &shared[..]);
             let seen =
-                Service { instances, shared, snapshot: &snapshot, doubts, graces, paged: &paged };
+                Service { instances: &instances, shared: &shared, snapshot: &snapshot, doubts };
             let was_withheld = withheld.remove(&service);
             let mut take = |recovered: &[CheckKey]| {
                 let mut findings = self.rules.evaluate(seen, recovered, now);
                 let context = Context {
                     service: &service,
-                    instances,
+                    instances: &instances,
                     incidents: &self.incidents,
                     ledger,
                     pages: self.rules.check_down,

@@ -13,7 +13,7 @@ use std::{
     fmt::{Debug, Display},
     path::PathBuf,
     sync::{
-        Arc, MutexGuard,
+        Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicBool, Ordering::SeqCst},
     },
     time::Duration,
@@ -36,12 +36,8 @@ mod tests;
 use self::{file::Saved, outbox::Entry};
 pub(super) use self::{file::path, outbox::Outbox};
 use crate::{
-    model::sync::Mutex,
     outbound::http::Error,
-    runtime::{
-        files::StateFile,
-        metrics::{outbound::Notifications, set_count},
-    },
+    runtime::metrics::{outbound::Notifications, set_count},
 };
 
 /// The size of a batch: a quarter of what nginx accepts by default.
@@ -110,7 +106,7 @@ pub(super) struct Delivery<N: Notification> {
     /// The receiver in the log.
     name: String,
     outbox: Mutex<Outbox<N>>,
-    file: StateFile,
+    file: PathBuf,
     /// Wakes the sender, and the saver.
     to_send: Notify,
     to_save: Notify,
@@ -133,8 +129,7 @@ struct Sender {
 impl<N: Notification> Delivery<N> {
     /// Continues with what the file has.
     pub(super) async fn open(name: &str, file: PathBuf, metrics: Notifications) -> Self {
-        let file = StateFile::new(file, file::VERSION);
-        let outbox = file::load::<N>(file.clone()).await;
+        let outbox = file::load::<N>(&file).await;
         set_count(&metrics.queue_capacity, N::CAPACITY);
         set_count(&metrics.queue_length, outbox.len());
         Self {
@@ -183,7 +178,7 @@ impl<N: Notification> Delivery<N> {
     }
 
     pub(super) fn outbox(&self) -> MutexGuard<'_, Outbox<N>> {
-        self.outbox.lock()
+        self.outbox.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Delivers until `closed`, and a moment longer. What is left then is on disk.
@@ -295,15 +290,21 @@ impl<N: Notification> Delivery<N> {
 
     /// Saves the outbox whenever it has changed, and a last time after `done`.
     async fn save_all(&self, done: &CancellationToken) {
+        let mut is_failing = false;
         loop {
             let is_last = done.is_cancelled();
             let started = Instant::now();
             if self.is_unsaved.swap(false, SeqCst) {
                 let saved = Saved::of(&self.outbox());
                 let serial = saved.serial;
-                if !self.file.store(move |file| file.save(saved)).await {
+                let result = saved.write(&self.file).await;
+                if let Err(error) = &result {
                     self.is_unsaved.store(true, SeqCst);
+                    if !is_failing {
+                        error!(receiver = self.name, %error, "Cannot save the notifications");
+                    }
                 }
+                is_failing = result.is_err();
                 // Also after a failure: waiting would not help.
                 self.saved.send_replace(serial);
             }

@@ -14,7 +14,7 @@ use crate::{
     model::{CheckKey, Observation, Outcome, Reason, ServiceName, Status, clock},
     monitor::{
         Monitor,
-        checks::{Check, CheckTable, CommandSenders, Registration, Source, checkpoint::Checkpoint},
+        checks::{Check, CheckTable, CommandSenders, Source, checkpoint::Checkpoint},
         cluster::{ClusterChecks, SharedCheck},
         events::Log,
         posts::Posts,
@@ -54,17 +54,7 @@ impl World {
     }
 
     pub(super) fn register(&self, id: &str) {
-        self.register_with(id, &["tcp"]);
-    }
-
-    pub(super) fn register_with(&self, id: &str, checks: &[&str]) {
-        let new = || discovered(SourceId("test"), id, "").registration;
-        let named = |name: &&str| {
-            let mut check = new().checks.remove(0);
-            Arc::get_mut(&mut check.definition).unwrap().id = name.parse().unwrap();
-            check
-        };
-        let registration = Registration { checks: checks.iter().map(named).collect(), ..new() };
+        let registration = discovered(SourceId("test"), id, "").registration;
         self.observed.check_table.put(registration, Source::Config);
         self.observed.check_table.touch();
     }
@@ -74,10 +64,8 @@ impl World {
         self.observed.check_table.touch();
     }
 
-    /// Takes `INSTANCE` or `INSTANCE:CHECK`.
     pub(super) fn check(&self, id: &str) -> Arc<Check> {
-        let (instance, check) = id.split_once(':').unwrap_or((id, "tcp"));
-        let key = CheckKey { instance: instance.parse().unwrap(), check: check.parse().unwrap() };
+        let key = CheckKey { instance: id.parse().unwrap(), check: "tcp".parse().unwrap() };
         self.observed.check_table.check(&key).unwrap()
     }
 
@@ -123,8 +111,6 @@ impl ClusterChecks for Catalog {
             instance: id.parse().unwrap(),
             check: "tcp".parse().ok(),
             status: *status,
-            is_silent: false,
-            is_own: false,
             since: clock::now(),
         };
         self.statuses.lock().unwrap().iter().map(shared).collect()

@@ -11,7 +11,11 @@ use http::StatusCode;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
-use self::question::{Question, Window};
+pub(in crate::api) use self::revisions::Revisions;
+use self::{
+    question::{Question, Window},
+    revisions::Revision,
+};
 use super::replay;
 use crate::{
     api::{
@@ -19,7 +23,6 @@ use crate::{
         error::{ApiError, ApiResult},
         params::Params,
         request::ApiRequest,
-        revisions::Revision,
         state::App,
     },
     judge::{
@@ -34,6 +37,7 @@ use crate::{
 };
 
 mod question;
+mod revisions;
 
 pub(crate) const PATH: &str = "/v1/rollcall/gate";
 

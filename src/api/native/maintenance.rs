@@ -14,6 +14,7 @@ use crate::{
     },
     api::{
         auth::{Caller, Level, Resource, rule},
+        consul::maintenance_reason,
         error::{ApiError, ApiResult},
         params::Params,
         request::ApiRequest,
@@ -179,7 +180,7 @@ fn instances(asked: &ApiRequest, name: &str) -> ApiResult<(Vec<ArcStr>, Vec<Shar
 /// `None` if maintenance is to end.
 fn request(params: &Params, default_reason: &str) -> ApiResult<Option<Request>> {
     let time = params.get("for").map(duration).transpose()?;
-    match params.maintenance_reason(default_reason)? {
+    match maintenance_reason(params, default_reason)? {
         None if time.is_some() => Err(ApiError::bad("`for` needs enable=true")),
         None => Ok(None),
         Some(reason) => {

@@ -7,10 +7,13 @@ use http::{HeaderMap, StatusCode, header};
 use tokio::time::{Instant, sleep};
 use url::form_urlencoded;
 
-use super::{directory::Directory, filter::Filter, page::Problem};
+use super::{Directory, filter::Filter, page::Problem};
 use crate::{
     agent::maintain::{NO_SERVICE_REASON, Unmaintained},
-    api::{auth::Resource, error::ApiError, native::maintenance::set_if_shared, params::Params},
+    api::{
+        auth::Resource, consul::maintenance_reason, error::ApiError,
+        native::maintenance::set_if_shared, params::Params,
+    },
     model::Status,
     monitor::checks::InstanceView,
 };
@@ -59,7 +62,7 @@ pub(in crate::api) async fn maintain(
     body: String,
 ) -> Result<Redirect, Problem> {
     let (form, listed) = submitted(&directory, Resource::Services, &headers, &body)?;
-    let reason = form.maintenance_reason(NO_SERVICE_REASON);
+    let reason = maintenance_reason(&form, NO_SERVICE_REASON);
     let reason = reason.map_err(|error| Problem::bad(error.text()))?;
     let (view, begins) = (directory.view(), reason.is_some());
     let id = listed.instance.id.as_str();

@@ -8,18 +8,17 @@ use askama::Template;
 use axum::response::Response;
 
 use super::{
-    directory::Directory,
+    Directory,
     filter::{Choice, Filter, Pager},
     format::{self, Moment},
     page::{self, Frame},
-    tally::Tally,
 };
 use crate::{
     agent::{NODE_MAINTENANCE, SERVICE_MAINTENANCE},
     cluster::shared::{Ownership, SharedChecks},
     judge,
     model::{Status, clock},
-    monitor::checks::Instance,
+    monitor::{availability::Counts, checks::Instance},
     probe::{Endpoint, Host, http::components_first},
     store::{
         CheckRef, Tables,
@@ -67,7 +66,7 @@ pub(in crate::api) async fn show(directory: Directory, filter: Filter) -> Respon
 fn render(directory: &Directory, filter: &Filter) -> Response {
     let view = directory.view();
     let frame = Frame::new(view, "Catalog");
-    let (mut counts, mut admitted) = (Tally::default(), Vec::new());
+    let (mut counts, mut admitted) = (Counts::default(), Vec::new());
     let tables = view.catalog().read();
     for service in tables.services().filter(|row| directory.shows(row)) {
         let status = judge::worst(checks(&tables, service).map(status));
@@ -93,7 +92,7 @@ fn render(directory: &Directory, filter: &Filter) -> Response {
                 view.shared.as_deref().and_then(|shared| shared.ownership(&check.row));
         }
     }
-    let passing = format::number(counts.of(Status::Passing));
+    let passing = format::number(counts[Status::Passing]);
     page::html(&CatalogPage {
         frame,
         filter,

@@ -4,9 +4,8 @@ use askama::Template;
 use axum::response::Response;
 
 use super::{
-    action,
+    Directory, action,
     chart::{self, Plot, Step},
-    directory::Directory,
     evidence::{self, Transition},
     filter::Filter,
     format::{self, Moment},
@@ -172,7 +171,7 @@ fn headed(holding: &Holding) -> Option<(&'static str, String)> {
         "guard" => "Failure held back",
         "damping" => "Recovery held back",
         "flapping" => "Unstable",
-        "doubt" | "inconclusive" => "FailureKey at the daemon",
+        "doubt" | "inconclusive" => "Trouble at the daemon",
         "back_off" => "Fewer probes",
         "stale" => "No recent result",
         "gap" => "Counting anew",

@@ -21,6 +21,7 @@
 
 use std::{
     collections::{BTreeMap, HashMap, hash_map::Entry},
+    fmt,
     num::NonZeroU32,
     time::Duration,
 };

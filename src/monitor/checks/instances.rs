@@ -67,7 +67,7 @@ impl InstanceChecks {
         &instance.id
     }
 
-    pub(super) fn service(&self) -> &ServiceName {
+    fn service(&self) -> &ServiceName {
         let Self::Unchecked(_, instance) = self else { return &self.checks()[0].service };
         &instance.service
     }

@@ -28,8 +28,7 @@ pub(crate) async fn probe(incidents: &Incidents, check_table: &CheckTable) {
         probed.retain(|_, at| at.elapsed() < PAUSE);
         let mut due = Vec::new();
         for standing in incidents.present().standings.values() {
-            for service in standing.awaited_dependencies.iter().chain(&standing.awaited_dependents)
-            {
+            for service in standing.suspects.iter().chain(&standing.endangered) {
                 if let Entry::Vacant(entry) = probed.entry(service.clone()) {
                     entry.insert(Instant::now());
                     due.extend(healthy_checks(check_table, service));

@@ -5,17 +5,18 @@ use std::{cmp::Reverse, sync::Arc};
 use super::super::format;
 use crate::{
     agent::upkeep::maintenance::Window,
-    api::view::DaemonView,
-    judge::{
-        incident::{Incident, Millis},
-        service::Condition,
+    api::{
+        status_page::{
+            Detail, StatusPage,
+            board::Present,
+            history::{Outage, SHOWN_FOR},
+            messages::{Kind, List, Message, Phase},
+        },
+        view::DaemonView,
     },
+    judge::incident::{Incident, Millis},
     model::{clock::Timestamp, pattern},
-    monitor::status_page::{
-        Detail, Page, StatusPage,
-        history::{Outage, SHOWN_FOR},
-        messages::{Kind, List, Message, Phase},
-    },
+    monitor::availability::Condition,
 };
 
 /// Most services that an event names, and most statements of a cause.
@@ -62,15 +63,15 @@ pub(super) struct Event {
 /// The events at one moment.
 pub(super) struct Events<'a> {
     view: &'a DaemonView,
-    present: &'a Page,
+    present: &'a Present,
     config: &'a StatusPage,
     messages: Arc<List>,
     now: Millis,
 }
 
 impl<'a> Events<'a> {
-    pub(super) fn new(view: &'a DaemonView, present: &'a Page, now: Timestamp) -> Self {
-        let messages = view.services.status_page.messages.list();
+    pub(super) fn new(view: &'a DaemonView, present: &'a Present, now: Timestamp) -> Self {
+        let messages = view.status_board.messages.list();
         Self { view, present, config: &present.config, messages, now: now.millis() }
     }
 

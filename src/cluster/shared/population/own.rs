@@ -11,14 +11,11 @@ use tokio::time::Instant;
 use super::location;
 use crate::{
     cluster::shared::{SharedChecks, subject},
-    judge::{
-        incident::{Millis, sample::Failure},
-        service::State,
-    },
-    model::compact::Pairs,
+    judge::incident::{Millis, sample::Failure},
+    model::{Status, compact::Pairs},
     monitor::{
         checks::{InstanceRef, NODE_INSTANCE},
-        services::{Held, population::Subject},
+        incidents::{Held, population::Subject},
     },
     store::{Tables, folded, row::Service},
 };
@@ -69,7 +66,7 @@ pub(super) struct Pass<'a> {
     shared: &'a SharedChecks,
     overlay: &'a mut Overlay,
     /// What the check table has given, and no row has been compared with yet.
-    shown: HashMap<String, State>,
+    shown: HashMap<String, Status>,
     differing: HashSet<String>,
 }
 
@@ -89,8 +86,8 @@ impl<'a> Pass<'a> {
                 let own = Own::new(instance, &shared.context.name, &tables);
                 if let Some(own) = own.filter(|own| overlay.covers(&own.id)) {
                     look(&own);
-                    let state = own.state(true);
-                    shown.insert(own.id, state);
+                    let status = own.status();
+                    shown.insert(own.id, status);
                 }
             });
         }
@@ -106,7 +103,7 @@ impl<'a> Pass<'a> {
         let shown = self.shown.remove(&id);
         let is_own = row.origin.is_local() && row.node == self.shared.context.name;
         let is_replaced = shown.is_some() || (is_own && self.overlay.covers(&id));
-        if is_replaced && shown != Some(listed.state(true)) {
+        if is_replaced && shown != Some(listed.status()) {
             self.differing.insert(id);
         }
         is_replaced
@@ -165,13 +162,8 @@ impl Subject for Own<'_> {
         self.held.tags()
     }
 
-    fn state(&self, for_operators: bool) -> State {
-        self.held.state(for_operators)
-    }
-
-    fn is_out_of_sight(&self) -> bool {
-        // Then the daemon has started without etcd, and knows no other instances.
-        self.tables.node(&self.node).is_none()
+    fn status(&self) -> Status {
+        self.held.status()
     }
 
     fn location(&self) -> (Option<ArcStr>, Option<ArcStr>) {
